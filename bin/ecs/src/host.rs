@@ -107,13 +107,13 @@ impl Host {
         }
     }
 
-    /// Registers a server's connection. `is_legacy`: the server is older than version 0.1.4.
-    pub(crate) fn connect(&self, sender: net::Sender, is_legacy: bool) -> ConnectionId {
+    /// Registers a server's connection.
+    pub(crate) fn connect(&self, sender: net::Sender) -> ConnectionId {
         let mut core = self.lock();
         core.count += 1;
         let connection = ConnectionId(core.count);
         core.connections.insert(connection, sender);
-        self.step(core, Event::Connected { connection, is_legacy });
+        self.step(core, Event::Connected(connection));
         connection
     }
 

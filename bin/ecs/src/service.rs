@@ -15,8 +15,8 @@ use access::{Login, Security};
 use cluster::ServerId;
 use cluster::coordinator::{self, ConnectionId};
 use cluster::lines::{
-    Fault, GroupOpening, LineError, Opening, Secret, TO_ECS_LEN_MAX, read_belongs, read_level,
-    read_names, read_opening, read_to_ecs, read_zone, write_refusal,
+    Fault, GroupOpening, LineError, Secret, TO_ECS_LEN_MAX, read_belongs, read_level, read_names,
+    read_opening, read_to_ecs, read_zone, write_refusal,
 };
 use consensus::{Event, MESSAGE_LEN_MAX, Message};
 use net::{Next, Peer, Refusal, Replies, refuse_http};
@@ -81,7 +81,7 @@ enum Kind {
 
 /// Who has sent a first line with the right secret.
 enum Member {
-    Server { id: ServerId, is_legacy: bool },
+    Server(ServerId),
     Node,
 }
 
@@ -169,10 +169,10 @@ impl Session {
                 self.kind = Kind::Node;
                 Next::Continue
             }
-            Some(Ok(Member::Server { id: server, is_legacy })) => {
+            Some(Ok(Member::Server(server))) => {
                 replies.limit_lines(TO_ECS_LEN_MAX);
                 replies.limit_idle(Some(SERVER_IDLE));
-                let connection = self.host.connect(replies.sender(), is_legacy);
+                let connection = self.host.connect(replies.sender());
                 log::debug!("{}: server {server}", self.peer.remote);
                 self.kind = Kind::Server(connection, server);
                 Next::Continue
@@ -251,14 +251,9 @@ fn read_member(line: &[u8], secret: Option<&Secret>) -> Option<Result<Member, St
     let read = match GroupOpening::read(line) {
         Some(opening) => opening.map(|opening| match opening {
             GroupOpening::Node { secret } => (Member::Node, secret),
-            GroupOpening::Follow { from, secret } => {
-                (Member::Server { id: from, is_legacy: false }, secret)
-            }
+            GroupOpening::Follow { from, secret } => (Member::Server(from), secret),
         }),
         None => match read_opening(line)? {
-            Ok(Opening::Server { from, secret }) => {
-                Ok((Member::Server { id: from, is_legacy: true }, secret))
-            }
             Ok(_) => return Some(Err("this is the ECS, not a server".to_owned())),
             Err(error) => Err(error),
         },

@@ -63,7 +63,7 @@ pub(crate) fn writes_of(stored: Stored) -> (Vec<Write>, Node) {
     let registrations = (1..=3).flat_map(|number| {
         let connection = ConnectionId(number);
         let received = consensus::Event::Received(connection, register(number.into(), number));
-        [consensus::Event::Connected { connection, is_legacy: false }, received]
+        [consensus::Event::Connected(connection), received]
     });
     for event in [consensus::Event::Tick].into_iter().chain(registrations) {
         let mut actions = Vec::new();

@@ -277,7 +277,7 @@ impl Args {
         protocol::Limits { key_len_max, value_len_max: self.max_value_bytes }
     }
 
-    /// Returns the longest key of a Redis client, from format level 6 on.
+    /// Returns the longest key of a Redis client.
     pub(crate) fn redis_key_len_max(&self) -> usize {
         self.max_key_bytes.unwrap_or(REDIS_KEY_LEN_MAX)
     }

@@ -94,6 +94,12 @@ pub enum Error {
         "the ECS turned this server away: another process of it has registered, or it was given up with `cluster recover`; the ECS's log says which"
     )]
     Superseded,
+    /// Older programs run the cluster, at a format level that this one cannot serve.
+    #[error("the ECS at {ecs} runs an older program, and the cluster is below {oldest}: {steps}", oldest = cluster::Level::OLDEST, steps = cluster::Level::UPGRADE_STEPS)]
+    OldCluster {
+        /// The address of that node, or those of all.
+        ecs: String,
+    },
     /// The disk failed.
     #[error(
         "the disk failed (see the log); start the server again on its folder, so that it reads back its data"

@@ -302,7 +302,7 @@ impl Site for Monitoring {
                     return HttpReply::unavailable("the server is stopping");
                 }
                 match why_not_ready(context.store.poison_cause().is_some(), &node.metrics()) {
-                    None if knows_applications(context, node) => HttpReply::text("ok"),
+                    None if knows_applications(context) => HttpReply::text("ok"),
                     None => HttpReply::unavailable("it has not yet read the applications"),
                     Some(why) => HttpReply::unavailable(&why),
                 }
@@ -312,10 +312,9 @@ impl Site for Monitoring {
     }
 }
 
-/// Returns whether applications can log in here, if the cluster can have any (R117).
-pub(crate) fn knows_applications(context: &ServerContext, node: &Node) -> bool {
+/// Returns whether applications can log in here (R117).
+pub(crate) fn knows_applications(context: &ServerContext) -> bool {
     context.redis.applications.confirmed_revision().is_some()
-        || !node.map().allows(cluster::Feature::Applications)
 }
 
 /// Returns why clients should use other servers, if they should. A standalone server has no metrics of slots, and always serves.

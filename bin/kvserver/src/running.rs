@@ -110,6 +110,7 @@ impl Running {
         let metrics_server = start_monitoring(args, &security, &monitoring)?;
         let addresses = Addresses::of(args, listeners.addresses(), is_ending)?;
         let Listeners { main: listener, redis: redis_listener, sentinel } = listeners;
+        check_ecs_program(args, secret.as_ref(), &security)?;
         let (store, recovery) = open_store(args, &sizes)?;
         let facts = facts(args, &addresses, &config, &listener, redis_listener.as_ref());
         // The keys that have expired before this start do not count for `INFO`.
@@ -335,6 +336,20 @@ fn start_security(args: &Args) -> Result<(Option<Secret>, Arc<Security>), Error>
     Ok((secret, security.map_err(Error::Access)?))
 }
 
+/// Checks that no older program runs the cluster at a format level that this one cannot serve (R155).
+fn check_ecs_program(
+    args: &Args,
+    secret: Option<&Secret>,
+    security: &Security,
+) -> Result<(), Error> {
+    let Some(ecs) = &args.bootstrap else { return Ok(()) };
+    let old_node = node::find_old_node(&args.dir, ecs, secret, security.connector().as_ref());
+    match old_node.map_err(Error::Metadata)? {
+        Some(ecs) => Err(Error::OldCluster { ecs }),
+        None => Ok(()),
+    }
+}
+
 /// Opens the port for monitors, if there is to be one.
 fn start_monitoring(
     args: &Args,
@@ -494,22 +509,10 @@ fn appearance(args: &Args) -> redis::Appearance {
 
 fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
     args.budget.choose();
-    let mut cx = redis::CallContext::new(limits);
-    cx.newer_key_len_max = args.redis_key_len_max();
-    cx.has_collections = false;
-    cx.has_large_requests = false;
-    cx.has_redis_74_commands = false;
-    cx.has_peer_questions = false;
-    cx.has_paged_strings = false;
-    cx.has_list_buffers = false;
-    cx.has_newer_commands = false;
-    cx.has_forwarded_rights = false;
-    cx.has_conditions = false;
-    cx.has_applications = false;
-    cx.has_redis_74_replies = false;
-    if args.bootstrap.is_some() {
-        cx.slot_len_max = cluster::txn::CHANGES_LEN_MAX;
-    }
+    let key_len_max = args.redis_key_len_max();
+    let mut cx = redis::CallContext::new(Limits { key_len_max, ..limits });
+    // The map says whether its format level allows them.
+    cx.has_short_cursors = false;
     cx.may_run_long = Duration::from_millis(args.max_script_ms) > redis::SHORT_RUN_MAX;
     cx
 }

@@ -96,6 +96,7 @@ fn leave(
 
 /// Returns the result of a server that the cluster no longer needs, or that failed.
 fn ended(args: &Args, end: Option<End>) -> Result<(), Error> {
+    let given_ecs = || args.bootstrap.as_ref().map(ToString::to_string).unwrap_or_default();
     match end {
         Some(End::StateMachine(StopReason::Left)) => {
             log::info!("left the ring; stopping");
@@ -104,10 +105,11 @@ fn ended(args: &Args, end: Option<End>) -> Result<(), Error> {
         Some(End::StateMachine(StopReason::Asked) | End::Staying(_)) => Ok(()),
         Some(End::StateMachine(StopReason::Superseded)) => Err(Error::Superseded),
         Some(End::StateMachine(StopReason::Failed)) | None => Err(Error::Failed),
-        Some(End::OtherCluster) => {
-            let ecs = args.bootstrap.as_ref().map(ToString::to_string).unwrap_or_default();
-            Err(Error::OtherCluster { ecs })
+        Some(End::StateMachine(StopReason::OldCluster)) => {
+            Err(Error::OldCluster { ecs: given_ecs() })
         }
+        Some(End::OldNode(ecs)) => Err(Error::OldCluster { ecs }),
+        Some(End::OtherCluster) => Err(Error::OtherCluster { ecs: given_ecs() }),
         Some(End::Contradicted(others)) => {
             Err(Error::Contradicted { others: others.join(", "), dir: args.dir.clone() })
         }

@@ -97,7 +97,7 @@ fn check(context: &ServerContext, node: &Node, exchange: &Exchange) -> Duration 
     let has_failed = context.store.poison_cause().is_some();
     // The fields of `info` are written only when a slot cannot be read.
     let is_ready = !has_failed
-        && knows_applications(context, node)
+        && knows_applications(context)
         && (node.serves_all_slots() || why_not_ready(has_failed, &node.info()).is_none());
     if is_ready {
         context.redis.sentinel().note_ready(now_ms());

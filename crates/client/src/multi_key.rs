@@ -233,9 +233,6 @@ fn take_item(
 /// Reads a reply that any request can get.
 fn other(server: &str, line: Line<'_>) -> Failure {
     match line.reply(&[]) {
-        Some(Reply::Error { what }) if what.starts_with("unknown request") => {
-            answer::rejected(server, "transactions and snapshots need version 0.1.5 or later")
-        }
         Some(reply) => answer::other(server, &reply),
         None => Failure::doubtful(Error::nonsense(server, line.text)),
     }

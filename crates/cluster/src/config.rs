@@ -39,9 +39,6 @@ pub struct Config {
     pub is_durable_when_written: bool,
     /// Whether the server has all slots and never gets a peer, so that an update may use any keys.
     pub is_standalone: bool,
-    /// Whether the host understands [`Refusal::Left`](crate::Refusal::Left). Otherwise it gets
-    /// `NeedsLocks` for every exit.
-    pub tells_exits: bool,
     /// How long to wait before a connection or a request is tried again.
     pub retry_every: Duration,
     /// Bytes a second that all transfers of this server send together.
@@ -115,7 +112,6 @@ impl Default for Config {
             window_len_min: 1 << 20,
             is_durable_when_written: false,
             is_standalone: false,
-            tells_exits: false,
             retry_every: Duration::from_millis(100),
             move_rate: 64 << 20,
             compared_count_max: 1024,

@@ -241,7 +241,7 @@ impl Wire for Reply {
 wire!(enum Refusal {
     0 => NotResponsible, 1 => WriteLock, 2 => Stopped, 3 => Busy, 4 => FewCopies, 5 => Full, 6 => Failed,
     7 => Broken, 8 => TooLarge, 9 => OldRequest, 10 => Locked, 11 => NeedsLocks, 12 => CrossSlot,
-    13 => TooManyKeys, 14 => TooManyBytes, 15 => Occupied, 16 => TooMuchUsed, 17 => SlotOverflow,
+     14 => TooManyBytes, 15 => Occupied, 16 => TooMuchUsed, 17 => SlotOverflow,
     18 => NoMemory, 19 => Left(why),
 });
 
@@ -378,13 +378,6 @@ pub enum Event {
     Verify,
     /// Whether the host has done what [`Action::SetAside`] asked for.
     SetAside(bool),
-    /// The answers to a [`DamageInquiry`](crate::DamageInquiry).
-    DamageReports {
-        /// The inquiry's number.
-        inquiry: u64,
-        /// The servers that have answered that they have no damage.
-        undamaged: BTreeSet<ServerId>,
-    },
     /// A signal asks this server to leave the ring. [`Action::Stay`] follows if it cannot.
     Leave,
     /// A signal asks this server to stop. It gives up its roles, and then sends [`Action::Stop`].
@@ -487,6 +480,8 @@ pub enum StopReason {
     Failed,
     /// [`Event::Stop`] has asked for it. It keeps its place on the ring.
     Asked,
+    /// Older programs run the cluster at a format level that this version cannot serve (R155).
+    OldCluster,
 }
 
 /// The outcome of a request, which is stored with its record as one byte.

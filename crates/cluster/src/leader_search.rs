@@ -6,7 +6,7 @@
 //! ```text
 //!            dial              "follows"               "leads", and no newer leader is known
 //!   (none) ───────▶ opening ─────────────▶ waiting ──────────────────────────────────────────▶ followed
-//!      ▲               │ refused: once more with the opening of version 0.1.3                      │
+//!      ▲               │                                                                           │
 //!      └───────────────┴──────────── closed, too old, or a newer leader ───────────────────────────┘
 //! ```
 //!
@@ -71,8 +71,6 @@ pub enum Event {
     Closed(LinkId),
     /// One side of a link has refused the other, and the link has ended.
     Refused(LinkId),
-    /// A node has refused the opening, perhaps because it is older. The link has ended.
-    Misunderstood(LinkId),
     /// A node belongs to another cluster. The link has ended.
     OtherCluster(LinkId),
     /// `ecs rebuild` makes a group of this generation.
@@ -82,14 +80,12 @@ pub enum Event {
 /// An action for the host to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Connect to a node. `is_legacy`: with the opening that older versions know.
+    /// Connect to a node.
     Dial {
         /// The new link.
         link: LinkId,
         /// The node.
         address: String,
-        /// Whether to send the opening of version 0.1.3.
-        is_legacy: bool,
     },
     /// Close a link.
     Close(LinkId),
@@ -131,8 +127,6 @@ struct Node {
     link: Option<Link>,
     /// When it was last dialled, and the pause until the next time.
     last_dial: Option<(Time, Duration)>,
-    /// Whether the next dial has the old opening.
-    is_legacy: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -204,10 +198,6 @@ impl LeaderSearch {
             Event::Announced(id, announcement) => self.hear(id, announcement, actions),
             Event::Closed(id) => self.forget(id, RETRY, actions),
             Event::Refused(id) => self.forget(id, RETRY_REFUSED, actions),
-            Event::Misunderstood(id) => {
-                self.nodes.iter_mut().for_each(|node| node.is_legacy |= node.has(id));
-                self.forget(id, Duration::ZERO, actions);
-            }
             Event::OtherCluster(id) => self.note_other_cluster(id, actions),
             Event::Promise(generation) => self.promise(generation, actions),
         }
@@ -324,7 +314,7 @@ impl LeaderSearch {
         for address in wanted() {
             if self.nodes.iter().all(|node| node.address != *address) {
                 let address = address.clone();
-                self.nodes.push(Node { address, link: None, last_dial: None, is_legacy: false });
+                self.nodes.push(Node { address, link: None, last_dial: None });
             }
         }
     }
@@ -367,10 +357,10 @@ impl LeaderSearch {
                 continue;
             }
             self.link_count += 1;
-            let (id, is_legacy) = (LinkId(self.link_count), std::mem::take(&mut node.is_legacy));
+            let id = LinkId(self.link_count);
             node.link =
                 Some(Link { id, dialled_at: now, newest: self.newest, has_announced: false });
-            actions.push(Action::Dial { link: id, address: node.address.clone(), is_legacy });
+            actions.push(Action::Dial { link: id, address: node.address.clone() });
         }
     }
 }
@@ -424,15 +414,22 @@ mod tests {
         ) -> Vec<Action> {
             let addresses = of.iter().map(ToString::to_string).collect();
             let leadership = Leadership { generation, term };
-            self.step(Event::Announced(
-                link,
-                Announcement { leadership, addresses, ..Announcement::LEGACY },
-            ))
+            self.step(Event::Announced(link, Announcement { leadership, addresses, ..leader() }))
         }
     }
 
-    fn dial(link: u64, address: &str, is_legacy: bool) -> Action {
-        Action::Dial { link: LinkId(link), address: address.into(), is_legacy }
+    fn leader() -> Announcement {
+        let leadership = Leadership::default();
+        Announcement {
+            leadership,
+            is_leader: true,
+            addresses: Vec::new(),
+            level: crate::Level::OWN,
+        }
+    }
+
+    fn dial(link: u64, address: &str) -> Action {
+        Action::Dial { link: LinkId(link), address: address.into() }
     }
 
     /// Asserts that a story ends well, and badly with the defect.
@@ -450,7 +447,7 @@ mod tests {
             let turned = it.lead(B, (0, 3), &["a", "b"]);
             assert_eq!(turned, [Action::Close(A), Action::Unfollow, Action::Follow(B)]);
             it.step(Event::Closed(B));
-            assert_eq!(it.wait(RETRY), [dial(3, "a", false), dial(4, "b", false)]);
+            assert_eq!(it.wait(RETRY), [dial(3, "a"), dial(4, "b")]);
             it.lead(LinkId(3), (0, 2), &["a", "b"]);
             it.0.followed().is_none()
         });
@@ -553,31 +550,29 @@ mod tests {
     fn one_followers_address_is_enough_and_the_leaders_list_is_stored() {
         let mut it = Fixture::of(&["a"]);
         let addresses = vec!["a".into(), "b".into()];
-        let follows = Announcement { is_leader: false, addresses, ..Announcement::LEGACY };
-        assert_eq!(it.step(Event::Announced(A, follows)), [dial(2, "b", false)]);
+        let follows = Announcement { is_leader: false, addresses, ..leader() };
+        assert_eq!(it.step(Event::Announced(A, follows)), [dial(2, "b")]);
         let led = it.lead(B, (0, 2), &["b", "c"]);
-        assert_eq!(led, [Action::Follow(B), Action::Store, dial(3, "c", false)]);
+        assert_eq!(led, [Action::Follow(B), Action::Store, dial(3, "c")]);
         assert_eq!(it.lead(B, (0, 2), &[]), [Action::Store, Action::Close(LinkId(3))]);
         assert_eq!(it.0.followed(), Some(B));
     }
 
     #[test]
-    fn a_refused_opening_is_followed_by_the_old_one_and_then_by_a_pause() {
+    fn a_refused_opening_is_followed_by_a_pause() {
         let mut it = Fixture::of(&["a"]);
-        assert_eq!(it.step(Event::Misunderstood(A)), [dial(2, "a", true)]);
-        assert_eq!(it.step(Event::Refused(B)), []);
+        assert_eq!(it.step(Event::Refused(A)), []);
         assert_eq!(it.wait(RETRY_REFUSED - Duration::from_nanos(1)), []);
-        assert_eq!(it.wait(Duration::from_nanos(1)), [dial(3, "a", false)]);
+        assert_eq!(it.wait(Duration::from_nanos(1)), [dial(2, "a")]);
     }
 
     #[test]
     fn links_that_may_be_dead_are_replaced_sooner_without_a_leader() {
         let mut it = Fixture::of(&["a", "b", "c"]);
         it.lead(A, (0, 2), &["a", "b", "c"]);
-        it.step(Event::Announced(B, Announcement { is_leader: false, ..Announcement::LEGACY }));
-        assert_eq!(it.wait(OPENING_MAX), [Action::Close(LinkId(3)), dial(4, "c", false)]);
-        let leaderless =
-            [Action::Unfollow, Action::Close(B), dial(5, "a", false), dial(6, "b", false)];
+        it.step(Event::Announced(B, Announcement { is_leader: false, ..leader() }));
+        assert_eq!(it.wait(OPENING_MAX), [Action::Close(LinkId(3)), dial(4, "c")]);
+        let leaderless = [Action::Unfollow, Action::Close(B), dial(5, "a"), dial(6, "b")];
         assert_eq!(it.step(Event::Closed(A)), leaderless);
     }
 }

@@ -44,9 +44,7 @@
 #[macro_use]
 extern crate mutant;
 
-mod capabilities;
 mod clocks;
-mod compat;
 mod config;
 pub mod coordinator;
 mod event;
@@ -81,10 +79,8 @@ mod types;
 mod update;
 mod write;
 
-pub use capabilities::{Capabilities, ForwardingCapabilities};
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
 pub use config::{Config, ConfigError};
-pub use event::WriteOutcome as Outcome;
 pub use event::{
     Action, Ask, Cause, Condition, Event, Link, OpId, PageTicket, ReadTicket, Refusal, Reply,
     StopReason, WriteOutcome,
@@ -114,11 +110,11 @@ pub use mutants::{
     REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
-pub use server::{DamageInquiry, LeaveObstacle, Renewal, UnfinishedCopy};
 pub use server::{
     Identity, ListMark, ListState, Notice, Role, Server, SlotStatus, TransactionCounts,
     Verification, Waits,
 };
+pub use server::{LeaveObstacle, UnfinishedCopy};
 pub use slot_copies::SlotCopy;
 pub use storage::Storage;
 pub use storage_types::{Entry, Page, PendingInfo, Position, Refused};
@@ -127,7 +123,7 @@ pub use types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,
 };
-pub use update::{Compute, Current, NewState, Purpose, Records, Update, Updated};
+pub use update::{Compute, Current, NewState, Purpose, Records, Update};
 pub use write::{Durability, Write};
 
 // What only the other crates of the workspace use.

@@ -35,7 +35,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::capabilities::Capabilities;
 use crate::map::Delta;
 use crate::map::marks::LogEnd;
 use crate::types::{
@@ -165,8 +164,7 @@ pub enum SlotMessage {
         /// The record.
         record: Record,
     },
-    /// Records of one lsn, of which the receiver keeps all or none (T12). Only receivers that [say so](Capabilities) know this
-    /// message.
+    /// Records of one lsn, of which the receiver keeps all or none (T12).
     Group {
         /// As in `Prepare`.
         commit: Option<Lsn>,
@@ -282,8 +280,6 @@ pub struct Terms {
     pub lease: Duration,
     /// How long it reads as a backup on a lease that it is granted.
     pub read_lease: Duration,
-    /// What it can do.
-    pub capabilities: Capabilities,
 }
 
 /// A sign of life, with what tells a slow server from a stalled one (R16, R28).

@@ -27,27 +27,13 @@ pub enum Purpose {
     Drain,
 }
 
-/// The result of [`Compute::compute`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Updated {
-    /// The key's new state.
-    pub state: NewState,
-    /// The reply to the client, in the client's own form.
-    pub reply: Vec<u8>,
-}
-
 /// An update. It has no side effects, because it may run more than once for a request.
 pub trait Compute: fmt::Debug + Send + Sync {
     /// Returns how many bytes it takes in memory.
     fn byte_len(&self) -> usize;
 
     /// Runs the update of the operation for `key` in `slot`, and returns the reply to the client.
-    ///
-    /// The default calls [`compute`](Self::compute), or [`compute_several`](Self::compute_several)
-    /// if there are [`keys`](Self::keys).
-    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
-        crate::compat::run_by_values(self, slot, key, records)
-    }
+    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8>;
 
     /// Returns the thresholds of its runs.
     #[doc(hidden)]
@@ -58,12 +44,7 @@ pub trait Compute: fmt::Debug + Send + Sync {
     /// Returns whether the update may hold its primary's lock for long.
     #[doc(hidden)]
     fn may_run_long(&self) -> bool {
-        self.is_script()
-    }
-
-    /// The released name of `may_run_long`.
-    fn is_script(&self) -> bool {
-        !self.keys().is_empty()
+        false
     }
 
     /// Returns whether an earlier try of its request may still arrive (R24).
@@ -85,22 +66,6 @@ pub trait Compute: fmt::Debug + Send + Sync {
     /// Returns the reply that a [number](Self::code_of) stands for.
     fn reply_of(&self, _code: i64) -> Vec<u8> {
         Vec::new()
-    }
-
-    /// Returns the new state of the only key, and the reply. New code implements [`run`](Self::run).
-    fn compute(&self, _current: Option<Current<'_>>) -> Updated {
-        Updated { state: NewState::Same, reply: Vec::new() }
-    }
-
-    /// Returns the keys for [`compute_several`](Self::compute_several). All must be in one slot.
-    fn keys(&self) -> Vec<&[u8]> {
-        Vec::new()
-    }
-
-    /// Returns the new states of [`keys`](Self::keys) in their order, and the reply. New code
-    /// implements [`run`](Self::run).
-    fn compute_several(&self, _current: &[Option<Current<'_>>]) -> (Vec<NewState>, Vec<u8>) {
-        (Vec::new(), Vec::new())
     }
 }
 

@@ -12,7 +12,7 @@ use names::{Cut, FieldExpiry, Name, PagesId, Subtree, is_head, token_of};
 
 use crate::deadlines::Deadlines;
 use crate::failure::{Failure, Outcome};
-use crate::keys::{Keys, Saved, Settings, check_level};
+use crate::keys::{Keys, Saved, Settings};
 use crate::source::{Access, DAMAGED};
 use crate::tree::{Buffers, Meta, Node, NodeCache, Pages, ROOT_NUMBERS, Source as _, Tree};
 use crate::value::PresentValue;
@@ -256,7 +256,7 @@ impl<'k> Database<'k> {
         // A new score changes three leaves.
         let leaves = (self.settings.leaf_len_max, kind == Kind::SortedSet);
         let pages = Rc::new(Pages::new(&self.access, id, (last_page, page_count), leaves));
-        if self.settings.has_cuts && id.is_some() {
+        if id.is_some() {
             pages.cut_count_min.set(self.settings.cut_count_min.into());
         }
         let [main, second] = roots;
@@ -287,7 +287,6 @@ impl<'k> Database<'k> {
         if !collection.pages.has_changed.get() && collection.opened.as_ref().is_some_and(is_same) {
             return Ok(());
         }
-        check_level(self.settings.has_collections)?;
         // A copy has stored its pages already, and must not change them.
         if collection.opened.is_some() {
             collection.remove_share_of_expired();

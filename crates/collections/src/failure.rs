@@ -27,10 +27,6 @@ impl Failure {
     pub const TOO_MANY_BYTES: Self = Self(Cow::Borrowed(
         "ERR too many bytes change together: at most 512 MiB; split the request",
     ));
-    /// A server is too old for collections and databases (R48).
-    pub const NO_COLLECTIONS: Self = Self(Cow::Borrowed(
-        "ERR collections and databases need Ringcask 0.1.6 or later on all servers",
-    ));
 }
 
 impl From<&'static str> for Failure {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use names::{Name, PagesId, Pinned};
 
-use crate::failure::{Failure, Outcome};
+use crate::failure::Outcome;
 use crate::value::{PresentValue, Written};
 
 /// Most bytes that a request collects as changes.
@@ -67,12 +67,6 @@ pub struct Settings {
     pub pinned: Pinned,
     /// Hears whether each key that is opened has a value, if the command counts hits and misses.
     pub note_hit: Option<fn(bool)>,
-    /// Whether all servers know collections.
-    pub has_collections: bool,
-    /// Whether all servers know cut-off pages.
-    pub has_cuts: bool,
-    /// Whether all servers know the buffers of lists.
-    pub has_list_buffers: bool,
     /// Most bytes of a leaf.
     pub leaf_len_max: usize,
     /// The bytes of a chunk of a string that moves into pages (R91).
@@ -86,18 +80,5 @@ impl Settings {
     #[inline]
     pub fn name<'k>(&self, key: &'k [u8]) -> Cow<'k, [u8]> {
         self.pinned.name(self.database, key)
-    }
-}
-
-/// Checks that no server is too old for collections and databases (R48).
-///
-/// # Errors
-/// One is, which refuses the whole request.
-#[inline]
-pub fn check_level(has_collections: bool) -> Outcome<()> {
-    if has_collections || mutant!("collections below their format level") {
-        Ok(())
-    } else {
-        Err(Failure::NO_COLLECTIONS)
     }
 }

@@ -50,5 +50,5 @@ pub mod tree;
 mod value;
 
 pub use failure::{Failure, Outcome, WRONG_TYPE};
-pub use keys::{CHANGES_LEN_MAX, Keys, Saved, Settings, check_level};
+pub use keys::{CHANGES_LEN_MAX, Keys, Saved, Settings};
 pub use value::{PresentValue, Written};

@@ -34,7 +34,7 @@ pub enum End {
 /// A list that is open with its buffers. It is empty if its key has no value.
 pub struct List<'d> {
     collection: Collection<'d>,
-    /// Most bytes of a buffer. It is 0 while a server does not know buffers (R48).
+    /// Most bytes of a buffer.
     buffer_len_max: usize,
 }
 
@@ -72,9 +72,7 @@ impl Database<'_> {
 
     #[inline]
     fn list_of<'d>(&self, collection: Collection<'d>) -> List<'d> {
-        let buffer_len_max =
-            if self.settings.has_list_buffers { self.settings.leaf_len_max } else { 0 };
-        List { collection, buffer_len_max }
+        List { collection, buffer_len_max: self.settings.leaf_len_max }
     }
 
     /// Stores the changes of a list, if it has any.
@@ -185,7 +183,7 @@ impl<'d> List<'d> {
     /// Moves elements of the tree's outermost leaf into an empty buffer, if several fit.
     fn refill(&mut self, end: End) {
         let tree = &self.collection.main;
-        if !tree.has_pages() || self.buffer_len_max == 0 {
+        if !tree.has_pages() {
             return;
         }
         let leaf_count = tree.leaf_count_at(if end == End::Left { 0 } else { tree.len() });

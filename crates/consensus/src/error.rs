@@ -1,5 +1,7 @@
 //! Why a node cannot start, or must end.
 
+use cluster::Level;
+
 /// Why a node ends.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stop {
@@ -19,6 +21,9 @@ pub enum Stop {
         /// The index that the node had confirmed.
         known: u64,
     },
+    /// This process runs an older program, and the cluster's format level is too low (R155).
+    #[error("{0} runs an older program, and the cluster is below {oldest}: {steps}", oldest = Level::OLDEST, steps = Level::UPGRADE_STEPS)]
+    OldPrograms(String),
     /// A committed entry cannot be applied.
     #[error("entry {index} of the ECS's log is invalid: {why}; see `ecs rebuild`")]
     Entry {

@@ -42,13 +42,8 @@ pub enum Event {
         /// Whether the log is so long that a snapshot should replace it.
         is_long: bool,
     },
-    /// A server has connected.
-    Connected {
-        /// A higher number than all before.
-        connection: ConnectionId,
-        /// Whether the server is older than version 0.1.4, and takes any node for the leader.
-        is_legacy: bool,
-    },
+    /// A server has connected. The number is higher than all before.
+    Connected(ConnectionId),
     /// A server's connection has ended.
     Closed(ConnectionId),
     /// A message of a server arrived.

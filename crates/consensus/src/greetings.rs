@@ -149,6 +149,10 @@ impl Node {
     }
 
     fn answer_hello(&mut self, from: NodeId, hello: Hello, is_new: bool) {
+        if hello.level < Level::OWN && self.is_outdated_with(from) {
+            let address = self.address_of(from).unwrap_or_default();
+            return self.stop(Stop::OldPrograms(format!("the ECS's node at {address}")));
+        }
         if let Some(asked) = &hello.asked {
             self.say_empty(from, asked.clone());
         }
@@ -164,6 +168,15 @@ impl Node {
         answer.into_iter().for_each(|answer| self.send(from, answer));
     }
 
+    /// Returns whether another node belongs to this group, and the group's map is outdated (R155).
+    /// An entry that is not applied yet may raise the level.
+    fn is_outdated_with(&self, other: NodeId) -> bool {
+        self.state().is_some_and(|state| {
+            let is_applied = state.index == self.raft.raft.raft_log.last_index();
+            is_applied && state.map.is_outdated() && state.members.contains(other)
+        })
+    }
+
     /// Returns why a node may not join.
     fn refusal(&self, hello: &Hello) -> Option<String> {
         let state = self.state()?;
@@ -171,12 +184,11 @@ impl Node {
         if let Some(why) = flag_refusal(&hello.flags, map.slot_count(), map.replica_count()) {
             return Some(why);
         }
+        let level = map.level().max(Level::OLDEST);
         let own = self.settings.address.parse::<SocketAddr>();
         let learners_seen = state.members.learners().all(|id| self.is_seen(self.now, id));
         Some(match () {
-            () if hello.level < state.map.level() => {
-                format!("the cluster has {}: upgrade this node", state.map.level())
-            }
+            () if hello.level < level => format!("the cluster has {level}: upgrade this node"),
             () if own.is_ok_and(|own| own.ip().is_unspecified()) => {
                 "the leader listens on all addresses; restart it with --advertise".into()
             }

@@ -48,8 +48,6 @@ pub(crate) struct Leader {
     /// The number of the last proof that came.
     proven: u64,
     pub(crate) removal: Option<Removal>,
-    /// When a server of an older version was last connected.
-    pub(crate) legacy_seen_at: Option<Time>,
 }
 
 /// An action that waits for an index and a proof.
@@ -93,10 +91,9 @@ impl Node {
             asked: (now.0, now),
             proven: now.0,
             removal: None,
-            legacy_seen_at: None,
         });
         self.coordinate(coordinator::Event::Tick);
-        for connection in self.servers.keys().copied().collect::<Vec<_>>() {
+        for connection in self.servers.clone() {
             self.coordinate(coordinator::Event::Connected(connection));
         }
         self.announce();
@@ -120,7 +117,7 @@ impl Node {
         self.actions.extend(leader.unproven.into_iter().map(|waiting| waiting.otherwise));
         self.actions.extend(leader.removal.map(Removal::give_up));
         if !mutant!("connections outlive a leadership") {
-            self.actions.extend(std::mem::take(&mut self.servers).into_keys().map(Action::Close));
+            self.actions.extend(std::mem::take(&mut self.servers).into_iter().map(Action::Close));
         }
     }
 
@@ -135,9 +132,6 @@ impl Node {
         }
         let (now, is_backlogged) = (self.now, self.is_backlogged());
         let Some(leader) = &mut self.leader else { return };
-        if self.servers.values().any(|is_legacy| *is_legacy) {
-            leader.legacy_seen_at = Some(now);
-        }
         if now.since(leader.ticked_at) >= COORDINATOR_TICK && !is_backlogged {
             leader.ticked_at = now;
             self.coordinate(coordinator::Event::Tick);

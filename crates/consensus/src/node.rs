@@ -34,8 +34,8 @@ pub struct Node {
     pub(crate) is_log_long: bool,
     /// `Some` while this node's coordinator runs.
     pub(crate) leader: Option<Leader>,
-    /// The connections of servers, and whether each is of an older version.
-    pub(crate) servers: BTreeMap<ConnectionId, bool>,
+    /// The connections of servers.
+    pub(crate) servers: BTreeSet<ConnectionId>,
     /// The other nodes that were heard, members or not.
     pub(crate) peers: BTreeMap<NodeId, Peer>,
     /// The addresses that a node without a group asks.
@@ -69,7 +69,7 @@ impl Node {
             serial,
             is_log_long: false,
             leader: None,
-            servers: BTreeMap::new(),
+            servers: BTreeSet::new(),
             peers: BTreeMap::new(),
             seeds: settings.join.iter().cloned().collect(),
             founding: Founding::new(now, &settings),
@@ -94,7 +94,7 @@ impl Node {
             Event::Tick => self.tick_coordinator(),
             Event::FromNode(message) => self.receive(*message),
             Event::Stored { is_long } => self.finish_write(is_long),
-            Event::Connected { connection, is_legacy } => self.connect(connection, is_legacy),
+            Event::Connected(connection) => self.connect(connection),
             Event::Closed(connection) => self.disconnect(connection),
             Event::Received(connection, message) => self.hear_server(connection, message),
             Event::ServerCluster(cluster) => self.note_server_cluster(cluster),

@@ -9,9 +9,7 @@
 //! | the leader is to go | it hands the leadership over first |
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use cluster::Time;
 use cluster::coordinator::{Answer, Ticket};
 
 use crate::event::{Action, Outcome};
@@ -21,10 +19,6 @@ use crate::state::Change;
 
 /// Committed entries that a learner may lack and still get a vote. It has them a moment later.
 const LAG_MAX: u64 = 8;
-
-/// How long a single node waits for older servers to connect, after its start or after it saw one.
-/// They try several times a second.
-const LEGACY_WAIT: Duration = Duration::from_millis(1500);
 
 /// An operator's command to remove a node.
 pub(crate) struct Removal {
@@ -131,8 +125,7 @@ impl Node {
         let mut away = members.learners().filter(|id| !self.is_seen(self.now, *id));
         let stale = away.find(|id| is_full || self.is_replaced(members, *id));
         let voters = self.wanted_voters(members, None);
-        let is_held = self.waits_for_legacy_servers(self.now);
-        let promote = (voters != members.voters && !is_held).then_some(NodeChange::Voters(voters));
+        let promote = (voters != members.voters).then_some(NodeChange::Voters(voters));
         stale.map(NodeChange::Forget).or(join.filter(|_| !is_full)).or(promote).map(Change::Nodes)
     }
 
@@ -181,15 +174,6 @@ impl Node {
     /// Returns how many committed entries a node lacks, as far as the leader knows.
     pub(crate) fn lag(&self, id: NodeId) -> u64 {
         self.raft.raft.raft_log.committed.saturating_sub(self.matched(id))
-    }
-
-    /// Returns whether a single voter may still have servers that a larger group would refuse.
-    pub(crate) fn waits_for_legacy_servers(&self, now: Time) -> bool {
-        let (Some(leader), Some(state)) = (&self.leader, self.state()) else { return false };
-        let start = (!state.map.known_servers().is_empty()).then_some(leader.since);
-        let is_recent =
-            leader.legacy_seen_at.or(start).is_some_and(|at| now.since(at) < LEGACY_WAIT);
-        state.members.has_single_voter() && (is_recent || self.servers.values().any(|it| *it))
     }
 
     /// Gives the leadership to the voter with the longest log. `raft` does not step down by itself.

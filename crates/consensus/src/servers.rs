@@ -8,42 +8,33 @@ use cluster::coordinator::{self, ConnectionId, Coordinator};
 use cluster::lines::{Announcement, Leadership};
 use cluster::{Level, ToEcs};
 
+use crate::error::Stop;
 use crate::event::Action;
 use crate::node::Node;
 
-/// Why an older server is refused: it could act on a deposed leader's word.
-const TOO_OLD: &str = "an ECS of several nodes needs servers of version 0.1.4 or later";
-
 impl Node {
-    pub(crate) fn connect(&mut self, connection: ConnectionId, is_legacy: bool) {
+    pub(crate) fn connect(&mut self, connection: ConnectionId) {
         let Some(state) = self.state().filter(|_| self.is_founded()) else {
-            return self.actions.push(match is_legacy {
-                true => Action::Refuse(connection, "this node has not joined the ECS yet"),
-                false => Action::AskCluster(connection),
-            });
+            return self.actions.push(Action::AskCluster(connection));
         };
-        if is_legacy && !state.members.has_single_voter() {
-            return self.actions.push(Action::Refuse(connection, TOO_OLD));
-        }
-        if is_legacy && self.leader.is_none() {
-            return self.actions.push(Action::Close(connection));
-        }
         self.actions.push(Action::Welcome(connection, state.welcome()));
-        let announcement = self.announcement().filter(|_| !is_legacy);
-        self.actions.extend(announcement.map(|it| Action::Announce(connection, it)));
-        self.servers.insert(connection, is_legacy);
+        self.actions.extend(self.announcement().map(|it| Action::Announce(connection, it)));
+        self.servers.insert(connection);
         self.coordinate(coordinator::Event::Connected(connection));
     }
 
     pub(crate) fn disconnect(&mut self, connection: ConnectionId) {
-        if self.servers.remove(&connection).is_some() {
+        if self.servers.remove(&connection) {
             self.coordinate(coordinator::Event::Closed(connection));
         }
     }
 
     pub(crate) fn hear_server(&mut self, connection: ConnectionId, message: ToEcs) {
-        if !self.servers.contains_key(&connection) {
+        if !self.servers.contains(&connection) {
             return;
+        }
+        if self.coordinator().is_some_and(|it| it.is_old_program(connection, message.server())) {
+            return self.stop(Stop::OldPrograms(format!("the server {}", message.server())));
         }
         let objection =
             |it: &Coordinator| it.objection(&message).or(it.level_objection(connection));
@@ -64,18 +55,12 @@ impl Node {
         }
     }
 
-    /// Tells all servers the state of the group, and refuses older ones if it has grown.
+    /// Tells all servers the state of the group.
     pub(crate) fn announce(&mut self) {
         let Some(announcement) = self.announcement() else { return };
-        let has_single_voter = self.members().is_some_and(|members| members.has_single_voter());
-        for (connection, is_legacy) in self.servers.clone() {
-            if !is_legacy {
-                self.actions.push(Action::Announce(connection, announcement.clone()));
-            } else if !has_single_voter {
-                self.disconnect(connection);
-                self.actions.push(Action::Refuse(connection, TOO_OLD));
-            }
-        }
+        let announce =
+            |connection: &ConnectionId| Action::Announce(*connection, announcement.clone());
+        self.actions.extend(self.servers.iter().map(announce));
     }
 
     fn announcement(&self) -> Option<Announcement> {

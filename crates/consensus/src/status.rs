@@ -134,11 +134,7 @@ impl Node {
             format!("the ECS's node at {address} is away: start it, or remove it with `kvclient cluster remove-node {id}`")
         });
         let mut hints: Vec<_> = away.collect();
-        let has_learners = members.learners().next().is_some();
-        let has_legacy = self.leader.as_ref().is_some_and(|it| it.legacy_seen_at.is_some());
-        if has_learners && has_legacy && self.waits_for_legacy_servers(now) {
-            hints.push("the ECS does not grow while servers before version 0.1.4 are connected: upgrade them".into());
-        } else if status.nodes.len() > 1 && status.spare_count == 0 {
+        if status.nodes.len() > 1 && status.spare_count == 0 {
             let advice = if hints.is_empty() { ": add a node with `ecs --join`" } else { "" };
             hints.push(format!("one more loss of a node of the ECS would stop decisions{advice}"));
         }

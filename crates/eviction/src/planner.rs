@@ -244,13 +244,8 @@ impl Planner {
     fn plan_refusal(&self, pool: Pool, plan: &mut Plan) {
         let excess_len = plan.excess_len(pool);
         let all = plan.totals.evictable(pool);
-        // Eviction cannot make room if the keys that it must keep are over the limit. A server of
-        // version 0.1.13 does not tell their size.
-        let has_sizes = self.counted_reports().all(|report| !report.expiring_lens.is_empty());
-        if excess_len > all.len
-            && (has_sizes || all.key_count == 0)
-            && !mutant!("no write refused over the limit")
-        {
+        // Eviction cannot make room if the keys that it must keep are over the limit.
+        if excess_len > all.len && !mutant!("no write refused over the limit") {
             plan.admissions.refused.0 |= pool.databases.0;
         }
     }

@@ -1,13 +1,12 @@
 //! The cursors of `SCAN`. They mean the same at every server, and after a restart.
 //!
 //! ```text
-//! in the order of the ring   | slot 12 | the next bits of a key's token 39 | 0 |
-//! by scan hashes             | slot 12 | scan hash 32 | 0x01 |
-//! the same, in short form    | slot 12 | scan hash 32 | 0b11 |
+//! the start of a slot    | slot 12 | 0 |
+//! inside a large slot    | slot 12 | scan hash 32 | 0x01 |
+//! either, in short form  | slot 12 | scan hash 32 | 0b11 |
 //! ```
 //!
-//! The start of a slot is a cursor of both orders. The second order needs format level 7 (R108). A
-//! cursor inside a slot shows its order, so a scan may run while the level rises.
+//! Any other number stands for the start of its slot (R108).
 //!
 //! From format level 9 on, clients get the *short form*. It is below 10^14, so Lua's `tostring` keeps
 //! all its digits (R152). No other cursor ends in its two bits. Servers use only the long forms.
@@ -41,25 +40,20 @@ pub const PAGE_KEY_COUNT_MIN: usize = 250;
 /// The order in which a cluster scans the keys of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ScanOrder {
-    /// Whether it is that of scan hashes.
-    pub is_by_hash: bool,
     /// The binary logarithm of the number of slots.
     pub slot_bits: u8,
 }
 
 impl ScanOrder {
-    /// The order on a full ring at the newest format level.
-    pub const NEWEST: Self = Self { is_by_hash: true, slot_bits: 12 };
+    /// The order on a full ring.
+    pub const FULL_RING: Self = Self { slot_bits: 12 };
 
     /// Returns the cursor of a name.
     #[must_use]
     pub fn cursor_of(self, name: &[u8]) -> u64 {
-        let cursor = ring_cursor_of(name);
-        if self.is_by_hash {
-            at_scan_hash(self.slot_start(cursor), ScanHash::of(name))
-        } else {
-            cursor
-        }
+        let position = token_of(name).0 >> (u128::BITS - CURSOR_BITS);
+        let slot_start = self.slot_start(u64::try_from(position).unwrap_or_default());
+        at_scan_hash(slot_start, ScanHash::of(name))
     }
 
     /// Returns the cursor at which the slot of a cursor begins.
@@ -69,28 +63,20 @@ impl ScanOrder {
         cursor >> inner_bits << inner_bits
     }
 
-    /// Returns a cursor as it is, or the start of its slot if it is one of the other order.
+    /// Returns a cursor as it is, or the start of its slot if it has no scan hash.
     #[must_use]
     pub fn adopt(self, cursor: u64) -> u64 {
         match scan_hash_in(cursor) {
-            Some(hash) if self.is_by_hash => at_scan_hash(self.slot_start(cursor), hash),
-            None if !self.is_by_hash => cursor,
-            _ => self.slot_start(cursor),
+            Some(hash) => at_scan_hash(self.slot_start(cursor), hash),
+            None => self.slot_start(cursor),
         }
     }
 
     /// Returns a cursor just behind the keys of another.
     #[must_use]
     pub fn after(self, cursor: u64) -> u64 {
-        if self.is_by_hash { (cursor | SCAN_HASH_MARK) + (1 << u8::BITS) } else { (cursor | 1) + 1 }
+        (cursor | SCAN_HASH_MARK) + (1 << u8::BITS)
     }
-}
-
-/// Returns the cursor of a name in the order of the ring.
-#[must_use]
-pub fn ring_cursor_of(name: &[u8]) -> u64 {
-    let cursor = u64::try_from(token_of(name).0 >> (u128::BITS - CURSOR_BITS)).unwrap_or_default();
-    cursor & !SCAN_HASH_MARK
 }
 
 /// Returns the cursor of a scan hash in the slot that another cursor begins, or has a scan hash of.
@@ -132,7 +118,7 @@ mod tests {
     fn the_short_form_has_14_digits_at_most_and_no_long_cursor_is_taken_for_one_r152() {
         let last = at_scan_hash((1 << CURSOR_BITS) - 1, ScanHash(u32::MAX));
         let names = (0..10_000).map(|number| format!("key{number}").into_bytes());
-        let hashed = names.clone().map(|name| ScanOrder::NEWEST.cursor_of(&name));
+        let hashed = names.clone().map(|name| ScanOrder::FULL_RING.cursor_of(&name));
         let starts = (0..4096).map(|slot| slot * (INNER_MASK + 1));
         for cursor in hashed.chain(starts).chain([last]) {
             assert!(to_short(cursor) < 10_u64.pow(14));

@@ -21,7 +21,6 @@
 //! | `feed/` | keyspace notifications: their setting, their way to all servers, and expiry |
 //! | `cache/` | evicts keys, holds up writes at a limit, and finds hot keys |
 //! | `metrics/` | counts and times, and what operators can ask |
-//! | `compat/` | released functions that the servers no longer call |
 //!
 //! A [`Node`] holds them together. `clock` is the clock of leases, and [`wall_clock`] the time of
 //! day. `simulation` lets the simulator replace both, and decide which thread runs.
@@ -31,7 +30,6 @@ extern crate mutant;
 
 mod cache;
 mod clock;
-mod compat;
 mod ecs;
 mod feed;
 mod history;
@@ -47,9 +45,8 @@ mod storage;
 pub mod wall_clock;
 
 pub use cache::hot_keys::HotKey;
-pub use compat::routable::Routable;
-pub use compat::{Batch, Outcome};
 pub use ecs::address::EcsAddress;
+pub use ecs::old_programs::find_old_node;
 #[doc(inline)]
 pub use ecs::standalone::highest_epoch;
 pub use feed::Subscribers;

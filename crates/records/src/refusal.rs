@@ -30,10 +30,8 @@ pub enum Refusal {
     /// The update uses keys of other slots or takes long, so it must run as a transaction. No earlier
     /// try of it has been executed, or will be.
     NeedsLocks,
-    /// The update uses keys of several slots, and not all servers know transactions.
+    /// The update uses keys of several slots, and its run cannot leave for a batch.
     CrossSlot,
-    /// The update uses more than `KEY_COUNT_MAX` keys.
-    TooManyKeys,
     /// The update changes more than `CHANGES_LEN_MAX` bytes.
     TooManyBytes,
     /// Long work that makes progress has a key, or a drain waits for a merge: try again until then.

@@ -13,11 +13,7 @@ use names::{Numbering, PagedString, Pinned};
 use resp::{Arg, Protocol, Writer, parse_integer};
 
 use crate::base::change::Change;
-use crate::base::digits::Digits;
-use crate::base::failure::{
-    Failure, NO_APPLICATIONS, NO_CONDITIONS, NO_MESSAGES, NO_NEWER_COMMANDS, NO_REDIS_74,
-    NO_SUCH_DATABASE, Outcome, too_long,
-};
+use crate::base::failure::{Failure, NO_SUCH_DATABASE, Outcome, too_long};
 use crate::base::flag::{Flag, Group};
 use crate::base::key_indexes::KeyIndexes;
 use crate::base::run_time::RunTime;
@@ -50,40 +46,8 @@ pub struct CallContext {
     /// The databases that are pinned, which decides the names of their keys (R105).
     #[doc(hidden)]
     pub pinned: Pinned,
-    /// Whether all servers know collections and databases (R48).
-    pub has_collections: bool,
     /// Most bytes of a collection's leaves. Tests use less, to get many levels.
     pub leaf_len_max: usize,
-    /// Whether all servers know staged and cut-off pages (R48).
-    #[doc(hidden)]
-    pub has_large_requests: bool,
-    /// Whether all servers know keyspace notifications and the commands of Redis 7.4 (R48).
-    #[doc(hidden)]
-    pub has_redis_74_commands: bool,
-    /// Whether all servers answer questions about their clients and subscribers (R48).
-    #[doc(hidden)]
-    pub has_peer_questions: bool,
-    /// Whether all servers know strings in pages (R48).
-    #[doc(hidden)]
-    pub has_paged_strings: bool,
-    /// Whether all servers know the buffers of lists (R48).
-    #[doc(hidden)]
-    pub has_list_buffers: bool,
-    /// Whether all servers know geo commands, and those of Redis 8 (R48).
-    #[doc(hidden)]
-    pub has_newer_commands: bool,
-    /// Whether all servers write numbers, and take blocking commands in scripts, as Redis 7.4 does.
-    #[doc(hidden)]
-    pub has_redis_74_replies: bool,
-    /// Whether all servers check the rights that a forwarded script brings (R107).
-    #[doc(hidden)]
-    pub has_forwarded_rights: bool,
-    /// Whether all servers know the commands and options that delete or set on a condition (R48).
-    #[doc(hidden)]
-    pub has_conditions: bool,
-    /// Whether all servers know applications (R48).
-    #[doc(hidden)]
-    pub has_applications: bool,
     /// Whether all servers know the cursors that have at most 14 digits (R152).
     #[doc(hidden)]
     pub has_short_cursors: bool,
@@ -99,10 +63,6 @@ pub struct CallContext {
     /// A removal of so many whole pages leaves them to the sweep (R64).
     #[doc(hidden)]
     pub cut_count_min: u16,
-    /// Most bytes of the changes in one slot that are not staged. Only a cluster below format level 7
-    /// has a limit.
-    #[doc(hidden)]
-    pub slot_len_max: usize,
     /// The plain databases that have their own channels (R104).
     #[doc(hidden)]
     pub own_channels: OwnChannels,
@@ -116,12 +76,10 @@ pub struct CallContext {
     pub(crate) is_in_script: bool,
     /// Whether the connection has subscriptions in RESP2, so that it could take replies for messages.
     pub(crate) only_listens: bool,
-    /// Longest key and longest value in bytes.
-    pub(crate) key_len_max: usize,
+    /// The longest key in bytes.
+    pub key_len_max: usize,
+    /// The longest value in bytes.
     pub(crate) value_len_max: usize,
-    /// The longest key from format level 6 on.
-    #[doc(hidden)]
-    pub newer_key_len_max: usize,
     /// The commands that its client and its scripts can give.
     pub(crate) table: &'static Table,
 }
@@ -140,25 +98,12 @@ impl CallContext {
             settings_revision: 0,
             pinned: Pinned::NONE,
 
-            // A single server has all that any format level allows.
-            has_collections: true,
             leaf_len_max: LEAF_LEN_MAX,
-            has_large_requests: true,
-            has_redis_74_commands: true,
-            has_peer_questions: true,
-            has_paged_strings: true,
-            has_list_buffers: true,
-            has_newer_commands: true,
-            has_redis_74_replies: true,
-            has_forwarded_rights: true,
-            has_conditions: true,
-            has_applications: true,
             has_short_cursors: true,
-            scan_order: ScanOrder::NEWEST,
+            scan_order: ScanOrder::FULL_RING,
             chunk_len: CHUNK_LEN,
             plain_len_max: PLAIN_LEN_MAX,
             cut_count_min: CUT_COUNT_MIN,
-            slot_len_max: usize::MAX,
             own_channels: OwnChannels::NONE,
 
             // The connection fills in its own facts.
@@ -169,15 +114,8 @@ impl CallContext {
             only_listens: false,
             key_len_max,
             value_len_max,
-            newer_key_len_max: key_len_max,
             table,
         }
-    }
-
-    /// Allows the keys of format level 6.
-    #[doc(hidden)]
-    pub fn allow_longer_keys(&mut self) {
-        self.key_len_max = self.newer_key_len_max;
     }
 
     /// Returns whether it allows all that any format level does.
@@ -185,7 +123,7 @@ impl CallContext {
     #[must_use]
     #[inline]
     pub fn is_at_newest_level(&self) -> bool {
-        self.has_applications && self.has_short_cursors
+        self.has_short_cursors
     }
 
     /// Returns it for another protocol.
@@ -218,35 +156,6 @@ impl CallContext {
         current.filter(|current| current.is_live_at(self.now_ms))
     }
 
-    /// Checks that no server is too old for the commands of Redis 7.4 (R48).
-    ///
-    /// # Errors
-    /// One is, which refuses the whole request.
-    #[doc(hidden)]
-    pub fn check_redis_74_commands(&self) -> Outcome<()> {
-        if self.has_redis_74_commands { Ok(()) } else { Err(NO_REDIS_74) }
-    }
-
-    /// Checks that no server is too old for geo commands, and those of Redis 8 (R48).
-    pub(crate) fn check_newer_commands(&self) -> Outcome<()> {
-        if self.has_newer_commands { Ok(()) } else { Err(NO_NEWER_COMMANDS) }
-    }
-
-    /// Returns the version of Redis whose commands all servers have. Clients choose theirs by it.
-    pub(crate) fn redis_version(&self) -> &'static str {
-        if self.has_redis_74_commands { "7.4.7" } else { "7.0.15" }
-    }
-
-    /// Returns how scores and the numbers of scripts are written.
-    pub(crate) fn digits(&self) -> Digits {
-        if self.has_redis_74_replies { Digits::Shortest } else { Digits::Seventeen }
-    }
-
-    /// Checks that no server is too old for collections and databases.
-    pub(crate) fn check_level(&self) -> Outcome<()> {
-        collections::check_level(self.has_collections)
-    }
-
     /// Returns the settings by which collections are opened, without counting hits.
     #[inline]
     pub(crate) fn for_collections(&self) -> Settings {
@@ -255,9 +164,6 @@ impl CallContext {
             database: self.database,
             pinned: self.pinned,
             note_hit: None,
-            has_collections: self.has_collections,
-            has_cuts: self.has_large_requests,
-            has_list_buffers: self.has_list_buffers,
             leaf_len_max: self.leaf_len_max,
             chunk_len: self.chunk_len,
             cut_count_min: self.cut_count_min,
@@ -266,7 +172,7 @@ impl CallContext {
 
     /// Returns whether an edit that leaves a string of this length moves it into pages.
     pub(crate) fn converts_string_of(&self, len: usize) -> bool {
-        self.has_paged_strings && len > self.plain_len_max.into()
+        len > self.plain_len_max.into()
     }
 
     /// Returns the subscriptions of a kind that its messages reach.
@@ -286,7 +192,6 @@ impl CallContext {
 
     /// Checks that a channel or a pattern can be used. Matching takes the product of their lengths.
     pub(crate) fn check_channel(&self, name: &[u8]) -> Outcome<()> {
-        self.check_messages()?;
         match name.len() {
             len if len > self.key_len_max => {
                 Err(format!("ERR a channel or pattern has at most {} bytes", self.key_len_max)
@@ -299,14 +204,8 @@ impl CallContext {
         }
     }
 
-    /// Checks that no server is too old for messages (R48).
-    pub(crate) fn check_messages(&self) -> Outcome<()> {
-        if self.has_collections { Ok(()) } else { Err(NO_MESSAGES) }
-    }
-
     pub(crate) fn check_key_len(&self, key: &[u8]) -> Outcome<()> {
         match key.len() {
-            0 if !self.has_redis_74_replies => Err("ERR a key has at least one byte".into()),
             _ if bitcask::reserved::is_reserved(key) && !mutant!("a client writes a page") => {
                 Err("ERR this key is reserved for the servers".into())
             }
@@ -410,14 +309,10 @@ impl<'a> Call<'a> {
     /// Returns the stored database that an argument names by the client's number.
     pub(crate) fn database(&self, index: usize) -> Outcome<u8> {
         let number = u8::try_from(self.small_integer(index)?).ok();
-        match number.and_then(|number| self.cx.numbering.stored(number)) {
-            Some(0) => Ok(0),
-            Some(stored) => self.cx.check_level().map(|()| stored),
-            None => Err(NO_SUCH_DATABASE),
-        }
+        number.and_then(|number| self.cx.numbering.stored(number)).ok_or(NO_SUCH_DATABASE)
     }
 
-    /// Returns the stored databases that its arguments name, whatever the format level.
+    /// Returns the stored databases that its arguments name.
     pub(crate) fn named_databases(&self) -> impl Iterator<Item = u8> {
         let indexes =
             self.command.names_database.into_iter().flat_map(move |is_at| {
@@ -478,15 +373,10 @@ impl<'a> Call<'a> {
         self.source().len() + self.args_from(2).iter().map(|arg| arg.len()).sum::<usize>()
     }
 
-    /// Returns the bytes that the call has for itself. All calls of a script share its source,
-    /// unless each is forwarded with it, as below format level 7 (R107).
+    /// Returns the bytes that the call has for itself. All calls of a script share its source (R107).
     #[inline]
     pub(crate) fn unshared_len(&self) -> usize {
-        if self.cx.has_forwarded_rights {
-            self.args_from(1).iter().map(|arg| arg.len()).sum()
-        } else {
-            self.byte_len()
-        }
+        self.args_from(1).iter().map(|arg| arg.len()).sum()
     }
 
     /// Returns about how many elements of collections its arguments hold.
@@ -532,33 +422,6 @@ impl<'a> Call<'a> {
         self.command.key_indexes(self.args.len()).followed_by(more, step)
     }
 
-    /// Returns whether all servers know what format level 6 adds (R48).
-    #[doc(hidden)]
-    #[must_use]
-    #[inline]
-    pub fn has_newer_commands(&self) -> bool {
-        self.cx.has_newer_commands
-    }
-
-    /// Checks that all servers know its command (R48).
-    #[inline]
-    pub(crate) fn check_level(&self) -> Outcome<()> {
-        let newer = [Flag::ManagesApplications, Flag::Conditional, Flag::Newer, Flag::NeedsRedis74];
-        if !self.command.is_any(&newer) {
-            return Ok(());
-        }
-        if self.command.is(Flag::ManagesApplications) && !self.cx.has_applications {
-            return Err(NO_APPLICATIONS);
-        }
-        if self.command.is(Flag::Conditional) && !self.cx.has_conditions {
-            return Err(NO_CONDITIONS);
-        }
-        if self.command.is(Flag::Newer) {
-            self.cx.check_newer_commands()?;
-        }
-        if self.command.is(Flag::NeedsRedis74) { self.cx.check_redis_74_commands() } else { Ok(()) }
-    }
-
     /// Checks the lengths of keys and of all other arguments, wherever the command comes from.
     pub(crate) fn check_lengths(&self) -> Outcome<()> {
         let CallContext { key_len_max, value_len_max, .. } = self.cx;
@@ -570,7 +433,7 @@ impl<'a> Call<'a> {
         match self.args.iter().all(|arg| arg.len() <= value_len_max.max(key_len_max)) {
             true => Ok(()),
             // A payload holds a whole collection. Its elements are checked when they are read.
-            false if self.command.is(Flag::Unpacks) && self.cx.has_newer_commands => Ok(()),
+            false if self.command.is(Flag::Unpacks) => Ok(()),
             false => Err(too_long("value", value_len_max)),
         }
     }

@@ -15,7 +15,7 @@
 //!
 //! | floor | where | what it does |
 //! |---|---|---|
-//! | 7 | `compat/`, `simulation` | released interfaces that no request of a server passes; what the simulator needs |
+//! | 7 | `simulation` | what the simulator needs |
 //! | 6 | `entry/` | takes the commands of clients and the requests of other servers |
 //! | | `copies/` | reads keys for a backup; the commands with which an import or a restore stores them |
 //! | 5 | `server_commands/` | the commands about a connection, a server or the cluster |
@@ -52,7 +52,6 @@ pub mod cache;
 mod call;
 mod command;
 mod commands;
-mod compat;
 mod connection;
 mod copies;
 mod counts;
@@ -88,9 +87,6 @@ pub use base::run_time::RunTime;
 pub use call::{Call, CallContext};
 pub use collections::{PresentValue, Written};
 pub use command::{Command, Merge, Wait};
-pub use compat::Current;
-pub use compat::records::Records;
-pub use compat::server::Server;
 pub use connection::clients::Endpoints;
 pub use connection::permissions::NO_LOGIN;
 pub use connection::session::Session;

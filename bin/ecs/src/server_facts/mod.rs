@@ -134,8 +134,6 @@ fn aside_folders(info: &Info) -> Vec<AsideFolder> {
 fn program(info: &Info) -> Option<String> {
     let commit = info.get("commit").filter(|commit| *commit != "unknown");
     Some(match (info.get("version")?.as_str(), commit) {
-        // Version 0.1.1 calls itself 0.1.0, and was the first with users.
-        ("0.1.0", _) if info.contains_key("authentication") => "0.1.1".to_owned(),
         (version, Some(commit)) => format!("{version} ({commit})"),
         (version, None) => version.to_owned(),
     })

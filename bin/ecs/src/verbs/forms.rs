@@ -4,7 +4,6 @@ use std::thread;
 use std::time::Duration;
 
 use cluster::coordinator::{Answer, Command, FormRefusal};
-use cluster::{Feature, Level};
 use names::{DATABASE_COUNT, Form, STORED_DATABASE_COUNT};
 
 use super::decide;
@@ -28,18 +27,10 @@ pub(super) fn answer(host: &Host, verb: &str, word: &str, form: Form) -> Reply {
 
 /// Changes the form. Returns why the database keeps its old one, if it does.
 fn change(host: &Host, database: u8, form: Form) -> Result<Option<String>, Unanswered> {
-    let (level, forms, servers) =
-        host.look(WAIT_MAX, |_, it, now| (it.map().level(), it.map().forms(), it.witnesses(now)))?;
+    let (forms, servers) =
+        host.look(WAIT_MAX, |_, it, now| (it.map().forms(), it.witnesses(now)))?;
     if forms.closed.is_none() && forms.pinned.form_of(database) == form {
         return Ok(None);
-    }
-    let feature = Feature::of_pinning(database);
-    if !level.allows(feature) {
-        let needed = Level::needed_for(feature).0;
-        return Ok(Some(format!(
-            "this needs format level {needed}, and the cluster has level {}",
-            level.0
-        )));
     }
 
     // Closing would hold up the application of a database in use, so a rough count comes first.

@@ -17,7 +17,7 @@ use cluster::coordinator::elastic::By;
 use cluster::coordinator::{
     Answer, Command, Coordinator, Event, Loss, Plan, PlannedCommand, Preference, WholeMap,
 };
-use cluster::{Level, Map, ServerId, Time};
+use cluster::{Map, ServerId, Time};
 use names::Form;
 use net::{Next, Replies};
 use protocol::{AUTH_SUCCESS, Credentials, Range, write_ranges};
@@ -76,7 +76,7 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
         ("force_complete", [server, "lose_data"]) => {
             command(host, verb, server, Command::ForceComplete)?
         }
-        ("discard", [server, "lose_data"]) => discard(host, server)?,
+        ("discard", [server, "lose_data"]) => command(host, "discard", server, Command::Discard)?,
         ("remove_node", [node]) => remove_node(host, node)?,
         ("spread", []) => spread::answer(host)?,
         ("raise_level", []) => outcome(verb, "", decide(host, Command::RaiseLevel)?),
@@ -191,20 +191,6 @@ fn command(host: &Host, verb: &str, server: &str, what: fn(ServerId) -> Command)
         ),
         (_, answer) => outcome(verb, &id.to_string(), answer),
     })
-}
-
-/// Has `server` replace its copies of the slots in which it differs from others.
-fn discard(host: &Host, server: &str) -> Reply {
-    let level = host.look(WAIT_MAX, |_, it, _| it.map().level())?;
-    if level < Level::COPY_MARKS {
-        return Ok(format!(
-            "discard_error {} this needs format level {}, and the cluster has level {}",
-            printable(server),
-            Level::COPY_MARKS.0,
-            level.0
-        ));
-    }
-    command(host, "discard", server, Command::Discard)
 }
 
 fn remove_node(host: &Host, name: &str) -> Reply {

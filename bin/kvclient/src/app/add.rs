@@ -17,8 +17,6 @@ use transfer::connections::redis_connection::RedisConnection;
 
 const WITHOUT_USERS: &str = "the servers ask for no login, so anybody who reaches them may change or enter any application: applications are safe only from accidents until the servers have --users";
 
-const OLD_BACKUPS: &str = "the servers now refuse the backups of a kvclient before 0.1.15, which would lack the keys of applications";
-
 const SHARED_CHANNELS: &str = "the clients of the adopted databases, also those with the old address, no longer share channels with other databases";
 
 /// An application whose password is stored.
@@ -109,7 +107,6 @@ fn add_new(
             "{name} exists already; `app set {name}` changes it, and `app password {name}` prints its address with a new password"
         ))));
     }
-    let is_first = admin.list()?.iter().all(|other| other.name == name);
     let mut steps = || -> Result<_, Answer> {
         forms::prepare(admin, name, options, present)?;
         // Nothing may fail between storing a new password and printing it.
@@ -130,7 +127,6 @@ fn add_new(
     report.add_address(name, &addresses, stored.new_password.as_deref());
     let notes = [
         (admin.client.config().credentials.is_none(), WITHOUT_USERS),
-        (is_first, OLD_BACKUPS),
         (options.adopted.is_some(), SHARED_CHANNELS),
     ];
     report.notes.extend(notes.iter().filter(|(holds, _)| *holds).map(|(_, it)| (*it).to_owned()));

@@ -201,9 +201,6 @@ pub(crate) fn answer(client: &mut Client, args: &CacheArgs) -> Answer {
             }
             Err(answer) => answer,
         },
-        Err(error) if error.to_string().starts_with("ERR unknown command") => {
-            Answer::failed(exit_status::Status::Refused, "eviction needs Ringcask 0.1.13 or later")
-        }
         Err(error) => Answer::failed(exit_status::Status::Refused, printable(&error.to_string())),
     }
 }

@@ -7,7 +7,6 @@
 //! The ECS gets the id of the server that was shown, so an address cannot come to mean another.
 
 use client::Coordinator;
-use cluster::Level;
 use cluster::coordinator::{self, Difference, ServerStatus};
 
 use super::confirmation::confirm;
@@ -23,14 +22,6 @@ pub(super) fn run(
     is_agreed: bool,
 ) -> Result<Answer, Answer> {
     let status: coordinator::Status = request_json(coordinator, "status")?;
-    // An older ECS has a lower level too.
-    if status.level < Some(Level::COPY_MARKS) {
-        let message = format!(
-            "this needs format level {}: upgrade all servers and the ECS, and run `cluster raise-level` if the level is held",
-            Level::COPY_MARKS.0
-        );
-        return Err(Answer::failed(Status::Refused, message));
-    }
     let server = find_server(&status, name)?;
     let address = printable(&server.address);
     let is_involved = |it: &&Difference| it.server == server.id || it.primary == server.id;

@@ -132,23 +132,16 @@ fn versions(status: &Status) -> Vec<String> {
 
 /// Returns what keeps the format level from rising, if anything does.
 fn level_obstacles(status: &Status) -> Vec<String> {
-    let waiting = match status.level {
-        None | Some(Level::BASE) => "transactions over several slots",
-        Some(Level::TRANSACTIONS) => "collections and databases",
-        Some(Level::COLLECTIONS) => "zones",
-        Some(Level::ZONES) => "large transactions and drains of full disks",
-        Some(Level::BACKLOGS) => "keyspace notifications and expiring fields",
-        Some(Level::EVENTS) => "repairs of single records, eviction and newer commands",
-        Some(Level::REPAIRS) => "checks for old images of a disk and marks of copies that differ",
-        Some(Level::COPY_MARKS) => {
-            "reports of waiting slots and the setting aside of losing copies"
-        }
-        // The ECS is newer than this program.
-        Some(_) => "new features",
+    if status.level_obstacles.is_empty() {
+        return Vec::new();
+    }
+    let head = if status.level < Some(Level::OLDEST) {
+        "the cluster serves nothing until its format level is raised:"
+    } else {
+        "new features wait for a higher format level:"
     };
-    let head = format!("{waiting} wait for a higher format level:");
     let obstacles = status.level_obstacles.iter().map(|it| format!("  {}", printable(it)));
-    std::iter::once(head).chain(obstacles).filter(|_| !status.level_obstacles.is_empty()).collect()
+    std::iter::once(head.to_owned()).chain(obstacles).collect()
 }
 
 /// Returns whether a server was taken off the ring, has handed over all its slots, and has stopped.
@@ -288,8 +281,7 @@ fn copies_line(status: &Status) -> String {
     let (slots, wanted) = (&status.slots, copies(status.replica_count));
     let (all, server_count) = (count(status.slot_count, "slot"), status.ring_server_count());
     let is_small = server_count < status.replica_count;
-    // Before version 0.1.2 the ECS compared with what the ring can hold.
-    let short = slots.short_of_copies.max(if is_small { slots.complete } else { 0 });
+    let short = slots.short_of_copies;
     let moving = usize::from(status.slot_count).saturating_sub(slots.complete);
     let mut line = match short {
         0 if moving == 0 => format!("all {all} have their {wanted}"),

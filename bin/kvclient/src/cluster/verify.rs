@@ -70,8 +70,7 @@ pub(super) fn run(args: &ClusterArgs, session: &mut Session) -> Result<Answer, A
             return Err(Answer::failed(Status::Refused, "interrupted; the servers go on checking"));
         }
         let reports = || checks.iter().flat_map(|check| &check.report);
-        let left_count: usize =
-            reports().flat_map(|it| &it.comparison).map(|it| it.left.len()).sum();
+        let left_count: usize = reports().map(|it| it.comparison.left.len()).sum();
         bar.set_message(format!("{} to compare; scrubbing", show::count(left_count, "replica")));
         bar.set_length(reports().map(|report| report.total_bytes).sum());
         bar.set_position(reports().map(|report| report.read_bytes).sum());
@@ -122,12 +121,7 @@ fn ask(link: &mut Coordinator, step: &str) -> Result<VerifyReport, String> {
     let reply = link.ask(&format!("verify {step}")).map_err(|error| explain(&error))?;
     let json = reply.strip_prefix("verify_success ");
     json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(|| {
-        match reply.strip_prefix("error ") {
-            Some(why) if !why.contains("unknown request") => {
-                format!("it refused: {}", printable(why))
-            }
-            _ => "this needs version 0.1.13 or later".to_owned(),
-        }
+        format!("it refused: {}", printable(reply.strip_prefix("error ").unwrap_or(&reply)))
     })
 }
 
@@ -155,15 +149,14 @@ impl Check {
 
     fn has_ended(&self) -> bool {
         let Ok(report) = &self.report else { return true };
-        let is_at_work = report.damaged_files + report.damaged_records > 0
-            || report.comparison.as_ref().is_some_and(|comparison| !comparison.left.is_empty());
+        let is_at_work =
+            report.damaged_files + report.damaged_records > 0 || !report.comparison.left.is_empty();
         !report.is_reading && (!is_at_work || self.changed_at.elapsed() >= STANDSTILL_MAX)
     }
 
     /// Returns the addresses of the primaries from which the server differs, one for each slot.
     fn differing_primaries(&self) -> impl Iterator<Item = &String> {
-        let comparisons = self.report.iter().flat_map(|report| &report.comparison);
-        comparisons.flat_map(|comparison| comparison.differing.values())
+        self.report.iter().flat_map(|report| report.comparison.differing.values())
     }
 
     fn has_found(&self, difference: &Difference) -> bool {
@@ -174,8 +167,11 @@ impl Check {
     /// Returns what the server has done.
     fn summary(&self, report: &VerifyReport) -> String {
         let mut line = format!("read {}", HumanBytes(report.read_bytes));
-        if let Some(it) = report.comparison.as_ref().filter(|it| it.slot_count > 0) {
-            let count = it.slot_count.saturating_sub(it.left.len() + it.skipped.len());
+        let comparison = &report.comparison;
+        if comparison.slot_count > 0 {
+            let count = comparison
+                .slot_count
+                .saturating_sub(comparison.left.len() + comparison.skipped.len());
             line += &format!(", compared {}", show::count(count, "slot"));
         }
         let found_count = report.damage_found.saturating_sub(self.before.damage_found);
@@ -205,12 +201,7 @@ fn problems(report: &VerifyReport) -> Vec<String> {
             show::count(report.skipped_files, "file")
         ));
     }
-    let Some(comparison) = &report.comparison else {
-        lines.push(
-            "not compared: that needs format level 6, so upgrade all servers and the ECS".into(),
-        );
-        return lines;
-    };
+    let comparison = &report.comparison;
     let primaries: BTreeSet<&String> = comparison.differing.values().collect();
     for primary in primaries {
         let slots =

@@ -4,10 +4,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use client::Client;
-use cluster::Level;
 use indicatif::HumanBytes;
 
-use super::copy_without_cut;
+use super::copy_standalone;
 use crate::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::progress;
@@ -19,7 +18,7 @@ use transfer::sources::cluster::linked_copies::{LinkedCopies, path_in};
 
 /// When a backup began.
 #[derive(Clone, Copy)]
-pub(super) struct Beginning {
+struct Beginning {
     time: End,
     instant: Instant,
 }
@@ -30,8 +29,10 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     let sign = progress::bar(progress::WAIT, "the servers are copying their data", None);
     sign.enable_steady_tick(Duration::from_millis(100));
     let began = Beginning { time: End::after(Duration::ZERO), instant: Instant::now() };
-    if !has_transactions(&client.info()?) {
-        return copy_without_cut::run(client, folder, began);
+    let info = server_info::fetch(client).map_err(refused)?;
+    // Only a cluster has a format level.
+    if server_info::figure::<u8>(&info, "format_level").is_none() {
+        return finish(folder, began, vec![copy_standalone::copy(client, folder, &info)?], &[]);
     }
 
     let mut copies = LinkedCopies::of_all(client, folder).map_err(refused)?;
@@ -60,13 +61,8 @@ fn check(folder: &str) -> Result<(), Answer> {
     Ok(())
 }
 
-/// Returns whether a server's `info` says that its cluster has transactions.
-pub(super) fn has_transactions(info: &[(String, String)]) -> bool {
-    server_info::figure(info, "format_level").map(Level) >= Some(Level::TRANSACTIONS)
-}
-
 /// Writes the list of a whole backup's copies, and returns its report.
-pub(super) fn finish(
+fn finish(
     folder: &str,
     began: Beginning,
     copies: Vec<ServerCopy>,
@@ -81,7 +77,7 @@ pub(super) fn finish(
     let manifest = Manifest::new(began.time.to_string(), ended_at.to_string(), copies);
     manifest.write(Path::new(folder)).map_err(|error| {
         refused(format!(
-            "the servers have made their copies, but {folder}/{NAME} cannot be written on this machine: {error}. Only copies of version 0.1.2 or later can be restored without it"
+            "the servers have made their copies, but {folder}/{NAME} cannot be written on this machine: {error}. The copies can be restored without it"
         ))
     })?;
     let ms = began.instant.elapsed().as_millis();

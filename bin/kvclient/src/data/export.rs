@@ -203,9 +203,6 @@ fn misuse(args: &ExportArgs, form: Form<'_>) -> Option<&'static str> {
 /// Returns what an export is known to lack before any key is read.
 fn foresee(client: &mut Client, form: Form<'_>) -> io::Result<Written> {
     let mut foreseen = Written::default();
-    if !server_info::knows_collections(&client.info().map_err(io::Error::other)?) {
-        return Ok(foreseen);
-    }
     // A cluster that has lost slots may not tell, and must still give the keys that it has.
     let mut add = |what: &str, found: io::Result<Vec<Omission>>| match found {
         Ok(omissions) => foreseen.omissions.extend(omissions),
@@ -374,12 +371,10 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
         return export_dump::to_pipe(client, output, form);
     }
     // The server's number of keys is good enough for the length of the progress bar.
-    let info = client.info().map_err(io::Error::other)?;
+    let info = server_info::fetch(client).map_err(io::Error::other)?;
     // The limits may have been lowered since a key was stored.
     client.set_limits(server_info::CEILINGS);
-    let has_pieces = server_info::knows_collections(&info);
-    let mut moves =
-        if has_pieces { Unfinished::find(client, form.scope) } else { Unfinished::default() };
+    let mut moves = Unfinished::find(client, form.scope);
     let output = BufWriter::with_capacity(WRITE_LEN, output);
     let mut output = EntryWriter::new(output, form.format, form.extras())?;
     let is_plain = form.scope.name().is_none();
@@ -391,14 +386,11 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
     };
     let progress = progress::bar(progress::RECORDS, "exporting", Some(key_count));
     let mut written = Written::default();
-    if is_plain && (!has_pieces || !is_denied_database_0(client)) {
-        let mut extras = form.extras();
-        // The first versions have no times to live, and no protocol in which to ask for them.
-        extras.has_ends &= has_pieces || server_info::has_expiring_values(client) == Some(true);
-        let details = Details::open(client, extras)?;
+    if is_plain && !is_denied_database_0(client) {
+        let details = Details::open(client, form.extras())?;
         written = export_strings(client, &mut output, form, details, &mut moves, &progress)?;
     }
-    if has_pieces && (!is_plain || form.wants(Omittable::OtherKeys)) {
+    if !is_plain || form.wants(Omittable::OtherKeys) {
         export_pieces(client, &mut output, form, &mut moves, &mut written, &progress)?;
     }
     written.notes = moves.notes_of_export();
@@ -422,8 +414,6 @@ fn usable_databases(connection: &mut RedisConnection, scope: &Scope) -> io::Resu
     for database in 0..scope.database_count() {
         match connection.select(database.into()) {
             Err(error) if error.to_string().starts_with("NOPERM") => continue,
-            // A cluster at a low format level has only database 0.
-            Err(error) if error.kind() == io::ErrorKind::Other => break,
             selected => selected?,
         }
         match connection.key_count() {

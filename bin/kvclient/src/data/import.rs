@@ -20,7 +20,6 @@ use transfer::writer::store::{Rules, store};
 
 use super::dry_run;
 use super::follow::FollowArgs;
-use crate::answer;
 
 /// The arguments of `import`.
 #[derive(Clone, Debug, clap::Args)]
@@ -66,16 +65,15 @@ pub(crate) fn show(
 
 /// Stores the entries of a file, of standard input or of a Redis.
 pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> {
-    let adopted = server_info::adopt_limits(client);
-    let Ok(has_pieces) = adopted.inspect_err(|error| complain(&answer::explain(error))) else {
+    if let Err(why) = server_info::adopt_limits(client) {
+        complain(&why);
         return Ok(Status::Refused);
-    };
-    let clock = if has_pieces { Clock::beside(client) } else { Clock::LOCAL };
+    }
+    let clock = Clock::beside(client);
     let scope = args.redis.scope.clone();
     let routes = Routes::within(&scope);
     let mut origin = origin_of(args, client.config(), clock);
-    let mut admission =
-        if has_pieces { Admission::begin(client, &routes) } else { Admission::default() };
+    let mut admission = Admission::begin(client, &routes);
     if examine(client, &mut admission, &mut origin, args).is_none() {
         return Ok(Status::Refused);
     }
@@ -84,7 +82,7 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
     else {
         return Ok(Status::Refused);
     };
-    let moves = if has_pieces { Unfinished::find(client, &scope) } else { Unfinished::default() };
+    let moves = Unfinished::find(client, &scope);
     for note in
         moves.notes("Its keys do not expire; --finish --without-source ends it and keeps them")
     {
@@ -94,7 +92,6 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
         moves,
         from: args.from_line,
         keep_going: args.keep_going,
-        has_pieces,
         existing: Existing::Replace,
         clock,
         forecast,

@@ -5,7 +5,7 @@
 //!   import --follow, --finish        `follow`
 //!   export, backup --to              a cluster ──▶ a sink (`export`, `export_dump`, `pull`)
 //!   backup --follow                  `record` keeps a history; `restore_history` and `verify_history` read it
-//!   backup --cluster FOLDER          `copy_cluster` has each server copy its data to its own disk (`copy_without_cut`)
+//!   backup --cluster FOLDER          `copy_cluster` has each server copy its data to its own disk (`copy_standalone`)
 //!   backup FOLDER                    `copy_server` has one server do so
 //!   restore --cluster                a backup ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go
 //!   compare, verify                  `compare`, `verify_cluster`, `verify_file`
@@ -19,7 +19,7 @@ pub(crate) mod audit;
 pub(crate) mod compare;
 pub(crate) mod copy_cluster;
 pub(crate) mod copy_server;
-mod copy_without_cut;
+mod copy_standalone;
 mod details;
 mod dry_run;
 pub(crate) mod export;

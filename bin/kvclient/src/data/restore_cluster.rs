@@ -68,18 +68,17 @@ pub(crate) fn run(
     application: Option<&str>,
     selection: Selection,
 ) -> io::Result<Status> {
-    let has_pieces = match server_info::adopt_limits(client) {
-        Ok(has_pieces) => has_pieces,
-        Err(error) => return Ok(refuse(&answer::explain(&error))),
-    };
+    if let Err(why) = server_info::adopt_limits(client) {
+        return Ok(refuse(&why));
+    }
     let signals = &Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
-    let restore = Restore { path, from_part, application, selection, has_pieces, signals };
+    let restore = Restore { path, from_part, application, selection, signals };
     let Prepared { source, amount, rules, admission } = match restore.prepare(client) {
         Ok(prepared) => prepared,
         Err(why) => return Ok(refuse(&why)),
     };
     // The move may have come with an earlier part of this restore, so it is no reason to refuse.
-    for scope in rules.routes.scopes().iter().filter(|_| has_pieces) {
+    for scope in &rules.routes.scopes() {
         let moves = Unfinished::find(client, scope);
         for note in moves.notes("Only its follower should write to its databases") {
             complain(&note);
@@ -97,8 +96,6 @@ struct Restore<'a> {
     from_part: u64,
     application: Option<&'a str>,
     selection: Selection,
-    /// Whether the target knows collections and databases.
-    has_pieces: bool,
     signals: &'a Signals,
 }
 
@@ -135,15 +132,14 @@ impl Restore<'_> {
 
     /// Makes all checks, and only then adds the missing applications.
     fn prepare(&self, client: &mut Client) -> Result<Prepared, String> {
-        let Self { from_part, application, ref selection, has_pieces, .. } = *self;
+        let Self { from_part, application, ref selection, .. } = *self;
         let nothing = |why| format!("nothing was restored: {why}");
         let mut backup = self.open(client)?;
-        let present =
-            if has_pieces { applications_of(client).map_err(nothing)? } else { Vec::new() };
+        let present = applications_of(client).map_err(nothing)?;
         let contents = backup.contents.clone();
         let mut plan = Plan::new(contents, application, selection, &present).map_err(nothing)?;
         if selection.needs_empty_cluster() && from_part <= 1 {
-            check_targets_are_empty(client, &plan, has_pieces)?;
+            check_targets_are_empty(client, &plan)?;
         }
 
         // An application that is added gets the limit under which the backup had its keys.
@@ -160,9 +156,8 @@ impl Restore<'_> {
             moves: Unfinished::default(),
             from: from_part,
             keep_going: false,
-            has_pieces,
             existing: selection.existing(),
-            clock: if has_pieces { Clock::beside(client) } else { Clock::LOCAL },
+            clock: Clock::beside(client),
             forecast,
         };
         let source = Box::new(Selected::new(source, selection, &plan));
@@ -176,9 +171,6 @@ impl Restore<'_> {
         backup: &mut Backup,
         plan: &Plan,
     ) -> Result<Admission, String> {
-        if !self.has_pieces {
-            return Ok(Admission::default());
-        }
         let mut admission = Admission::begin(client, &plan.routes);
         admission.compare_with_backup(&backup.contents);
         if admission.needs_sizes() && !self.selection.accept_risks {
@@ -195,8 +187,7 @@ impl Restore<'_> {
     }
 }
 
-/// Returns the target's applications. An older server has none, and a user without `admin` is a
-/// plain client like any other.
+/// Returns the target's applications. A user without `admin` is a plain client like any other.
 fn applications_of(client: &mut Client) -> Result<Vec<Description>, String> {
     let listed = RedisConnection::beside(client).and_then(|mut own| scope::applications(&mut own));
     let listed = unless_refused(listed).map(Option::unwrap_or_default);
@@ -229,13 +220,9 @@ fn provide_applications(
 }
 
 /// Checks that the plain databases and the applications that get keys have none.
-fn check_targets_are_empty(
-    client: &mut Client,
-    plan: &Plan,
-    has_pieces: bool,
-) -> Result<(), String> {
+fn check_targets_are_empty(client: &mut Client, plan: &Plan) -> Result<(), String> {
     if plan.is_whole {
-        check_empty(client, has_pieces)?;
+        check_empty(client)?;
     }
     for Wanted { name, present, .. } in &plan.wanted {
         let Some(present) = present.clone().filter(|it| it.stage == Stage::Ready) else { continue };
@@ -321,10 +308,10 @@ fn open_folder(folder: &Path, from_part: u64) -> Result<Backup, String> {
 }
 
 /// Checks that databases 0 to 15 have no key.
-fn check_empty(client: &mut Client, has_databases: bool) -> Result<(), String> {
+fn check_empty(client: &mut Client) -> Result<(), String> {
     let first = client.entries().next().transpose().map_err(|error| answer::explain(&error))?;
     let mut has_data = first.is_some();
-    if has_databases && !has_data {
+    if !has_data {
         let counts = RedisConnection::beside(client).and_then(|mut own| own.key_counts());
         has_data = counts.map_err(|error| error.to_string())?.iter().any(|(_, count)| *count > 0);
     }

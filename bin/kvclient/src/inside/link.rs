@@ -122,9 +122,7 @@ impl Link {
 /// Returns an error of the command `APP` in words for the operator.
 pub(crate) fn explain(error: io::Error) -> io::Error {
     let text = error.to_string();
-    let message = if text.starts_with("ERR unknown command") {
-        "applications need Ringcask 0.1.15 or later on all servers".to_owned()
-    } else if text.starts_with("NOPERM") {
+    let message = if text.starts_with("NOPERM") {
         format!("{text}; this needs a user with the right `admin` for all databases")
     } else if let Some(why) = text.strip_prefix("ERR ") {
         why.to_owned()

@@ -15,7 +15,6 @@ use super::ring_planner::RingPlanner;
 use super::slot_changes::Life;
 use super::{check, full_disks, journal};
 use crate::map::Map;
-use crate::map::feature::Feature;
 use crate::map::level::Level;
 use crate::map::listed::Slot;
 use crate::map::slot_set::SlotSet;
@@ -158,7 +157,8 @@ impl Coordinator {
     }
 
     pub(super) fn with_map(settings: Settings, map: Map) -> Self {
-        let level_max = settings.level_max;
+        // The flag stays in people's units after an upgrade, so a level below the oldest holds that.
+        let level_max = settings.level_max.map(|level| level.max(Level::OLDEST));
         let ring_planner = RingPlanner::new(settings.slot_count, settings.token_count);
         let push_state = PushState { pushed_version: map.version(), next_server: ServerId(0) };
         let lost_copies = full_disks::possibly_lost_copies(&map);
@@ -208,8 +208,35 @@ impl Coordinator {
     /// Handles an event and appends the actions that follow from it. `now` must never go back.
     pub fn step(&mut self, now: Time, event: Event, actions: &mut Vec<Action>) {
         self.started_at.get_or_insert(now);
-        let (is_tick, version) = (event == Event::Tick, self.map.version());
-        let due = match event {
+        if self.map.is_outdated() {
+            return self.step_outdated(now, event, actions);
+        }
+        let is_tick = event == Event::Tick;
+        let version = self.map.version();
+        let due = self.handle(now, event, actions);
+        if is_tick
+            || self.map.version() > version
+            || matches!(due, Some(PendingReply::Registered { .. }))
+        {
+            self.follow_up(now, actions);
+        }
+        if is_tick {
+            self.reopen_database(now, actions);
+            self.forget_replaced(now, actions);
+            self.scale(now, actions);
+        }
+        self.send_reply(due, actions);
+        self.push_map(actions);
+    }
+
+    /// Handles an event, and returns the reply that is due after the decisions that follow from it.
+    pub(super) fn handle(
+        &mut self,
+        now: Time,
+        event: Event,
+        actions: &mut Vec<Action>,
+    ) -> Option<PendingReply> {
+        match event {
             Event::Tick => None,
             Event::Connected(connection) => {
                 self.peers.open(connection);
@@ -252,20 +279,7 @@ impl Coordinator {
             Event::Recover(ticket, surviving, number) => {
                 Some(PendingReply::Command(ticket, self.recover(now, &surviving, &number, actions)))
             }
-        };
-        if is_tick
-            || self.map.version() > version
-            || matches!(due, Some(PendingReply::Registered { .. }))
-        {
-            self.follow_up(now, actions);
         }
-        if is_tick {
-            self.reopen_database(now, actions);
-            self.forget_replaced(now, actions);
-            self.scale(now, actions);
-        }
-        self.send_reply(due, actions);
-        self.push_map(actions);
     }
 
     pub(super) fn receive(
@@ -348,9 +362,7 @@ impl Coordinator {
         for (id, slot) in &mut entry.delta.slots {
             let before = self.map.slot(*id);
             if slot.term > before.term {
-                if entry.delta.level.allows(Feature::History) {
-                    mark_changes::note_loss(before, slot, self.unvouched.contains(*id));
-                }
+                mark_changes::note_loss(before, slot, self.unvouched.contains(*id));
                 self.unvouched.remove(*id);
             }
         }

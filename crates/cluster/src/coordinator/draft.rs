@@ -10,7 +10,6 @@ use hashring::Ring;
 use super::departures::two_copies;
 use super::event::Entry;
 use super::mark_changes;
-use crate::map::feature::Feature;
 use crate::map::forms::Forms;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot};
@@ -95,9 +94,7 @@ impl<'a> Draft<'a> {
     /// Changes a slot, if `slot` is not `None`. Returns whether it did.
     pub(super) fn set_slot(&mut self, id: SlotId, kind: &'static str, slot: Option<Slot>) -> bool {
         let Some(mut slot) = slot else { return false };
-        if self.level.allows(Feature::CopyMarks) {
-            mark_changes::follow(self.map.slot(id), &mut slot);
-        }
+        mark_changes::follow(self.map.slot(id), &mut slot);
         let before = self.slots.insert(id, slot);
         assert!(before.is_none(), "a slot changes once in a decision");
         *self.counts.entry(kind).or_default() += 1;

@@ -16,7 +16,6 @@ use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::event::{Action, Answer};
 use super::slot_changes::Life;
-use crate::map::feature::Feature;
 use crate::map::forms::Forms;
 use crate::map::listed::Slot;
 use crate::types::{ServerId, Time, Version};
@@ -75,7 +74,6 @@ impl Coordinator {
         };
         if forms.closed.is_some()
             || database >= names::STORED_DATABASE_COUNT
-            || !self.map.allows(Feature::of_pinning(database))
             || !self.map.slots().all(|(_, slot)| can_count(slot))
         {
             return Answer::NotNow;
@@ -161,8 +159,7 @@ impl Coordinator {
     /// Pins the databases of `--pin` in the decision that founds the cluster, when no key exists.
     pub(super) fn draft_first_forms(&self, draft: &mut Draft<'_>) {
         let pinned = self.settings.pinned;
-        let is_allowed = |database| draft.level().allows(Feature::of_pinning(database));
-        if pinned != Pinned::NONE && pinned.iter().all(is_allowed) {
+        if pinned != Pinned::NONE {
             draft.set_forms(Forms { pinned, closed: None, change_count: 1 });
         }
     }
@@ -172,7 +169,7 @@ impl Coordinator {
         let database = self.settings.pinned.iter().next()?;
         (self.is_founded() && self.map.forms().change_count == 0).then(|| {
             format!(
-                "--pin had no effect, because the cluster began without it, with data, or below format level 7: \
+                "--pin had no effect, because the cluster began without it, or with data: \
                  run `kvclient cluster pin {database}`"
             )
         })

@@ -21,7 +21,6 @@ use super::coordinator_machine::Coordinator;
 use super::event::Action;
 use super::recover::runs;
 use super::slot_changes::Life;
-use crate::map::feature::Feature;
 use crate::map::json_ids;
 use crate::map::listed::Slot;
 use crate::message::FromEcs;
@@ -274,7 +273,6 @@ impl Coordinator {
         let connection = self.peers.get(server).and_then(|peer| peer.connection);
         if let Some(connection) = connection
             && !slots.is_empty()
-            && self.map.allows(Feature::WaitReports)
         {
             actions.push(Action::Note(format!(
                 "{server} has no room for its unfinished copies of {} slots, and is told to drop them",

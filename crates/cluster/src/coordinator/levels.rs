@@ -23,7 +23,7 @@ impl Coordinator {
     /// Returns why the server on a connection is refused, if it does not know the map's level.
     #[must_use]
     pub fn level_objection(&self, connection: ConnectionId) -> Option<Objection> {
-        let level = self.map.level();
+        let level = self.map.level().max(Level::OLDEST);
         (self.peers.level_of(connection) < level).then_some(Objection::OldProgram { level })
     }
 
@@ -37,10 +37,16 @@ impl Coordinator {
 
     /// Adds the highest common level to a decision, which may register a `newcomer`.
     pub(super) fn draft_level(&self, newcomer: Option<ServerId>, draft: &mut Draft<'_>) {
-        let level_max = self.storable_level.min(self.level_max.unwrap_or(Level::OWN));
+        let mut level_max = self.storable_level.min(self.level_max.unwrap_or(Level::OWN));
+        if self.map.known_servers().is_empty() {
+            // A new cluster waits for no node: it has no old data that one could misread.
+            level_max = level_max.max(Level::OLDEST);
+        }
         if level_max > self.map.level() {
             let servers = self.counted_servers().map(|(id, _)| id).chain(newcomer);
-            if let Some((level, server)) = servers.map(|id| (self.stated_level(id), id)).min() {
+            if let Some((level, server)) = servers.map(|id| (self.stated_level(id), id)).min()
+                && level.min(level_max) >= Level::OLDEST
+            {
                 draft.raise_level(level.min(level_max), server);
             }
         }
@@ -74,7 +80,9 @@ impl Coordinator {
     }
 
     fn counted_servers(&self) -> impl Iterator<Item = (ServerId, &Server)> {
-        let holds = |id| self.map.slots().any(|(_, slot)| slot.is_holder(id));
+        // Nobody takes over the slots of a server that leaves an outdated cluster (R155).
+        let holds =
+            |id| !self.map.is_outdated() && self.map.slots().any(|(_, slot)| slot.is_holder(id));
         let servers = self.map.known_servers().iter().map(|(id, server)| (*id, server));
         servers.filter(move |(id, server)| server.standing != Standing::Leaving || holds(*id))
     }

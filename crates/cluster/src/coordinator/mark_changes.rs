@@ -16,7 +16,6 @@ use std::cmp::Reverse;
 
 use super::slot_changes::{Life, raised, with_primary};
 use crate::map::Map;
-use crate::map::feature::Feature;
 use crate::map::listed::Slot;
 use crate::map::marks::{CopyState, LogEnd, Mark};
 use crate::message::CopyReport;
@@ -126,7 +125,7 @@ fn forget_oldest(slot: &mut Slot) {
 }
 
 /// A primary that has not served since its start says where its log ends.
-pub(super) fn ask_for_checks(map: &Map, slot: &Slot, asker: Life, log_end: LogEnd) -> Option<Slot> {
+pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: LogEnd) -> Option<Slot> {
     if slot.primary != Some(asker) || !slot.has_copies_to_check(log_end) {
         return None;
     }
@@ -135,9 +134,7 @@ pub(super) fn ask_for_checks(map: &Map, slot: &Slot, asker: Life, log_end: LogEn
         // An earlier primary's log may have ended sooner.
         if mark.state == CopyState::Absent || log_end.lsn < mark.log_end {
             mark.log_end = log_end.lsn;
-            if map.allows(Feature::Verdicts) {
-                mark.log_term = slot.term;
-            }
+            mark.log_term = slot.term;
         }
         if mark.state == CopyState::Absent {
             mark.state = CopyState::Unchecked;
@@ -151,10 +148,7 @@ pub(super) fn ask_for_checks(map: &Map, slot: &Slot, asker: Life, log_end: LogEn
         }
     }
     // No member is left that could show up an old image (R133).
-    if slot.backups.is_empty()
-        && map.allows(Feature::History)
-        && !mutant!("a chain that goes on with an unconfirmed only member")
-    {
+    if slot.backups.is_empty() && !mutant!("a chain that goes on with an unconfirmed only member") {
         next.marks.lost_in = next.epoch;
     }
     Some(next)
@@ -236,7 +230,7 @@ pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
 
 /// The primary gives the slot to one of its [`successors`]. All copies that went with the old
 /// primary are replaced.
-pub(super) fn give_way(map: &Map, slot: &Slot, asker: Life, successor: Life) -> Option<Slot> {
+pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot> {
     if slot.primary != Some(asker) {
         return None;
     }
@@ -271,7 +265,7 @@ pub(super) fn give_way(map: &Map, slot: &Slot, asker: Life, successor: Life) -> 
         }
     }
     let is_discarded = slot.marks.state_of(asker.0) == Some(CopyState::Wrong);
-    if !is_discarded && map.allows(Feature::Verdicts) {
+    if !is_discarded {
         mark_replaced(slot, &mut next);
     }
     next.backups.retain(|id| next.marks.state_of(*id) == Some(CopyState::Differs));

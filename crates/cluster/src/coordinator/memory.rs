@@ -19,7 +19,7 @@ pub struct Memory {
     pub removed_when_full: Vec<ServerId>,
     /// Slots whose copies are being merged after `recover`.
     pub merging: BTreeSet<u16>,
-    /// The format level at which an operator holds the cluster. Older nodes ignore it.
+    /// The format level at which an operator holds the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level_max: Option<Level>,
 }

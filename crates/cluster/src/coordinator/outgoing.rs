@@ -17,7 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::coordinator_machine::{Coordinator, PendingReply};
 use super::event::{Action, ConnectionId};
 use crate::map::Delta;
-use crate::map::feature::Feature;
 use crate::message::FromEcs;
 use crate::types::{Incarnation, ServerId, Version};
 
@@ -33,10 +32,8 @@ impl Coordinator {
                 self.send(connection, FromEcs::Answer { number, delta, min_copies }, actions);
             }
             Some(PendingReply::Registered { connection, server, life, version }) => {
-                if self.map.allows(Feature::CopyMarks) {
-                    let grace = FromEcs::RejoinGrace(self.settings.rejoin_grace);
-                    actions.push(Action::Send(connection, grace));
-                }
+                let grace = FromEcs::RejoinGrace(self.settings.rejoin_grace);
+                actions.push(Action::Send(connection, grace));
                 let incarnation = self.life(server).map_or(Incarnation(0), |(_, number)| number);
                 let (delta, min_copies) = (self.map.since(version), self.settings.min_copies);
                 let message = FromEcs::Registered { life, incarnation, delta, min_copies };

@@ -21,7 +21,6 @@ use super::event::{Action, ConnectionId, Entry};
 use super::mark_changes;
 use super::slot_changes::{self, Life};
 use crate::map::SERVER_COUNT_KEPT;
-use crate::map::feature::Feature;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot, Standing};
 use crate::message::ToEcs;
@@ -170,8 +169,8 @@ impl Coordinator {
         };
         let life = (said.server, server.incarnation);
         draft.set_server(said.server, server);
-        // Zones need the level, and a join needs the zones.
         self.draft_level(Some(said.server), &mut draft);
+        // A join needs the zones.
         self.draft_stated_zone(said.server, &mut draft);
         self.draft_stated_names(said.server, &mut draft);
         self.draft_first_zones(&mut draft);
@@ -197,10 +196,9 @@ impl Coordinator {
         draft.finish(&format!("{} registered, {completeness}, as life {}", life.0, life.1))
     }
 
-    /// Writes the names that a server has stated into its entry, if the format level allows it.
+    /// Writes the names that a server has stated into its entry.
     pub(super) fn draft_stated_names(&self, id: ServerId, draft: &mut Draft<'_>) {
-        if draft.level().allows(Feature::Names)
-            && let (Some(peer), Some(server)) = (self.peers.get(id), draft.server(id))
+        if let (Some(peer), Some(server)) = (self.peers.get(id), draft.server(id))
             && server.names != peer.names
         {
             draft.set_server(id, Server { names: peer.names.clone(), ..server.clone() });

@@ -29,7 +29,6 @@ use super::draft::Draft;
 use super::event::{Action, ConnectionId, Entry};
 use super::mark_changes;
 use super::slot_changes::{self, Life};
-use crate::map::feature::Feature;
 use crate::map::listed::{Server, Slot, Standing};
 use crate::message::{Change, CopyReport, FromEcs};
 use crate::rules::accusations;
@@ -188,9 +187,7 @@ impl Coordinator {
             // `requested` has handled these before the other changes.
             Change::Fail | Change::Leave => {}
             Change::Stop => {
-                if self.map.has_stop_marks()
-                    && let Some(server) = draft.server(asker.0).cloned()
-                {
+                if let Some(server) = draft.server(asker.0).cloned() {
                     draft.set_server(asker.0, Server { is_stopping: true, ..server });
                 }
             }
@@ -205,14 +202,10 @@ impl Coordinator {
         slot: &Slot,
         change: Change,
     ) -> Option<(&'static str, Slot)> {
-        if !self.map.allows(Feature::CopyMarks) {
-            return None;
-        }
         match change {
-            Change::AskForChecks { log_end, .. } => Some((
-                "copies to check",
-                mark_changes::ask_for_checks(&self.map, slot, asker, log_end)?,
-            )),
+            Change::AskForChecks { log_end, .. } => {
+                Some(("copies to check", mark_changes::ask_for_checks(slot, asker, log_end)?))
+            }
             Change::Report { report, .. } => {
                 let kind = match report {
                     CopyReport::Behind => "copies checked",
@@ -225,10 +218,7 @@ impl Coordinator {
             }
             Change::GiveWay { .. } => {
                 let successor = self.successor(now, slot)?;
-                Some((
-                    "given to the other copy",
-                    mark_changes::give_way(&self.map, slot, asker, successor)?,
-                ))
+                Some(("given to the other copy", mark_changes::give_way(slot, asker, successor)?))
             }
             _ => None,
         }

@@ -5,8 +5,8 @@
 //!
 //! | when | the ring |
 //! |---|---|
-//! | a cluster is founded at format level 3 | has zones from the start |
-//! | an older cluster reaches that level | has none until an operator's `spread` |
+//! | a cluster is founded | has zones from the start |
+//! | a cluster from before zones is upgraded | has none until an operator's `spread` |
 //! | a server joins a ring with zones | takes the server's zone |
 //! | a server on the ring states another zone or host | follows if no copy moves, and else waits for `spread` |
 
@@ -17,24 +17,21 @@ use hashring::{Ring, Zones};
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::event::{Action, Answer};
-use crate::map::feature::Feature;
-use crate::map::level::Level;
 use crate::map::listed::Server;
 use crate::map::zone::Zone;
 use crate::types::{ServerId, Time};
 
 impl Coordinator {
-    /// Returns the zone that a server is in. Below format level 3 the map has only its host.
+    /// Returns the zone that a server is in.
     pub(super) fn zone_of(&self, server: ServerId) -> &str {
         let stated = self.peers.get(server).and_then(|peer| peer.zone.as_ref());
         let listed = || self.map.known_servers().get(&server).map_or("", Server::zone_name);
         stated.map_or_else(listed, Zone::as_str)
     }
 
-    /// Writes the zone that a server has stated into its entry, if the format level allows it.
+    /// Writes the zone that a server has stated into its entry.
     pub(super) fn draft_stated_zone(&self, id: ServerId, draft: &mut Draft<'_>) {
-        if draft.level().allows(Feature::Zones)
-            && let (Some(peer), Some(server)) = (self.peers.get(id), draft.server(id))
+        if let (Some(peer), Some(server)) = (self.peers.get(id), draft.server(id))
             && server.zone != peer.zone
         {
             draft.set_server(id, Server { zone: peer.zone.clone(), ..server.clone() });
@@ -43,8 +40,7 @@ impl Coordinator {
 
     /// Gives zones to the ring of a cluster that has no data yet.
     pub(super) fn draft_first_zones(&self, draft: &mut Draft<'_>) {
-        if draft.level().allows(Feature::Zones)
-            && draft.ring().zones().is_none()
+        if draft.ring().zones().is_none()
             && (!self.is_founded() || mutant!("data moved for zones without a command"))
         {
             draft.set_ring(self.spread_ring());
@@ -101,9 +97,6 @@ impl Coordinator {
     }
 
     fn checked_spread(&self, now: Time, room: &BTreeMap<ServerId, u64>) -> Result<Ring, String> {
-        if !self.map.allows(Feature::Zones) {
-            return Err(format!("zones need {}: upgrade all servers and the ECS", Level::ZONES));
-        }
         if self.misplaced_count() == 0 {
             return Ok(self.ring_with_present_zones());
         }

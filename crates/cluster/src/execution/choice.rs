@@ -1,14 +1,8 @@
 //! Chooses the way of a request, before anything runs (R87).
 
-use std::borrow::Borrow;
-use std::ops::Deref;
-
 use budget::{Budget, Exit, Way};
 
-use crate::map::Map;
-use crate::map::feature::Feature;
 use crate::router::Settings;
-use crate::types::SlotId;
 
 /// What a request does with its keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,12 +20,8 @@ pub enum Nature {
 pub struct Profile {
     /// What the request does with its keys.
     pub nature: Nature,
-    /// The slot of its first key.
-    pub slot: SlotId,
     /// Whether its keys, or its user's permissions, rule out any single primary.
     pub needs_batch: bool,
-    /// Whether it runs a script.
-    pub has_script: bool,
     /// Why it will probably not fit into a short write.
     pub expected_exit: Option<Exit>,
 }
@@ -48,37 +38,20 @@ pub struct Choice {
     pub may_share: bool,
 }
 
-/// Chooses the way of a request. Only a script needs the `map`, so that is fetched on demand.
+/// Chooses the way of a request.
 #[must_use]
 #[inline(always)]
-pub fn choose<M: Deref<Target: Borrow<Map>>>(
-    profile: Profile,
-    map: impl Fn() -> M,
-    settings: Settings,
-    budget: &Budget,
-) -> Choice {
-    let allows = |feature| (*map()).borrow().allows(feature);
-    let primary = || (*map()).borrow().slot(profile.slot).primary_id();
+pub fn choose(profile: Profile, settings: Settings, budget: &Budget) -> Choice {
     if profile.nature == Nature::Internal {
         return Choice { way: Way::ShortWrite, fallback: Way::ShortWrite, may_share: false };
     }
     // The exit of the last call predicts that of this one.
-    let is_foreign = || !settings.is_standalone && primary() != Some(settings.own);
     let would_leave_primary = match profile.expected_exit {
-        None | Some(Exit::Expiry | Exit::Held) => false,
-        Some(Exit::UndeclaredKey) => !allows(Feature::ForwardedRights) && is_foreign(),
+        None | Some(Exit::Expiry | Exit::Held | Exit::UndeclaredKey) => false,
         Some(Exit::OtherSlot | Exit::Subscribers) => !settings.is_standalone,
         Some(Exit::Size | Exit::Time | Exit::Listing | Exit::LongScript) => true,
     };
-    // An older primary would give a script that lists keys an error, and not send it back.
-    let may_meet_old_primary = profile.has_script
-        && allows(Feature::Transactions)
-        && !allows(Feature::ScriptsThatAsk)
-        && !settings.is_standalone;
-    let needs_batch = profile.needs_batch
-        || would_leave_primary
-        || may_meet_old_primary
-        || budget.first_way == Way::Batch;
+    let needs_batch = profile.needs_batch || would_leave_primary || budget.first_way == Way::Batch;
     let fallback = if needs_batch { Way::Batch } else { Way::ShortWrite };
     // A read tries the permits of this server first.
     let fits_read =

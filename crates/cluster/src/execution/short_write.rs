@@ -12,7 +12,6 @@ use smallvec::SmallVec;
 
 use crate::event::{Refusal, WriteOutcome};
 use crate::feed::{Announcement, Events};
-use crate::map::feature::Feature;
 use crate::rules::expiry;
 use crate::server::{Awaited, ChangeSize, Intent, LocalSlot, Newest, Server};
 use crate::storage::Storage;
@@ -128,9 +127,7 @@ impl ShortWriteRun<'_> {
     #[inline]
     fn check(&mut self, slot: SlotId, key: &[u8], intent: Intent) -> Result<(), Refusal> {
         if slot != self.own_slot && !self.server.is_standalone() {
-            // The first refusal counts, so the second is for a cluster without transactions.
-            self.exit(Exit::OtherSlot);
-            return self.refuse(Refusal::CrossSlot);
+            return self.refuse(Refusal::Left(Exit::OtherSlot));
         }
         if self.server.is_locked(slot, key, intent) && !mutant!("a sweep passes locks") {
             self.ran.locked.get_or_insert_with(|| Awaited::new(slot, key.into(), intent));
@@ -230,12 +227,9 @@ impl ShortWriteRun<'_> {
     }
 
     /// Ends a run that has more bytes than a primary takes. A batch reads in pieces and stages new
-    /// collections, unless the cluster is too old for that.
-    fn end_too_large(&mut self, refusal: Refusal) -> Refusal {
-        if self.server.map().allows(Feature::LargeRequests) {
-            self.exit(Exit::Size);
-        }
-        *self.refusal.get_or_insert(refusal)
+    /// collections.
+    fn end_too_large(&mut self) -> Refusal {
+        *self.refusal.get_or_insert(Refusal::Left(Exit::Size))
     }
 
     /// Checks that one step can commit the changes.
@@ -250,7 +244,7 @@ impl ShortWriteRun<'_> {
             }
         } else if self.ran.changes_len(self.own_key) > CHANGES_LEN_MAX {
             // An atomic batch must fit into one message to the replicas.
-            self.end_too_large(Refusal::TooManyBytes);
+            self.end_too_large();
         }
     }
 
@@ -260,11 +254,7 @@ impl ShortWriteRun<'_> {
         if is_counted && self.counted.insert(key.into()) {
             self.counted_len += len;
         }
-        if self.counted_len > READ_LEN_MAX {
-            Err(self.end_too_large(Refusal::TooLarge))
-        } else {
-            Ok(())
-        }
+        if self.counted_len > READ_LEN_MAX { Err(self.end_too_large()) } else { Ok(()) }
     }
 
     /// Gives so much of a record's value to `look`.
@@ -396,10 +386,6 @@ impl Records for ShortWriteRun<'_> {
     }
 
     fn deadlines(&mut self, slot: SlotId, key: &[u8]) -> Result<Deadlines, Refusal> {
-        // Older servers would not understand what `WATCH` makes of them.
-        if !self.server.map().allows(Feature::WatchedDeadlines) {
-            return Ok(Deadlines::default());
-        }
         let Some(newest) = self.pending(slot, key)? else {
             let fields = self.storage.field_expiry(slot, key);
             return Ok(Deadlines::new(self.storage.expires_at_ms(slot, key), fields));
@@ -420,11 +406,8 @@ impl Records for ShortWriteRun<'_> {
     }
 
     fn exit(&mut self, why: Exit) -> bool {
-        let may_leave = self.server.map().allows(Feature::Transactions);
-        if may_leave {
-            self.refusal.get_or_insert(Refusal::Left(why));
-        }
-        may_leave
+        self.refusal.get_or_insert(Refusal::Left(why));
+        true
     }
 
     fn awaited(&self, key: &[u8]) -> Vec<Bytes> {
@@ -451,16 +434,7 @@ impl Server {
         compute: &dyn Compute,
         storage: &mut dyn Storage,
     ) -> Result<RunResult, Refusal> {
-        // The batches of an older cluster take less than its primaries do, so scripts stay longer.
-        let old = Allowance {
-            script_time: Allowance::NOT_LONG.script_time,
-            ..compute.budget().short_write
-        };
-        let allowance = if self.map().allows(Feature::LargeRequests) {
-            &compute.budget().short_write
-        } else {
-            &old
-        };
+        let allowance = &compute.budget().short_write;
         let mut run = ShortWriteRun {
             server: self,
             storage,

@@ -82,7 +82,6 @@ wire!(enum Reply {
     7 => Uncommitted,
 });
 wire!(enum Refusal {
-    0 => LowLevel,
     1 => OtherRecorder,
     2 => Unavailable,
     3 => Void,

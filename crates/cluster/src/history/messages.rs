@@ -143,8 +143,6 @@ pub enum Reply {
 /// Why a request was not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// The cluster's format level is too low.
-    LowLevel,
     /// Another recorder has been heard in the last minute.
     OtherRecorder,
     /// The server is starting, stopping or busy with other moments. Another may answer.
@@ -158,7 +156,6 @@ pub enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::LowLevel => "this needs format level 8; `kvclient cluster status` says more",
             Self::OtherRecorder => {
                 "another recorder keeps a history of this store; stop it, and wait for a minute"
             }

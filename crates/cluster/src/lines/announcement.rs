@@ -4,9 +4,9 @@
 //! group {"leadership":{"generation":0,"term":7},"is_leader":true,"addresses":["10.0.0.1:5152",…],"level":1}
 //! ```
 //!
-//! A server answers a leader that names a level with its own, before any message: `level 1` (R48).
-//! If the leader knows zones, a server with `--zone` adds `zone <name>` (R59).
-//! If it knows level 6, a server with host names adds `names {"own":"server1:5153"}`.
+//! A server answers the leader with its own format level, before any message: `level 9` (R48).
+//! A server with `--zone` adds `zone <name>` (R59), and one with host names adds
+//! `names {"own":"server1:5153"}`.
 
 use serde::{Deserialize, Serialize};
 
@@ -42,14 +42,6 @@ pub struct Announcement {
 }
 
 impl Announcement {
-    /// What the welcome of an ECS before version 0.1.4 implies.
-    pub const LEGACY: Self = Self {
-        leadership: Leadership { generation: 0, term: 0 },
-        is_leader: true,
-        addresses: Vec::new(),
-        level: Level::BASE,
-    };
-
     /// Appends it as a line with its end (LF).
     pub fn write(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(b"group ");
@@ -117,7 +109,9 @@ mod tests {
     #[test]
     fn an_announcement_is_read_back_up_to_its_limits() {
         let read_back = |addresses: Vec<String>| {
-            let (sent, mut line) = (Announcement { addresses, ..Announcement::LEGACY }, Vec::new());
+            let leadership = Leadership::default();
+            let sent = Announcement { leadership, is_leader: true, addresses, level: Level::OWN };
+            let mut line = Vec::new();
             sent.write(&mut line);
             Announcement::read(line.strip_suffix(b"\n").unwrap()) == Some(sent)
         };

@@ -9,14 +9,14 @@
 //! <running>, <slowest>    nanoseconds of the sync that runs, and of the slowest in the last minute
 //! ```
 //!
-//! Unknown capabilities are ignored, so that later versions can state more.
+//! Capabilities are ignored. The only one is `groups`, without which 0.1.15 sends no atomic batch to
+//! a learner.
 
 use std::time::Duration;
 
 use super::error::LineError;
 use super::text;
 use super::words::Words;
-use crate::capabilities::Capabilities;
 use crate::message::{Heartbeat, SyncTimes, Terms};
 use crate::types::Time;
 
@@ -25,19 +25,16 @@ pub(super) fn write_terms(out: &mut Vec<u8>, terms: &Terms) {
     text::number(out, terms.life);
     write_duration(out, terms.lease);
     write_duration(out, terms.read_lease);
-    terms.capabilities.words().for_each(|word| out.extend([b' '].into_iter().chain(word.bytes())));
+    out.extend_from_slice(b" groups");
 }
 
 /// Parses the terms that this version knows.
 pub(super) fn read_terms(words: &mut Words<'_>) -> Result<Terms, LineError> {
     let life = words.number("life")?;
     let lease = read_duration(words, "lease")?;
-    let (read_lease, mut capabilities) =
-        (read_duration(words, "read lease")?, Capabilities::default());
-    while let Ok(word) = words.word("capability") {
-        capabilities.add(word);
-    }
-    Ok(Terms { life, lease, read_lease, capabilities })
+    let read_lease = read_duration(words, "read lease")?;
+    while words.word("capability").is_ok() {}
+    Ok(Terms { life, lease, read_lease })
 }
 
 /// Appends a heartbeat, with a space before it.

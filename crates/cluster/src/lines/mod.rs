@@ -135,7 +135,7 @@ pub use limits::{
 pub use opening::{
     GroupOpening, Opening, PROTOCOL_VERSION, Secret, read_opening, write_opening, write_refusal,
 };
-pub use peer_lines::{write_message, write_message_binary, write_message_unescaped};
+pub use peer_lines::write_message;
 pub use reader::{Consumed, Reader};
 pub use welcome::{
     NO_CLUSTER, REPLICA_COUNT_MAX, Welcome, read_belongs, read_welcome, write_belongs,

@@ -6,12 +6,11 @@
 //! heartbeats 1 <server> <to> [<secret>]  from a server to another: both state their terms, then send heartbeats
 //! redis 1 <server> <to> [<secret>]     from a server to another, to pass on commands of Redis clients, in Redis's protocol
 //! steps 1 <server> <to> [<secret>]     from a server to another, for the steps of transactions
-//! server 1 <server> [<secret>]         from a server to the coordinator: registrations and requests follow
-//! follow 1 <server> [<secret>]         the same, from a server that waits until the node announces that it leads
+//! follow 1 <server> [<secret>]         from a server to a node of the ECS: it registers when the node announces that it leads
 //! node 1 [<secret>]                    from a node of the ECS to another
 //! ```
 //!
-//! `1` is the version of the protocol. No client request begins with `peer`, `gossip`, `heartbeats`, `redis`, `steps` or `server`, so clients and servers can use
+//! `1` is the version of the protocol. No client request begins with `peer`, `gossip`, `heartbeats`, `redis` or `steps`, so clients and servers can use
 //! the same port: [`read_opening`] returns `None` for a client's line. `<to>` is the id of the server that the sender wants to
 //! reach. A listener with another id must refuse, because its acknowledgements would count as copies that do not exist.
 //!
@@ -32,7 +31,7 @@ use crate::types::ServerId;
 /// The version of the protocol between servers and with the coordinator.
 pub const PROTOCOL_VERSION: u64 = 1;
 
-/// The first line of a connection.
+/// The first line of a connection between servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Opening {
     /// From a server to another server.
@@ -80,17 +79,9 @@ pub enum Opening {
         /// The shared secret, if any.
         secret: Option<Secret>,
     },
-    /// From a server to the coordinator.
-    Server {
-        /// The sender.
-        from: ServerId,
-        /// The shared secret, if any.
-        secret: Option<Secret>,
-    },
 }
 
-/// A first line that only an ECS of version 0.1.4 or later knows. An older one refuses it as an
-/// operator's unknown command.
+/// The first line of a connection to the ECS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupOpening {
     /// From a server that follows the leader.
@@ -125,7 +116,8 @@ impl GroupOpening {
     pub fn read(line: &[u8]) -> Option<Result<Self, LineError>> {
         let mut words = Words::new(line);
         let verb = words.word("opening").ok()?;
-        matches!(verb, b"follow" | b"node").then(|| {
+        // Servers before 0.1.4 say `server`. They state no format level, so they are told to upgrade.
+        matches!(verb, b"follow" | b"server" | b"node").then(|| {
             check_version(&mut words)?;
             Ok(match verb {
                 b"node" => Self::Node { secret: read_secret(words)? },
@@ -172,14 +164,13 @@ impl fmt::Debug for Secret {
 /// Appends an opening, as a line with its end (LF).
 pub fn write_opening(out: &mut Vec<u8>, opening: &Opening) {
     let (verb, from, to, secret): (&[u8], _, _, _) = match opening {
-        Opening::Peer { from, to, secret } => (b"peer", from, Some(to), secret),
-        Opening::Gossip { from, to, secret } => (b"gossip", from, Some(to), secret),
-        Opening::Heartbeats { from, to, secret } => (b"heartbeats", from, Some(to), secret),
-        Opening::Redis { from, to, secret } => (b"redis", from, Some(to), secret),
-        Opening::Steps { from, to, secret } => (b"steps", from, Some(to), secret),
-        Opening::Server { from, secret } => (b"server", from, None, secret),
+        Opening::Peer { from, to, secret } => (b"peer", from, to, secret),
+        Opening::Gossip { from, to, secret } => (b"gossip", from, to, secret),
+        Opening::Heartbeats { from, to, secret } => (b"heartbeats", from, to, secret),
+        Opening::Redis { from, to, secret } => (b"redis", from, to, secret),
+        Opening::Steps { from, to, secret } => (b"steps", from, to, secret),
     };
-    write_words(out, verb, std::iter::once(from).chain(to).copied(), secret.as_ref());
+    write_words(out, verb, [*from, *to], secret.as_ref());
 }
 
 fn write_words(
@@ -205,16 +196,13 @@ fn write_words(
 pub fn read_opening(line: &[u8]) -> Option<Result<Opening, LineError>> {
     let mut words = Words::new(line);
     let verb = words.word("opening").ok()?;
-    matches!(verb, b"peer" | b"gossip" | b"heartbeats" | b"redis" | b"steps" | b"server")
+    matches!(verb, b"peer" | b"gossip" | b"heartbeats" | b"redis" | b"steps")
         .then(|| read_rest(verb, words))
 }
 
 fn read_rest(verb: &[u8], mut words: Words<'_>) -> Result<Opening, LineError> {
     check_version(&mut words)?;
     let from = words.server("server")?;
-    if verb == b"server" {
-        return Ok(Opening::Server { from, secret: read_secret(words)? });
-    }
     let to = words.server("server to reach")?;
     let secret = read_secret(words)?;
     match verb {

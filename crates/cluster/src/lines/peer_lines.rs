@@ -11,33 +11,11 @@ use super::{beacon, delta, heartbeat, record, repair_lines, text};
 use crate::message::{CommitPoint, Message, RepairMessage, SlotMessage, State};
 use crate::types::{Bytes, Epoch, Incarnation, Lsn, Record, Session, SlotId};
 
-/// The shortest value that is sent unescaped. Escaping a shorter one takes a fifth of a millisecond at most.
-pub(super) const UNESCAPED_LEN_MIN: usize = 16 << 10;
-
-/// The same from format level 6 on. Votes and pages are full of bytes that need escapes.
-const SHORT_UNESCAPED_LEN_MIN: usize = 32;
-
 /// Appends a message: one line, and one more for each record of a chunk or a report, each with its end (LF).
 pub fn write_message(out: &mut Vec<u8>, message: &Message) {
-    write(out, message, usize::MAX);
-}
-
-/// Appends a message with its large values unescaped. Only servers that [state terms](crate::Server::has_terms) can read that.
-pub fn write_message_unescaped(out: &mut Vec<u8>, message: &Message) {
-    write(out, message, UNESCAPED_LEN_MIN);
-}
-
-/// Appends a message with all but its shortest values unescaped. That needs
-/// [`Feature::ShortUnescapedValues`](crate::Feature).
-#[doc(hidden)]
-pub fn write_message_binary(out: &mut Vec<u8>, message: &Message) {
-    write(out, message, SHORT_UNESCAPED_LEN_MIN);
-}
-
-fn write(out: &mut Vec<u8>, message: &Message, unescaped_len_min: usize) {
     match message {
         Message::Slot { slot, epoch, body } => {
-            return write_slot(out, (*slot, *epoch), body, unescaped_len_min);
+            return write_slot(out, (*slot, *epoch), body);
         }
         Message::Terms(terms) => {
             out.extend_from_slice(b"terms");
@@ -90,14 +68,9 @@ fn write(out: &mut Vec<u8>, message: &Message, unescaped_len_min: usize) {
     out.push(b'\n');
 }
 
-fn write_slot(
-    out: &mut Vec<u8>,
-    (slot, epoch): (SlotId, Epoch),
-    body: &SlotMessage,
-    unescaped_len_min: usize,
-) {
+fn write_slot(out: &mut Vec<u8>, (slot, epoch): (SlotId, Epoch), body: &SlotMessage) {
     let was_written = match body {
-        SlotMessage::Prepare { record, .. } => record::write_value(out, record, unescaped_len_min),
+        SlotMessage::Prepare { record, .. } => record::write_value(out, record),
         _ => false,
     };
     out.extend_from_slice(verb(body));
@@ -146,7 +119,7 @@ fn write_slot(
     }
     out.push(b'\n');
     for record in records {
-        let was_written = record::write_value(out, record, unescaped_len_min);
+        let was_written = record::write_value(out, record);
         out.extend_from_slice(b"record");
         record::write(out, record, was_written);
         out.push(b'\n');

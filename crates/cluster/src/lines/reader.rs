@@ -16,11 +16,14 @@ use protocol::Limits;
 
 use super::error::{Fault, LineError};
 use super::limits::{RECORD_COUNT_MAX, RECORDS_LEN_MAX};
-use super::peer_lines::{Begun, UNESCAPED_LEN_MIN, read_first, refusal};
+use super::peer_lines::{Begun, read_first, refusal};
 use super::record;
 use super::words::Words;
 use crate::message::{Message, SlotMessage, State};
 use crate::types::{Bytes, Record};
+
+/// From this length on, the bytes of a value that is arriving count as progress (R16).
+const LARGE_VALUE_LEN_MIN: usize = 16 << 10;
 
 /// Assembles the messages of one connection from its lines.
 #[derive(Debug)]
@@ -76,7 +79,7 @@ impl Reader {
         loop {
             if let Some((value, len)) = self.arriving.as_mut().filter(|it| it.0.len() < it.1) {
                 let (taken, after) = rest.split_at(rest.len().min(*len - value.len()));
-                if *len >= UNESCAPED_LEN_MIN {
+                if *len >= LARGE_VALUE_LEN_MIN {
                     value_len += taken.len();
                 }
                 if taken.len() == *len

@@ -18,11 +18,14 @@ use super::words::Words;
 use crate::txn::ledger::{FIRST_VOTE, vote_key};
 use crate::types::{Bytes, Record, Request};
 
-/// Appends a record's value as `value <len>`, a line end, its bytes and a line end, if it has at least `len_min` bytes. Returns whether
-/// it has. The line with the record must follow.
+/// The shortest value that is sent unescaped. Votes and pages are full of bytes that need escapes.
+const UNESCAPED_LEN_MIN: usize = 32;
+
+/// Appends a record's value as `value <len>`, a line end, its bytes and a line end, unless it is
+/// short. Returns whether it did. The line with the record must follow.
 #[inline]
-pub(super) fn write_value(out: &mut Vec<u8>, record: &Record, len_min: usize) -> bool {
-    let Some(value) = record.value.as_ref().filter(|value| value.len() >= len_min) else {
+pub(super) fn write_value(out: &mut Vec<u8>, record: &Record) -> bool {
+    let Some(value) = record.value.as_ref().filter(|value| value.len() >= UNESCAPED_LEN_MIN) else {
         return false;
     };
     out.extend_from_slice(b"value");

@@ -198,21 +198,10 @@ impl Map {
         self.level.allows(feature)
     }
 
-    /// Returns whether all servers know transactions, and no older one is admitted (R48).
+    /// Returns whether the map was stored by a cluster whose level is too low to serve (R155).
     #[must_use]
-    pub fn has_transactions(&self) -> bool {
-        self.allows(Feature::Transactions)
-    }
-
-    /// Returns whether all servers know databases, collections and pub/sub (R48).
-    #[must_use]
-    pub fn has_collections(&self) -> bool {
-        self.allows(Feature::Collections)
-    }
-
-    /// Returns whether all servers know the mark of one that is stopping (R48).
-    pub(crate) fn has_stop_marks(&self) -> bool {
-        self.allows(Feature::StopMarks)
+    pub fn is_outdated(&self) -> bool {
+        self.level < Level::OLDEST && !self.servers.is_empty()
     }
 
     /// Returns whether a server is marked as stopping.

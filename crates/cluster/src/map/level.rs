@@ -1,23 +1,14 @@
 //! The format level of a cluster: which messages and records its servers may use (R48).
 //!
-//! | level | first version | adds |
-//! |---|---|---|
-//! | 0 | 0.1.0 | |
-//! | 1 | 0.1.5 | transactions |
-//! | 2 | 0.1.6 | databases, collections and messages |
-//! | 3 | 0.1.7 | zones, and servers that are stopping |
-//! | 4 | 0.1.9 | large transactions, staged and cut-off pages, and draining a full disk |
-//! | 5 | 0.1.11 | keyspace notifications, expiring fields of hashes, and the commands of Redis 7.4 |
-//! | 6 | 0.1.13 | repairs of single records, comparisons of copies, limits of memory, and the turns of blocked clients |
-//! | 7 | 0.1.14 | marks of copies that are absent, ahead or different |
-//! | 8 | 0.1.15 | reports of slots that wait, copies that are set aside, and applications |
-//! | 9 | 0.1.16 | two copies for every write, short cursors, shared masters, and copies at moments |
+//! A cluster serves at the level of the last release or at that of this one. A stored map may have
+//! any lower level. The ECS then raises it before any server gets a role. The manual's page on file
+//! formats lists what each level has added.
 //!
 //! Older programs ignore unknown names in JSON, so they would drop a map's level. Wherever a change
 //! with a level is stored or pushed, it has a [`Guarded`] form, on which they fail and show why:
 //!
 //! ```text
-//! ["format level 1, which needs Ringcask 0.1.5 or later",{"from":41,"to":42,…,"level":1}]
+//! ["format level 9, which needs Ringcask 0.1.16 or later",{"from":41,"to":42,…,"level":9}]
 //! ```
 
 use std::borrow::Borrow;
@@ -34,28 +25,22 @@ use crate::map::Delta;
 pub struct Level(pub u8);
 
 impl Level {
-    /// What all versions know.
+    /// The level of an empty map, and of a program that states none.
     pub const BASE: Self = Self(0);
-    /// Transactions over several slots.
-    pub const TRANSACTIONS: Self = Self(1);
-    /// Databases, collections, and the messages of pub/sub.
-    pub const COLLECTIONS: Self = Self(2);
-    /// Placement by zones, and the mark of a server that is stopping.
-    pub const ZONES: Self = Self(3);
-    /// Large transactions, staged and cut-off pages, and draining a full disk.
-    pub const BACKLOGS: Self = Self(4);
-    /// Keyspace notifications, expiring fields of hashes, and the commands of Redis 7.4.
-    pub const EVENTS: Self = Self(5);
-    /// Repairs of single records, comparisons of copies, limits of memory, and the turns of blocked clients.
+    /// From this level on, a server's folder can be repaired record by record (R80).
     pub const REPAIRS: Self = Self(6);
-    /// Marks of copies that are absent, ahead or different.
-    pub const COPY_MARKS: Self = Self(7);
-    /// Reports of slots that wait, copies that are set aside, and applications.
+    /// From this level on, a folder shows whether a copy was finished or replaced (R101, R103).
     pub const VERDICTS: Self = Self(8);
     /// Two copies for every write, short cursors, shared masters, and copies at moments.
     pub const SAFE_DEFAULTS: Self = Self(9);
+    /// The lowest at which a cluster serves: that of the last release.
+    pub const OLDEST: Self = Self::VERDICTS;
     /// The highest that this version knows.
     pub const OWN: Self = Self::SAFE_DEFAULTS;
+
+    /// The ways to upgrade a cluster whose level is below [`OLDEST`](Self::OLDEST).
+    pub const UPGRADE_STEPS: &str = "upgrade the cluster to 0.1.15 and run `kvclient cluster raise-level` first, or stop all its servers and \
+                                     nodes and then start the new programs";
 
     pub(crate) fn is_base(&self) -> bool {
         *self == Self::BASE
@@ -66,13 +51,6 @@ impl fmt::Display for Level {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "format level {}", self.0)?;
         match *self {
-            Self::TRANSACTIONS => f.write_str(", which needs Ringcask 0.1.5 or later"),
-            Self::COLLECTIONS => f.write_str(", which needs Ringcask 0.1.6 or later"),
-            Self::ZONES => f.write_str(", which needs Ringcask 0.1.7 or later"),
-            Self::BACKLOGS => f.write_str(", which needs Ringcask 0.1.9 or later"),
-            Self::EVENTS => f.write_str(", which needs Ringcask 0.1.11 or later"),
-            Self::REPAIRS => f.write_str(", which needs Ringcask 0.1.13 or later"),
-            Self::COPY_MARKS => f.write_str(", which needs Ringcask 0.1.14 or later"),
             Self::VERDICTS => f.write_str(", which needs Ringcask 0.1.15 or later"),
             Self::SAFE_DEFAULTS => f.write_str(", which needs Ringcask 0.1.16 or later"),
             _ => Ok(()),
@@ -149,8 +127,8 @@ mod tests {
             assert_eq!(serde_json::from_str::<Guarded>(&written(level)).unwrap().0.level, level);
         }
         // Versions before 0.1.5 parse it like this.
-        let error = serde_json::from_str::<Delta>(&written(Level::TRANSACTIONS)).unwrap_err();
-        assert!(error.to_string().contains("needs Ringcask 0.1.5 or later"), "{error}");
+        let error = serde_json::from_str::<Delta>(&written(Level::OWN)).unwrap_err();
+        assert!(error.to_string().contains("needs Ringcask 0.1.16 or later"), "{error}");
         let error = serde_json::from_str::<Guarded>(&written(Level(10))).unwrap_err();
         assert!(error.to_string().starts_with("it has format level 10"), "{error}");
     }

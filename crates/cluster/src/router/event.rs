@@ -3,7 +3,6 @@
 use budget::{Exit, Way};
 use hashring::Token;
 
-use super::compat::Command;
 use super::grouping::{Candidates, Grouped};
 use crate::event::Reply;
 use crate::map::Map;
@@ -176,8 +175,6 @@ pub enum RouterEvent {
     /// The client has sent another command. It begins at the next [`Tick`](Self::Tick).
     #[doc(hidden)]
     Enqueue(Route, Grouping, Durability),
-    /// The same in its released form, for a command that never runs in a group.
-    Submit(Command),
     /// The outcome of [`RouterAction::Group`].
     #[doc(hidden)]
     Grouped(Grouped),

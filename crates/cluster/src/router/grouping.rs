@@ -11,7 +11,6 @@ use super::event::{Grouping, Settings};
 use super::routed::{RouteState, Routed};
 use crate::event::{Refusal, Reply};
 use crate::map::Map;
-use crate::map::feature::Feature;
 
 /// The syncs that a transaction waits for: its votes, and its commit.
 const TRANSACTION_SYNC_COUNT: usize = 2;
@@ -95,7 +94,7 @@ pub(super) fn candidates(
     // commits a higher number there (R24).
     let has_lost =
         waiting.iter().any(|routed| routed.is_lost) && !mutant!("a lost write in a group");
-    if has_lost || count > candidates.len() || !map.allows(Feature::GroupCommit) {
+    if has_lost || count > candidates.len() {
         return None;
     }
     Some(Candidates {

@@ -235,9 +235,6 @@ impl Router {
             (RouterEvent::Enqueue(route, grouping, durability), _) => {
                 self.enqueue(route, grouping, durability)
             }
-            (RouterEvent::Submit(command), _) => {
-                self.enqueue(command.into(), Grouping::Never, Durability::Synced)
-            }
 
             // The driver reports on what it was asked to do.
             (RouterEvent::Grouped(grouped), RouterPhase::Grouping { count }) => {

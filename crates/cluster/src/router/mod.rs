@@ -21,7 +21,6 @@
 //!
 //! **May call** `map/` and `rules/`; `txn/` for the number of replies that a slot keeps.
 
-mod compat;
 mod event;
 mod grouping;
 mod key_order;
@@ -29,7 +28,6 @@ mod machine;
 mod routed;
 mod series;
 
-pub use compat::{Action, Command, Event, Outcome, View};
 pub use event::{
     Access, Grouping, Order, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try,
     TryId, TryOutcome,

@@ -30,7 +30,6 @@
 //! `map/` and `rules/`; `txn/` for the steps and records of transactions; `feed/` for
 //! events; `history/` for a recorder's requests.
 
-mod compat;
 mod disk;
 mod events;
 mod history;
@@ -47,7 +46,7 @@ mod slot_status;
 mod txn;
 
 pub use lineage::{Notice, UnfinishedCopy};
-pub use membership::{DamageInquiry, LeaveObstacle, Renewal};
+pub use membership::LeaveObstacle;
 pub use repair::Verification;
 pub(crate) use replication::{LocalSlot, Newest};
 pub(crate) use requests::ChangeSize;

@@ -22,7 +22,7 @@ use super::txn::Transactions;
 use crate::config::Config;
 use crate::event::{Action, Event, OpId, Refusal, Reply};
 use crate::map::Map;
-use crate::map::feature::Feature;
+use crate::map::level::Level;
 use crate::map::listed::Standing;
 use crate::map::slot_set::SlotSet;
 use crate::permit::Permits;
@@ -62,7 +62,7 @@ impl Identity {
             id != server
                 && map.known_servers().get(&id).is_some_and(|it| it.standing != Standing::Leaving)
         };
-        map.allows(Feature::Repairs)
+        map.level() >= Level::REPAIRS
             && map.slots().all(|(_, slot)| !slot.is_member(server) || slot.members().any(stays))
     }
 }
@@ -174,7 +174,6 @@ impl Server {
         // Note which copies may be unfinished or damaged, before any of them gets a role.
         server.note_folder(storage);
         server.note_unnamed_damage(storage);
-        server.note_copies_to_renew(storage);
         server
     }
 
@@ -280,9 +279,6 @@ impl Server {
             Event::Forget { slot, client } => self.forget_client(slot, client, cx),
             Event::Verify => self.begin_verification(),
             Event::SetAside(is_done) => self.handle_set_aside(is_done, cx),
-            Event::DamageReports { inquiry, undamaged } => {
-                self.handle_damage_reports(inquiry, &undamaged, cx);
-            }
             // Leaving and stopping.
             Event::Leave => self.begin_leaving(cx),
             Event::Stop => self.begin_stop(cx.now),
@@ -370,7 +366,6 @@ impl Server {
         self.request_pages(cx);
         self.continue_repairs(cx);
         self.execute_verdicts(cx);
-        self.renew_copies(cx);
 
         // Accuse failed peers, and drop what is no longer needed.
         self.detect_failures(cx);

@@ -19,7 +19,6 @@ use super::steps::{CHANGES_LEN_MAX, Commit, Edit, Name, Step, VotePart};
 use super::vote_parts;
 use crate::event::{Refusal, Reply};
 use crate::feed::{self, Announcement};
-use crate::map::feature::Feature;
 use crate::map::listed::Slot;
 use crate::router::TryOutcome;
 use crate::rules::pages;
@@ -112,7 +111,7 @@ impl Transaction {
         }
         self.attempt.reply = reply;
         self.attempt.purpose = purpose;
-        if !self.plan.is_standalone && cx.view.map.allows(Feature::RisingTime) {
+        if !self.plan.is_standalone {
             self.attempt.shown_us = shown_us;
         }
         let Some(name) = self.attempt.name else { return self.check_snapshot(cx) };
@@ -129,7 +128,7 @@ impl Transaction {
             }
         }
         for (slot, share) in shares {
-            if len_of(&share.edits) > self.budget.piece_len && self.setting != Setting::OldCluster {
+            if len_of(&share.edits) > self.budget.piece_len {
                 let is_stored = |id| heads.contains_key(&id);
                 let batches = staging::take_batches(&mut share.edits, is_stored, &self.budget);
                 for StagedEdits { owner, pages } in batches {
@@ -166,7 +165,7 @@ impl Transaction {
             Setting::Standalone if self.attempt.has_votes => {
                 self.attempt.shares.keys().copied().collect()
             }
-            Setting::Cluster if cx.view.map.allows(Feature::LargeSlots) => {
+            Setting::Cluster => {
                 let fits = |edit: &Edit| edit.byte_len() <= vote_parts::EDIT_LEN_MAX;
                 let mut slots = self.slots_beyond(self.budget.vote_len);
                 slots.retain(|slot| {
@@ -174,7 +173,7 @@ impl Transaction {
                 });
                 slots
             }
-            _ => Vec::new(),
+            Setting::Standalone => Vec::new(),
         };
         if slots.is_empty() {
             return;
@@ -208,11 +207,6 @@ impl Transaction {
         let shares = &self.attempt.shares;
         match self.setting {
             Setting::Standalone => Ok(()),
-            Setting::OldCluster => {
-                let len: usize = shares.values().map(|share| share.weight.len).sum();
-                let is_too_long = len > CHANGES_LEN_MAX && !self.is_one_record();
-                if is_too_long { Err(Refusal::TooManyBytes) } else { Ok(()) }
-            }
             Setting::Cluster => {
                 let large = self.slots_beyond(CHANGES_LEN_MAX);
                 let fit = large.iter().all(|slot| shares.get(slot).is_some_and(|it| it.has_parts));
@@ -423,7 +417,7 @@ impl Transaction {
         let Some((_, Commit { name, .. })) = self.attempt.commit else {
             unreachable!("it was sent")
         };
-        if !self.is_long || !self.attempt.has_votes || self.setting == Setting::OldCluster {
+        if !self.is_long || !self.attempt.has_votes {
             return self.end_committed(cx);
         }
         for (slot, share) in &self.attempt.shares {

@@ -2,10 +2,8 @@
 
 use budget::Budget;
 
-use super::steps::{KEY_COUNT_MAX, READ_LEN_MAX};
+use super::steps::READ_LEN_MAX;
 use crate::event::Refusal;
-use crate::map::Map;
-use crate::map::feature::Feature;
 
 /// What a key takes in memory besides its name and value: at the coordinator, and as a lock.
 pub(super) const KEY_HEAD_LEN: usize = 256;
@@ -15,20 +13,9 @@ pub(super) const KEY_HEAD_LEN: usize = 256;
 pub(super) enum Setting {
     Standalone,
     Cluster,
-    /// A cluster below format level 4, whose servers may know neither `Prolong` nor `Stage`.
-    OldCluster,
 }
 
 impl Setting {
-    pub(super) fn of_cluster(map: &Map) -> Self {
-        let is_new = map.allows(Feature::LargeRequests) || mutant!("large steps below their level");
-        if is_new { Self::Cluster } else { Self::OldCluster }
-    }
-
-    pub(super) fn key_count_max(self) -> usize {
-        if self == Self::OldCluster { KEY_COUNT_MAX } else { usize::MAX }
-    }
-
     /// Checks the bytes of a transaction's keys, and of their values.
     pub(super) fn check(
         self,
@@ -36,8 +23,7 @@ impl Setting {
         keys_len: usize,
         values_len: usize,
     ) -> Result<(), Refusal> {
-        let has_read_limit = budget.has_read_limit || self == Setting::OldCluster;
-        if has_read_limit && values_len > READ_LEN_MAX {
+        if budget.has_read_limit && values_len > READ_LEN_MAX {
             return Err(Refusal::TooLarge);
         }
         if self == Setting::Cluster && keys_len.saturating_add(values_len) > budget.used_len {

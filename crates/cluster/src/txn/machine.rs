@@ -273,9 +273,6 @@ impl Transaction {
         }
 
         // After a few attempts the transaction keeps its first age and takes locks, so it cannot starve.
-        if !self.plan.is_standalone {
-            self.setting = Setting::of_cluster(cx.view.map);
-        }
         let name = cx.view.names.next();
         if self.attempt_count == 0 {
             self.first_age = name.number;
@@ -295,9 +292,6 @@ impl Transaction {
         let last = std::mem::replace(&mut self.attempt, new);
         self.attempt_count += 1;
         self.add_first_keys(&last.keys, cx);
-        if self.attempt.declared_count > self.setting.key_count_max() {
-            return self.refuse(Refusal::TooManyKeys, cx);
-        }
         self.fetch_keys(cx);
     }
 
@@ -335,7 +329,7 @@ impl Transaction {
 
     /// Makes it the oldest attempt, and tells the primaries that its keys will stay locked (R61).
     pub(super) fn become_long(&mut self, cx: &mut TxnContext<'_>) {
-        if std::mem::replace(&mut self.is_long, true) || self.setting == Setting::OldCluster {
+        if std::mem::replace(&mut self.is_long, true) {
             return;
         }
         self.attempt.age = LONG_AGE;
@@ -357,11 +351,6 @@ impl Transaction {
         let wave = self.round.take_wave(&self.budget);
         if wave.is_empty() {
             return self.end_round(cx);
-        }
-        if !map.has_transactions() {
-            // A server that has just started may not have its cluster's map yet.
-            let has_map = map.slots().any(|(_, slot)| slot.primary.is_some());
-            return self.refuse(if has_map { Refusal::CrossSlot } else { Refusal::Stopped }, cx);
         }
         let primaries = wave.iter().map(|(slot, _)| map.slot(*slot).primary_id());
         let Some(primaries) = primaries.collect::<Option<Vec<_>>>() else {
@@ -569,9 +558,9 @@ impl Transaction {
         Self {
             use_count_max: keys.chunk_by(|a, b| a == b).map(<[_]>::len).max().unwrap_or(1),
             needs_locks: plan.is_write,
+            setting: if plan.is_standalone { Setting::Standalone } else { Setting::Cluster },
             plan,
             budget,
-            setting: Setting::Standalone,
             phase: Phase::New,
             begun_at: Time(0),
             attempt_count: 0,
@@ -612,10 +601,6 @@ impl Transaction {
     /// Returns the step that renews its locks once it is long.
     #[must_use]
     pub fn long_renewal(&self) -> Option<Step> {
-        self.attempt.name.map(if self.setting == Setting::OldCluster {
-            Step::Renew
-        } else {
-            Step::Prolong
-        })
+        self.attempt.name.map(Step::Prolong)
     }
 }

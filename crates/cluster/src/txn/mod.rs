@@ -41,7 +41,6 @@
 
 pub(crate) mod codec;
 mod committing;
-mod compat;
 mod event;
 mod gathering;
 mod keys;
@@ -60,7 +59,6 @@ mod sync_pace;
 pub(crate) mod vote_parts;
 
 pub use codec::Wire;
-pub use compat::{Action, Event, View};
 pub use event::{Names, Need, Plan, StepId, Supply, TxnAction, TxnEvent, TxnView};
 pub use gathering::Gathered;
 pub use ledger::FIRST_VOTE;

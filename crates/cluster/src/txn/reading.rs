@@ -6,13 +6,11 @@ use std::collections::BTreeMap;
 use super::event::{Need, Supply, TxnAction};
 use super::gathering;
 use super::keys::{Key, KeyNeed, Keys, Origin};
-use super::limits::Setting;
 use super::machine::{Interruption, Phase, Transaction, TxnContext};
 use super::round::{Piece, Sent};
 use super::run::{FETCHED_COUNT_MAX, Results, Runner};
 use super::steps::{Found, LOCK_LIFETIME, Lock, Read, Step};
 use crate::event::Refusal;
-use crate::map::feature::Feature;
 use crate::router::TryOutcome;
 use crate::types::{SlotId, millis};
 use crate::update::Extent;
@@ -43,7 +41,6 @@ impl Transaction {
         Runner {
             keys,
             fetched_count_max: if may_fetch { FETCHED_COUNT_MAX } else { 0 },
-            first_key: self.plan.keys.first().cloned().unwrap_or_default(),
             budget: self.budget,
             setting: self.setting,
             now_ms: self.attempt.run_ms,
@@ -57,14 +54,11 @@ impl Transaction {
 
     /// Reads the attempt's keys that no step has read yet, and locks them if it takes locks.
     pub(super) fn fetch_keys(&mut self, cx: &mut TxnContext<'_>) {
-        // An older primary tells only with the value that it was still live at the time of the run.
-        let least =
-            if self.setting == Setting::OldCluster { KeyNeed::Version } else { KeyNeed::Outline };
         let mut pieces = BTreeMap::<SlotId, Piece>::new();
         for key in self.attempt.keys.all().iter().filter(|key| key.origin != Origin::Fetched) {
             let piece = pieces.entry(key.slot).or_default();
             piece.keys.push(key.name.clone());
-            piece.wants_values |= key.used >= least;
+            piece.wants_values |= key.used >= KeyNeed::Outline;
             piece.has_outline |= key.used == KeyNeed::Outline;
         }
         for (slot, piece) in pieces {
@@ -87,7 +81,7 @@ impl Transaction {
             // The values may have grown since their size was told.
             .max(piece.known_len.saturating_mul(CLAIM_FACTOR));
         let is_for_a_run = self.attempt.run_count > 0 && self.phase != Phase::Checking;
-        let len_max = if piece.has_outline && cx.view.map.allows(Feature::Outlines) {
+        let len_max = if piece.has_outline {
             Read::OUTLINES
         } else if piece.wants_values {
             Some(len_max as u64)

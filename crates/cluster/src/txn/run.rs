@@ -95,7 +95,6 @@ pub trait RunHost {
 #[derive(Debug)]
 pub struct Runner {
     pub(super) keys: Keys,
-    pub(super) first_key: Bytes,
     pub(super) budget: Budget,
     pub(super) setting: Setting,
     pub(super) now_ms: u64,
@@ -243,9 +242,6 @@ impl TxnRun<'_> {
         let is_new = key.used == KeyNeed::None;
         self.used_count += usize::from(is_new);
         key.used = key.used.max(used);
-        if self.used_count > self.runner.setting.key_count_max() {
-            return Err(Refusal::TooManyKeys);
-        }
         if is_new && self.used_count == DOUBTED_COUNT {
             self.check_blind_guesses()?;
         }
@@ -450,9 +446,7 @@ impl Records for TxnRun<'_> {
     }
 
     fn mark_as_drain(&mut self) {
-        if self.runner.setting != Setting::OldCluster {
-            self.results.purpose = Purpose::Drain;
-        }
+        self.results.purpose = Purpose::Drain;
     }
 
     fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {

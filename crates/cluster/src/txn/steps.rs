@@ -9,16 +9,14 @@ use crate::txn::codec::{Wire, wire};
 use crate::types::{Bytes, Lsn, SlotId};
 use crate::update::{Extent, Purpose};
 
-/// Most keys of a transaction in a cluster below format level 4.
+/// Most keys of a request that its primary executes in one step, or that shares a batch with others.
 pub const KEY_COUNT_MAX: usize = 1024;
 
-/// Most bytes of one atomic batch in a cluster. Below format level 7 that is all that can change
-/// together in a slot, and below level 4 in all slots. They are sent in one message of up to
-/// 16 MiB, and may have others beside them.
+/// Most bytes of one atomic batch in a cluster. They are sent in one message of up to 16 MiB, and
+/// may have others beside them.
 pub const CHANGES_LEN_MAX: usize = 15 << 20;
 
-/// Most bytes of the values that an update reads at its primary, where leases wait meanwhile. Below
-/// format level 4 a transaction has this limit too.
+/// Most bytes of the values that an update reads at its primary, where leases wait meanwhile.
 pub const READ_LEN_MAX: usize = 64 << 20;
 
 /// How long locks outlast a coordinator that is gone.

@@ -35,8 +35,6 @@ pub struct Extent {
     deleted_id: Id,
     count: u64,
     added_count: u64,
-    /// Whether groups count as in Redis 7.4, where a trim no longer leaves their lag too high.
-    is_as_in_74: bool,
 }
 
 impl<'d> Stream<'d> {
@@ -98,29 +96,24 @@ impl<'d> Stream<'d> {
         self.trees.main.each(range, order, |key, it| write_entry(Id::ending(key), Some(it), out));
     }
 
-    /// Returns its ids and counts. `is_as_in_74` says whether all servers count as Redis 7.4 does.
+    /// Returns its ids and counts.
     #[inline]
-    pub fn extent(&self, is_as_in_74: bool) -> Extent {
+    pub fn extent(&self) -> Extent {
         let Self { last_id, deleted_id, added_count, .. } = *self;
         let first_id = self.id_at(0).unwrap_or_default();
-        Extent { first_id, last_id, deleted_id, count: self.len() as u64, added_count, is_as_in_74 }
+        Extent { first_id, last_id, deleted_id, count: self.len() as u64, added_count }
     }
 }
 
 impl Extent {
     /// Returns whether an entry from this id on may have been deleted from the middle of the stream.
     fn has_gap_from(self, id: Id) -> bool {
-        let from = if self.is_as_in_74 { id } else { self.first_id.max(id) };
-        self.count > 0 && self.deleted_id > Id::MIN && self.deleted_id >= from
+        self.count > 0 && self.deleted_id > Id::MIN && self.deleted_id >= id
     }
 
     /// Returns how many entries a group has read when it gets the one with this id, if that is known.
     pub fn read_count_with(self, group: &Group, id: Id) -> Option<u64> {
-        let is_exact = if self.is_as_in_74 {
-            group.last_id >= self.first_id && !self.has_gap_from(group.last_id)
-        } else {
-            !self.has_gap_from(id)
-        };
+        let is_exact = group.last_id >= self.first_id && !self.has_gap_from(group.last_id);
         let counted = group.read_count.filter(|_| is_exact).map(|count| count + 1);
         counted.or_else(|| self.added_up_to(id))
     }
@@ -128,7 +121,7 @@ impl Extent {
     /// Returns how many entries a group has yet to get, if that is known.
     pub fn lag(self, group: &Group) -> Option<u64> {
         let is_all_new = self.count == 0 || group.last_id.max(self.deleted_id) < self.first_id;
-        if self.is_as_in_74 && is_all_new {
+        if is_all_new {
             return Some(self.count);
         }
         let is_exact = self.added_count > 0 && !self.has_gap_from(group.last_id);
@@ -143,7 +136,7 @@ impl Extent {
         if self.added_count == 0 || id == self.last_id || self.count == 0 && id < self.last_id {
             return Some(self.added_count);
         }
-        let is_before_gap = self.is_as_in_74 && id > Id::MIN && id < self.deleted_id;
+        let is_before_gap = id > Id::MIN && id < self.deleted_id;
         let has_gap = is_before_gap || self.has_gap_from(self.first_id);
         let is_known = id < self.last_id && id <= self.first_id && !has_gap;
         is_known

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use cluster::Feature;
 use crossbeam_channel::{Sender, bounded};
 use eviction::{Admissions, Databases, LEASE, Plan, Planner, Settings, Tightness};
 use names::{Numbering, SYSTEM_DATABASE};
@@ -18,6 +17,7 @@ use redis::{EVICTION_KEY, OwnChannels};
 use super::application_events::ApplicationEvents;
 use super::{holdings, questions, sampling, tracking};
 use crate::context::server_context::ServerContext;
+use crate::request::level::can_serve_by;
 use crate::request::reads::peek;
 
 /// The pause between two rounds, in a cluster of up to [`QUICK_SERVER_COUNT_MAX`] servers. Each
@@ -104,7 +104,7 @@ impl Rounds {
         if self.node.is_ending() {
             return DORMANT_PAUSE;
         }
-        if !self.node.map().allows(Feature::Eviction) {
+        if !can_serve_by(&self.node.map()) {
             return ROUND_PAUSE;
         }
 
@@ -136,10 +136,7 @@ impl Rounds {
         // The events and the durability come first, because the server then confirms the settings.
         self.application_events.follow(settings, &self.node);
         self.node.set_relaxed_databases(settings.relaxed_databases());
-        // A restore may bring own channels into a cluster with older servers. They wait for those.
-        let is_allowed = self.node.map().allows(Feature::OwnChannels);
-        let own_channels = if is_allowed { OwnChannels::of(settings) } else { OwnChannels::NONE };
-        self.context.redis.apply_settings(settings, own_channels);
+        self.context.redis.apply_settings(settings, OwnChannels::of(settings));
     }
 
     fn end_rounds(&mut self, settings: &Settings) {

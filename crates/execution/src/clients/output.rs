@@ -252,7 +252,6 @@ impl Client<Job<'_>> for Output<'_> {
             Reply::Refused(
                 Refusal::CrossSlot
                     | Refusal::TooLarge
-                    | Refusal::TooManyKeys
                     | Refusal::TooMuchUsed
                     | Refusal::SlotOverflow
                     | Refusal::Full

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Instant;
 
-use cluster::Feature;
 use cluster::router::Router;
 use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies};
 use node::Node;
@@ -17,7 +16,7 @@ use resp::{Arg, Limits, RequestReader};
 use super::connection::ClientConnection;
 use super::window::Window;
 use crate::context::server_context::ServerContext;
-use crate::request::level::set_level;
+use crate::request::level::{can_serve_by, set_level};
 use crate::wire::errors::error;
 
 /// Most arguments of a request.
@@ -84,7 +83,7 @@ impl RespSession {
         let mut session =
             redis::Session::new(&context.redis, login, context.call_context, endpoints);
         session.is_sentinel = port != Port::Data;
-        let arg_len_max = context.limits.value_len_max.max(context.call_context.newer_key_len_max);
+        let arg_len_max = context.limits.value_len_max.max(context.call_context.key_len_max);
         Self {
             reader: RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max }),
             connection: ClientConnection::new(context, node, number, session.meter()),
@@ -172,19 +171,14 @@ fn claim_for_arguments(reader: &RequestReader, window: &mut Window<'_, '_>) -> N
     Next::Continue
 }
 
-/// Returns whether a server has a map, and so knows the format level (R48).
-fn has_map(node: &Node) -> bool {
-    node.map().version().0 > 0
-}
-
 /// Waits for a new server's first map as long as a command waits for a primary. Returns whether it
 /// has come.
 fn await_map(node: &Node) -> bool {
     let begun_at = Instant::now();
-    while !has_map(node) && begun_at.elapsed() < Router::RETRY_MAX {
+    while !can_serve_by(&node.map()) && begun_at.elapsed() < Router::RETRY_MAX {
         thread::sleep(Router::RETRY_PAUSE);
     }
-    has_map(node)
+    can_serve_by(&node.map())
 }
 
 /// Adds one command to the window, or its reply if it needs no keys. `text` is memory for that.
@@ -237,12 +231,8 @@ impl net::Session for RespSession {
             }
             let server = &self.connection.server;
             set_level(&mut self.session.cx, &server.node.map());
-            if server.node.map().allows(Feature::OwnChannels) {
-                server.context.redis.applications.await_first_read();
-            }
-            if self.session.cx.has_newer_commands {
-                self.reader.allow_payloads(redis::REPLY_LEN_MAX.min(lone_request_len_max()));
-            }
+            server.context.redis.applications.await_first_read();
+            self.reader.allow_payloads(redis::REPLY_LEN_MAX.min(lone_request_len_max()));
         }
         self.session.follow_directory();
         self.follow_forms();

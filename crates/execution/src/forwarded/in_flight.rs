@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::router::{self, Access};
-use cluster::{ForwardingCapabilities, Reply, Time};
+use cluster::{Reply, Time};
 use net::Replies;
 use node::Outcomes;
 
@@ -17,6 +17,8 @@ pub(super) enum Expected {
     Outcome { access: Access, repeated_reply: Option<&'static [u8]> },
     /// It needs no keys, or is invalid, and this is its reply.
     Answered(Vec<u8>),
+    /// The answer to a broadcast, which travels as it is.
+    Heard(Vec<u8>),
     /// This server cannot answer it now.
     NotReady,
 }
@@ -24,8 +26,7 @@ pub(super) enum Expected {
 /// Requests that have arrived together.
 #[derive(Debug)]
 pub(super) struct InFlight {
-    /// Each with what its sender understands in the reply.
-    pub(super) requests: Vec<(Expected, ForwardingCapabilities)>,
+    pub(super) requests: Vec<Expected>,
     pub(super) batch: Arc<Outcomes>,
     pub(super) since: Time,
 }
@@ -42,7 +43,7 @@ impl InFlight {
         });
         let mut outcomes = outcomes.into_iter();
         let mut has_refusal = false;
-        for (expected, capabilities) in &self.requests {
+        for expected in &self.requests {
             let outcome;
             let reply = match expected {
                 Expected::Outcome { access, repeated_reply } => {
@@ -55,9 +56,14 @@ impl InFlight {
                 }
                 Expected::Answered(reply) => LinkReply::ForClient(reply),
                 Expected::NotReady => LinkReply::Again,
+                Expected::Heard(answer) => {
+                    replies.push_value(answer, b"");
+                    replies.end_reply();
+                    continue;
+                }
             };
             has_refusal |= reply == LinkReply::Again;
-            let rest = reply.write_head(*capabilities, replies.buffer());
+            let rest = reply.write_head(replies.buffer());
             replies.push_value(rest, b"");
             replies.end_reply();
         }

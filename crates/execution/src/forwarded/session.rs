@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{ForwardingCapabilities, Version};
 use net::{Next, Replies};
 use node::{Attempt, Broadcast, Node, Outcomes};
 use redis::{CallContext, Failure, Request, UNKNOWN_SOURCE};
@@ -18,7 +17,7 @@ use crate::activity::gathering;
 use crate::cache;
 use crate::context::server_context::ServerContext;
 use crate::request::job::Job;
-use crate::request::level::present_context;
+use crate::request::level::{can_serve_by, present_context};
 use crate::servers::answers::{PeerAnswer, answer_question};
 use crate::wire::errors::error;
 use crate::wire::link_requests::Tag;
@@ -46,13 +45,6 @@ enum Until {
     MoreInput,
 }
 
-/// A request that has arrived.
-struct Arrival<'a> {
-    incoming: Incoming<'a>,
-    /// What its sender understands in the reply.
-    capabilities: ForwardingCapabilities,
-}
-
 /// What is left to do for a request.
 #[expect(clippy::large_enum_variant, reason = "most are jobs, and a box would allocate for each")]
 enum Incoming<'a> {
@@ -60,17 +52,17 @@ enum Incoming<'a> {
     Job(Job<'a>, Attempt),
     /// It needs no keys, or is invalid, and this is its reply.
     Answered(Vec<u8>),
+    /// It is a broadcast, and this is the answer.
+    Heard(Vec<u8>),
     /// This server cannot answer it now.
     NotReady,
 }
 
-impl<'a> Arrival<'a> {
+impl<'a> Incoming<'a> {
     fn job(&self) -> Option<(&Job<'a>, Attempt)> {
-        if let Incoming::Job(job, attempt) = &self.incoming { Some((job, *attempt)) } else { None }
+        if let Self::Job(job, attempt) = self { Some((job, *attempt)) } else { None }
     }
-}
 
-impl Incoming<'_> {
     fn into_expected(self) -> Expected {
         match self {
             Self::Job(job, _) => Expected::Outcome {
@@ -78,6 +70,7 @@ impl Incoming<'_> {
                 repeated_reply: job.request.repeated_reply(),
             },
             Self::Answered(reply) => Expected::Answered(reply),
+            Self::Heard(answer) => Expected::Heard(answer),
             Self::NotReady => Expected::NotReady,
         }
     }
@@ -126,7 +119,7 @@ impl ForwardedSession {
     /// Returns what commands need to know of this server; `None` before the first map, which has the
     /// format level (R48).
     fn call_context(&self) -> Option<CallContext> {
-        if self.node.map().version() == Version(0) {
+        if !can_serve_by(&self.node.map()) {
             return None;
         }
         let mut cx = present_context(self.context.call_context, &self.node);
@@ -135,11 +128,10 @@ impl ForwardedSession {
     }
 
     /// Takes one request, and answers it at once if it needs no keys.
-    fn accept<'a>(&mut self, mut args: Vec<Arg<'a>>, cx: Option<CallContext>) -> Arrival<'a> {
+    fn accept<'a>(&mut self, mut args: Vec<Arg<'a>>, cx: Option<CallContext>) -> Incoming<'a> {
         if let Some(tag) = args.first().and_then(|first| Tag::read(first)) {
             args.remove(0);
-            let incoming = self.accept_command(tag, args, cx);
-            return Arrival { incoming, capabilities: tag.capabilities };
+            return self.accept_command(tag, args, cx);
         }
         let reply = match Broadcast::read(&args) {
             Some(Broadcast { has_gap, hints, words }) => {
@@ -151,7 +143,7 @@ impl ForwardedSession {
             }
             None => error("ERR a server has sent a request without a tag"),
         };
-        Arrival { incoming: Incoming::Answered(reply), capabilities: ForwardingCapabilities::NONE }
+        Incoming::Heard(reply)
     }
 
     fn accept_command<'a>(
@@ -186,8 +178,8 @@ impl ForwardedSession {
     }
 
     /// Gives the jobs to the node together.
-    fn execute(&mut self, arrivals: Vec<Arrival<'_>>) {
-        let jobs = arrivals.iter().filter_map(Arrival::job);
+    fn execute(&mut self, arrivals: Vec<Incoming<'_>>) {
+        let jobs = arrivals.iter().filter_map(Incoming::job);
         let tries: Vec<_> =
             jobs.enumerate().map(|(at, (job, attempt))| (at, job, attempt)).collect();
         let mut batch = self.spare_batch.take().unwrap_or_default();
@@ -195,8 +187,7 @@ impl ForwardedSession {
         let connection_number = 0;
         Outcomes::renew(&mut batch, tries.len(), connection_number);
         self.node.try_here(tries.iter().copied(), &batch, &mut self.is_cut);
-        let requests =
-            arrivals.into_iter().map(|it| (it.incoming.into_expected(), it.capabilities));
+        let requests = arrivals.into_iter().map(Incoming::into_expected);
         let since = self.node.now();
         self.in_flight.push_back(InFlight { requests: requests.collect(), batch, since });
     }
@@ -242,7 +233,7 @@ impl net::Session for ForwardedSession {
                 }
             }
         };
-        let jobs = || arrivals.iter().filter_map(Arrival::job);
+        let jobs = || arrivals.iter().filter_map(Incoming::job);
         if jobs().next().is_some_and(|(_, attempt)| !attempt.is_first) {
             // Only the outcomes of its round's beginning tell whether it would overtake (R30).
             self.answer(Until::AllAnswered, replies);

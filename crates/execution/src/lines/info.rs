@@ -81,7 +81,7 @@ fn of_care(context: &ServerContext) -> [InfoPair<'static>; 9] {
     [
         pair("commit", process::COMMIT),
         pair("max_key_bytes", context.limits.key_len_max.to_string()),
-        pair("max_redis_key_bytes", context.call_context.newer_key_len_max.to_string()),
+        pair("max_redis_key_bytes", context.call_context.key_len_max.to_string()),
         pair("max_value_bytes", context.limits.value_len_max.to_string()),
         pair("requests_refused", refused.to_string()),
         pair("requests_unknown", unknown.to_string()),

@@ -33,22 +33,13 @@ const ANSWER_LEN_GOAL: usize = 256 * 1024;
 
 const MALFORMED: &str = "the step's argument is malformed";
 
-const OLD_CLIENT: &str = "there are applications, whose keys this kvclient would leave out. Use kvclient 0.1.15 or later, also for an export as a Redis dump";
+const OLD_CLIENT: &str = "the step `databases` comes first; use kvclient 0.1.15 or later";
 
 const SOME_DATABASES: &str =
     "permission denied: a backup with applications needs a user without db= in its permissions";
 
 /// By how much the thread of a step lowers its priority. It then has a tenth of a client's weight.
 const NICE_INCREMENT: i32 = 10;
-
-/// How a string, or a collection without pages, is sent.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum SmallKeys {
-    /// Like any other key, as versions before 0.1.14 expect.
-    Listed,
-    /// As the body of its only piece.
-    Encoded,
-}
 
 /// A backup that is being pulled.
 #[derive(Debug)]
@@ -57,7 +48,8 @@ pub(super) struct Pull {
     /// The pass that has the keys of the last answer to `keys`.
     pass: Option<Pass>,
     cx: CallContext,
-    /// Whether the client has named its databases, and so knows of applications.
+    /// Whether the client has named its databases. One that does not would leave out those of
+    /// applications.
     has_named_databases: bool,
 }
 
@@ -89,7 +81,7 @@ impl Pull {
         let Some(bits) = step.strip_prefix(b"choose ") else {
             return at_low_priority(|| self.send(step, node))?;
         };
-        if !self.has_named_databases && !context.redis.applications.all().is_empty() {
+        if !self.has_named_databases {
             return Err(OLD_CLIENT.into());
         }
         Ok(self.choose(&decode(bits)?, node, context).to_string())
@@ -141,10 +133,11 @@ impl Pull {
         let explain = |error| explain(&error, node);
         let answer = match step.strip_prefix(b"read ") {
             Some(requests) => self.read(&decode(requests)?, node).ok_or(MALFORMED)?,
-            None if step == b"keys" => self.keys(SmallKeys::Listed, node).map_err(explain)?,
-            None if step == b"values" => self.keys(SmallKeys::Encoded, node).map_err(explain)?,
+            None if step == b"values" => self.keys(node).map_err(explain)?,
             None => {
-                return Err("the next step was system, databases, choose, keys, read or end".into());
+                return Err(
+                    "the next step was system, databases, choose, values, read or end".into()
+                );
             }
         };
         Ok(format!("\"{}\"", BASE64.encode(answer)))
@@ -173,7 +166,7 @@ impl Pull {
     }
 
     /// Returns the next keys, all of one pass. Only the answer after the last key is empty.
-    fn keys(&mut self, small: SmallKeys, node: &Node) -> bitcask::Result<Vec<u8>> {
+    fn keys(&mut self, node: &Node) -> bitcask::Result<Vec<u8>> {
         let mut out = Vec::new();
         let mut body = PieceBody::default();
         loop {
@@ -185,7 +178,7 @@ impl Pull {
                             let record = with_whole_string(pass, slot, record, node)?;
                             // The copy may be older than the map, so its names tell the forms.
                             self.cx.pinned = self.cx.pinned.matching(&record.key);
-                            if small == SmallKeys::Encoded && encode(&record, self.cx, &mut body) {
+                            if encode(&record, &mut body) {
                                 Writer::new(&mut out, Protocol::Resp2).bulk(body.bytes());
                             } else {
                                 write_key(pass, slot, &record, self.cx, &mut out);
@@ -294,12 +287,12 @@ fn with_whole_string(
 }
 
 /// Encodes a string or a small collection as its only piece. Returns whether the record is one.
-fn encode(record: &Record, cx: CallContext, body: &mut PieceBody) -> bool {
+fn encode(record: &Record, body: &mut PieceBody) -> bool {
     let Some((database, key)) = names::users_key_in(&record.key) else { return false };
     let Some(value) = &record.value else { return false };
     let head = PieceHead { database, key, end_ms: record.expires_at_ms, number: 1, is_last: true };
     if names::is_head(value) {
-        return encode_small_collection(head, value, cx, body);
+        return encode_small_collection(head, value, body);
     }
     body.begin(head, Part::String);
     body.add_row(&[value]);

@@ -14,7 +14,7 @@ use cluster::execution::{Budget, Choice, Way};
 use cluster::feed::Classes;
 use cluster::router::{self, Access, Grouping, Route};
 use cluster::txn::{KEY_COUNT_MAX, Plan};
-use cluster::{Compute, Durability, Extent, Feature, Records, SlotId, Time, Update};
+use cluster::{Compute, Durability, Extent, Records, SlotId, Time, Update};
 use eviction::Databases;
 use net::LARGE_REPLY_LEN;
 use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
@@ -69,8 +69,6 @@ pub struct Job<'a> {
     pub(crate) may_split: bool,
     /// Whether a plain `SET` need not read the value that it replaces.
     may_put_blindly: bool,
-    /// Whether its reply tells how many commands its scripts have executed (R48).
-    tells_commands: bool,
     /// The other servers, if the request may ask them (R88).
     servers: Option<SharedServers>,
     /// The events that its runs announce.
@@ -148,9 +146,6 @@ impl<'a> Job<'a> {
             && server.permits().allows_blind_puts(route.slot)
             && !refused.has(request.database())
             && request.noloop_client().is_none();
-        let tells_commands = route.may_run_long
-            && request.has_script()
-            && server.borrow_map().allows(Feature::CommandCounts);
         Self {
             may_split: choice.fallback == Way::Batch && request.split().is_some(),
             request,
@@ -161,7 +156,6 @@ impl<'a> Job<'a> {
             choice,
             budget,
             may_put_blindly,
-            tells_commands,
             servers: if route.may_run_long { servers.cloned() } else { None },
             event_classes,
             reply_len_max: usize::MAX.into(),
@@ -198,7 +192,6 @@ impl<'a> Job<'a> {
             budget: self.budget,
             may_split,
             may_put_blindly,
-            tells_commands: self.tells_commands,
             servers: self.servers.clone(),
             event_classes: self.event_classes,
             refused: self.refused,
@@ -280,15 +273,10 @@ impl<'a> Job<'a> {
         if is_permitted { Ok(paged_len) } else { Err(Unanswered::NotNow) }
     }
 
-    /// Returns a reply with the counts of its run. An older server would not take them off.
+    /// Returns a reply with the counts of its run.
     #[inline]
-    fn with_tally(&self, mut reply: Vec<u8>, tally: Tally) -> Vec<u8> {
-        let tally = if self.tells_commands { tally } else { tally.without_commands() };
-        if self.request.call().has_newer_commands() {
-            tally.put_before(&mut reply);
-        } else {
-            tally.count();
-        }
+    fn with_tally(mut reply: Vec<u8>, tally: Tally) -> Vec<u8> {
+        tally.put_before(&mut reply);
         reply
     }
 
@@ -329,7 +317,7 @@ impl<'a> Job<'a> {
         let (notices, tally) =
             Tally::of(|| self.reading(|| self.request.run_on(records, &settings, &mut reply)));
         // Its messages and hints travel with the reply, because the client's server sends them.
-        self.with_tally(notices.around(reply), tally)
+        Self::with_tally(notices.around(reply), tally)
     }
 }
 
@@ -415,7 +403,7 @@ impl LocalRequest for Job<'_> {
         let mut reply = Vec::new();
         let (read, tally) =
             Tally::of(|| self.read_into(node, attempt, limits, &mut Vec::new(), &mut reply));
-        read.map(|()| self.with_tally(reply, tally))
+        read.map(|()| Self::with_tally(reply, tally))
     }
 }
 

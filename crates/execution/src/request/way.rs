@@ -9,12 +9,7 @@ use redis::Request;
 
 /// Returns what decides the way of a request.
 #[inline(always)]
-fn profile_of(
-    request: &Request<'_>,
-    slot: SlotId,
-    shape: u64,
-    server: &impl ServerView,
-) -> Profile {
+fn profile_of(request: &Request<'_>, shape: u64, server: &impl ServerView) -> Profile {
     let nature = if request.is_for_primary() {
         Nature::Internal
     } else if request.is_write() || request.has_watched_keys() {
@@ -23,30 +18,22 @@ fn profile_of(
         Nature::Read
     };
     if request.is_simple() {
-        return Profile {
-            nature,
-            slot,
-            needs_batch: false,
-            has_script: false,
-            expected_exit: None,
-        };
+        return Profile { nature, needs_batch: false, expected_exit: None };
     }
-    profile_of_complex(request, nature, slot, shape, server)
+    profile_of_complex(request, nature, shape, server)
 }
 
 /// Returns the profile of a script, a transaction, or a command for a collection or several keys.
 fn profile_of_complex(
     request: &Request<'_>,
     nature: Nature,
-    slot: SlotId,
     shape: u64,
     server: &impl ServerView,
 ) -> Profile {
     // Predict whether a short write would have to leave.
-    let has_script = request.has_script();
     let expected_exit = if request.has_listing() {
         Some(Exit::Listing)
-    } else if has_script {
+    } else if request.has_script() {
         server.requests().history().exit_of(shape)
     } else {
         None
@@ -55,7 +42,7 @@ fn profile_of_complex(
     let needs_batch = !server.requests().routing.is_standalone
         && (!request.may_be_forwarded()
             || request.implied_database().is_none() && spans_slots(server, request.keys()));
-    Profile { nature, slot, needs_batch, has_script, expected_exit }
+    Profile { nature, needs_batch, expected_exit }
 }
 
 /// Chooses the way of a request, and returns its route with that choice.
@@ -82,8 +69,8 @@ pub(super) fn route_of(
     let may_run_long = !request.is_simple();
     let slot = server.slot_of(token);
     let shape = request.shape();
-    let profile = profile_of(request, slot, shape, server);
-    let choice = choose(profile, || server.borrow_map(), server.requests().routing, budget);
+    let profile = profile_of(request, shape, server);
+    let choice = choose(profile, server.requests().routing, budget);
     let access = if request.is_write() {
         Access::Write
     } else if may_run_long || choice.way != Way::Read {

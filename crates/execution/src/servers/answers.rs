@@ -3,14 +3,13 @@
 //! | question | answer |
 //! |---|---|
 //! | `scan <cursor> <count> [database]` | an array: the next cursor, and keys |
-//! | `dbsize [database]` | how many keys the server is the primary of |
-//! | `slotsizes [database]` | from format level 6 on: the [counts](super::exact_count) of single slots |
-//! | `emptyslots [database]` | from format level 6 on: the slots that a [scan](super::scans) may skip |
-//! | `syncedterms <ms>` | from format level 8 on: the [digest](super::relaxed_writes) of its terms, once its early replies are committed |
+//! | `slotsizes [database]` | the [counts](super::exact_count) of single slots |
+//! | `emptyslots [database]` | the slots that a [scan](super::scans) may skip |
+//! | `syncedterms <ms>` | the [digest](super::relaxed_writes) of its terms, once its early replies are committed |
 //! | `replicacount` | from format level 9 on: the [fewest replicas](super::copy_counts) of any slot |
 //! | `script\|load <source> [application]` | `OK` |
 //!
-//! Database 0 is not named, so that older servers understand the question.
+//! Database 0 is not named.
 
 use cluster::txn::Wire as _;
 use cluster::{SlotId, SlotSet};
@@ -39,17 +38,6 @@ pub(crate) fn answer_question(
     let mut answer = Vec::new();
     let mut out = Writer::new(&mut answer, Protocol::Resp2);
     match (&**words.first()?, words) {
-        // Older servers need one sum, so all slots of this primary must be counted.
-        (b"dbsize", [_, rest @ ..]) => {
-            let mut uncounted = node.map().slots_led_by(node.identity().0);
-            let counts = node.slot_key_counts(database_in(rest)?);
-            uncounted.remove_all(&counts.slots);
-            if !uncounted.is_empty() {
-                return Some(PeerAnswer::NotReady);
-            }
-            let sum: usize = counts.found.iter().map(|(_, count)| count).sum();
-            out.integer(sum.try_into().ok()?);
-        }
         (b"slotsizes", [_, rest @ ..]) => {
             out.bulk(encode_counts(node.slot_key_counts(database_in(rest)?)));
         }

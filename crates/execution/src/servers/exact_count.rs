@@ -6,26 +6,16 @@
 
 use std::time::Instant;
 
+use cluster::Epoch;
 use cluster::router::Router;
-use cluster::{Epoch, Feature};
 
 use super::answers::SlotCounts;
-use super::compat::counts_by_server::count_by_server;
 use super::handle::ServerHandle;
 use super::questions::{about, ask, read_binary};
 use crate::wire::errors::CHANGING;
 
 /// Returns how many keys a database has.
 pub(crate) fn count(server: &ServerHandle, database: u8) -> redis::Outcome<usize> {
-    let node = &server.node;
-    if node.cluster().is_some() && node.map().allows(Feature::CountsBySlot) {
-        count_by_slot(server, database)
-    } else {
-        count_by_server(server, database)
-    }
-}
-
-fn count_by_slot(server: &ServerHandle, database: u8) -> redis::Outcome<usize> {
     let node = &server.node;
     let map = node.map();
     // A slot that never had an epoch was never written (R17).

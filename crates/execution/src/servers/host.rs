@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use cluster::ServerId;
 use cluster::feed::Classes;
-use cluster::{Feature, ServerId};
 use names::{Pinned, token_of};
 use node::request_counts::Kind;
 use redis::cache::HotKey;
@@ -55,10 +55,8 @@ impl Servers for ServerHandle {
         exact_count::count(self, database)
     }
 
-    fn clearable_slot_count(&self, database: u8) -> Option<u16> {
-        let map = self.node.map();
-        let is_known = database == 0 || map.allows(Feature::DatabaseClearings);
-        if is_known && map.has_transactions() { Some(map.slot_count()) } else { None }
+    fn slot_count(&self) -> u16 {
+        self.node.map().slot_count()
     }
 
     fn read(&self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
@@ -191,10 +189,6 @@ impl Caches for ServerHandle {
 
     fn announce_pause(&self, databases: eviction::Databases, until_ms: u64) {
         cache::questions::pause_all(&self.context, &self.node, databases, until_ms);
-    }
-
-    fn allows_own_channels(&self) -> bool {
-        self.node.map().allows(cluster::Feature::OwnChannels)
     }
 
     fn await_relaxed_writes(&self, limit: Option<Duration>) -> bool {

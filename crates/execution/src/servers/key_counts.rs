@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bitcask::KeyCounts;
-use cluster::{Feature, Map, ServerId, SlotId};
+use cluster::{Map, ServerId, SlotId};
 use names::DATABASE_COUNT;
 use node::Node;
 use redis::Exchange;
@@ -79,7 +79,7 @@ fn count_all(context: &ServerContext, node: &Node) -> Vec<KeyCounts> {
 /// Reports this primary's counts if any server needs them. Returns the pause until the next report.
 pub fn report_key_counts(context: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
     let map = node.map();
-    if !map.allows(Feature::PeerQuestions) || map.servers().all(|(id, _)| has_all_slots(&map, id)) {
+    if map.servers().all(|(id, _)| has_all_slots(&map, id)) {
         context.redis.retain_key_counts(|_| false);
         return PAUSE_MIN;
     }

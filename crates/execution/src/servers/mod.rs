@@ -12,14 +12,12 @@
 //! | `holders` | decides whether relaxed writes have outlived a change of the map |
 //! | `copy_counts` | counts the copies that have a connection's writes |
 //! | `key_counts` | keeps `INFO keyspace` recent |
-//! | `compat/` | counts keys with older servers |
 //!
 //! **Owns** the form of these questions and answers.
 //!
 //! **May call** `activity/` for reports, `request/` to execute reads, `cache/` for eviction, `wire/` and `context/`.
 
 pub(crate) mod answers;
-mod compat;
 mod copy_counts;
 mod exact_count;
 pub(crate) mod handle;

@@ -136,9 +136,3 @@ pub(crate) fn read_binary<T: Wire>(answer: &[u8]) -> redis::Outcome<T> {
     };
     Ok(T::from_bytes(bytes).ok_or(UNREADABLE)?)
 }
-
-/// Parses the answer to `dbsize`.
-pub(crate) fn read_key_count(answer: &[u8]) -> redis::Outcome<usize> {
-    let digits = answer.trim_ascii_end().strip_prefix(b":").ok_or(UNREADABLE)?;
-    Ok(number(digits).ok_or(UNREADABLE)?)
-}

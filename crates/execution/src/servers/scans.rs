@@ -4,7 +4,7 @@
 //! each would cost a round trip. So when a page is likely to meet as many empty arcs as there are
 //! servers, all primaries are asked at once which slots it may skip (R98).
 
-use cluster::{Feature, SlotSet};
+use cluster::SlotSet;
 use redis::KeyPage;
 
 use super::handle::ServerHandle;
@@ -35,10 +35,7 @@ pub(crate) fn page(
         }
         // Each missing key may lie behind as many empty arcs as the page has met so far.
         let expected_empty_count = empty_count.saturating_mul(count - keys.len());
-        if skipped.is_none()
-            && expected_empty_count >= map.servers().count()
-            && map.allows(Feature::EmptySlots)
-        {
+        if skipped.is_none() && expected_empty_count >= map.servers().count() {
             skipped = Some(empty_slots(server, database)?);
         }
         cursor = skipped.as_ref().map_or(page.next, |slots| node.skip_slots(page.next, slots));

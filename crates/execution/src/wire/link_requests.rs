@@ -6,15 +6,18 @@
 //!
 //! A request to a relaxed database has that database as a further field (R137).
 //!
-//! Older versions send fewer fields, and ignore those that they do not know.
+//! Further fields are ignored, so that a later version can add some.
 
-use cluster::{Durability, ForwardingCapabilities};
+use cluster::Durability;
 use node::Attempt;
 use node::front_end::Quota;
 use resp::{Arg, Protocol, Writer, push_decimal};
 
 /// More than the longest tag that this version writes.
 const TAG_LEN_MAX: usize = 80;
+
+/// The sender reads the codes of refusals and of exits. Version 0.1.15 needs to be told that.
+const CAPABILITIES: u64 = 0b11;
 
 /// What a server says about a request that it forwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +26,6 @@ pub struct Tag {
     pub(crate) protocol: Protocol,
     /// Its `is_update` is not set: that follows from the command.
     pub attempt: Attempt,
-    pub capabilities: ForwardingCapabilities,
     /// When the request's writes may be answered.
     pub durability: Durability,
 }
@@ -55,12 +57,11 @@ fn limit_of(field: u64) -> usize {
 impl Tag {
     /// Returns this server's tag for a request whose writes wait for their syncs.
     pub(crate) fn new(protocol: Protocol, attempt: Attempt) -> Self {
-        let capabilities = ForwardingCapabilities::OWN;
-        Self { protocol, attempt, capabilities, durability: Durability::Synced }
+        Self { protocol, attempt, durability: Durability::Synced }
     }
 
     fn to_bytes(self) -> Vec<u8> {
-        let Self { protocol, attempt, capabilities, durability } = self;
+        let Self { protocol, attempt, durability } = self;
         let (client, number) = attempt.request.unwrap_or_default();
         let fields = [
             client,
@@ -68,7 +69,7 @@ impl Tag {
             u64::from(!attempt.may_be_large),
             u64::from(!attempt.is_first),
             u64::from(attempt.is_retry),
-            capabilities.to_bits(),
+            CAPABILITIES,
             limit_field(attempt.quota.round_len),
             limit_field(attempt.quota.share_len),
         ];
@@ -90,23 +91,22 @@ impl Tag {
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let text = str::from_utf8(bytes).ok()?.strip_prefix('@')?;
         let mut fields = text.split(':');
-        let mut required = || fields.next()?.parse::<u64>().ok();
-        let protocol = if required()? == 3 { Protocol::Resp3 } else { Protocol::Resp2 };
-        let client = required()?;
-        let number = required()?;
+        let mut field = || fields.next()?.parse::<u64>().ok();
+        let protocol = if field()? == 3 { Protocol::Resp3 } else { Protocol::Resp2 };
+        let client = field()?;
+        let number = field()?;
         let request = if client > 0 { Some((client, number)) } else { None };
 
-        let mut optional = || fields.next().unwrap_or("0").parse::<u64>().ok();
-        let may_be_large = optional()? == 0;
-        let is_first = optional()? == 0;
-        let is_retry = optional()? == 1;
-        let capabilities = ForwardingCapabilities::from_bits(optional()?);
-        let quota = Quota { round_len: limit_of(optional()?), share_len: limit_of(optional()?) };
+        let may_be_large = field()? == 0;
+        let is_first = field()? == 0;
+        let is_retry = field()? == 1;
+        let _capabilities = field()?;
+        let quota = Quota { round_len: limit_of(field()?), share_len: limit_of(field()?) };
         let attempt =
             Attempt { is_update: false, request, is_retry, may_be_large, is_first, quota };
-        let relaxed = fields.next().and_then(|field| field.parse().ok());
+        let relaxed = fields.next().and_then(|database| database.parse().ok());
         let durability = relaxed.map_or(Durability::Synced, Durability::Relaxed);
-        Some(Self { protocol, attempt, capabilities, durability })
+        Some(Self { protocol, attempt, durability })
     }
 }
 
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_capabilities_follow_the_fields_that_released_versions_read() {
+    fn a_tag_has_the_fields_that_the_last_release_reads() {
         let quota = Quota { round_len: 4096, ..Quota::default() };
         let attempt =
             Attempt { request: Some((7, 9)), is_first: true, quota, ..Attempt::default() };
@@ -128,19 +128,10 @@ mod tests {
     }
 
     #[test]
-    fn tags_of_older_and_later_versions_are_read() {
-        for (text, has_codes) in [
-            ("@2:7:9", Some(false)),
-            ("@2:7:9:1:5", Some(false)),
-            ("@2:7:9:1:1:1", Some(false)),
-            ("@2:7:9:1:1:1:2", Some(false)),
-            ("@2:7:9:1:1:1:3:5:5:more", Some(true)),
-            ("@2:7:9:1:1:1:x", None),
-            ("@2:7", None),
-            ("get", None),
-        ] {
-            let tag = Tag::read(text.as_bytes());
-            assert_eq!(tag.map(|tag| tag.capabilities.has_refusal_codes), has_codes, "{text}");
+    fn a_tag_needs_all_fields_and_may_have_more() {
+        assert!(Tag::read(b"@2:7:9:1:1:1:3:5:5:more").is_some());
+        for text in ["@2:7:9:1:1:1:3:5", "@2:7:9:1:1:1:x:5:5", "get"] {
+            assert_eq!(Tag::read(text.as_bytes()), None, "{text}");
         }
     }
 }

@@ -6,13 +6,11 @@
 //! | `link_requests` | writes and reads a forwarded request |
 //! | `link_reply` | what the reply to such a request can mean |
 //! | `reply_codes` | writes and reads that reply |
-//! | `compat/` | does the same for older servers |
 //!
 //! **Owns** these forms.
 //!
 //! **May call** no other folder.
 
-mod compat;
 pub(crate) mod errors;
 pub(crate) mod link_reply;
 pub(crate) mod link_requests;

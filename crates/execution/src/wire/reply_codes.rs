@@ -10,22 +10,20 @@
 //! | claim memory first | `-!LARGE <bytes>` |
 //! | outcome unknown | `-!LOST` |
 //!
-//! Every error begins with a word of this table, so no text of a script can pass for another row. An
-//! error without such a word comes from an older server (`compat/uncoded_replies.rs`), so the reader
-//! need not know its peer's version.
+//! Every error of a request begins with a word of this table, so no text of a script can pass for
+//! another row. Any other error is about the link itself, and goes to the client.
 
 use std::str::FromStr;
 
 use cluster::router::{self, Access};
 use cluster::txn::Wire;
-use cluster::{ForwardingCapabilities, Refusal, Reply};
+use cluster::{Refusal, Reply};
 use node::OperationOutcome;
 use redis::RESULT_GONE;
 use resp::push_decimal;
 
-use super::compat::uncoded_replies;
 use super::errors::error;
-use super::link_reply::{LinkReply, for_client};
+use super::link_reply::{LinkReply, MARK, for_client};
 
 const AGAIN: &[u8] = b"-!AGAIN\r\n";
 const GONE: &[u8] = b"-!GONE\r\n";
@@ -37,14 +35,9 @@ const LEFT: &[u8] = b"-!LEFT ";
 const REFUSED: &[u8] = b"-!REFUSED ";
 
 impl<'r> LinkReply<'r> {
-    /// Appends the reply's beginning for a server with these capabilities, and returns the rest. That may be
-    /// a large value, which the caller can send without a copy.
-    pub fn write_head(self, reader: ForwardingCapabilities, out: &mut Vec<u8>) -> &'r [u8] {
-        if !reader.has_refusal_codes
-            && let Some(rest) = uncoded_replies::write_head(self, out)
-        {
-            return rest;
-        }
+    /// Appends the reply's beginning, and returns the rest. That may be a large value, which the
+    /// caller can send without a copy.
+    pub fn write_head(self, out: &mut Vec<u8>) -> &'r [u8] {
         match self {
             Self::ForClient(reply) => {
                 let Some(text) = reply.strip_prefix(b"-") else { return reply };
@@ -54,10 +47,8 @@ impl<'r> LinkReply<'r> {
             Self::Refused(refusal) => write_with_number(REFUSED, code_of(&refusal), out),
             Self::ResultGone => out.extend_from_slice(GONE),
             Self::Again => out.extend_from_slice(AGAIN),
-            Self::NeedsLocks(Some(why)) if reader.has_exits => {
-                write_with_number(LEFT, code_of(&why), out)
-            }
-            Self::NeedsLocks(_) => out.extend_from_slice(LOCKS),
+            Self::NeedsLocks(Some(why)) => write_with_number(LEFT, code_of(&why), out),
+            Self::NeedsLocks(None) => out.extend_from_slice(LOCKS),
             Self::Large(len) => write_with_number(LARGE, len as u64, out),
             Self::Lost => out.extend_from_slice(LOST),
         }
@@ -100,15 +91,15 @@ pub(crate) fn read_outcome(outcome: OperationOutcome, access: Access) -> router:
     router::TryOutcome::Replied(reply)
 }
 
-/// Returns what an error from another server means, whatever that server's version.
+/// Returns what an error from another server means.
 fn read_error(mut reply: Vec<u8>, access: Access) -> Reply {
     if reply.starts_with(ERROR) {
         // The `-` stays.
         reply.drain(1..ERROR.len());
         return for_client(reply, access);
     }
-    if uncoded_replies::is_uncoded(&reply) {
-        return uncoded_replies::read_error(reply, access);
+    if !reply.starts_with(MARK) {
+        return for_client(reply, access);
     }
     let coded = case_after(REFUSED, &reply).or_else(|| case_after(LEFT, &reply).map(Refusal::Left));
     if let Some(refusal) = coded {
@@ -128,34 +119,9 @@ fn read_error(mut reply: Vec<u8>, access: Access) -> Reply {
 mod tests {
     use super::*;
 
-    const NEW: ForwardingCapabilities = ForwardingCapabilities::OWN;
-    const OLD: ForwardingCapabilities = ForwardingCapabilities::NONE;
-
-    /// Refusals with their codes, and the sentences of released versions.
-    const REFUSALS: [(Refusal, u8, &str); 6] = [
-        (
-            Refusal::FewCopies,
-            4,
-            "NOREPLICAS fewer servers have a complete copy than --min-copies asks for",
-        ),
-        (Refusal::Full, 5, "OOM the disk is full at a server that has the key; deletes go on"),
-        (Refusal::Broken, 7, "ERR the disk failed; the server's log says more"),
-        (
-            Refusal::TooLarge,
-            8,
-            "ERR in a cluster, the values of keys that are used together have at most 64 MiB",
-        ),
-        (Refusal::CrossSlot, 12, "CROSSSLOT Keys in request don't hash to the same slot"),
-        (
-            Refusal::TooManyBytes,
-            14,
-            "ERR too many bytes change together: in a cluster at most 15 MiB",
-        ),
-    ];
-
-    fn write(reply: LinkReply<'_>, reader: ForwardingCapabilities) -> Vec<u8> {
+    fn write(reply: LinkReply<'_>) -> Vec<u8> {
         let mut bytes = Vec::new();
-        let rest = reply.write_head(reader, &mut bytes);
+        let rest = reply.write_head(&mut bytes);
         bytes.extend_from_slice(rest);
         bytes
     }
@@ -173,46 +139,28 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_travels_as_a_code_or_as_the_sentence_of_released_versions() {
-        for (refusal, code, sentence) in REFUSALS {
-            for (reader, text) in [(NEW, &*format!("!REFUSED {code}")), (OLD, sentence)] {
-                assert_eq!(write(LinkReply::Refused(refusal), reader), error(text), "{text}");
-                assert_eq!(read(error(text)), refused(refusal), "{text}");
-            }
-        }
-    }
-
-    #[test]
-    fn a_lost_result_is_worded_by_the_server_of_the_client() {
-        let sentence = "ERR the command was carried out, but its result is no longer known";
-        for (reader, text) in [(NEW, "!GONE"), (OLD, sentence)] {
-            assert_eq!(write(LinkReply::ResultGone, reader), error(text));
-            assert_eq!(read(error(text)), executed_with_error(RESULT_GONE));
-        }
-    }
-
-    #[test]
-    fn the_words_of_released_versions_are_the_same_for_all() {
+    fn each_reply_travels_in_the_form_of_the_last_release() {
+        let why = cluster::execution::Exit::Time;
         for (reply, text, outcome) in [
+            (LinkReply::Refused(Refusal::FewCopies), "!REFUSED 4", refused(Refusal::FewCopies)),
+            (LinkReply::Refused(Refusal::Full), "!REFUSED 5", refused(Refusal::Full)),
+            (LinkReply::Refused(Refusal::Broken), "!REFUSED 7", refused(Refusal::Broken)),
+            (LinkReply::Refused(Refusal::TooLarge), "!REFUSED 8", refused(Refusal::TooLarge)),
+            (LinkReply::Refused(Refusal::CrossSlot), "!REFUSED 12", refused(Refusal::CrossSlot)),
+            (
+                LinkReply::Refused(Refusal::TooManyBytes),
+                "!REFUSED 14",
+                refused(Refusal::TooManyBytes),
+            ),
+            (LinkReply::ResultGone, "!GONE", executed_with_error(RESULT_GONE)),
             (LinkReply::Again, "!AGAIN", refused(Refusal::Stopped)),
             (LinkReply::NeedsLocks(None), "!LOCKS", refused(Refusal::NeedsLocks)),
+            (LinkReply::NeedsLocks(Some(why)), "!LEFT 6", refused(Refusal::Left(why))),
             (LinkReply::Large(300_000), "!LARGE 300000", router::TryOutcome::Large(300_000)),
             (LinkReply::Lost, "!LOST", router::TryOutcome::Replied(Reply::Unknown)),
         ] {
-            assert_eq!(write(reply, NEW), error(text));
-            assert_eq!(write(reply, OLD), error(text));
-            assert_eq!(read(error(text)), outcome);
-        }
-    }
-
-    #[test]
-    fn an_exit_keeps_its_reason_for_a_server_that_reads_one() {
-        let why = cluster::execution::Exit::Time;
-        let left = LinkReply::NeedsLocks(Some(why));
-        assert_eq!(write(left, NEW), error("!LEFT 6"));
-        assert_eq!(read(error("!LEFT 6")), refused(Refusal::Left(why)));
-        for bits in [0, 1] {
-            assert_eq!(write(left, ForwardingCapabilities::from_bits(bits)), error("!LOCKS"));
+            assert_eq!(write(reply), error(text));
+            assert_eq!(read(error(text)), outcome, "{text}");
         }
     }
 
@@ -221,20 +169,8 @@ mod tests {
         for text in
             ["", "ERR x", "!", "!!", "!AGAIN", "!GONE", "!LARGE 9", "!REFUSED 5", "!ERROR x"]
         {
-            for reader in [NEW, OLD] {
-                let bytes = write(LinkReply::ForClient(&error(text)), reader);
-                assert_eq!(read(bytes), executed_with_error(text), "{text} for {reader:?}");
-            }
-        }
-        assert_eq!(write(LinkReply::ForClient(b"-ERR x\r\n"), OLD), b"-ERR x\r\n");
-        assert_eq!(write(LinkReply::ForClient(b"-!x\r\n"), OLD), b"-!!x\r\n");
-    }
-
-    #[test]
-    fn with_codes_the_error_of_a_script_never_passes_for_a_refusal() {
-        for (.., sentence) in REFUSALS {
-            let bytes = write(LinkReply::ForClient(&error(sentence)), NEW);
-            assert_eq!(read(bytes), executed_with_error(sentence));
+            let bytes = write(LinkReply::ForClient(&error(text)));
+            assert_eq!(read(bytes), executed_with_error(text), "{text}");
         }
     }
 

@@ -5,7 +5,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use cluster::{Epoch, Feature, SlotId};
+use cluster::{Epoch, SlotId};
 use eviction::Databases;
 
 use crate::clock;
@@ -16,11 +16,9 @@ const CHECK_EVERY: Duration = Duration::from_micros(200);
 
 #[doc(hidden)]
 impl Node {
-    /// Sets the relaxed databases. A standalone server ignores the setting. So does a cluster below
-    /// format level 8, which may have got the setting from a restore.
+    /// Sets the relaxed databases. A standalone server ignores the setting.
     pub fn set_relaxed_databases(&self, databases: Databases) {
-        let applies = !self.is_standalone() && self.map().allows(Feature::RelaxedDatabases);
-        self.cache.relaxed.store(if applies { databases.0 } else { 0 }, Relaxed);
+        self.cache.relaxed.store(if self.is_standalone() { 0 } else { databases.0 }, Relaxed);
     }
 
     /// Returns the databases whose writes this server marks as relaxed.

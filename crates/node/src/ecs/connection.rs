@@ -27,8 +27,9 @@ use net::{Next, Peer, Refusal, Replies};
 
 use crate::clock;
 use crate::ecs::address::EcsAddress;
+use crate::ecs::old_programs::lowest_ecs_level;
 use crate::ecs::outage::EcsOutage;
-use crate::ecs::welcome::{dial, has_no_cluster, send_opening};
+use crate::ecs::welcome::{dial, has_no_cluster, is_before_groups, send_opening};
 use crate::host::lifecycle::End;
 use crate::host::machine::Core;
 use crate::node::Node;
@@ -71,6 +72,19 @@ struct EcsLinks {
     names: Names,
 }
 
+impl EcsLinks {
+    /// Appends the lines in which this server states its format level, its zone and its names.
+    fn write_facts(&self, lines: &mut Vec<u8>) {
+        write_level(lines, Level::OWN);
+        if let Some(zone) = &self.zone {
+            write_zone(lines, zone);
+        }
+        if !self.names.is_empty() {
+            write_names(lines, &self.names);
+        }
+    }
+}
+
 #[derive(Debug)]
 struct OpenLink {
     sender: net::Sender,
@@ -83,7 +97,7 @@ struct OpenLink {
 
 /// Work that the search leaves until the state machine's lock is released.
 enum Deferred {
-    Dial(LinkId, String, bool),
+    Dial(LinkId, String),
     Close(OpenLink),
     Dismiss(OpenLink, u64),
     Store,
@@ -164,10 +178,9 @@ impl Core {
             SearchEvent::Announced(id, announcement) => {
                 links.open.entry(*id).and_modify(|link| link.level = Some(announcement.level));
             }
-            SearchEvent::Closed(id)
-            | SearchEvent::Refused(id)
-            | SearchEvent::Misunderstood(id)
-            | SearchEvent::OtherCluster(id) => drop(links.open.remove(id)),
+            SearchEvent::Closed(id) | SearchEvent::Refused(id) | SearchEvent::OtherCluster(id) => {
+                drop(links.open.remove(id))
+            }
             SearchEvent::Tick | SearchEvent::Promise(_) => {}
         }
         let is_other_cluster = matches!(event, SearchEvent::OtherCluster(_));
@@ -181,9 +194,7 @@ impl Core {
         for action in actions {
             let generation = links.search.known().generation;
             match action {
-                Action::Dial { link, address, is_legacy } => {
-                    deferred.push(Deferred::Dial(link, address, is_legacy));
-                }
+                Action::Dial { link, address } => deferred.push(Deferred::Dial(link, address)),
                 Action::Close(id) => deferred.extend(links.open.remove(&id).map(Deferred::Close)),
                 Action::Dismiss(id) => {
                     deferred
@@ -196,20 +207,8 @@ impl Core {
                 }
                 Action::Follow(id) => {
                     let link = links.open.get(&id).inspect(|link| address.note(link.remote));
-                    // Send only the lines that the leader's format level knows. An older ECS would
-                    // refuse the others.
-                    if let Some(link) = link.filter(|link| link.level > Some(Level::BASE)) {
-                        link.sender.queue(|line| write_level(line, Level::OWN));
-                    }
-                    if let Some(link) = link.filter(|link| link.level >= Some(Level::ZONES))
-                        && let Some(zone) = &links.zone
-                    {
-                        link.sender.queue(|line| write_zone(line, zone));
-                    }
-                    if let Some(link) = link.filter(|link| link.level >= Some(Level::REPAIRS))
-                        && !links.names.is_empty()
-                    {
-                        link.sender.queue(|line| write_names(line, &links.names));
+                    if let Some(link) = link {
+                        link.sender.queue(|line| links.write_facts(line));
                     }
                     self.ecs.leader = link.map(|link| link.sender.clone());
                     self.step(Event::EcsLevel(link.and_then(|it| it.level).unwrap_or_default()));
@@ -264,9 +263,7 @@ impl Node {
         self.run_without_sync(|core| deferred = core.search_leader(event, &ecs.address));
         for work in deferred {
             match work {
-                Deferred::Dial(link, address, is_legacy) => {
-                    self.dial_ecs(ecs, link, address, is_legacy)
-                }
+                Deferred::Dial(link, address) => self.dial_ecs(ecs, link, address),
                 Deferred::Close(link) => {
                     if link.level.is_none() {
                         ecs.outage.log_silent(&link.address);
@@ -311,15 +308,9 @@ impl Node {
         self.inspect(|core| core.ecs.links.as_ref().map(|links| links.search.known().clone()))
     }
 
-    fn dial_ecs(
-        self: &Arc<Self>,
-        ecs: &Arc<EcsConnector>,
-        id: LinkId,
-        address: String,
-        is_legacy: bool,
-    ) {
+    fn dial_ecs(self: &Arc<Self>, ecs: &Arc<EcsConnector>, id: LinkId, address: String) {
         let (node, ecs) = (Arc::clone(self), Arc::clone(ecs));
-        let link = Link { node, ecs, id, address, is_legacy };
+        let link = Link { node, ecs, id, address };
         let of_failure = link.clone();
         dial(&link.address.clone(), self.tls.clone(), link, move |error| {
             of_failure.ecs.outage.log_unreachable(&of_failure.address, &error);
@@ -342,7 +333,6 @@ struct Link {
     ecs: Arc<EcsConnector>,
     id: LinkId,
     address: String,
-    is_legacy: bool,
 }
 
 #[derive(Debug)]
@@ -350,8 +340,6 @@ struct EcsSession {
     link: Link,
     sender: net::Sender,
     has_welcome: bool,
-    /// Whether the node has sent anything after its welcome.
-    has_message: bool,
     /// Creates the event that reports to the search how the connection has ended.
     end_event: fn(LinkId) -> SearchEvent,
 }
@@ -369,14 +357,13 @@ impl net::Service for Link {
             }
         });
         match is_wanted {
-            true => send_opening(&sender, self.node.id, self.node.secret.clone(), self.is_legacy),
+            true => send_opening(&sender, self.node.id, self.node.secret.clone()),
             false => sender.close(),
         }
         EcsSession {
             link: self.clone(),
             sender,
             has_welcome: false,
-            has_message: false,
             end_event: SearchEvent::Closed,
         }
     }
@@ -404,25 +391,17 @@ impl net::Session for EcsSession {
 
 impl EcsSession {
     fn handle_welcome(&mut self, line: &[u8]) -> Next {
-        let Link { node, ecs, address, is_legacy, .. } = &self.link;
+        let Link { node, ecs, address, .. } = &self.link;
         match read_welcome(line) {
             Ok(welcome) if welcome == node.welcome => {
                 self.has_welcome = true;
-                return if *is_legacy {
-                    self.handle_announcement(Announcement::LEGACY)
-                } else {
-                    Next::Continue
-                };
+                return Next::Continue;
             }
             Err(error) if has_no_cluster(&error) => {
                 ecs.outage.log_no_cluster(address);
                 return self.tell_cluster();
             }
-            // The first refusal may only mean that the ECS is too old for this handshake.
-            Err(_) if !is_legacy => {
-                self.end_event = SearchEvent::Misunderstood;
-                return Next::Close;
-            }
+            Err(error) if is_before_groups(&error) => return self.refuse_old_node(),
             Ok(_) => return self.refuse_other_cluster(),
             Err(error) => ecs.outage.log_refused(address, &error),
         }
@@ -456,16 +435,11 @@ impl EcsSession {
         Next::Close
     }
 
-    /// Handles a node's announcement of its term, role and format level. A node that does not know
-    /// the map's format level would admit older servers, so it is refused (R48).
+    /// Handles a node's announcement of its term, role and format level.
     fn handle_announcement(&mut self, announcement: Announcement) -> Next {
-        let Link { node, ecs, id, address, .. } = &self.link;
-        let level = node.inspect(|core| core.machine().map().level());
-        if announcement.level < level {
-            refuse(&self.sender, &format!("the server's map has {level}"));
-            ecs.outage.log_old_program(address);
-            (self.end_event, self.has_message) = (SearchEvent::Refused, true);
-            return Next::Close;
+        let Link { node, ecs, id, address } = &self.link;
+        if announcement.level < node.inspect(|core| lowest_ecs_level(core.machine().map())) {
+            return self.refuse_old_node();
         }
         if !announcement.is_leader {
             ecs.outage.log_connected(address);
@@ -474,9 +448,23 @@ impl EcsSession {
         Next::Continue
     }
 
+    /// Handles a node whose program is too old. It would admit older servers, so it is refused
+    /// (R48). If this server's map cannot serve either, the whole cluster is old (R155).
+    fn refuse_old_node(&mut self) -> Next {
+        let Link { node, ecs, address, .. } = &self.link;
+        let level = node.inspect(|core| core.machine().map().level());
+        if level < Level::OLDEST {
+            node.report_end(End::OldNode(address.clone()));
+        } else {
+            refuse(&self.sender, &format!("the server's map has {level}"));
+            ecs.outage.log_old_program(address);
+        }
+        self.end_event = SearchEvent::Refused;
+        Next::Close
+    }
+
     fn handle_message(&mut self, line: &[u8]) -> Next {
         let Link { node, ecs, id, address, .. } = &self.link;
-        self.has_message = true;
         if let Some(announcement) = Announcement::read(line) {
             return self.handle_announcement(announcement);
         }
@@ -503,12 +491,6 @@ impl EcsSession {
 
 impl Drop for EcsSession {
     fn drop(&mut self) {
-        let Link { node, ecs, id, address, is_legacy } = &self.link;
-        let is_unanswered = self.has_welcome && !self.has_message && !node.is_ending();
-        if *is_legacy && is_unanswered {
-            ecs.outage.log_refused(address, &"it closes the connection without an answer");
-            self.end_event = SearchEvent::Refused;
-        }
-        node.tell_search((self.end_event)(*id));
+        self.link.node.tell_search((self.end_event)(self.link.id));
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `connection` | connects to all nodes of the ECS, and follows the leader |
 //! | `welcome` | asks which cluster this is, before the first map |
+//! | `old_programs` | finds a node whose program is too old, before the store is opened |
 //! | `address`, `outage` | where the ECS is, and why it cannot be reached |
 //! | `standalone` | the ECS inside a standalone server |
 //! | `layout` | finds the number of slots and the pinned databases in such a server's folder |
@@ -16,6 +17,7 @@
 pub(crate) mod address;
 pub(crate) mod connection;
 mod layout;
+pub(crate) mod old_programs;
 pub(crate) mod outage;
 #[doc(hidden)]
 pub mod standalone;

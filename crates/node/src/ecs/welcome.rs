@@ -9,8 +9,7 @@ use std::time::Duration;
 use cluster::ServerId;
 use cluster::leader_search::OPENING_MAX;
 use cluster::lines::{
-    FROM_ECS_LEN_MAX, Fault, GroupOpening, LineError, NO_CLUSTER, Opening, Secret, Welcome,
-    read_welcome, write_opening,
+    FROM_ECS_LEN_MAX, Fault, GroupOpening, LineError, NO_CLUSTER, Secret, Welcome, read_welcome,
 };
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use net::{Next, Peer, Refusal, Replies};
@@ -35,18 +34,15 @@ pub(crate) fn dial(
     dialled.unwrap_or_else(|error| failed(io::Error::other(error)));
 }
 
-/// Sends the handshake. With `is_legacy`, it is the one that an ECS before version 0.1.4 knows.
-pub(crate) fn send_opening(
-    to: &net::Sender,
-    from: ServerId,
-    secret: Option<Secret>,
-    is_legacy: bool,
-) {
-    to.queue(|line| match is_legacy {
-        true => write_opening(line, &Opening::Server { from, secret }),
-        false => GroupOpening::Follow { from, secret }.write(line),
-    });
+/// Sends the handshake.
+pub(crate) fn send_opening(to: &net::Sender, from: ServerId, secret: Option<Secret>) {
+    to.queue(|line| GroupOpening::Follow { from, secret }.write(line));
     to.flush();
+}
+
+/// Returns whether a node has refused the handshake because it is older than version 0.1.4.
+pub(crate) fn is_before_groups(error: &LineError) -> bool {
+    matches!(&error.fault, Fault::Refused { what } if what.starts_with("unknown verb follow"))
 }
 
 /// Returns whether a node has refused because it has no cluster.
@@ -71,7 +67,6 @@ pub(crate) fn ask_welcome(
             from,
             secret: secret.cloned(),
             tls: tls.cloned(),
-            is_legacy: false,
             answer: answer.clone(),
             outage: Arc::clone(outage),
             is_reached: Arc::clone(&is_reached),
@@ -114,7 +109,6 @@ struct WelcomeRequest {
     from: ServerId,
     secret: Option<Secret>,
     tls: Option<tls::Connector>,
-    is_legacy: bool,
     answer: Sender<Welcome>,
     outage: Arc<EcsOutage>,
     /// Whether any node has accepted a connection.
@@ -134,7 +128,7 @@ impl net::Service for WelcomeRequest {
 
     fn open(&self, _: &Peer, replies: &mut Replies) -> Self {
         self.is_reached.store(true, Ordering::Relaxed);
-        send_opening(&replies.sender(), self.from, self.secret.clone(), self.is_legacy);
+        send_opening(&replies.sender(), self.from, self.secret.clone());
         self.clone()
     }
 
@@ -149,7 +143,6 @@ impl net::Session for WelcomeRequest {
         match read_welcome(line) {
             Ok(welcome) => self.answer.try_send(welcome).unwrap_or_default(),
             Err(error) if has_no_cluster(&error) => self.outage.log_no_cluster(&self.address),
-            Err(_) if !self.is_legacy => Self { is_legacy: true, ..self.clone() }.ask(),
             Err(error) => self.outage.log_refused(&self.address, &error),
         }
         Next::Close

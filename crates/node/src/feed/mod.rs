@@ -23,7 +23,6 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use cluster::Feature;
 use cluster::feed::{Classes, Events, Feed, Setting};
 
 use crate::node::Node;
@@ -92,14 +91,11 @@ impl Node {
     /// While subscribers get any class, the update produces all classes, and the primary keeps
     /// those that are on at the commit. So a class that is switched on meanwhile leaves no gap
     /// (R70). `new` is produced only while it is on, because it costs a read of each key. The class
-    /// for clients' caches is also produced only while it is on. At a format level without wide
-    /// announcements, only the classes that are on are produced.
+    /// for clients' caches is also produced only while it is on.
     #[inline]
     pub(crate) fn classes_to_announce(&self) -> Classes {
         let on = self.event_classes();
-        if on.with(Classes::CHANGED, false).is_empty()
-            || !self.borrow_map().allows(Feature::WideAnnouncements)
-        {
+        if on.with(Classes::CHANGED, false).is_empty() {
             return on;
         }
         Classes::ALL

@@ -31,6 +31,9 @@ pub enum End {
     /// The server cannot leave the ring, and has begun to give up its roles (R149). Another `End`
     /// follows.
     Staying(LeaveObstacle),
+    /// The node of the ECS at this address runs an older program, at a format level that this
+    /// version cannot serve (R155).
+    OldNode(String),
     /// The ECS belongs to another cluster.
     OtherCluster,
     /// The server's ECS is a single node, and most of the given addresses belong to another cluster

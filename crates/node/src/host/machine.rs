@@ -18,10 +18,10 @@ use arc_swap::ArcSwap;
 use bitcask::SyncPolicy;
 use cluster::feed::{Collected, Setting};
 use cluster::history;
-use cluster::lines::{write_message, write_message_binary, write_message_unescaped};
+use cluster::lines::write_message;
 use cluster::{
-    Action, Bytes, Delta, Event, Feature, Link, Map, Message, OpId, ReadTicket, Refusal, Reply,
-    Server, SlotId, Time,
+    Action, Bytes, Delta, Event, Link, Map, Message, OpId, ReadTicket, Refusal, Reply, Server,
+    SlotId, Time,
 };
 use crossbeam_channel::Sender;
 
@@ -440,14 +440,9 @@ impl Core {
     }
 
     fn send(&mut self, link: Link, message: &Message) {
-        let write = if self.machine.map().allows(Feature::ShortUnescapedValues) {
-            write_message_binary
-        } else if self.machine.has_terms(link.peer()) {
-            write_message_unescaped
-        } else {
-            write_message
+        let Some(sender) = self.links.queue(link, |line| write_message(line, message)) else {
+            return;
         };
-        let Some(sender) = self.links.queue(link, |line| write(line, message)) else { return };
         if !self.effects.senders.iter().any(|listed| listed.is_same(sender)) {
             self.effects.senders.push(sender.clone());
         }

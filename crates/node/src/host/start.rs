@@ -154,7 +154,6 @@ impl Start {
         let storage =
             NodeStorage::new(store, map.slot_count(), is_standalone, unsynced_replies.clone());
         let config = if is_standalone { standalone::config(self.config) } else { self.config };
-        let config = cluster::Config { tells_exits: true, ..config };
         let heartbeat_interval = config.beacon_every;
         let mut machine = Server::new(config, identity, map, &storage);
         machine.set_notifications(setting);

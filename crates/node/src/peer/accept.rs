@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use cluster::ServerId;
-use cluster::lines::{Opening, read_opening};
+use cluster::lines::{GroupOpening, Opening, read_opening};
 use net::{Next, Replies};
 
 use crate::node::Node;
@@ -105,7 +105,7 @@ impl Node {
                 Kind::Heartbeats(HeartbeatSession::accepted(self, from, replies))
             }
             Opening::Steps { .. } => Kind::Steps(StepSession::accepted(self, replies)),
-            Opening::Redis { .. } | Opening::Server { .. } => return Accepted::Forwarder,
+            Opening::Redis { .. } => return Accepted::Forwarder,
         })))
     }
 
@@ -115,7 +115,11 @@ impl Node {
             // A standalone server has no peers, so even a handshake is a client's invalid request.
             return Admission::Client;
         }
-        let handshake = match read_opening(line.strip_suffix(b"\n").unwrap_or(line)) {
+        let line = line.strip_suffix(b"\n").unwrap_or(line);
+        if GroupOpening::read(line).is_some_and(|opening| opening.is_ok()) {
+            return Admission::Refused("this is no ECS but a server".into());
+        }
+        let handshake = match read_opening(line) {
             None => return Admission::Client,
             Some(Err(error)) => return Admission::Refused(error.to_string()),
             Some(Ok(handshake)) => handshake,
@@ -124,10 +128,7 @@ impl Node {
         | Opening::Gossip { from, to, secret }
         | Opening::Heartbeats { from, to, secret }
         | Opening::Steps { from, to, secret }
-        | Opening::Redis { from, to, secret }) = &handshake
-        else {
-            return Admission::Refused("this is no ECS but a server".into());
-        };
+        | Opening::Redis { from, to, secret }) = &handshake;
         if *to != self.id {
             return Admission::Refused("another server listens here now".into());
         }

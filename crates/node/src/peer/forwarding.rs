@@ -34,8 +34,6 @@ pub(crate) enum Lane {
     RelaxedWrites,
     /// Writes that may have to wait for credit while small ones pass.
     LargeWrites,
-    /// Writes that an older server may answer by closing the link.
-    HugeWrites,
     /// Messages and hints for all servers (`broadcast`). They use one link, which keeps their
     /// order.
     Broadcasts,

@@ -7,8 +7,7 @@
 //! opened there:  that line ─▶ own terms ─▶ the peer's terms ─▶ heartbeats
 //! ```
 //!
-//! The *terms* are a connection's handshake. An older server answers the first line with an error,
-//! and is sent nothing more.
+//! The *terms* are a connection's handshake.
 //!
 //! The thread that sends heartbeats is also a watchdog: it ends the process if the state machine's
 //! lock is never released.

@@ -17,10 +17,6 @@ use crate::request::outcomes::ReplyTo;
 /// Writes to one server count as large from this many bytes on, as they do for credit.
 const LARGE_WRITES_LEN: usize = 64 << 10;
 
-/// Writes count as huge from this many bytes on. They have their own lane, because a server of
-/// version 0.1.1 may close the link on which they arrive.
-const HUGE_WRITES_LEN: usize = 16 << 20;
-
 impl Node {
     /// Sends one connection's tries to their primary, in one write. It does not wait.
     pub(super) fn forward_tries<R: AnyWay>(
@@ -48,9 +44,7 @@ impl Node {
 /// Returns the lane for tries of `len` bytes in total. They all take one lane, so the first try
 /// stands for the others.
 fn lane_for(first: Attempt, len: usize) -> Lane {
-    if len >= HUGE_WRITES_LEN {
-        Lane::HugeWrites
-    } else if !first.is_update {
+    if !first.is_update {
         Lane::Reads
     } else if len >= LARGE_WRITES_LEN || first.may_be_large {
         Lane::LargeWrites

@@ -6,10 +6,9 @@
 
 use bitcask::reserved::{DATABASE_PREFIX_LEN, is_reserved};
 use bitcask::{KeyCounts, ScanHash};
-use cluster::{Feature, SlotId, SlotSet};
+use cluster::{SlotId, SlotSet};
 use names::cursors::{PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, at_scan_hash, scan_hash_in};
 
-use crate::compat::ring_pages::keep_one_page;
 use crate::node::Node;
 use crate::request::listing::Listed;
 use crate::storage::conversions::engine_slot;
@@ -75,26 +74,14 @@ impl Node {
         count: usize,
     ) -> (Vec<Vec<u8>>, Option<u64>) {
         let slot = engine_slot(slot);
-        let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
-        let is_start = cursor.is_multiple_of(slot_len);
         let is_large =
             self.store.slot_stats(slot).is_some_and(|it| it.key_count > SLOT_KEY_COUNT_MAX);
-        let from = if is_start && is_large && self.map().allows(Feature::LargeSlots) {
-            Some(ScanHash::FIRST)
-        } else {
-            scan_hash_in(cursor)
+        let Some(from) = scan_hash_in(cursor).or(is_large.then_some(ScanHash::FIRST)) else {
+            return (self.store.keys_in(database, slot), None);
         };
-        if let Some(from) = from {
-            let count = count.max(PAGE_KEY_COUNT_MIN);
-            let (names, next) = self.store.keys_from(database, slot, from, count);
-            return (names, next.map(|next| at_scan_hash(cursor, next)));
-        }
-        let mut names = self.store.keys_in(database, slot);
-        if is_start && names.len() <= SLOT_KEY_COUNT_MAX {
-            return (names, None);
-        }
-        let next = keep_one_page(&mut names, cursor);
-        (names, next)
+        let (names, next) =
+            self.store.keys_from(database, slot, from, count.max(PAGE_KEY_COUNT_MIN));
+        (names, next.map(|next| at_scan_hash(cursor, next)))
     }
 
     /// Returns the slot at a cursor, unless that is the end.

@@ -36,7 +36,7 @@
 //! **Owns** each connection's router, the transactions that this server coordinates, and their ids.
 //!
 //! **May call** `host/` to submit operations, `peer/` to forward them, `storage/` to read and to
-//! wait for syncs, `metrics/`, and `compat/` for scans below format level 7.
+//! wait for syncs, and `metrics/`.
 
 mod client_ids;
 mod coordinator;

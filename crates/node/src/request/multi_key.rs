@@ -198,7 +198,6 @@ fn reason(refusal: Refusal) -> Option<&'static str> {
         Refusal::CrossSlot => {
             "transactions begin to work when all servers and the ECS are upgraded"
         }
-        Refusal::TooManyKeys => "too many keys: in a cluster the limit is 1024",
         Refusal::TooManyBytes => "too many bytes change together: in a cluster the limit is 15 MiB",
         Refusal::SlotOverflow => {
             "too many bytes change together: in a cluster the limit is 15 MiB in one slot"

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cluster::execution::read::{Copies, Reader, Unanswered};
 use cluster::router::Access;
 use cluster::txn::READ_LEN_MAX;
-use cluster::{Compute, Current, Entry, Feature, Refusal, Reply, SlotId, Time};
+use cluster::{Compute, Current, Entry, Refusal, Reply, SlotId, Time};
 use names::token_of;
 use net::LARGE_REPLY_LEN;
 
@@ -89,8 +89,7 @@ impl Node {
         buf: &mut Vec<u8>,
     ) -> Result<Vec<u8>, Unanswered> {
         let map = self.borrow_map();
-        // Older servers do not say where a round begins, and cannot continue a read as a batch.
-        if !map.allows(Feature::Collections) || !self.may_begin_read(request, attempt) {
+        if !self.may_begin_read(request, attempt) {
             return Err(Unanswered::NotNow);
         }
         let mut allowance = request.budget().read;

@@ -18,6 +18,7 @@ use crate::request::front_end::{AnyWay, Tries};
 use crate::request::optimistic_reads::{answer_by_permit, answer_unchecked};
 pub use crate::request::outcomes::ReplyTo;
 use crate::request::outcomes::park;
+
 pub use crate::request::steps::{Delivery, Steps};
 
 /// The rules for the writes that arrive at a server now.

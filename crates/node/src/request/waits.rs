@@ -4,7 +4,6 @@
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use cluster::Feature;
 use cluster::execution::{ClientWait, WaitReporter};
 
 use crate::clock;
@@ -44,7 +43,7 @@ impl Node {
         // The steps are sent under this lock, so the end of a wait does not overtake its beginning.
         let mut reporter = self.wait_reporter();
         let steps = reports_of(&mut reporter);
-        if !steps.is_empty() && self.map().allows(Feature::KnownWaits) {
+        if !steps.is_empty() {
             send_in_background(self, steps, &self.map());
         }
     }

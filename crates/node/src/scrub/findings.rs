@@ -39,9 +39,6 @@ impl DamageLog {
             self.repaired_count = counts.repaired_count;
         }
         match (std::mem::replace(&mut self.had_unnamed, counts.has_unnamed), counts.has_unnamed) {
-            (false, true) if !node.can_compare() => log::warn!(
-                "nothing says which records were in the damaged bytes, so this server gets new copies of all its slots"
-            ),
             (false, true) => {
                 log::warn!(
                     "nothing says which records were in the damaged bytes, so this server compares its copies with the others"

@@ -7,7 +7,6 @@
 //! | `passes` | the thread `scrub`, which reads the files |
 //! | `findings` | logs the damage that anybody has met, and its repair |
 //! | `notices` | logs what the state machine finds out about copies |
-//! | `renewals` | asks other servers about their damage, before a damaged copy is dropped |
 //! | `report` | the figures for `info` and `cluster verify` |
 //!
 //! **Owns** the file `scrub` in the data folder, and the progress of the running pass.
@@ -18,7 +17,6 @@
 mod findings;
 mod notices;
 pub(crate) mod passes;
-mod renewals;
 pub(crate) mod report;
 mod schedule;
 

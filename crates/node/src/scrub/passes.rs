@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bitcask::{Error, FileInfo};
-use cluster::{Event, Feature};
+use cluster::Event;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 use super::findings::DamageLog;
-use super::renewals::RenewalLog;
 use super::schedule::Schedule;
 use crate::node::Node;
 use crate::wall_clock;
@@ -28,7 +27,6 @@ struct Scrubber<'a> {
     stored: Schedule,
     stored_at: Instant,
     log: DamageLog,
-    renewals: RenewalLog,
     logged_at: Instant,
     /// Whether an operator has asked for the running pass. If so, the comparison of copies began
     /// with the request, and need not follow the pass.
@@ -57,7 +55,6 @@ pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
         stored,
         stored_at: started_at,
         log,
-        renewals: RenewalLog::default(),
         logged_at: started_at,
         was_requested: false,
     };
@@ -82,7 +79,6 @@ impl Scrubber<'_> {
         if self.logged_at.elapsed() >= CHECK_EVERY {
             self.logged_at = Instant::now();
             self.log.report(self.node);
-            self.renewals.serve(self.node);
         }
         if self.stored_at.elapsed() >= STORE_EVERY {
             self.store_schedule();
@@ -195,7 +191,7 @@ impl Scrubber<'_> {
         log::info!("the scrub has read all files");
         // Checksums cannot show that a record is missing or old. So compare this server's replicas
         // with their primaries too (R102).
-        if !self.was_requested && self.node.map().allows(Feature::CopyMarks) {
+        if !self.was_requested {
             self.node.handle(Event::Verify);
         }
     }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use cluster::{Event, Feature, Verification};
+use cluster::{Event, Verification};
 use serde::{Deserialize, Serialize};
 
 use crate::node::Node;
@@ -22,8 +22,8 @@ pub struct VerifyReport {
     pub total_bytes: u64,
     /// The files that the scrub could not read or rewrite, for a reason other than damage.
     pub skipped_files: usize,
-    /// The comparison of the server's replicas. `None` below format level 6.
-    pub comparison: Option<Verification>,
+    /// The comparison of the server's replicas.
+    pub comparison: Verification,
     /// The files that have damage now. At least 1 while `has_unnamed_damage` is set.
     pub damaged_files: usize,
     /// The records that cannot be read now.
@@ -43,9 +43,7 @@ impl Node {
     pub fn begin_verifying(self: &Arc<Self>) -> VerifyReport {
         let before = self.verify_report();
         self.scrub.progress().is_requested = true;
-        if self.can_compare() {
-            self.handle(Event::Verify);
-        }
+        self.handle(Event::Verify);
         before
     }
 
@@ -62,17 +60,13 @@ impl Node {
             read_bytes: if progress.is_requested { 0 } else { progress.done_len },
             total_bytes: progress.total_len,
             skipped_files: progress.failed_count,
-            comparison: self.can_compare().then(comparison),
+            comparison: comparison(),
             damaged_files: counts.file_count.max(counts.has_unnamed.into()),
             damaged_records: counts.record_count,
             has_unnamed_damage: counts.has_unnamed,
             damage_found: counts.found_count,
             records_repaired: counts.repaired_count,
         }
-    }
-
-    pub(super) fn can_compare(&self) -> bool {
-        self.map().allows(Feature::Repairs)
     }
 
     /// Returns the metrics for `info`.

@@ -370,7 +370,7 @@ impl Node {
         drop(backup);
         let held = self.slots_where(|status| matches!(status.role, Role::Primary | Role::Backup));
         slots.retain(|slot| held.binary_search(slot).is_ok());
-        let may_split_transactions = self.cluster().is_some() && self.map().has_transactions();
+        let may_split_transactions = self.cluster().is_some();
         let label =
             self.label(&target, began_at_ms, slots, (self.forms() == forms).then_some(forms));
         write_label(&BackupLabel { may_split_transactions, ..label }, folder).map(|()| copy)

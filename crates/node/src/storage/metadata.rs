@@ -165,6 +165,37 @@ pub struct Metadata {
     journal: Journal,
 }
 
+/// What the folder `cluster` contains.
+struct Stored {
+    about: AboutFile,
+    map: Map,
+    /// The bytes of the log without a torn tail.
+    log_len: u64,
+}
+
+impl Stored {
+    fn read(dir: &Path) -> Result<Option<Self>, MetadataError> {
+        let path = dir.join("about");
+        let text = match fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(cause) => return Err(MetadataError::Io { path, cause }),
+        };
+        let about: AboutFile = serde_json::from_str(text.trim_end()).map_err(|error| {
+            MetadataError::Damaged { path: path.clone(), line: 1, what: error.to_string() }
+        })?;
+        let mut map = Map::new(about.slot_count, about.replica_count);
+        let snapshot = dir.join(JOURNAL.snapshot);
+        if snapshot.exists() {
+            apply(&snapshot, &journal::read_snapshot(&snapshot)?, &mut map)?;
+        }
+        let log = dir.join(journal::LOG);
+        let lines = journal::read_log(&log, true)?;
+        apply(&log, &lines.texts, &mut map)?;
+        Ok(Some(Self { about, map, log_len: lines.len }))
+    }
+}
+
 impl Metadata {
     /// Returns whether `dir` is the folder of a server that has been in a cluster. Deletes the
     /// metadata of a cluster that never accepted the server.
@@ -193,25 +224,15 @@ impl Metadata {
     /// [`MetadataError`].
     pub(crate) fn open(dir: &Path) -> Result<Option<Self>, MetadataError> {
         let dir = dir.join("cluster");
-        let path = dir.join("about");
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(cause) => return Err(MetadataError::Io { path, cause }),
-        };
-        let about: AboutFile = serde_json::from_str(text.trim_end()).map_err(|error| {
-            MetadataError::Damaged { path: path.clone(), line: 1, what: error.to_string() }
-        })?;
-        let mut map = Map::new(about.slot_count, about.replica_count);
-        let (snapshot, log) = (dir.join(JOURNAL.snapshot), dir.join(journal::LOG));
-        if snapshot.exists() {
-            apply(&snapshot, &journal::read_snapshot(&snapshot)?, &mut map)?;
-        }
-        let lines = journal::read_log(&log, true)?;
-        apply(&log, &lines.texts, &mut map)?;
-        let mut journal = Journal::open(&dir, lines.len, JOURNAL)?;
+        let Some(Stored { about, map, log_len }) = Stored::read(&dir)? else { return Ok(None) };
+        let mut journal = Journal::open(&dir, log_len, JOURNAL)?;
         journal.rewrite(|| snapshot_of(&map))?;
         Ok(Some(Self { dir, about, map, journal }))
+    }
+
+    /// Returns the map in `dir`, if it has one. It changes no file.
+    pub(crate) fn read_map(dir: &Path) -> Result<Option<Map>, MetadataError> {
+        Ok(Stored::read(&dir.join("cluster"))?.map(|stored| stored.map))
     }
 
     /// Creates the metadata for the cluster that welcomed this server.

@@ -86,7 +86,7 @@ impl Session {
     /// Logs in with an application's password. After a failure the connection must log in again.
     pub(crate) fn log_in_to_application(&mut self, credentials: &Credentials) -> Outcome<()> {
         let directory = &self.shared.applications;
-        let outcome = if self.cx.has_applications && !directory.is_read_within(LOGIN_WAIT_MAX) {
+        let outcome = if !directory.is_read_within(LOGIN_WAIT_MAX) {
             Err(self.turn_away())
         } else {
             let grant = directory.grant_for(&application_password::digest(&credentials.password));

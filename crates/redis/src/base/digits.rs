@@ -6,28 +6,10 @@ const WHOLE_MAX: f64 = (1_u64 << 62) as f64;
 /// The digits of that number.
 const WHOLE_DIGIT_COUNT: usize = 19;
 
-/// How many digits a float gets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Digits {
-    /// As in Redis 7.0, and below format level 6: `0.10000000000000001`.
-    Seventeen,
-    /// As few as tell it from all other floats: `0.1`.
-    Shortest,
-}
-
-impl Digits {
-    /// Returns the text of a number.
-    pub(crate) fn format(self, number: f64) -> String {
-        match self {
-            Self::Shortest if number.is_finite() => shortest(number),
-            _ => format_digits(number, 17),
-        }
-    }
-}
-
-/// Returns the shortest digits of a finite number, with an exponent where Redis 7.4 has one.
-fn shortest(number: f64) -> String {
-    if number.fract() == 0.0 && number.abs() <= WHOLE_MAX {
+/// Returns the fewest digits that tell a number from all other floats, with an exponent where
+/// Redis 7.4 has one.
+pub(crate) fn shortest(number: f64) -> String {
+    if !number.is_finite() || number.fract() == 0.0 && number.abs() <= WHOLE_MAX {
         return format_digits(number, WHOLE_DIGIT_COUNT);
     }
     let scientific = format!("{number:e}");

@@ -50,14 +50,6 @@ pub(crate) enum Flag {
     NeedsAdmin,
     /// The user must be allowed to write all keys.
     NeedsFullWrite,
-    /// All servers must know the commands of Redis 7.4.
-    NeedsRedis74,
-    /// All servers must know geo commands, and those of Redis 8.
-    Newer,
-    /// All servers must know the commands that delete on a condition.
-    Conditional,
-    /// Scripts may give it only since Redis 7.2.
-    NoScriptInRedis70,
     /// Each of the keys that its arguments announce is followed by a value.
     KeysWithValues,
     /// Only a cluster has it.
@@ -103,7 +95,7 @@ pub(crate) enum Flag {
     /// An application may give it, although it needs an administrator or all databases. It then
     /// sees and changes only what is its own (R122).
     Confined,
-    /// It is `APP`: it needs format level 8, and a user whom no `db=` limits.
+    /// It is `APP`: it needs a user whom no `db=` limits.
     ManagesApplications,
     /// Its arguments may have the digest of a password, so the slow log leaves it out.
     Secret,

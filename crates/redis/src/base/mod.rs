@@ -23,3 +23,6 @@ pub(crate) mod key_indexes;
 pub mod memory_limits;
 pub(crate) mod refusals;
 pub(crate) mod run_time;
+
+/// The version of Redis whose commands this server has. Clients choose theirs by it.
+pub(crate) const REDIS_VERSION: &str = "7.4.7";

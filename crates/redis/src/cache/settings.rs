@@ -17,9 +17,6 @@ fn parse(value: Option<&[u8]>) -> Outcome<Settings> {
 
 /// Returns the cluster's present settings.
 pub(crate) fn read(connection: &mut dyn Connection, cx: CallContext) -> Outcome<Settings> {
-    if !cx.has_newer_commands {
-        return Ok(Settings::default());
-    }
     parse(system_keys::read(connection, cx, EVICTION_KEY)?.as_deref())
 }
 
@@ -38,7 +35,6 @@ pub(crate) fn try_change(
     mut change: impl FnMut(&mut Settings, &dyn Servers) -> Outcome<()>,
 ) -> Outcome<Settings> {
     let call_cx = cx.session.cx;
-    call_cx.check_newer_commands()?;
     let (old, new) = system_keys::until_written(|| {
         let stored = system_keys::read(cx.connection, call_cx, EVICTION_KEY)?;
         let old = parse(stored.as_deref())?;

@@ -6,7 +6,7 @@ use twox_hash::XxHash3_64;
 
 use crate::base::change::Change;
 use crate::base::failure::{Failure, Outcome};
-use crate::base::flag::Flag::{AnyType, Conditional, Fast, ReadOnly, Write};
+use crate::base::flag::Flag::{AnyType, Fast, ReadOnly, Write};
 use crate::base::flag::Group;
 use crate::call::Call;
 use crate::command::Run::One;
@@ -14,9 +14,9 @@ use crate::command::{Command, KeyUse, command};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("delex", -2, &[Write, Fast], (1, 1, 1), One(delex), Group::String.since("8.4.0"), "Deletes a key if its value meets a condition").key_use(delex_key_use).counts_its_change().with_all(&[AnyType, Conditional]),
-    command("delifeq", 3, &[Write, Fast], (1, 1, 1), One(delifeq), Group::String.since("9.0.0"), "Deletes a key if it has a value").counts_its_change().with(Conditional),
-    command("digest", 2, &[ReadOnly, Fast], (1, 1, 1), One(digest), Group::String.since("8.4.0"), "Returns the XXH3 hash of a value").with(Conditional),
+    command("delex", -2, &[Write, Fast], (1, 1, 1), One(delex), Group::String.since("8.4.0"), "Deletes a key if its value meets a condition").key_use(delex_key_use).counts_its_change().with(AnyType),
+    command("delifeq", 3, &[Write, Fast], (1, 1, 1), One(delifeq), Group::String.since("9.0.0"), "Deletes a key if it has a value").counts_its_change(),
+    command("digest", 2, &[ReadOnly, Fast], (1, 1, 1), One(digest), Group::String.since("8.4.0"), "Returns the XXH3 hash of a value"),
 ];
 
 /// The hexadecimal digits of a digest.

@@ -17,8 +17,8 @@ use crate::script::check_time;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("dump", 2, &[ReadOnly], (1, 1, 1), Collections(dump), Group::Generic.since("2.6.0"), "Returns a value in Redis's format").with(Flag::NeedsRedis74),
-    command("restore", -4, &[Write, DenyOom], (1, 1, 1), Keys(restore), Group::Generic.since("2.6.0"), "Stores a value that DUMP has returned").with_all(&[Flag::NeedsRedis74, Flag::Unpacks]).only_writes().confirms_its_change().events(|it| it.arrived("restore")),
+    command("dump", 2, &[ReadOnly], (1, 1, 1), Collections(dump), Group::Generic.since("2.6.0"), "Returns a value in Redis's format"),
+    command("restore", -4, &[Write, DenyOom], (1, 1, 1), Keys(restore), Group::Generic.since("2.6.0"), "Stores a value that DUMP has returned").with(Flag::Unpacks).only_writes().confirms_its_change().events(|it| it.arrived("restore")),
 ];
 
 /// How much longer than a value a packed node may be, which has other elements beside that value.

@@ -6,7 +6,7 @@ use resp::Writer;
 
 use crate::base::change::Change;
 use crate::base::failure::{Failure, Outcome};
-use crate::base::flag::Flag::{DenyOom, Edits, Fast, NeedsRedis74, ReadOnly, Write};
+use crate::base::flag::Flag::{DenyOom, Edits, Fast, ReadOnly, Write};
 use crate::base::flag::Group;
 use crate::call::Call;
 use crate::command::Run::{Keys, One};
@@ -17,9 +17,9 @@ use crate::execution::strings::look_at_whole;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("pfadd", -2, &[Write, DenyOom, Fast], (1, 1, 1), One(pfadd), Group::HyperLogLog.since("2.8.9"), "Adds elements to a HyperLogLog").with(NeedsRedis74).only_writes().counts_its_change().with(Edits),
-    command("pfcount", -2, &[ReadOnly], (1, -1, 1), Keys(pfcount), Group::HyperLogLog.since("2.8.9"), "Estimates how many distinct elements some HyperLogLogs have").with(NeedsRedis74),
-    command("pfmerge", -2, &[Write, DenyOom], (1, -1, 1), Keys(pfmerge), Group::HyperLogLog.since("2.8.9"), "Adds other HyperLogLogs to the first").with(NeedsRedis74).key_use(|_, index| if index == 0 { KeyUse::Both } else { KeyUse::Read }).confirms_its_change().events(|it| it.replaced("pfadd")),
+    command("pfadd", -2, &[Write, DenyOom, Fast], (1, 1, 1), One(pfadd), Group::HyperLogLog.since("2.8.9"), "Adds elements to a HyperLogLog").only_writes().counts_its_change().with(Edits),
+    command("pfcount", -2, &[ReadOnly], (1, -1, 1), Keys(pfcount), Group::HyperLogLog.since("2.8.9"), "Estimates how many distinct elements some HyperLogLogs have"),
+    command("pfmerge", -2, &[Write, DenyOom], (1, -1, 1), Keys(pfmerge), Group::HyperLogLog.since("2.8.9"), "Adds other HyperLogLogs to the first").key_use(|_, index| if index == 0 { KeyUse::Both } else { KeyUse::Read }).confirms_its_change().events(|it| it.replaced("pfadd")),
 ];
 
 /// A key's HyperLogLog, which is empty if the key has no value.

@@ -121,13 +121,11 @@ fn coldness(call: &Call<'_>, keyspace: &mut Keyspace<'_>) -> Outcome<Option<Cold
         return Ok(None);
     }
     let mut found = Coldness { is_counted: false, stored: None };
-    if call.cx.has_newer_commands {
-        keyspace.inquire(&mut |cx| {
-            found.is_counted = cx.shared().cache.rule_of(call.cx.database).policy.counts_uses();
-            found.stored = cx.servers.caches().coldness(&name);
-            Ok(())
-        })?;
-    }
+    keyspace.inquire(&mut |cx| {
+        found.is_counted = cx.shared().cache.rule_of(call.cx.database).policy.counts_uses();
+        found.stored = cx.servers.caches().coldness(&name);
+        Ok(())
+    })?;
     Ok(Some(found))
 }
 

@@ -120,11 +120,6 @@ impl<'a> Options<'a> {
     /// Parses the arguments from `index` on.
     pub(super) fn parse(call: &'a Call<'_>, index: usize, verb: Verb) -> Outcome<Self> {
         let is_set = verb != Verb::Get;
-        let is_known = |comparison: &Comparison| match comparison {
-            _ if verb != Verb::Set => false,
-            Comparison::Equal => call.cx.has_newer_commands,
-            _ => call.cx.has_conditions,
-        };
         let mut options = Self::default();
         let mut args = call.args_from(index).iter();
         while let Some(arg) = args.next() {
@@ -135,7 +130,7 @@ impl<'a> Options<'a> {
                 options.is_nx = true;
             } else if is_set && is("xx") && !options.is_nx && !is_compared {
                 options.is_xx = true;
-            } else if let Some(comparison) = Comparison::parse(arg).filter(is_known) {
+            } else if let Some(comparison) = Comparison::parse(arg).filter(|_| verb == Verb::Set) {
                 if options.is_nx || options.is_xx || is_compared {
                     return Err(Failure::SYNTAX);
                 }

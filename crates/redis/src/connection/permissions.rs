@@ -8,7 +8,7 @@ use access::{Denial, Login, Need};
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag;
 use crate::call::Call;
-use crate::command::{Command, KeyUse, Run};
+use crate::command::{Command, KeyUse};
 
 /// The error for a connection that must log in first.
 pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
@@ -88,16 +88,6 @@ pub(crate) fn check_own_channels(login: &Login, call: &Call<'_>) -> Outcome<()> 
 pub(crate) fn check_database(login: &Login, database: u8) -> Outcome<()> {
     let error = |_| format!("NOPERM this user has no permissions to access database {database}");
     Ok(login.check(Need::Database(database)).map_err(error)?)
-}
-
-/// Returns whether a user is denied a command that a script could give at another server.
-pub(crate) fn has_denials_for(login: &Login, script: &Call<'_>) -> bool {
-    let mut denied =
-        login.denied_commands().iter().filter_map(|name| script.cx.table.find(name.as_bytes()));
-    denied.any(|command| match command.run {
-        Run::Session(_) => command.is(Flag::Selects),
-        _ => !command.is(Flag::NoScript),
-    })
 }
 
 /// Checks a permission for a channel. A user has those for the key of the same name.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use collections::CHANGES_LEN_MAX;
 
-use crate::base::failure::{Failure, Outcome, is_missing_level};
-use crate::base::flag::{Flag, Group};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag;
 use crate::base::memory_limits::{Claim, ClientBudget};
 use crate::call::Call;
 use crate::command::Command;
@@ -97,13 +97,11 @@ impl Queue {
     ) -> Result<(), String> {
         let calls = self.calls.get_or_insert_default();
         let len = CALL_HEAD_LEN + ARG_HEAD_LEN * call.args.len() + call.byte_len();
-        // A query of all servers needs a transaction, which a cluster of a lower format level may not have.
-        let is_query = call.command.query.is_some() && call.cx.has_collections;
+        let is_query = call.command.query.is_some();
         if call.command.is(Flag::NoMulti) || call.command.is(Flag::AllKeys) && !is_query {
             return Err(format!("ERR {} is not supported in a transaction", call.command.name));
         }
         if call.command.is(Flag::AbortsOnError) {
-            call.cx.check_redis_74_commands().map_err(|Failure(text)| text)?;
             if !calls.is_empty() {
                 return Err(MISPLACED.to_owned());
             }
@@ -113,14 +111,8 @@ impl Queue {
             return Err(format!("ERR a transaction has at most {mebibytes} MiB; split it"));
         }
         if call.command.is(Flag::Selects) {
-            match call.database(1) {
-                Ok(database) => self.database = Some(database),
-                Err(failure) if is_missing_level(&failure) => return Err(failure.0.into()),
-                // As in Redis, a plain client's transaction goes on after a wrong number.
-                Err(_) => {}
-            }
-        } else if call.command.origin.group == Group::PubSub {
-            call.cx.check_messages().map_err(|Failure(text)| text)?;
+            // As in Redis, a plain client's transaction goes on after a wrong number.
+            self.database = call.database(1).ok().or(self.database);
         }
         // After an error, `EXEC` executes nothing.
         if !self.has_error {

@@ -33,10 +33,6 @@ impl Session {
             return Reach::All;
         }
         let databases = Databases::of(|it| self.login.check(access::Need::Database(it)).is_ok());
-        // Older servers know no reach, and have no other databases.
-        if databases == Databases::PLAIN && !self.cx.has_applications {
-            return Reach::All;
-        }
         Reach::Databases { databases, user: self.registration.info.user.clone() }
     }
 }

@@ -5,18 +5,13 @@ use collections::collection::Kind;
 use collections::scores;
 use collections::small::SmallCollection;
 
-use crate::call::CallContext;
+use crate::base::digits;
 use crate::copies::piece_body::{PieceBody, PieceHead};
 use crate::copies::pieces::Part;
 
 /// Encodes the collection whose head is `value` as one piece. Returns `false` for a stream, and for
 /// a value with pages or expiring fields.
-pub fn encode_small_collection(
-    piece: PieceHead<'_>,
-    value: &[u8],
-    cx: CallContext,
-    body: &mut PieceBody,
-) -> bool {
+pub fn encode_small_collection(piece: PieceHead<'_>, value: &[u8], body: &mut PieceBody) -> bool {
     let Some(collection) = SmallCollection::parse(value) else { return false };
     let part = match collection.kind() {
         Kind::List => Part::List,
@@ -30,7 +25,7 @@ pub fn encode_small_collection(
         Kind::Set => body.add_row(&[member]),
         Kind::Hash => body.add_row(&[member, value]),
         Kind::SortedSet => {
-            body.add_row(&[member, cx.digits().format(scores::decode(value)).as_ref()])
+            body.add_row(&[member, digits::shortest(scores::decode(value)).as_ref()])
         }
         _ => body.add_row(&[value]),
     });

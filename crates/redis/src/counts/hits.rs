@@ -100,12 +100,6 @@ fn split_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
 impl Tally {
     const NONE: Self = Self { lookups: 0, scripted_count: 0 };
 
-    /// Returns the part that servers below format level 8 can read.
-    #[must_use]
-    pub fn without_commands(self) -> Self {
-        Self { scripted_count: 0, ..self }
-    }
-
     /// Calls `run`, and returns what it has looked up.
     #[inline]
     pub fn of<T>(run: impl FnOnce() -> T) -> (T, Self) {

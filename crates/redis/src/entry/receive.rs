@@ -110,7 +110,6 @@ impl Session {
             check_at_sentinel(call.command)?;
         }
         permissions::check(&self.login, call)?;
-        call.check_level()?;
         if self.cx.only_listens && !call.command.is(Flag::ForSubscribers) {
             let allowed = "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET";
             let name = call.command.name;

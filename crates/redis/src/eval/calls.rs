@@ -3,7 +3,7 @@
 use resp::{Arg, Protocol, Writer};
 
 use crate::base::failure::{Failure, Outcome};
-use crate::base::flag::{Flag, Group};
+use crate::base::flag::Flag;
 use crate::call::{Call, CallContext};
 use crate::counts::hits;
 use crate::execution::dispatch;
@@ -34,13 +34,9 @@ impl ScriptCalls<'_, '_> {
             Ok(call) => keyspace.guard.admit(call).map(|()| call),
             Err(text) => Err(Failure::from(*text)),
         };
-        let is_old = !cx.has_redis_74_replies;
         let refused: &str = match admitted {
             Err(Failure(ref text)) => text,
-            Ok(call)
-                if call.command.is(Flag::NoScript)
-                    || is_old && call.command.is(Flag::NoScriptInRedis70) =>
-            {
+            Ok(call) if call.command.is(Flag::NoScript) => {
                 "ERR This Redis command is not allowed from script"
             }
             Ok(call)
@@ -49,19 +45,10 @@ impl ScriptCalls<'_, '_> {
             {
                 "ERR Write commands are not allowed from read-only scripts."
             }
-            Ok(call)
-                if is_old
-                    && call.command.origin.group == Group::Stream
-                    && matches!(call.wait(), Ok(Some(_))) =>
-            {
-                let name = call.arg(0).escape_ascii();
-                &format!("ERR {name} command is not allowed with BLOCK option from scripts")
-            }
             Ok(call) if call.command.is(Flag::Selects) => {
                 hits::note_scripted();
                 let mut out = Writer::new(&mut reply, protocol);
-                let chosen = call.database(1).inspect_err(|failure| keyspace.note_failure(failure));
-                match chosen.map(|database| self.database = database) {
+                match call.database(1).map(|database| self.database = database) {
                     Ok(()) => out.simple("OK"),
                     Err(Failure(text)) => out.error(text.as_bytes()),
                 }
@@ -69,7 +56,7 @@ impl ScriptCalls<'_, '_> {
             }
             Ok(call) => {
                 hits::note_scripted();
-                match call.check_lengths().inspect_err(|failure| keyspace.note_failure(failure)) {
+                match call.check_lengths() {
                     Ok(()) => dispatch::execute(call, keyspace, &mut reply),
                     Err(Failure(text)) => Writer::new(&mut reply, protocol).error(text.as_bytes()),
                 }

@@ -56,8 +56,6 @@ fn script_of<'a>(call: &'a Call<'a>) -> Outcome<Script<'a>> {
         keys,
         args,
         protocol: call.cx.protocol,
-        digits: call.cx.digits(),
-        redis_version: call.cx.redis_version(),
     })
 }
 
@@ -67,7 +65,7 @@ fn is_read_only(call: &Call<'_>) -> Outcome<bool> {
     if call.command.is(Flag::Function) {
         return Ok(is_read);
     }
-    let Some(shebang) = Shebang::of(call.source(), &call.cx)? else { return Ok(is_read) };
+    let Some(shebang) = Shebang::of(call.source())? else { return Ok(is_read) };
     if is_read && !shebang.is_read_only {
         return Err("ERR Can not execute a script with write flag using *_ro command.".into());
     }
@@ -76,7 +74,7 @@ fn is_read_only(call: &Call<'_>) -> Outcome<bool> {
 
 /// Checks a source's first line, and that it can be compiled in the time of a script.
 pub(crate) fn check(source: &[u8], cx: &CallContext) -> Outcome<()> {
-    Shebang::of(source, cx)?;
+    Shebang::of(source)?;
     check_syntax(source, Owner::of(cx.numbering))
 }
 

@@ -1,7 +1,6 @@
 //! A script's first line, if that is `#!lua flags=…`.
 
 use crate::base::failure::Outcome;
-use crate::call::CallContext;
 use crate::script::split_shebang;
 
 const NO_WRITES: &[u8] = b"no-writes";
@@ -26,9 +25,8 @@ impl Shebang {
     ///
     /// # Errors
     /// It is wrong, or not all servers know declarations (R48).
-    pub(crate) fn of(source: &[u8], cx: &CallContext) -> Outcome<Option<Self>> {
+    pub(crate) fn of(source: &[u8]) -> Outcome<Option<Self>> {
         let (Some(line), code) = split_shebang(source) else { return Ok(None) };
-        cx.check_newer_commands()?;
         if code.is_empty() {
             return Err("ERR Invalid script shebang".into());
         }

@@ -17,7 +17,7 @@ use crate::execution::strings::execute_on_pages;
 pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) {
     let begin = out.len();
     // Scripts and transactions can ask for one large value a thousand times.
-    let checked = if begin > REPLY_LEN_MAX { Err(too_long()) } else { call.check_level() };
+    let checked = if begin > REPLY_LEN_MAX { Err(too_long()) } else { Ok(()) };
     let done = checked.and_then(|()| match call.command.run {
         Run::One(_) => execute_one(call, keyspace, out),
         Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),
@@ -35,7 +35,7 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Ve
     if let Some(log) = keyspace.event_log() {
         log.end_command(call);
     }
-    if let Err(Failure(text)) = done.inspect_err(|failure| keyspace.note_failure(failure)) {
+    if let Err(Failure(text)) = done {
         out.truncate(begin);
         Writer::new(out, call.cx.protocol).error(text.as_bytes());
     }

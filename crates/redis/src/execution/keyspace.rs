@@ -9,13 +9,12 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use budget::Exit;
 use collections::{Keys, PresentValue, Saved, Written};
 use foldhash::fast::FixedState;
-use hashring::SlotId;
 use names::{Name, PagesId, is_page};
 use records::Extent;
 use resp::Writer;
 
 use crate::base::change::{Change, ValueEdit};
-use crate::base::failure::{Failure, Outcome, TOO_MANY_BYTES_IN_SLOT, is_missing_level};
+use crate::base::failure::{Failure, Outcome};
 use crate::base::memory_limits::{NO_MEMORY, REPLY_LEN_MAX};
 use crate::call::{Call, CallContext};
 use crate::events::letters::NEW;
@@ -64,10 +63,6 @@ pub(crate) struct Keyspace<'a> {
     pub(super) len_max: usize,
     /// Beyond these bytes, a script or a command of several records asks to leave its way.
     changes_len_max: usize,
-    /// Most bytes of one slot's changes that are not staged.
-    pub(crate) slot_len_max: usize,
-    /// Bytes of the changes in each slot, without pages. It is made when a slot may have too many.
-    slot_lens: Option<BTreeMap<SlotId, usize>>,
     /// The ids of pages that this request has made.
     pub(super) new_ids: HashSet<PagesId, FixedState>,
     /// Bytes of strings in pages that the request has read and written.
@@ -130,8 +125,6 @@ impl<'a> Keyspace<'a> {
             changes: BTreeMap::new(),
             len: 0,
             len_max,
-            slot_len_max: usize::MAX,
-            slot_lens: None,
             new_ids: HashSet::default(),
             strings_len: 0,
             memory: RunMemory::default(),
@@ -149,11 +142,10 @@ impl<'a> Keyspace<'a> {
     }
 
     /// Gives the changes and their events to the records, and returns the notices.
-    pub(crate) fn write(&mut self, cx: CallContext) -> Outcome<Vec<Notice>> {
-        // Copying a collection to fit a limit is nothing that others must hear of.
+    pub(crate) fn write(&mut self) -> Outcome<Vec<Notice>> {
         let notices = std::mem::take(&mut self.notices);
         let event_log = self.event_log.take();
-        self.reduce_page_changes(cx)?;
+        self.reduce_page_changes();
         for (key, written) in &mut self.changes {
             self.source.records.write(key, written.take());
         }
@@ -215,38 +207,6 @@ impl<'a> Keyspace<'a> {
         let len = changes_len + undo_len + self.source.memory_len();
         let reserved = self.memory.reserve(len, self.source.records.stored);
         self.or_refuse(reserved)
-    }
-
-    /// Counts a key's change in its slot, after it has replaced one of `old_len` bytes.
-    #[inline]
-    fn recount_slot(&mut self, key: &[u8], old_len: usize) {
-        if self.slot_lens.is_none() && self.len <= self.slot_len_max || is_page(key) {
-            return;
-        }
-        let new_len = self.len_of(key);
-        let records = &self.source.records;
-        let lens = self.slot_lens.get_or_insert_with(|| {
-            let mut lens = BTreeMap::new();
-            for (name, written) in self.changes.iter().filter(|(name, _)| !is_page(name)) {
-                let len = if **name == *key { old_len } else { change_len(name, written) };
-                *lens.entry(records.stored.slot_of(name)).or_default() += len;
-            }
-            lens
-        });
-        let len = lens.entry(records.stored.slot_of(key)).or_default();
-        *len = *len + new_len - old_len;
-    }
-
-    /// Refuses the request if a key's slot has too many changes that cannot be staged. A single
-    /// change may be as large as a value.
-    #[inline]
-    fn check_slot(&mut self, key: &[u8]) -> Outcome<()> {
-        let Some(lens) = self.slot_lens.as_ref().filter(|_| !is_page(key)) else { return Ok(()) };
-        let len = lens.get(&self.source.records.stored.slot_of(key)).copied().unwrap_or(0);
-        if len > self.slot_len_max && len > self.len_of(key) {
-            return self.or_refuse(Err(TOO_MANY_BYTES_IN_SLOT));
-        }
-        Ok(())
     }
 
     #[inline]
@@ -320,11 +280,10 @@ impl<'a> Keyspace<'a> {
         let is_new = written.is_some() && self.is_new(key)?;
         let old = self.changes.insert(Name::from_slice(key), written);
         self.log_change(key, is_new);
-        self.recount_slot(key, old.as_ref().map_or(0, |old| change_len(key, old)));
         if let Some(undo) = open_undo(&mut self.savepoint, key) {
             undo.replaced = Some(old);
         }
-        self.check_slot(key)
+        Ok(())
     }
 
     /// Edits a value that has changed before.
@@ -349,8 +308,7 @@ impl<'a> Keyspace<'a> {
         edit.apply(written);
         let is_new = false;
         self.log_change(key, is_new);
-        self.recount_slot(key, old_len);
-        self.check_slot(key)
+        Ok(())
     }
 }
 
@@ -423,7 +381,6 @@ impl Keyspace<'_> {
         let old = self.changes.insert(Name::from_slice(from), None);
         let is_new = false;
         self.log_change(from, is_new);
-        self.recount_slot(from, old.as_ref().map_or(0, |old| change_len(from, old)));
         if let Some(undo) = open_undo(&mut self.savepoint, from) {
             undo.replaced = Some(old.clone());
         }
@@ -520,13 +477,6 @@ impl Keyspace<'_> {
         Ok(count)
     }
 
-    /// Takes a command's error. Some refuse the whole request, even if a script catches them.
-    pub(crate) fn note_failure(&mut self, failure: &Failure) {
-        if is_missing_level(failure) {
-            self.refusal = Some(failure.clone());
-        }
-    }
-
     /// Marks the present state, so that the changes that follow can be undone. Marks do not nest.
     pub(crate) fn set_savepoint(&mut self) {
         let notice_count = self.notices.len();
@@ -550,9 +500,6 @@ impl Keyspace<'_> {
         self.notices.truncate(notice_count);
         if let Some(log) = &mut self.event_log {
             log.truncate(event_count);
-        }
-        if len == 0 || !undos.is_empty() {
-            self.slot_lens = None;
         }
         if len == 0 {
             std::mem::take(&mut self.changes).keys().for_each(|key| self.note_change(key));

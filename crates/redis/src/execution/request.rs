@@ -15,7 +15,6 @@ use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::{Flag, Origin};
 use crate::call::{Call, CallContext};
 use crate::command::{Command, Merge, Run, command};
-use crate::connection::permissions::{check_database, check_key, has_denials_for};
 use crate::counts::hits;
 use crate::queries::CachedAnswers;
 
@@ -196,28 +195,11 @@ impl<'a> Request<'a> {
         self.keys().filter(|name| self.is_valid_key(name))
     }
 
-    /// Returns whether another server may execute it. Below format level 7 that one lets a script use
-    /// all keys that the request names, and all commands, so the user must have permission for that.
+    /// Returns whether another server may execute it.
     #[must_use]
     pub fn may_be_forwarded(&self) -> bool {
         let is_local = |step| matches!(step, &MultiStep::Time | &MultiStep::AbortOnError);
-        if self.has_listing() || self.steps().any(is_local) {
-            return false;
-        }
-        if self.call.cx.has_forwarded_rights {
-            return true;
-        }
-        let Scope::Any(Some(login)) = &self.scope else { return true };
-        let scripts = self.calls().filter(|call| call.command.is(Flag::AnyKeys));
-        let script =
-            scripts.min_by_key(|call| (call.command.is(Flag::ReadOnly), !call.runs_script()));
-        let Some(script) = script else { return true };
-        if self.calls().any(Call::runs_script) && has_denials_for(login, script) {
-            return false;
-        }
-        self.keys().filter_map(names::key_in).all(|(database, key)| {
-            check_database(login, database).is_ok() && check_key(login, script, 0, key).is_ok()
-        })
+        !self.has_listing() && !self.steps().any(is_local)
     }
 
     /// Returns its keys in order, each once.

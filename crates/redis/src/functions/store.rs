@@ -23,7 +23,7 @@ const APPLICATION_LEN_MAX: usize = 1 << 20;
 pub(crate) const ORIGIN: Origin = Group::Scripting.since("7.0.0");
 
 /// The flags of the commands that call a function.
-pub(crate) const CALLS: &[Flag] = &[Flag::Script, Flag::AnyKeys, Flag::Function, Flag::Newer];
+pub(crate) const CALLS: &[Flag] = &[Flag::Script, Flag::AnyKeys, Flag::Function];
 
 /// `FCALL` of a function with the flag `no-writes`, which any copy may answer.
 static FCALL_OF_READ: Command =
@@ -92,9 +92,6 @@ impl Session {
     ) -> Outcome<Arc<Catalog>> {
         self.checked_catalog = None;
         let functions = self.functions();
-        if !self.cx.has_newer_commands {
-            return Ok(functions.get());
-        }
         let keys = self.library_keys();
         let version = system_keys::read(connection, self.cx, &keys.version)?;
         let present = || Some(functions.get()).filter(|known| known.version == version);

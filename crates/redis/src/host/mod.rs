@@ -136,9 +136,8 @@ pub trait Servers {
     /// One of the servers cannot be asked.
     fn key_count(&self, database: u8) -> Outcome<usize>;
 
-    /// Returns the number of slots, if all servers can clear a database's keys in a slot with one
-    /// record.
-    fn clearable_slot_count(&self, database: u8) -> Option<u16>;
+    /// Returns the number of slots.
+    fn slot_count(&self) -> u16;
 
     /// Executes reads whose replies no client gets, and returns the replies in the same order. The
     /// reads do not wait for any connection's earlier requests.
@@ -233,11 +232,6 @@ pub trait Caches {
     /// Has all servers evict nothing from these databases before `until_ms`, whatever the settings
     /// become. A server that restarts forgets that.
     fn announce_pause(&self, _databases: eviction::Databases, _until_ms: u64) {}
-
-    /// Returns whether all servers know that a database can have its own channels (R48).
-    fn allows_own_channels(&self) -> bool {
-        false
-    }
 
     /// Waits until all copies have synced this connection's writes to relaxed databases, at most for
     /// `limit` if there is one. Returns whether they have, and none of these writes was lost (R145).

@@ -155,9 +155,6 @@ impl Listing {
             // List one page, up to the next known part.
             let page =
                 cx.servers.keys_from(database, cursor, PAGE_COUNT.min(goal - self.seen_count))?;
-            if order.adopt(page.next) != page.next {
-                return Err("TRYAGAIN the cluster's format level is just being raised".into());
-            }
             let known = self.parts.range(cursor..).next().map_or(CURSOR_END, |(start, _)| *start);
             let end = if page.next == 0 { known } else { page.next.min(known) };
             let mut seen: Vec<_> = page

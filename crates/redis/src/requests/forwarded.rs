@@ -87,17 +87,16 @@ fn pinned_in_reach(cx: &CallContext) -> Pinned {
 
 /// Returns the command's name with what the other server must know of its context.
 fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
-    let is_no_touch = cx.is_no_touch && cx.has_newer_commands;
     let is_plain = cx.numbering.home().is_none();
     let pinned = pinned_in_reach(cx);
-    if cx.database == 0 && pinned == Pinned::NONE && !cx.is_noloop && !is_no_touch && is_plain {
+    if cx.database == 0 && pinned == Pinned::NONE && !cx.is_noloop && !cx.is_no_touch && is_plain {
         return name.as_bytes().into();
     }
     let mut marked = format!("{name}@{}", cx.database);
     if cx.is_noloop {
         marked += &format!(",l{}", cx.client_id);
     }
-    if is_no_touch {
+    if cx.is_no_touch {
         marked += ",t";
     }
     if pinned != Pinned::NONE {
@@ -151,7 +150,7 @@ fn arg_count(call: &Call<'_>) -> usize {
 /// Returns the hash that may stand for a call's source. A source that is new travels whole once.
 fn hash_for_source<'r>(call: &'r Call<'_>) -> Option<&'r str> {
     let script = call.script.as_deref()?;
-    if !call.cx.has_forwarded_rights || script.source.len() < HASHED_SOURCE_LEN_MIN {
+    if script.source.len() < HASHED_SOURCE_LEN_MIN {
         return None;
     }
     if script.was_forwarded.swap(true, Relaxed) { Some(&script.sha) } else { None }
@@ -239,8 +238,7 @@ impl<'a> Request<'a> {
     /// Returns the form of its reply, and behind that the keys that its scripts may use.
     fn forwarded_form(&self) -> Arg<'static> {
         let form: &[u8] = if self.transaction.is_some() { b"*" } else { b"1" };
-        let may_use_any = self.call.cx.has_forwarded_rights
-            && self.calls().any(|call| call.command.is(Flag::AnyKeys));
+        let may_use_any = self.calls().any(|call| call.command.is(Flag::AnyKeys));
         let (Scope::Any(login), true) = (&self.scope, may_use_any) else { return form.into() };
         match login.as_deref().and_then(Login::rights_to_forward) {
             Some(rights) => [form, b"=", rights.as_bytes()].concat().into(),

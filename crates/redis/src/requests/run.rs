@@ -137,9 +137,6 @@ impl Request<'_> {
         let mut keyspace = Keyspace::new(ReadCache::new(records), CHANGES_LEN_MAX);
         keyspace.event_log = event_log;
         keyspace.now_ms = now_ms;
-        if self.call.cx.has_large_requests {
-            keyspace.slot_len_max = self.call.cx.slot_len_max;
-        }
         keyspace
     }
 
@@ -171,7 +168,7 @@ impl Request<'_> {
         if keyspace.guard.drains.is_drain() {
             keyspace.source.records.stored.mark_as_drain();
         }
-        notices.0 = keyspace.write(self.call.cx)?;
+        notices.0 = keyspace.write()?;
         Ok(())
     }
 
@@ -208,7 +205,6 @@ impl Request<'_> {
         let Keyspace { source, guard, changes, now_ms, .. } = keyspace;
         let records = &mut source.records;
         if guard.has_strayed {
-            // Only a cluster whose format level has no transactions keeps the request.
             let has_left = records.stored.exit(Exit::UndeclaredKey);
             return if has_left { Ok(true) } else { Err(NOT_ONE_SLOT) };
         }

@@ -71,8 +71,6 @@ impl Version {
             return false;
         }
         match version {
-            // Servers of version 0.1.1 say only that there is no value.
-            b"0" => !self.is_live,
             // The tombstone may be gone by now, and the number is then one that it was below.
             [b'-', digits @ ..] => !self.is_live && Some(self.number) <= number(digits),
             digits => self.is_live && Some(self.number) == number(digits),

@@ -14,8 +14,8 @@ use super::errors::error_reply;
 use super::limits::{self, WORK_LEN_MAX};
 use super::source::hex_of;
 use super::values;
-use crate::base::digits::Digits;
 use crate::base::failure::{Failure, Outcome};
+use crate::base::{REDIS_VERSION, digits};
 
 const NO_WORD: &str = "ERR Lua redis lib command arguments must be strings or integers";
 
@@ -115,13 +115,14 @@ pub(super) fn library(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Result<Tabl
         _ => Err(error_reply(lua, "ERR RESP version must be 2 or 3.")),
     });
     redis.set("setresp", setresp?)?;
+    set_version(&redis)?;
     Ok(redis)
 }
 
 /// Sets the version of Redis that the library shows.
-pub(super) fn set_version(redis: &Table, version: &str) -> mlua::Result<()> {
-    redis.set("REDIS_VERSION", version)?;
-    let numbers = version.split('.').map(|number| number.parse::<u32>().unwrap_or_default());
+fn set_version(redis: &Table) -> mlua::Result<()> {
+    redis.set("REDIS_VERSION", REDIS_VERSION)?;
+    let numbers = REDIS_VERSION.split('.').map(|number| number.parse::<u32>().unwrap_or_default());
     redis.set("REDIS_VERSION_NUM", numbers.fold(0, |all, number| all << 8 | number))
 }
 
@@ -177,15 +178,11 @@ pub(super) fn sha1_in_time(lua: &Lua, text: &[u8]) -> mlua::Result<String> {
     Ok(hex_of(hash))
 }
 
-/// Calls `run`, in which `redis.call` goes to `commands`. Numbers among its arguments get `digits`.
-pub(super) fn with_commands<T>(
-    commands: &mut impl Commands,
-    digits: Digits,
-    run: impl FnOnce() -> T,
-) -> T {
+/// Calls `run`, in which `redis.call` goes to `commands`.
+pub(super) fn with_commands<T>(commands: &mut impl Commands, run: impl FnOnce() -> T) -> T {
     let mut execute = |lua: &Lua, args: &Arguments<'_>, purpose| match purpose {
-        Purpose::Call(protocol, on_error) => call(lua, args, digits, protocol, commands, on_error),
-        Purpose::CheckPermissions => is_allowed(lua, args, digits, commands).map(Value::Boolean),
+        Purpose::Call(protocol, on_error) => call(lua, args, protocol, commands, on_error),
+        Purpose::CheckPermissions => is_allowed(lua, args, commands).map(Value::Boolean),
     };
     EXECUTE.set(&mut execute, run)
 }
@@ -213,23 +210,17 @@ fn in_script(lua: &Lua, args: &Arguments<'_>, purpose: Purpose) -> mlua::Result<
 }
 
 /// `redis.acl_check_cmd`.
-fn is_allowed(
-    lua: &Lua,
-    args: &Arguments<'_>,
-    digits: Digits,
-    commands: &mut impl Commands,
-) -> mlua::Result<bool> {
+fn is_allowed(lua: &Lua, args: &Arguments<'_>, commands: &mut impl Commands) -> mlua::Result<bool> {
     let texts: Vec<_> =
         args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)).collect();
     limits::check_memory(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
-    let words = words_of(args.all(), &texts, digits).ok_or_else(|| error_reply(lua, NO_WORD))?;
+    let words = words_of(args.all(), &texts).ok_or_else(|| error_reply(lua, NO_WORD))?;
     commands.is_allowed(words).map_err(|Failure(text)| error_reply(lua, text.as_bytes()))
 }
 
 fn call(
     lua: &Lua,
     args: &Arguments<'_>,
-    digits: Digits,
     protocol: Protocol,
     commands: &mut impl Commands,
     on_error: OnError,
@@ -238,7 +229,7 @@ fn call(
     let mut texts = SmallVec::<[_; USUAL_ARG_COUNT]>::new();
     texts.extend(args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)));
     limits::check_memory(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
-    let reply = match words_of(args.all(), &texts, digits) {
+    let reply = match words_of(args.all(), &texts) {
         Some(words) => commands.execute(words, protocol),
         None => format!("-{NO_WORD}\r\n").into_bytes(),
     };
@@ -262,18 +253,14 @@ fn call(
 
 /// Returns the words of a script's command, if all are texts or numbers. `texts` has the bytes of
 /// those that are texts.
-fn words_of<'t>(
-    args: &MultiValue,
-    texts: &'t [Option<BorrowedBytes>],
-    digits: Digits,
-) -> Option<Vec<Arg<'t>>> {
+fn words_of<'t>(args: &MultiValue, texts: &'t [Option<BorrowedBytes>]) -> Option<Vec<Arg<'t>>> {
     let mut words: Vec<Arg<'t>> = Vec::with_capacity(args.len());
     for (arg, text) in args.iter().zip(texts) {
         words.push(match (arg, text) {
             (_, Some(text)) => Arg::from(&**text),
             #[allow(clippy::cast_precision_loss, reason = "it was a float")]
-            (Value::Integer(number), _) => digits.format(*number as f64).into_bytes().into(),
-            (Value::Number(number), _) => digits.format(*number).into_bytes().into(),
+            (Value::Integer(number), _) => digits::shortest(*number as f64).into_bytes().into(),
+            (Value::Number(number), _) => digits::shortest(*number).into_bytes().into(),
             _ => return None,
         });
     }

@@ -3,8 +3,6 @@
 use resp::{Arg, Protocol};
 use sha1::{Digest, Sha1};
 
-use crate::base::digits::Digits;
-
 /// A script with its arguments.
 #[derive(Debug)]
 pub(crate) struct Script<'a> {
@@ -17,9 +15,6 @@ pub(crate) struct Script<'a> {
     pub(crate) args: &'a [Arg<'a>],
     /// The protocol of its reply.
     pub(crate) protocol: Protocol,
-    pub(crate) digits: Digits,
-    /// What `redis.REDIS_VERSION` shows.
-    pub(crate) redis_version: &'static str,
 }
 
 /// Returns the SHA-1 of a text as hexadecimal digits.

@@ -13,7 +13,7 @@ use mlua::{Lua, Table, Value};
 use resp::{Protocol, Reply, Writer};
 
 use super::limits;
-use crate::base::digits::Digits;
+use crate::base::digits;
 use crate::base::memory_limits::{REPLY_LEN_MAX, fits_request};
 
 /// How deeply tables may contain each other in a reply.
@@ -76,19 +76,11 @@ pub(super) fn check_reply_len(len: usize) -> mlua::Result<()> {
     Ok(())
 }
 
-/// How a script's result becomes a reply.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Style {
-    /// What the script has chosen for itself.
-    pub(super) script_protocol: Protocol,
-    pub(super) digits: Digits,
-}
-
 /// Appends a Lua value as a reply.
 pub(super) fn write(
     lua: &Lua,
     value: &Value,
-    style: Style,
+    script_protocol: Protocol,
     writer: &mut Writer<'_>,
     depth: usize,
 ) -> mlua::Result<()> {
@@ -101,12 +93,10 @@ pub(super) fn write(
         Value::Integer(number) => writer.integer(*number),
         #[allow(clippy::cast_possible_truncation, reason = "numbers are cut to integers")]
         Value::Number(number) => writer.integer(*number as i64),
-        Value::Boolean(is_true) if style.script_protocol == Protocol::Resp3 => {
-            writer.boolean(*is_true)
-        }
+        Value::Boolean(is_true) if script_protocol == Protocol::Resp3 => writer.boolean(*is_true),
         Value::Boolean(true) => writer.integer(1),
         Value::Table(_) if depth > DEPTH_MAX => writer.error("ERR reached lua stack limit"),
-        Value::Table(table) => return write_table(lua, table, style, writer, depth),
+        Value::Table(table) => return write_table(lua, table, script_protocol, writer, depth),
         _ => writer.null(),
     }
     Ok(())
@@ -115,7 +105,7 @@ pub(super) fn write(
 fn write_table(
     lua: &Lua,
     table: &Table,
-    style: Style,
+    script_protocol: Protocol,
     writer: &mut Writer<'_>,
     depth: usize,
 ) -> mlua::Result<()> {
@@ -135,7 +125,7 @@ fn write_table(
     let double: Value = table.raw_get("double")?;
     if let Some(number) = double.as_number().or(double.as_integer().map(|number| number as f64)) {
         writer.double(&if number.is_finite() {
-            style.digits.format(number)
+            digits::shortest(number)
         } else {
             number.to_string().to_lowercase()
         });
@@ -167,7 +157,7 @@ fn write_table(
         return items.pairs().try_for_each(|pair| {
             let (key, value): (Value, Value) = pair?;
             let mut both = [key].into_iter().chain(is_map.then_some(value));
-            both.try_for_each(|item| write(lua, &item, style, writer, depth + 1))
+            both.try_for_each(|item| write(lua, &item, script_protocol, writer, depth + 1))
         });
     }
     let mut item_count = 0;
@@ -176,6 +166,7 @@ fn write_table(
         item_count += 1;
     }
     writer.array(item_count);
-    (1..=item_count)
-        .try_for_each(|index| write(lua, &table.raw_get(index)?, style, writer, depth + 1))
+    (1..=item_count).try_for_each(|index| {
+        write(lua, &table.raw_get(index)?, script_protocol, writer, depth + 1)
+    })
 }

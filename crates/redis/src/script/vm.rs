@@ -105,9 +105,6 @@ pub(super) struct Vm {
     undo_last_call: Function,
     /// Completes the prelude's work that an interrupted script has cut short.
     recover: Function,
-    /// The library `redis`, and the version that it shows. That rises with the format level.
-    redis: Table,
-    redis_version: &'static str,
     /// What the script has chosen for `cjson`.
     json_settings: Shared,
     protocol: ScriptProtocol,
@@ -189,8 +186,6 @@ impl Vm {
             call_function,
             undo_last_call,
             recover,
-            redis,
-            redis_version: "",
             json_settings,
             protocol,
             functions: LruCache::unbounded_with_hasher(RandomState::default()),
@@ -240,29 +235,22 @@ impl Vm {
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
         let (function, sha) = self.compiled(script.source, script.sha, Origin::of(script))?;
-        let version = script.redis_version;
-        if version != self.redis_version {
-            redis_library::set_version(&self.redis, version)?;
-            self.redis_version = version;
-        }
         let (keys, arguments) = self.tables_of(script)?;
         limits::start_again(&self.lua)?;
         random::seed_script(None);
-        let (is_done, value): (bool, Value) =
-            redis_library::with_commands(commands, script.digits, || {
-                let Some(name) = script.function else {
-                    return self.run.call((function, keys, arguments));
-                };
-                let name = self.lua.create_string(name.to_ascii_lowercase())?;
-                self.call_function.call((function, name, keys, arguments))
-            })?;
+        let (is_done, value): (bool, Value) = redis_library::with_commands(commands, || {
+            let Some(name) = script.function else {
+                return self.run.call((function, keys, arguments));
+            };
+            let name = self.lua.create_string(name.to_ascii_lowercase())?;
+            self.call_function.call((function, name, keys, arguments))
+        })?;
         if !is_done {
             let name = script.function.map_or(sha, String::from_utf8_lossy);
             return Err(self.failure(value, &name, Origin::of(script), out.len())?);
         }
         let mut writer = Writer::new(out, script.protocol);
-        let style = values::Style { script_protocol: self.protocol.get(), digits: script.digits };
-        Ok(values::write(&self.lua, &value, style, &mut writer, 0)?)
+        Ok(values::write(&self.lua, &value, self.protocol.get(), &mut writer, 0)?)
     }
 
     /// Runs the source of a library, and returns the functions that it registers.

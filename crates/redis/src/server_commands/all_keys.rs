@@ -174,8 +174,7 @@ fn random_key(cx: &mut Inquiry<'_>, of: CallContext) -> Outcome<Option<Vec<u8>>>
 }
 
 fn flushall(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let mask = if call.cx.has_collections { call.cx.numbering.mask() } else { 1 };
-    flush(call, Databases(mask), cx).map(|()| out.simple("OK"))
+    flush(call, Databases(call.cx.numbering.mask()), cx).map(|()| out.simple("OK"))
 }
 
 fn flushdb(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
@@ -204,14 +203,11 @@ pub(crate) fn delete_all_keys(
     let mut has_deleted = false;
     let flushed = databases.iter().try_for_each(|database| {
         let cleared = CallContext { database, ..call_cx };
-        let Some(slot_count) = cx.servers().clearable_slot_count(database) else {
-            return delete_keys(cleared, cx, &mut has_deleted);
-        };
         let count_max = if database == 0 { DELETED_COUNT_MAX } else { DELETED_ELSEWHERE_COUNT_MAX };
         match (database, cx.servers().key_count(database)?) {
             (1.., 0) => Ok(()),
             (_, key_count) if key_count > count_max => {
-                check_replies(&clear_slots(cleared, slot_count, cx), &mut has_deleted)
+                check_replies(&clear_slots(cleared, cx), &mut has_deleted)
             }
             _ => delete_keys(cleared, cx, &mut has_deleted),
         }
@@ -231,10 +227,11 @@ fn log_flush(call: &Call<'_>, cx: &Context<'_>) {
 }
 
 /// Writes one record to each slot, which ends all its keys of one database.
-fn clear_slots(cleared: CallContext, slot_count: u16, cx: &mut Context<'_>) -> Vec<Vec<u8>> {
+fn clear_slots(cleared: CallContext, cx: &mut Context<'_>) -> Vec<Vec<u8>> {
+    let slot_count = cx.servers().slot_count();
     let positions = (0..SLOT_COUNT).step_by(usize::from(SLOT_COUNT / slot_count));
     let positions: Vec<_> = positions.map(|position| position.to_string()).collect();
-    // The key of a clearing names its database, also for servers that know only database 0.
+    // The key of a clearing names its database.
     let key = clearing_of(cleared.database);
     let unnamed = CallContext { database: 0, ..cleared };
     let calls = positions.iter().map(|it| Call::of(&CLEAR, [key, it.as_bytes()], unnamed));

@@ -20,12 +20,12 @@ const ORIGIN: Origin = Group::Server.since("7.4.0");
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
-    command("cache|durability", 4, &[Admin, NoScript], (0, 0, 0), Session(set_durability), ORIGIN, "Makes a database synced or relaxed").with(Flag::Newer).names_database(|_, index| index == 1),
-    command("cache|hotkeys", 2, &[NoScript], (0, 0, 0), Session(hot_keys), ORIGIN, "Names the keys that take most of a server's requests").with_all(&[Flag::Newer, Flag::NeedsRead]),
-    command("cache|pause", -3, &[Write, NoScript], (0, 0, 0), Session(pause), ORIGIN, "Evicts nothing for some milliseconds").with_all(&[Flag::Newer, Flag::NeedsFullWrite]),
-    command("cache|reset", 3, &[Admin, NoScript], (0, 0, 0), Session(reset), ORIGIN, "Lets a database have the cluster's limit and policy, and be synced").with(Flag::Newer).names_database(|_, index| index == 1),
-    command("cache|set", 5, &[Admin, NoScript], (0, 0, 0), Session(set), ORIGIN, "Gives a database its own limit and policy").with(Flag::Newer).names_database(|_, index| index == 1),
-    command("cache|status", 2, &[Admin, NoScript], (0, 0, 0), Session(status), ORIGIN, "Returns all limits and policies, with the bytes that count for each").with_all(&[Flag::Newer, Flag::Confined]),
+    command("cache|durability", 4, &[Admin, NoScript], (0, 0, 0), Session(set_durability), ORIGIN, "Makes a database synced or relaxed").names_database(|_, index| index == 1),
+    command("cache|hotkeys", 2, &[NoScript], (0, 0, 0), Session(hot_keys), ORIGIN, "Names the keys that take most of a server's requests").with(Flag::NeedsRead),
+    command("cache|pause", -3, &[Write, NoScript], (0, 0, 0), Session(pause), ORIGIN, "Evicts nothing for some milliseconds").with(Flag::NeedsFullWrite),
+    command("cache|reset", 3, &[Admin, NoScript], (0, 0, 0), Session(reset), ORIGIN, "Lets a database have the cluster's limit and policy, and be synced").names_database(|_, index| index == 1),
+    command("cache|set", 5, &[Admin, NoScript], (0, 0, 0), Session(set), ORIGIN, "Gives a database its own limit and policy").names_database(|_, index| index == 1),
+    command("cache|status", 2, &[Admin, NoScript], (0, 0, 0), Session(status), ORIGIN, "Returns all limits and policies, with the bytes that count for each").with(Flag::Confined),
 ];
 
 /// The longest pause. A program that needs more repeats the command, so its death ends the pause.
@@ -117,8 +117,7 @@ fn databases_to_pause(call: &Call<'_>, cx: &Context<'_>) -> Outcome<Databases> {
             return Err("NOPERM pausing an application needs an administrator without db=".into());
         }
     }
-    // An older server would not keep the pause of single databases (R48).
-    Ok(if named.0 == 0 || !call.cx.has_applications { Databases::PLAIN } else { named })
+    Ok(if named.0 == 0 { Databases::PLAIN } else { named })
 }
 
 fn write_number(number: Option<u64>, out: &mut Writer<'_>) {

@@ -177,7 +177,7 @@ fn unblock(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     let reach = cx.session.reach();
     let (name, words) = reach.request(CLIENT_UNBLOCK, args);
     let was_blocked = unblock_here(&cx.session.shared, &reach, args)?
-        || call.cx.has_peer_questions && cx.servers().exchange().sum_of_peers(name, &words) > 0;
+        || cx.servers().exchange().sum_of_peers(name, &words) > 0;
     out.integer(was_blocked.into());
     Ok(())
 }
@@ -204,10 +204,8 @@ fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     cx.reserve(len)?;
     let reach = cx.session.reach();
     let mut lines = list_here(&cx.session.shared, &reach, args)?;
-    if call.cx.has_peer_questions {
-        let (name, words) = reach.request(CLIENT_LIST, args);
-        lines.extend(cx.servers().exchange().texts_of_peers(name, &words));
-    }
+    let (name, words) = reach.request(CLIENT_LIST, args);
+    lines.extend(cx.servers().exchange().texts_of_peers(name, &words));
     out.verbatim(&lines);
     Ok(())
 }
@@ -290,7 +288,7 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         }
     }
     let mut killed_count = count(found.len());
-    if has_target && killed_count == 0 && call.cx.has_peer_questions {
+    if has_target && killed_count == 0 {
         let (name, words) = reach.request(CLIENT_KILL, args);
         killed_count = cx.servers().exchange().sum_of_peers(name, &words);
     }

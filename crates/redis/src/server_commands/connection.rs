@@ -6,6 +6,7 @@ use resp::{Arg, Protocol, Writer, parse_integer};
 
 use super::client::set_name;
 use crate::applications::Selection;
+use crate::base::REDIS_VERSION;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag::{AllowBusy, Fast, Loading, NoAuth, NoScript, Stale};
 use crate::base::flag::{Flag, Group};
@@ -105,7 +106,7 @@ fn hello(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     let mode =
         if session.is_sentinel { "sentinel" } else { session.shared.mode(session.cx.numbering) };
     out.map(7);
-    let version = call.cx.redis_version();
+    let version = REDIS_VERSION;
     ["server", "redis", "version", version, "proto"].iter().for_each(|text| out.bulk(text));
     out.integer(number.into());
     out.bulk("id");

@@ -13,12 +13,13 @@ use crate::host::Servers;
 
 /// Changes the set of relaxed databases, and waits until the servers go by that.
 pub(super) fn change(cx: &mut Context<'_>, change: impl Fn(&mut BTreeSet<u8>)) -> Outcome<()> {
-    let has_level_8 = cx.session.cx.has_applications;
     let mut needed = Needed::All;
     let change_settings = |settings: &mut Settings, _: &dyn Servers| {
         let old = settings.relaxed.clone();
         change(&mut settings.relaxed);
-        check_added(settings.relaxed.difference(&old), settings, has_level_8)?;
+        for added in settings.relaxed.difference(&old) {
+            check_plain(*added, settings)?;
+        }
         // A server that misses a change which only relaxes databases breaks no promise. One that
         // changes nothing may repeat a change that was not confirmed.
         let is_only_relaxing = settings.relaxed.is_superset(&old) && settings.relaxed != old;
@@ -26,29 +27,9 @@ pub(super) fn change(cx: &mut Context<'_>, change: impl Fn(&mut BTreeSet<u8>)) -
         Ok(())
     };
     let new = settings::try_change(cx, change_settings)?;
-    if !has_level_8 {
-        // No server marks a write below that level.
-        return Ok(());
-    }
     let user = &cx.session.registration.info.user;
     log::info!("the databases {:?} are relaxed, by user {user}", new.relaxed);
     await_servers(new.revision, needed, cx)
-}
-
-fn check_added<'d>(
-    added: impl Iterator<Item = &'d u8>,
-    settings: &Settings,
-    has_level_8: bool,
-) -> Outcome<()> {
-    for database in added {
-        if !has_level_8 {
-            return Err(
-                "ERR a relaxed database needs format level 8; finish the upgrade first".into()
-            );
-        }
-        check_plain(*database, settings)?;
-    }
-    Ok(())
 }
 
 /// Checks that no application has adopted a database.

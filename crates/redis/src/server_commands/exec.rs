@@ -50,8 +50,7 @@ impl Execution {
     pub(super) fn add(&mut self, mut call: Call<'static>, cx: &mut Context<'_>) {
         let mut reply = Vec::new();
         let step = match call.command.run {
-            // This step needs a transaction, which a cluster of a lower format level may not have.
-            _ if call.command.is(Flag::ShowsTime) && call.cx.has_collections => MultiStep::Time,
+            _ if call.command.is(Flag::ShowsTime) => MultiStep::Time,
             _ if call.command.is(Flag::AbortsOnError) => MultiStep::AbortOnError,
             Run::Session(_) if call.command.is(Flag::AllKeys) => MultiStep::Call(call),
             Run::Session(_) => self.defer(call),

@@ -26,7 +26,7 @@ use crate::server_commands::scripting::kill;
 
 /// A library runs with the permissions of each caller, so only one who may write all keys changes
 /// it. A transaction could not call what it has loaded.
-const CHANGES: &[Flag] = &[Flag::Newer, Flag::NoMulti, Flag::NeedsFullWrite, Flag::Confined];
+const CHANGES: &[Flag] = &[Flag::NoMulti, Flag::NeedsFullWrite, Flag::Confined];
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[

@@ -61,7 +61,7 @@ fn publish(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -
     let Some(message) = call.as_message() else { unreachable!("its row has the kind") };
     call.cx.check_channel(message.channel)?;
     keyspace.publish(message, Some(out.written_len()))?;
-    if call.cx.is_in_script && call.cx.has_peer_questions {
+    if call.cx.is_in_script {
         out.integer(keyspace.receiver_count(message)?);
     } else {
         // A transaction gets the count after its commit.
@@ -128,7 +128,7 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
             format!("ERR a connection has at most {SUBSCRIPTION_COUNT_MAX} subscriptions").into()
         );
     }
-    if call.cx.has_peer_questions && names.iter().any(|name| hears_of_changes(kind, name)) {
+    if names.iter().any(|name| hears_of_changes(kind, name)) {
         // Changes are announced from the present master on.
         cx.servers().exchange().look_up_masters(&[]);
     }
@@ -176,14 +176,12 @@ fn channels(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind)
 }
 
 fn numpat(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    call.cx.check_messages()?;
     out.integer(count(cx.servers.exchange().names(call.cx.channel_space(Pattern), b"*").len()));
     Ok(())
 }
 
 fn numsub(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind) -> Outcome<()> {
     let names = call.args_from(1);
-    call.cx.check_messages()?;
     if let Some(login) = cx.login {
         names.iter().try_for_each(|name| check_channel(login, Need::Read(name)))?;
     }
@@ -197,18 +195,5 @@ fn write_counts(names: &[Arg<'_>], counts: impl IntoIterator<Item = i64>, out: &
     for (name, count) in names.iter().zip(counts) {
         out.bulk(name);
         out.integer(count);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::call::CallContext;
-
-    #[test]
-    fn channels_are_refused_while_a_server_is_too_old() {
-        let mut cx = CallContext::new(protocol::Limits { key_len_max: 9, value_len_max: 9 });
-        assert_eq!(cx.check_channel(b"c"), Ok(()));
-        cx.has_collections = false;
-        assert!(cx.check_channel(b"c").is_err_and(|failure| failure.0.contains("on all servers")));
     }
 }

@@ -65,8 +65,7 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
 }
 
 /// `SCRIPT KILL`. The operator cannot know at which server a script runs, so it goes to all.
-pub(crate) fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    call.cx.check_redis_74_commands()?;
+pub(crate) fn kill(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let reach = cx.session.reach();
     let own_count = reach.kill_long_runs();
     let (name, args) = reach.request(SCRIPT_KILL, &[]);

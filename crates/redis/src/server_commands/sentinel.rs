@@ -8,6 +8,7 @@ use std::slice;
 
 use resp::Writer;
 
+use crate::base::REDIS_VERSION;
 use crate::base::failure::Outcome;
 use crate::base::flag::Flag::{Fast, Loading, NoScript, Stale};
 use crate::base::flag::Group;
@@ -84,13 +85,12 @@ fn names(cx: &Context<'_>) -> Vec<MasterName> {
 }
 
 /// Returns the name in argument 1, if it is one of those. The client then hears of its changes.
-fn known_name(call: &Call<'_>, cx: &Context<'_>) -> Outcome<Option<MasterName>> {
-    call.cx.check_redis_74_commands()?;
+fn known_name(call: &Call<'_>, cx: &Context<'_>) -> Option<MasterName> {
     let name = names(cx).into_iter().find(|name| name.text.as_bytes() == call.arg(1));
     if let Some(name) = &name {
         cx.session.shared.sentinel.note_interest(name, cx.session.cx.numbering.home());
     }
-    Ok(name)
+    name
 }
 
 fn look_up(name: &MasterName, cx: &Context<'_>) -> Option<Candidate> {
@@ -107,7 +107,7 @@ fn look_up_all(cx: &Context<'_>) -> Vec<(String, Candidate)> {
 
 /// A null reply makes clients ask the next Sentinel.
 fn master_address(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    match known_name(call, cx)?.and_then(|name| look_up(&name, cx)) {
+    match known_name(call, cx).and_then(|name| look_up(&name, cx)) {
         Some(master) => {
             let address = cx.reachable(master.addresses.server);
             out.array(2);
@@ -120,15 +120,14 @@ fn master_address(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -
 }
 
 fn master(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let name = known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
+    let name = known_name(call, cx).ok_or(UNKNOWN_NAME)?;
     let master = look_up(&name, cx);
     let master = master.ok_or("MASTERDOWN this server reaches no server that is ready")?;
     write_fields(master_fields(&name.text, &master, cx), out);
     Ok(())
 }
 
-fn masters(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    call.cx.check_redis_74_commands()?;
+fn masters(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let masters = look_up_all(cx);
     out.array(masters.len());
     for (name, master) in &masters {
@@ -139,7 +138,7 @@ fn masters(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
 
 /// `SENTINEL CKQUORUM`. Any one Sentinel that reaches a ready server can name it.
 fn ckquorum(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let name = known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
+    let name = known_name(call, cx).ok_or(UNKNOWN_NAME)?;
     let found = cx.servers().exchange().look_up_masters(slice::from_ref(&name));
     let count = found.peers().len() + 1;
     if found.master_of(&name).is_none() {
@@ -158,18 +157,18 @@ fn myid(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
 }
 
 /// `INFO` at the port that is only a Sentinel. It tells nothing of the data.
-pub(super) fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn info(cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let facts = cx.status().facts();
     let mut lines = vec![
         "# Server".to_owned(),
-        format!("redis_version:{}", call.cx.redis_version()),
+        format!("redis_version:{REDIS_VERSION}"),
         "redis_mode:sentinel".to_owned(),
         format!("run_id:{:040x}", facts.id ^ u128::from(facts.run_id)),
         format!("uptime_in_seconds:{}", facts.uptime_s),
         String::new(),
         "# Sentinel".to_owned(),
     ];
-    let masters = if call.cx.has_peer_questions { look_up_all(cx) } else { Vec::new() };
+    let masters = look_up_all(cx);
     lines.push(format!("sentinel_masters:{}", masters.len()));
     for (index, (name, master)) in masters.into_iter().enumerate() {
         let address = cx.reachable(master.addresses.server);
@@ -183,13 +182,13 @@ pub(super) fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) 
 }
 
 fn replicas(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
+    known_name(call, cx).ok_or(UNKNOWN_NAME)?;
     out.array(0);
     Ok(())
 }
 
 fn sentinels(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
+    known_name(call, cx).ok_or(UNKNOWN_NAME)?;
     let mut peers = cx.servers().exchange().look_up_masters(&[]).peers().to_vec();
     peers.sort_by_key(|peer| peer.addresses.ip_address);
     out.array(peers.len());

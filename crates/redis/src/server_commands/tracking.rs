@@ -50,7 +50,6 @@ fn tracking(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
         .map_or(Ok(()), |id| check_target(id, call.cx.numbering.home(), &session.shared))?;
     session.settle_invalidations(cx.connection);
     if call.is(1, "on") {
-        call.cx.check_newer_commands()?;
         let options = given.after(session.tracking.as_ref().map(|old| &old.options))?;
         let was_on = session.tracking.is_some();
         session.track_with(options, cx.connection).inspect_err(|_| {

@@ -13,7 +13,6 @@ use names::DATABASE_COUNT;
 use resp::Reply;
 
 use super::redis_connection::RedisConnection;
-use super::server_info;
 
 /// The plain databases, or an application as it was when the command began.
 #[derive(Clone, Debug, Default)]
@@ -45,9 +44,6 @@ impl Scope {
 
     /// Returns the scopes of all applications that are ready, or none if the server does not tell.
     pub fn of_all_applications(client: &mut Client) -> Vec<Self> {
-        if !client.info().is_ok_and(|info| server_info::is_at_least(&info, [0, 1, 15])) {
-            return Vec::new();
-        }
         let all = RedisConnection::beside(client).and_then(|mut own| applications(&mut own));
         let all = all.unwrap_or_default().into_iter();
         all.filter(|application| application.stage == Stage::Ready).map(Self::from).collect()
@@ -122,12 +118,8 @@ impl PartialEq for Scope {
 
 /// Returns all applications of a plain connection's server, in any stage.
 pub fn applications(connection: &mut RedisConnection) -> io::Result<Vec<Description>> {
-    let listed = connection.call(&[b"APP", b"LIST"], |reply| match reply {
+    connection.call(&[b"APP", b"LIST"], |reply| match reply {
         Reply::Bulk(json) => serde_json::from_slice(json).ok(),
         _ => None,
-    });
-    listed.map_err(|error| match error.to_string().starts_with("ERR unknown command") {
-        true => io::Error::other("applications need Ringcask 0.1.15 or later on all servers"),
-        false => error,
     })
 }

@@ -1,9 +1,9 @@
-//! What a server's `info` tells the commands: its limits, and whether values have a time to live.
+//! What a server's `info` tells the commands: its version and its limits.
 
-use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use client::{Client, Config, Error, Limits};
+use client::{Client, Error, Limits};
+use terminal::advice::explain;
 
 /// The longest key and value that any server allows.
 pub const CEILINGS: Limits = Limits {
@@ -11,15 +11,28 @@ pub const CEILINGS: Limits = Limits {
     value_len_max: bitcask::Config::VALUE_LEN_CEILING,
 };
 
-/// Returns whether a server's `info` is that of a version with collections and databases.
-pub fn knows_collections(info: &[(String, String)]) -> bool {
-    is_at_least(info, [0, 1, 6])
+/// The last release. Its servers are the oldest that this program works with.
+const OLDEST_VERSION: [u32; 3] = [0, 1, 15];
+
+/// Returns the `info` of the client's server.
+///
+/// # Errors
+/// Why it cannot be had, or that the server is older than the last release.
+pub fn fetch(client: &mut Client) -> Result<Vec<(String, String)>, String> {
+    let info = client.info().map_err(|error| explain(&error))?;
+    check_version(&info, client).map(|()| info)
 }
 
-/// Returns whether a server's `info` is that of this version or a later one.
-pub(crate) fn is_at_least(info: &[(String, String)], least: [u32; 3]) -> bool {
-    let version: String = figure(info, "version").unwrap_or_default();
-    version.split(['.', '-']).map_while(|number| number.parse::<u32>().ok()).ge(least)
+fn check_version(info: &[(String, String)], client: &Client) -> Result<(), String> {
+    let Some(version) = figure::<String>(info, "version") else { return Ok(()) };
+    if version.split(['.', '-']).map_while(|number| number.parse::<u32>().ok()).ge(OLDEST_VERSION) {
+        return Ok(());
+    }
+    Err(format!(
+        "{} runs version {}, and this needs 0.1.15 or later: use the kvclient of that server",
+        client.server().unwrap_or("the server"),
+        version.escape_debug()
+    ))
 }
 
 /// Returns a figure of a server's `info`.
@@ -27,40 +40,33 @@ pub fn figure<T: FromStr>(info: &[(String, String)], name: &str) -> Option<T> {
     info.iter().find(|(found, _)| found == name)?.1.parse().ok()
 }
 
-/// Gives the client the limits of its server. One that does not tell them, before version 0.1.2, gets anything and refuses by itself.
-/// Returns whether the server knows collections.
-pub fn adopt_limits(client: &mut Client) -> Result<bool, Error> {
+/// Gives the client the limits of its server.
+///
+/// # Errors
+/// The server cannot be asked, or is older than the last release.
+pub fn adopt_limits(client: &mut Client) -> Result<(), String> {
+    let info = ask_limits(client).map_err(|error| explain(&error))?;
+    check_version(&info, client)
+}
+
+/// Sets the client's limits, and returns the `info` that has them. It is empty for a user with
+/// `deny=info`, and the server then refuses what is too long.
+fn ask_limits(client: &mut Client) -> Result<Vec<(String, String)>, Error> {
     let info = match client.info() {
         Err(Error::Complaint { .. }) => Vec::new(),
         info => info?,
     };
     // The server itself refuses a key that is too long only for the line protocol.
-    let key_len_max = figure(&info, "max_redis_key_bytes").or(figure(&info, "max_key_bytes"));
     client.set_limits(Limits {
-        key_len_max: key_len_max.unwrap_or(CEILINGS.key_len_max),
+        key_len_max: figure(&info, "max_redis_key_bytes").unwrap_or(CEILINGS.key_len_max),
         value_len_max: figure(&info, "max_value_bytes").unwrap_or(CEILINGS.value_len_max),
     });
-    Ok(knows_collections(&info))
+    Ok(info)
 }
 
-/// Does so only if a key or value is beyond the present limits, which saves a round trip for all others.
+/// Asks for the limits only if a key or value is beyond the present limits, which saves a round trip for all others.
 pub fn fit(client: &mut Client, key: &[u8], value: &[u8]) -> Result<(), Error> {
     let Limits { key_len_max, value_len_max } = client.config().limits;
     let fits = key.len() <= key_len_max && value.len() <= value_len_max;
-    if fits { Ok(()) } else { adopt_limits(client).map(drop) }
-}
-
-/// Returns whether any server has values with a time to live; `None` if one does not tell.
-pub fn has_expiring_values(client: &mut Client) -> Option<bool> {
-    let has_some =
-        |client: &mut Client| Some(figure::<u64>(&client.info().ok()?, "keys_expiring")? > 0);
-    let own = has_some(client)?;
-    if own || client.ecs().is_err() {
-        return Some(own);
-    }
-    let servers: BTreeSet<_> = client.keyrange().ok()?.iter().map(|range| range.server).collect();
-    let config = Config { timeout: client.config().attempt_timeout, ..client.config().clone() };
-    let mut others =
-        servers.iter().map(|server| Client::new(vec![server.to_string()], config.clone()));
-    others.try_fold(false, |found, mut other| Some(found || has_some(&mut other)?))
+    if fits { Ok(()) } else { ask_limits(client).map(drop) }
 }

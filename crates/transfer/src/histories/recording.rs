@@ -129,7 +129,7 @@ impl Recording {
         match &reply {
             Ok(Reply::Moment(_)) => self.has_moment = true,
             _ if self.has_moment => {}
-            Ok(Reply::Refused(refusal @ (Refusal::LowLevel | Refusal::OtherRecorder))) => {
+            Ok(Reply::Refused(refusal @ Refusal::OtherRecorder)) => {
                 return ControlFlow::Break(refusal.to_string());
             }
             Err(why) if is_hopeless => return ControlFlow::Break(why.clone()),

@@ -42,7 +42,7 @@ use crate::connections::redis_connection::knows;
 use crate::connections::routes::Routes;
 use crate::connections::scope::Scope;
 use crate::keys::entry::{End, Entry, Found, Place};
-use crate::keys::piece::{Piece, Tally};
+use crate::keys::piece::Piece;
 use crate::keys::skew::Skew;
 use crate::moves::unfinished::Unfinished;
 use crate::preflight::forecast::Forecast;
@@ -62,8 +62,6 @@ pub struct Rules {
     /// The number of the first place that is not skipped.
     pub from: u64,
     pub keep_going: bool,
-    /// Whether the server knows collections and databases. Otherwise their keys are only counted.
-    pub has_pieces: bool,
     pub existing: Existing,
     /// The server's clock, which decides whether a deadline is over.
     pub clock: Clock,
@@ -78,16 +76,13 @@ pub fn store(
     path: &Path,
     rules: Rules,
 ) -> io::Result<Status> {
-    let Rules { scope, routes, mut libraries, has_pieces, existing, .. } = rules;
+    let Rules { scope, routes, mut libraries, existing, .. } = rules;
     let mut link = Link::beside(client, scope.clone());
     // Pieces are repeated for as long as the client repeats a string.
     link.time_limit = link.config.timeout;
-    if has_pieces {
-        link.add_other_servers(client);
-    }
-    let _pause = has_pieces.then(|| EvictionPause::begin(&link, &routes));
-    let writer =
-        has_pieces.then(|| PieceWriter::new(link.unconnected_copy(), routes.clone(), existing));
+    link.add_other_servers(client);
+    let _pause = EvictionPause::begin(&link, &routes);
+    let writer = PieceWriter::new(link.unconnected_copy(), routes.clone(), existing);
     let limits = link.config.limits;
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let pipeline = match routes.allow_lines().then(|| client.pipeline()).transpose() {
@@ -106,11 +101,10 @@ pub fn store(
         source,
         pipeline,
         writer,
-        takes_strings_as_pieces: has_pieces && allows_string_pieces(&link),
+        takes_strings_as_pieces: allows_string_pieces(&link),
         streak: SlotStreak::default(),
         limits,
         is_key_dropped: false,
-        unfit: Tally::default(),
         progress: progress::bar(form, "storing", len),
         keep_going: rules.keep_going,
         existing,
@@ -171,15 +165,13 @@ struct Import<'c> {
     pipeline: Option<Pipeline<'c>>,
     scope: Scope,
     routes: Routes,
-    writer: Option<PieceWriter>,
+    writer: PieceWriter,
     /// Whether the server speaks Redis's protocol, and lets the user send a string as a piece.
     takes_strings_as_pieces: bool,
     streak: SlotStreak,
     limits: Limits,
     /// Whether the other pieces of the present key are not sent.
     is_key_dropped: bool,
-    /// The keys that the server's version cannot hold.
-    unfit: Tally,
     progress: ProgressBar,
     keep_going: bool,
     existing: Existing,
@@ -207,7 +199,7 @@ impl Import<'_> {
     fn feed(&mut self) -> io::Result<()> {
         let mut read = Ok(());
         while !self.has_ended && !self.interrupt.is_raised() {
-            let has_batch = self.writer.as_ref().is_some_and(|writer| !writer.is_empty());
+            let has_batch = !self.writer.is_empty();
             if (has_batch || !self.places.is_empty()) && self.source.is_quiet() {
                 self.flush();
                 continue;
@@ -279,23 +271,22 @@ impl Import<'_> {
     /// end with the year 9999, and its entries keep to the pipeline, which repeats them.
     fn needs_deadline(&self, place: &Place, entry: &Entry) -> bool {
         let is_wanted = |end| self.takes_strings_as_pieces || end >= End::FAR;
-        self.writer.is_some()
-            && entry.end.is_some_and(is_wanted)
-            && !matches!(place, Place::Line(..))
+        entry.end.is_some_and(is_wanted) && !matches!(place, Place::Line(..))
     }
 
     /// Returns whether the line protocol may refuse a key that Redis's takes. In a line of text an
     /// empty key is more likely a mistake.
     fn is_for_redis_only(&self, place: &Place, key: &[u8]) -> bool {
         let is_long = (protocol::KEY_LEN_MAX + 1..=self.limits.key_len_max).contains(&key.len());
-        self.writer.is_some() && (is_long || key.is_empty() && !matches!(place, Place::Line(..)))
+        is_long || key.is_empty() && !matches!(place, Place::Line(..))
     }
 
     /// Returns whether an entry is sent as a piece, because that is cheaper. Strings with no
     /// collection among them keep to the pipeline, which sends them again after a lost connection.
     fn joins_batch(&self, place: &Place) -> bool {
-        let has_collection = self.writer.as_ref().is_some_and(PieceWriter::has_collection);
-        has_collection && matches!(place, Place::Part(_)) && self.existing == Existing::Replace
+        self.writer.has_collection()
+            && matches!(place, Place::Part(_))
+            && self.existing == Existing::Replace
     }
 
     /// Sends an entry through the pipeline, unless it would wait there for many others of its slot.
@@ -311,7 +302,7 @@ impl Import<'_> {
 
     /// Sends an entry when there is room for it.
     fn send(&mut self, place: Place, entry: &Entry) {
-        if self.writer.as_ref().is_some_and(|writer| writer.has_key(&entry.key)) {
+        if self.writer.has_key(&entry.key) {
             self.flush();
         }
         while self.pipeline.as_mut().is_some_and(|pipeline| !pipeline.has_room()) {
@@ -345,10 +336,7 @@ impl Import<'_> {
         if piece.number == 1 {
             let is_over = piece.end.is_some_and(|end| self.time_left(end).is_none());
             self.counts.expired += u64::from(is_over);
-            self.is_key_dropped = is_over || self.writer.is_none();
-            if self.is_key_dropped && !is_over {
-                self.unfit.add(piece.part.type_name(), piece.database, &piece.key);
-            }
+            self.is_key_dropped = is_over;
         }
         let checked = match self.routes.get(piece.database) {
             Some(_) => piece.check(self.limits),
@@ -359,15 +347,17 @@ impl Import<'_> {
             self.refused(place, &why, false);
         }
         for piece in piece.split() {
-            if self.writer.as_ref().is_some_and(|writer| !writer.has_room()) {
+            if !self.writer.has_room() {
                 self.send_batch();
             }
             let is_wanted = !self.is_key_dropped && !self.has_ended;
-            let Some(writer) = self.writer.as_mut().filter(|_| is_wanted) else { return };
+            if !is_wanted {
+                return;
+            }
             if self.existing == Existing::Keep {
                 self.kept.send(&piece);
             }
-            if let Err(error) = writer.add(place.clone(), piece, streak_slot) {
+            if let Err(error) = self.writer.add(place.clone(), piece, streak_slot) {
                 self.refused(place, &error, true);
             }
         }
@@ -386,11 +376,11 @@ impl Import<'_> {
         }
         let had_ended = self.has_ended;
         self.take_batch();
-        match &mut self.writer {
+        if self.has_ended && !had_ended {
             // These pieces come after the one that has ended the import.
-            Some(writer) if self.has_ended && !had_ended => writer.discard(),
-            Some(writer) => writer.send(),
-            None => {}
+            self.writer.discard();
+        } else {
+            self.writer.send();
         }
         // The list of kept keys follows one batch at a time.
         if self.existing == Existing::Keep {
@@ -401,7 +391,7 @@ impl Import<'_> {
 
     /// Reads the answers to the batch that was sent.
     fn take_batch(&mut self) {
-        let outcomes = self.writer.as_mut().map(PieceWriter::wait).unwrap_or_default();
+        let outcomes = self.writer.wait();
         for pieces::Outcome { place, database, key, written } in outcomes {
             match written {
                 Written::Stored { has_replaced } => {
@@ -503,9 +493,7 @@ impl Import<'_> {
                 "note: {count} replaced a value that the key had, from an earlier line or from before the import; the last one counts"
             ));
         }
-        let unfit =
-            self.unfit.lines("before version 0.1.6, a server has only strings in database 0");
-        for left_out in source.left_out().into_iter().chain(unfit).chain(unstored) {
+        for left_out in source.left_out().into_iter().chain(unstored) {
             complain(&format!("not imported: {left_out}"));
             status = status.max(Status::Refused);
         }

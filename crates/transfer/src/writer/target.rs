@@ -17,7 +17,6 @@ use crate::connections::redis_connection::{RedisConnection, error_of, is_transie
 use crate::connections::redis_databases::DatabaseMap;
 use crate::connections::server_info;
 use crate::keys::command_len;
-use terminal::advice::explain;
 
 use super::batches::{Batches, Command, Unit};
 use super::link::Link;
@@ -52,7 +51,7 @@ pub(crate) struct Target {
 impl Target {
     /// Connects, and reads the checkpoint.
     pub(crate) fn open(client: &mut Client, databases: &DatabaseMap) -> Result<Self, Stop> {
-        server_info::adopt_limits(client).map_err(|error| explain(&error))?;
+        server_info::adopt_limits(client)?;
         let mut link = Link::beside(client, databases.scope.clone());
         link.add_other_servers(client);
         link.config.timeout = link.config.timeout.max(TIMEOUT_MIN);
@@ -300,6 +299,6 @@ fn refusal(command: Option<&Command>, why: &str) -> String {
     let why = why.split(", with args").next().unwrap_or_default();
     match command {
         Some(command) => format!("cannot apply {}: {why}", command.shown()),
-        None => format!("this needs Ringcask 0.1.12 or later on all servers: {why}"),
+        None => format!("the target refuses a transaction: {why}"),
     }
 }

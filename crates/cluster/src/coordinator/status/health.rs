@@ -68,13 +68,10 @@ impl Status {
         self.voters().count() < VOTER_COUNT_MIN && seen_count >= VOTER_COUNT_MIN
     }
 
-    /// Returns whether slots still depend on a zone that the layout allows to go. An ECS before
-    /// version 0.1.13 does not say so: there any slot that lacks one of its places may.
+    /// Returns whether slots still depend on a zone that the layout allows to go.
     fn has_unready_zone(&self) -> bool {
         let zones: Vec<_> = self.zones.iter().filter(|zone| zone.server_count > 0).collect();
-        let is_copying = self.moves.iter().any(|moved| moved.to_do > 0);
-        zones.len() > 1
-            && zones.iter().any(|zone| zone.slots_not_ready.map_or(is_copying, |count| count > 0))
+        zones.len() > 1 && zones.iter().any(|zone| zone.slots_not_ready > Some(0))
     }
 }
 

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use super::group::{GroupStatus, NodeRole, NodeStatus};
 use super::{ServerStatus, Status};
 use crate::coordinator::Coordinator;
-use crate::map::feature::Feature;
 use crate::map::listed::Standing;
 use crate::map::zone::host_of;
 
@@ -79,11 +78,8 @@ impl Coordinator {
     }
 
     /// Returns the zones that the layout allows to go, each with the members that a slot needs
-    /// elsewhere. Below format level 3 copies cannot be spread.
+    /// elsewhere.
     fn dispensable_zones(&self) -> BTreeMap<&str, usize> {
-        if !self.map.allows(Feature::Zones) {
-            return BTreeMap::new();
-        }
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
         for (id, _) in self.map.known_servers().iter().filter(|(_, it)| it.is_on_ring_or_away()) {
             *sizes.entry(self.zone_of(*id)).or_default() += 1;

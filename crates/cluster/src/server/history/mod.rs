@@ -29,7 +29,6 @@ use crate::history::moment::is_lost;
 use crate::history::{
     Answer, ChainEnd, Job, Limits, MomentId, Range, Read, Refusal, Reply, Request, SourceId, Status,
 };
-use crate::map::feature::Feature;
 use crate::map::slot_set::SlotSet;
 use crate::storage::Storage;
 use crate::types::Time;
@@ -79,17 +78,15 @@ impl Server {
     /// server can take a moment or take part in one. `cluster` is the cluster's id.
     ///
     /// # Errors
-    /// The format level is too low, or the server is starting or has stopped.
+    /// The server is starting or has stopped.
     pub fn history_source(&self, cluster: u128) -> Result<SourceId, Refusal> {
         if self.has_stopped() || !self.membership.is_registered() {
             Err(Refusal::Unavailable)
         } else if self.config.is_standalone {
             let is_forgotten = mutant!("a chain that goes on after a standalone server's restart");
             Ok(SourceId { cluster: 0, life: if is_forgotten { 0 } else { self.identity.life } })
-        } else if self.map.allows(Feature::History) {
-            Ok(SourceId { cluster, life: 0 })
         } else {
-            Err(Refusal::LowLevel)
+            Ok(SourceId { cluster, life: 0 })
         }
     }
 

@@ -15,7 +15,7 @@ use crate::types::{Lsn, ServerId, SlotId};
 
 impl Server {
     /// Returns the lsn of the newest record that this server knows as committed, by its own copy or
-    /// from another member. It is zero below format level 7.
+    /// from another member. It is zero at a standalone server.
     pub(crate) fn known_committed(&self, slot: SlotId, storage: &dyn Storage) -> Lsn {
         let Some(local) = self.local_slot(slot).filter(|_| self.has_copy_marks()) else {
             return Lsn(0);
@@ -41,8 +41,8 @@ impl Server {
     }
 
     /// Returns the lsn of the last pending record above `known` and up to `commit`, a commit point
-    /// of the primary. Returns `known` if there is none, if the copy may have holes, or below
-    /// format level 7.
+    /// of the primary. Returns `known` if there is none, if the copy may have holes, or at a
+    /// standalone server.
     fn with_pending_upto(&self, slot: SlotId, known: Lsn, commit: Lsn) -> Lsn {
         let Some(local) = self.local_slot(slot) else { return known };
         if !self.has_copy_marks() || local.standing.extent() != Extent::Whole {

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 
 use super::standing::{CopyStanding, Extent};
 use super::verdict::{Contents, Facts, Marked, Member, Others, Outsider, Position, Primary};
-use crate::map::feature::Feature;
+use crate::map::level::Level;
 use crate::map::listed::Standing;
 use crate::map::marks::{CopyState, LogEnd, Mark};
 use crate::server::replication::LocalSlot;
@@ -173,7 +173,7 @@ impl Server {
             has_pending_beyond: self.has_pending_beyond_log(slot),
             is_log_old: marks.has_two_histories() || is_successors_log || is_disk_old,
             is_log_unproven: mark.is_some_and(|mark| mark.is_log_unproven),
-            is_replaced: self.map.allows(Feature::Verdicts)
+            is_replaced: self.map.level() >= Level::VERDICTS
                 && commit > Lsn(0)
                 && commit < marks.replaced_in.lsn(0)
                 && !storage.is_empty(slot),

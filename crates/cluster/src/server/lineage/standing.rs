@@ -13,7 +13,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::map::feature::Feature;
+use crate::map::level::Level;
 use crate::map::listed::Slot;
 use crate::map::marks::{CopyState, Mark};
 use crate::server::replication::LocalSlot;
@@ -164,7 +164,7 @@ impl Server {
         // From level 8 on, a finished copy's commit point shows that its pending records follow
         // without a gap: see `keep_proof_of_log`. That proof is not required after unnamed damage,
         // which may have destroyed the commit point.
-        let needs_proof = self.map.allows(Feature::Verdicts)
+        let needs_proof = self.map.level() >= Level::VERDICTS
             && !local.pending.is_empty()
             && !storage.has_unnamed_damage();
         // A learner stores its primary's commit point before it is promoted (R20).
@@ -204,7 +204,7 @@ impl Server {
     /// commit point may rise to the start of that record's epoch, which an unfinished copy's never
     /// does. The commit point is synced with the records, before they are acknowledged.
     pub(crate) fn keep_proof_of_log(&mut self, slot: SlotId, storage: &mut dyn Storage) {
-        if !self.map.allows(Feature::Verdicts) || mutant!("a finished copy looks unfinished") {
+        if mutant!("a finished copy looks unfinished") {
             return;
         }
         let Some(local) = self.local_slot_mut(slot) else { return };

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::aside::Aside;
 use super::comparisons::Comparisons;
-use crate::map::feature::Feature;
 use crate::map::slot_set::SlotSet;
 use crate::message::{Change, Wait};
 use crate::server::server_machine::Server;
@@ -53,9 +52,9 @@ impl Lineage {
 }
 
 impl Server {
-    /// Returns whether all servers and the ECS know the marks of copies (R48).
+    /// Returns whether the map marks copies. A standalone server has no others to compare with.
     pub(crate) fn has_copy_marks(&self) -> bool {
-        self.map.allows(Feature::CopyMarks) && !self.config.is_standalone
+        !self.config.is_standalone
     }
 
     /// Requests a change of a slot from the ECS, unless one was requested in this epoch within

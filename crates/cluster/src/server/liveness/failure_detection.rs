@@ -165,8 +165,7 @@ impl Server {
         now: Time,
     ) -> Option<Cause> {
         let peer = self.peers.get(&id);
-        if peer.is_some_and(|peer| peer.health.accusation.is_some()) || !self.can_work_for(id, now)
-        {
+        if peer.is_some_and(|peer| peer.health.accusation.is_some()) || !self.can_work(now) {
             return None;
         }
 
@@ -237,7 +236,7 @@ impl Server {
         // know that lease, but it has ended after a full failure timeout (R21).
         let listed_for = now.since(secondary.listed_at());
         let is_old_grant_over = membership::are_old_reads_over(listed_for, self.config.grace);
-        (is_read_over && is_old_grant_over && self.can_work_for(id, now)).then_some(cause)
+        (is_read_over && is_old_grant_over && self.can_work(now)).then_some(cause)
     }
 
     /// Returns why a replica counts as failed, whatever its leases.

@@ -5,11 +5,9 @@
 //! a handshake, their [`Terms`], and then send heartbeats. The opener also sends its lease renewals
 //! there.
 //!
-//! A server of version 0.1.1 or older refuses this connection. It gets lease renewals on the data
-//! connection, and only its own renewals show that it is alive.
+//! While this connection is not open, lease renewals take the data connection.
 
 use super::peer_health::HeartbeatLink;
-use crate::capabilities::Capabilities;
 use crate::event::{Action, Link};
 use crate::message::{Message, Terms, Vitals};
 use crate::rules::agreed_time;
@@ -22,13 +20,11 @@ impl Server {
     pub fn terms(&self) -> Terms {
         let lease = self.config.lease;
         let read_lease = self.config.read_lease;
-        Terms { life: self.identity.life, lease, read_lease, capabilities: Capabilities::OWN }
+        Terms { life: self.identity.life, lease, read_lease }
     }
 
-    /// Returns whether a peer's running process has sent its handshake. Only such a peer sends
-    /// heartbeats and reads unescaped values.
-    #[must_use]
-    pub fn has_terms(&self, id: ServerId) -> bool {
+    /// Returns whether a peer's running process has sent its handshake.
+    pub(super) fn has_terms(&self, id: ServerId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.health.terms.is_some())
     }
 
@@ -99,12 +95,9 @@ impl Server {
     /// Records that a connection has ended, if it is a heartbeat connection.
     pub(crate) fn note_heartbeats_closed(&mut self, link: Link, now: Time) {
         let Some(peer) = self.peers.get_mut(&link.peer()) else { return };
-        let Some(closed) = peer.health.link.take_if(|own| own.link == link) else { return };
-        // A peer that has refused this connection and never sent a handshake probably has an older
-        // version, so the next try waits longer.
-        let is_known = closed.is_connected || peer.health.terms.is_some();
-        let pause = if is_known { self.config.retry_every } else { self.config.grace };
-        peer.health.connect_at = now + pause;
+        if peer.health.link.take_if(|own| own.link == link).is_some() {
+            peer.health.connect_at = now + self.config.retry_every;
+        }
     }
 
     /// Handles a message from a heartbeat connection, if the sender has the run id that the map

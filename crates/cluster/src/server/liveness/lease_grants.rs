@@ -112,7 +112,7 @@ impl Server {
     /// Sends a peer a renewal with the leases that it may have, if a connection is open and this
     /// server can work (R16).
     pub(crate) fn send_lease_renewal(&mut self, id: ServerId, cx: &mut Context<'_>) {
-        if !self.can_work_for(id, cx.now) {
+        if !self.can_work(cx.now) {
             return;
         }
         let Some(peer) = self.peers.get(&id) else { return };

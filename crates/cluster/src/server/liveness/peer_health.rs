@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-use crate::capabilities::Capabilities;
 use crate::event::{Cause, Link};
 use crate::message::{Heartbeat, SyncTimes, Terms};
 use crate::rules::progress;
@@ -166,11 +165,6 @@ impl Health {
     /// Subtracts a drain of `len` bytes from what the peer's full disk still accepts.
     pub(crate) fn charge_drain(&mut self, len: u64) {
         self.drain_len = self.drain_len.map(|left_len| left_len.saturating_sub(len));
-    }
-
-    /// Returns the capabilities that the peer's running process has stated in its handshake.
-    pub(crate) fn capabilities(&self) -> Capabilities {
-        self.terms.map(|terms| terms.capabilities).unwrap_or_default()
     }
 
     /// Records that the two servers begin to share a slot. No lease renewals were expected from the

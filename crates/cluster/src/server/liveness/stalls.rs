@@ -143,14 +143,6 @@ impl Server {
             && !self.awaits_disk_for(wait_max, now)
     }
 
-    /// Returns whether this server can work, as far as the peer `id` is concerned. A peer without
-    /// heartbeats learns of a hung disk only from missing lease renewals, so a shorter limit for
-    /// the disk applies to such a peer (R16).
-    pub(super) fn can_work_for(&self, id: ServerId, now: Time) -> bool {
-        self.can_work(now)
-            && (self.has_terms(id) || !self.awaits_disk_for(self.config.sync_max, now))
-    }
-
     fn awaits_disk_for(&self, limit: Duration, now: Time) -> bool {
         // A map that cannot be stored blocks slots in the same way as a record.
         let map = self.membership.storing_map_since();

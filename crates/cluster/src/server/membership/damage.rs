@@ -14,8 +14,7 @@
 //! leases to end (R21, R23).
 //!
 //! Usually `repair/` fetches the record from another server before a resignation is due. Otherwise
-//! the server keeps its copy as a learner, because the others may need its records (R80). Below
-//! format level 6 there are no repairs: the server resigns at once, and begins with an empty copy.
+//! the server keeps its copy as a learner, because the others may need its records (R80).
 //!
 //! The last member keeps its role, and reads of a lost record report the damage. Writing the key
 //! again repairs it. While a record is lost in all copies, no learner can copy the slot from the
@@ -56,14 +55,9 @@ impl Damage {
 }
 
 impl Server {
-    /// Returns whether a server that resigns keeps its copy (R80).
-    pub(crate) fn keeps_damaged_copies(&self) -> bool {
-        self.has_repairs() && !mutant!("a damaged copy given up")
-    }
-
     /// Remembers that this server needs a record of a slot, and cannot read it.
     pub(crate) fn note_damage(&mut self, slot: SlotId) {
-        let repaired_at = self.ticked_at.filter(|_| self.has_repairs()).map(|at| at + REPAIR_MAX);
+        let repaired_at = self.ticked_at.map(|at| at + REPAIR_MAX);
         if let Some(local) = self.local_slot_mut(slot) {
             if let Some(at) = repaired_at.filter(|_| !local.damage.is_found) {
                 local.damage.resign_at = local.damage.resign_at.max(at);
@@ -103,9 +97,6 @@ impl Server {
     /// Handles a request that needs an unreadable record, and returns the refusal. The client tries
     /// again, unless no other server can supply the record.
     fn refuse_for_damage(&mut self, slot: SlotId, cx: &Context<'_>) -> Refusal {
-        if !self.has_repairs() {
-            self.note_damage(slot);
-        }
         if self.primary(slot).is_none() {
             return Refusal::NotResponsible;
         }
@@ -114,7 +105,7 @@ impl Server {
             return Refusal::Stopped;
         }
         // If no record is damaged any more, the record was repaired since the read.
-        let is_lost = self.has_repairs() && cx.storage.damaged_count(slot) > 0;
+        let is_lost = cx.storage.damaged_count(slot) > 0;
         if is_lost || self.is_only_member(slot) { Refusal::Broken } else { Refusal::Stopped }
     }
 
@@ -137,7 +128,7 @@ impl Server {
                 continue;
             };
             let listed = self.map.slot(slot);
-            if self.keeps_damaged_copies() && !listed.is_member(me) {
+            if !listed.is_member(me) && !mutant!("a damaged copy given up") {
                 // The role is gone, and the repair goes on.
                 if let Some(local) = self.local_slot_mut(slot) {
                     local.damage.forget();

@@ -21,6 +21,7 @@ use std::time::Duration;
 use super::state::SentRequest;
 use super::wait_report::ReportedWaits;
 use crate::event::{Action, StopReason};
+use crate::map::level::Level;
 use crate::message::{Change, FromEcs, ToEcs};
 use crate::rules::keep_alives::keep_alive_every;
 use crate::rules::old_messages;
@@ -177,6 +178,11 @@ impl Server {
             FromEcs::Registered { life: run_id, incarnation, delta, min_copies } => {
                 // An answer with another run id is meant for an earlier process of this server.
                 if run_id == self.identity.life && !self.membership.is_registered() {
+                    if delta.level < Level::OLDEST {
+                        // Only an ECS of the last release answers with such a map (R155).
+                        self.halt(cx);
+                        return cx.actions.push(Action::Stop(StopReason::OldCluster));
+                    }
                     self.membership.ecs.min_copies = min_copies;
                     self.membership.ecs.registration_version = Some(delta.to);
                     self.membership.ecs.pending_incarnation = Some(incarnation);

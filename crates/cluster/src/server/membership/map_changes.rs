@@ -116,22 +116,18 @@ impl Server {
         self.connect_by_map(cx);
     }
 
-    /// Creates the slots in the storage that this server holds or will hold, all in one step. Below
-    /// format level 6, which has no repairs, a learner's damaged copy is replaced by an empty one
-    /// (R4).
+    /// Creates the slots in the storage that this server holds or will hold, all in one step.
     fn create_held(&mut self, slots: impl Iterator<Item = SlotId>, cx: &mut Context<'_>) {
         let me = self.me();
         let is_held = |slot: &SlotId| {
             self.map.slot(*slot).is_holder(me) || self.map.ideal(*slot).contains(&me)
         };
         let held: Vec<SlotId> = slots.filter(is_held).collect();
-        self.drop_copies_to_renew(&held, cx);
-        let keeps_damaged = self.keeps_damaged_copies();
         let mut missing = Vec::new();
         for slot in held {
             let is_learner = self.map.slot(slot).learner_id() == Some(me);
             let Some(local) = self.local_slot_mut(slot) else { continue };
-            if local.damage.is_found() && is_learner && !keeps_damaged {
+            if local.damage.is_found() && is_learner && mutant!("a damaged copy given up") {
                 local.begin_anew(cx.storage);
             }
             if !local.is_stored() {

@@ -8,7 +8,6 @@
 //! | `member_changes` | as a primary: promotions, hand-overs and removals |
 //! | `requested_changes` | the changes whose outcome is not known yet |
 //! | `damage` | resigns from a slot whose damage is not repaired in time |
-//! | `renewal` | replaces damaged copies by new ones, below format level 6 |
 //! | `surplus_copies` | drops copies that have moved away |
 //! | `unfinished_copies` | drops copies that lack the space to finish |
 //! | `leaving` | leaves the ring after a signal, or finds that it must stay |
@@ -34,7 +33,6 @@ mod load_report;
 mod loads;
 mod map_changes;
 mod member_changes;
-mod renewal;
 mod requested_changes;
 mod state;
 mod stopping;
@@ -44,6 +42,5 @@ mod wait_report;
 
 pub(super) use damage::Damage;
 pub use leaving::LeaveObstacle;
-pub use renewal::{DamageInquiry, Renewal};
 pub(super) use requested_changes::Moves;
 pub(super) use state::Membership;

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::ecs_link::Ecs;
 use super::leaving::Leaving;
-use super::renewal::Renewals;
 use super::stopping::Stopping;
 use crate::map::Delta;
 use crate::map::level::Level;
@@ -47,7 +46,6 @@ pub(crate) struct Membership {
     pub(super) damaged: SlotSet,
     /// Slots in which this server has asked to end its role, with the number of the request.
     pub(super) resigning: BTreeMap<SlotId, Number>,
-    pub(super) renewals: Renewals,
     /// Slots that this server may drop, because other servers hold all copies.
     pub(super) surplus: SlotSet,
     pub(super) dropped_at: Time,

@@ -163,10 +163,9 @@ impl Server {
         limits.fold(progress::answer_max(limit, self.liveness.own_syncs()), Ord::max)
     }
 
-    /// Returns whether this server is registered with a cluster whose format level lets the map
-    /// mark a server as stopping (R48).
+    /// Returns whether this server is registered with a cluster, to which it can hand its slots over.
     fn can_hand_over(&self) -> bool {
-        self.map.has_stop_marks() && self.membership.is_registered() && !self.config.is_standalone
+        self.membership.is_registered() && !self.config.is_standalone
     }
 
     /// Returns whether the ECS has yet to mark this server as stopping.

@@ -6,7 +6,6 @@
 //! until one of these requests is answered, because the ECS drops a request that a later one has
 //! overtaken (R9). On a new connection the ECS knows of no wait.
 
-use crate::map::feature::Feature;
 use crate::message::WaitReport;
 use crate::server::server_machine::Server;
 use crate::types::Number;
@@ -22,9 +21,6 @@ pub(super) struct ReportedWaits {
 impl Server {
     /// Returns the report for the request that is being sent, if the ECS may lack it.
     pub(super) fn next_wait_report(&mut self) -> Option<Vec<WaitReport>> {
-        if !self.map.allows(Feature::WaitReports) {
-            return None;
-        }
         let report = |(&slot, &wait)| WaitReport { slot, term: self.map.slot(slot).term, wait };
         let waits: Vec<WaitReport> = self.copy_waits().iter().map(report).collect();
         let ecs = &mut self.membership.ecs;

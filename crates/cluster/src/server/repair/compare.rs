@@ -140,12 +140,12 @@ impl Server {
     #[inline]
     #[must_use]
     pub fn is_unverified(&self, slot: SlotId) -> bool {
-        self.repairs.comparisons.unverified.contains(&slot) && self.has_repairs()
+        self.repairs.comparisons.unverified.contains(&slot)
     }
 
     /// Returns whether any slot [is unverified](Self::is_unverified).
     pub(crate) fn has_unverified_copies(&self) -> bool {
-        !self.repairs.comparisons.unverified.is_empty() && self.has_repairs()
+        !self.repairs.comparisons.unverified.is_empty()
     }
 
     /// Returns whether this server must not ask for a member's removal, because its own copy is

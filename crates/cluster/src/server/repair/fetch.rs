@@ -62,9 +62,7 @@ impl Server {
     #[must_use]
     pub fn awaits_repair(&self, slot: SlotId, storage: &dyn Storage) -> bool {
         let lost_count = self.repairs.damaged.get(&slot).map_or(0, |repair| repair.lost_count);
-        self.has_repairs()
-            && storage.damaged_count(slot) > lost_count
-            && !self.sources(slot).is_empty()
+        storage.damaged_count(slot) > lost_count && !self.sources(slot).is_empty()
     }
 
     /// Notes that this primary refuses a client until a record is repaired.

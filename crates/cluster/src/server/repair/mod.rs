@@ -2,7 +2,7 @@
 //!
 //! The approach is that of Alagappan et al., *Protocol-Aware Recovery for Consensus-Based Storage*,
 //! FAST 2018: a server keeps the *name* (key and lsn) of a record that it cannot read, and fetches
-//! the record by that name. Nothing here happens below format level 6.
+//! the record by that name.
 //!
 //! | file | what it does |
 //! |---|---|

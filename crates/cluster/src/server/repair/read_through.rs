@@ -34,7 +34,7 @@ impl Server {
     /// Returns whether a learner may drop its old copy of a slot. Otherwise this primary is reading
     /// or repairing its own, and the learner must be asked again later.
     pub(crate) fn may_drop_old_copy(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
-        if !self.has_repairs() || mutant!("an old copy dropped unread") {
+        if mutant!("an old copy dropped unread") {
             return true;
         }
         match self.repairs.read_throughs.get(&slot) {

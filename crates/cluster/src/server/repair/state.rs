@@ -6,7 +6,6 @@ use std::time::Duration;
 use super::compare::Comparisons;
 use super::fetch::SlotRepair;
 use super::read_through::ReadThrough;
-use crate::map::feature::Feature;
 use crate::message::{Message, RepairMessage};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Epoch, ServerId, SlotId};
@@ -24,14 +23,9 @@ pub(crate) struct Repairs {
 }
 
 impl Server {
-    /// Returns whether all servers know the messages of repairs (R48).
-    pub(crate) fn has_repairs(&self) -> bool {
-        self.map.allows(Feature::Repairs)
-    }
-
     /// Sends the requests that are due, and handles those that have timed out.
     pub(crate) fn continue_repairs(&mut self, cx: &mut Context<'_>) {
-        if self.has_repairs() && !self.disk.has_failed() {
+        if !self.disk.has_failed() {
             self.fetch_damaged(cx);
             self.continue_comparisons(cx);
             self.forget_old_read_throughs(cx.now);

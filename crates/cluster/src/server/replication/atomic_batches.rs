@@ -4,9 +4,6 @@
 //! All records of such an *atomic batch* have the same lsn, so a commit point never falls between
 //! them. A server that has one of them has all: they are appended in one piece, sent in one
 //! message, and adopted together.
-//!
-//! Servers of version 0.1.0 do not know such messages. While one of them holds the slot, such
-//! changes are refused.
 
 use super::local_slot::SlotEpoch;
 use super::log::pending_info;
@@ -14,7 +11,6 @@ use super::primary::Proposal;
 use crate::event::Refusal;
 use crate::message::SlotMessage;
 use crate::rules::{pages, whole_groups};
-use crate::server::peer::Peer;
 use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Refused;
 use crate::types::{Lsn, Record, ServerId, SlotId};
@@ -24,9 +20,8 @@ impl Server {
     /// secondary, in one step.
     ///
     /// # Errors
-    /// `Full` or `Failed` if the storage refuses the records. `Stopped` if there are several, and a
-    /// peer may not know atomic batches. `NotResponsible` if this server is not the slot's primary,
-    /// or `Failed` for a single record.
+    /// `Full` or `Failed` if the storage refuses the records. `NotResponsible` if this server is
+    /// not the slot's primary, or `Failed` for a single record.
     pub(crate) fn propose_batch(
         &mut self,
         slot: SlotId,
@@ -37,9 +32,6 @@ impl Server {
             && let Some(proposal) = proposals.pop()
         {
             return self.propose(slot, proposal, cx).map_err(Refusal::from);
-        }
-        if !self.map.has_transactions() && !self.do_secondaries_know_batches(slot) {
-            return Err(Refusal::Stopped);
         }
 
         // Append all records in one piece, with the next lsn.
@@ -67,25 +59,6 @@ impl Server {
         Ok(lsn)
     }
 
-    /// Returns whether atomic batches can be sent to every secondary that needs them, and all
-    /// connected servers know them. An older server could become a learner that cannot be sent the
-    /// pending records, or a primary that copies half of a batch.
-    fn do_secondaries_know_batches(&self, slot: SlotId) -> bool {
-        let primary = self.primary(slot);
-        let mut secondaries = primary.into_iter().flat_map(|primary| primary.secondaries.iter());
-        let is_connected = |peer: &&Peer| peer.sessions.is_connected();
-        self.peers.values().filter(is_connected).all(Peer::knows_batches)
-            && secondaries.all(|(id, secondary)| {
-                self.knows_batches(*id) || !secondary.counts() && !secondary.is_live()
-            })
-    }
-
-    /// Returns whether the server at the other end of this server's connection knows atomic
-    /// batches.
-    pub(super) fn knows_batches(&self, id: ServerId) -> bool {
-        self.peers.get(&id).is_some_and(Peer::knows_batches)
-    }
-
     /// Sends records of one lsn in one message. Returns whether the session is open.
     pub(super) fn send_records(
         &mut self,
@@ -104,14 +77,6 @@ impl Server {
             is_open &= self.send_slot(to, at, body, cx);
         }
         is_open
-    }
-}
-
-impl Peer {
-    /// Returns whether atomic batches can be sent to this peer now.
-    fn knows_batches(&self) -> bool {
-        let Some(outward) = &self.sessions.outward else { return false };
-        outward.has_legacy_groups || self.health.capabilities().has_groups
     }
 }
 

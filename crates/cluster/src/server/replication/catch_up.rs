@@ -367,13 +367,6 @@ impl Server {
             self.note_damage(slot);
             return self.set_catch_up(slot, id, CatchUp::Away);
         };
-        let mut pairs = pending.iter().zip(pending.iter().skip(1));
-        let has_batch = pairs.any(|(a, b)| whole_groups::are_one(a, b));
-        if has_batch && !self.knows_batches(id) {
-            // An older learner cannot take the atomic batch. It is asked again later, when the
-            // batch is committed.
-            return self.set_catch_up(slot, id, CatchUp::Away);
-        }
 
         // Continue the learner's old copy if possible. Otherwise tell it to begin with an empty
         // one.

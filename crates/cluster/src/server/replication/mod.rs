@@ -23,7 +23,7 @@
 //!
 //! **Owns** `Replication`, each slot's `LocalSlot` and each peer's `Sessions`.
 //!
-//! **May call** `compat/`; `liveness/` and `membership/` with the messages and faults that concern
+//! **May call**  `liveness/` and `membership/` with the messages and faults that concern
 //! them; `requests/` to wake operations and to check a reply; `txn/` when a primary's term begins
 //! or ends; `repair/` with its messages, and to ask whether a copy is whole; `lineage/` to ask
 //! whether a restarted member's copy can be trusted.

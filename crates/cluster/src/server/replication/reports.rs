@@ -67,7 +67,7 @@ impl Server {
         // Collect the next part. A primary never adopts a learner's records, so their values need
         // not be readable (R20).
         let unreadable =
-            if self.keeps_damaged_copies() { Unreadable::Named } else { Unreadable::Fails };
+            if mutant!("a damaged copy given up") { Unreadable::Fails } else { Unreadable::Named };
         let primary = self.map.slot(at.slot).primary;
         let is_disputed = self.map.slot(at.slot).marks.is_disputed();
         let is_foreign = is_learner && self.has_copied_lost_records(at.slot, cx.storage);
@@ -94,10 +94,8 @@ impl Server {
             // A member must not report less than it holds. It sends no report, and asks to resign
             // (R4).
             None => {
-                if self.has_repairs() {
-                    // The primary asks again, and by then the record may be repaired (R80).
-                    self.answer_primary(to, at, SlotMessage::Refused { known: at.epoch }, cx);
-                }
+                // The primary asks again, and by then the record may be repaired (R80).
+                self.answer_primary(to, at, SlotMessage::Refused { known: at.epoch }, cx);
                 return self.note_damage(at.slot);
             }
         };

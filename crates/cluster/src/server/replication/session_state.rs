@@ -46,9 +46,6 @@ pub(super) struct Outward {
     incarnation: Incarnation,
     address: String,
     pub(super) is_connected: bool,
-    /// Whether the peer has said on this session, as version 0.1.1 does, that it knows atomic
-    /// batches.
-    pub(super) has_legacy_groups: bool,
     /// How many messages were sent, which is the position of the last one.
     pub(super) sent: u64,
     /// The position of the last message about a slot. Other messages are not acknowledged.

@@ -10,7 +10,6 @@ use super::session_state::{Inward, Outward};
 use crate::event::{Action, Link};
 use crate::message::{Message, SlotMessage};
 use crate::rules::{commits, old_messages};
-use crate::server::compat::LEGACY_GROUPS;
 use crate::server::peer::Peer;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Epoch, ServerId, Session, SlotId, Time, Version};
@@ -213,19 +212,12 @@ impl Server {
         }
         // A peer that is blocked by a missing map asks for it again and again, so a pull is no
         // progress either.
-        let is_answer = !matches!(message, Message::Pull { .. }) || message == LEGACY_GROUPS;
+        let is_answer = !matches!(message, Message::Pull { .. });
         if is_answer && let Some(peer) = self.peers.get_mut(&id) {
             peer.health.note_answer(cx.now);
         }
         match message {
             Message::Ack { upto } => self.handle_acknowledgement(id, upto, cx),
-            Message::Pull { .. } if message == LEGACY_GROUPS => {
-                if let Some(outward) =
-                    self.peers.get_mut(&id).and_then(|peer| peer.sessions.outward.as_mut())
-                {
-                    outward.has_legacy_groups = true;
-                }
-            }
             Message::Pull { version } => self.send_newer_map(id, version, cx),
             Message::Push(delta) => self.take_delta(delta, cx),
             Message::Slot { slot, epoch, body } => {
@@ -305,11 +297,6 @@ impl Server {
         }
         if let Some(old) = peer.sessions.inward.replace(Inward::new(session)) {
             cx.actions.push(Action::Close(Link::In(id, old.session)));
-        }
-        if !peer.health.capabilities().has_groups {
-            // The peer may be of version 0.1.1, which sends atomic batches only after this
-            // greeting.
-            cx.actions.push(Action::Send(Link::In(id, session), LEGACY_GROUPS));
         }
         self.pull_if_behind(id, version, cx);
     }

@@ -16,7 +16,6 @@ use super::secondary_progress::{CatchUp, Secondary, Transfer};
 use super::session_state::Milestone;
 use super::window::Credit;
 use crate::event::{Action, PageTicket};
-use crate::map::feature::Feature;
 use crate::message::{SlotMessage, ToEcs};
 use crate::rules::complete_copies;
 use crate::server::server_machine::{Context, Server};
@@ -124,11 +123,7 @@ impl Server {
             // The page lacks an unreadable record. Stop, or the learner's copy would wrongly count
             // as complete (R4). Leaving the queue lets another transfer run.
             self.replication.throttle.queue.retain(|transfer| *transfer != (slot, id));
-            // A repair fetches the record and restarts the transfer (R80). If the cluster's format
-            // level has no repairs, mark this copy as damaged instead.
-            if !self.has_repairs() {
-                self.note_damage(slot);
-            }
+            // A repair fetches the record and restarts the transfer (R80).
             return;
         }
         let Some(local) = self.local_slot(slot) else { return };
@@ -195,9 +190,7 @@ impl Server {
 
     /// Reports a large transfer's progress to the ECS, so that it does not drop the learner (R109).
     fn report_progress(&mut self, slot: SlotId, id: ServerId, cx: &mut Context<'_>) {
-        let may_report =
-            self.map.allows(Feature::LargeSlots) && self.membership.can_request_changes();
-        if !may_report || !self.is_large(slot, cx) {
+        if !self.membership.can_request_changes() || !self.is_large(slot, cx) {
             return;
         }
         let server = self.me();
@@ -222,7 +215,7 @@ impl Server {
         // commit point in this epoch, which shows after a crash that its copy was complete (R101).
         // See `keep_proof_of_log`.
         let has_older_write = local.pending.last_between(commit, local.epoch.lsn(0)).is_some();
-        if has_older_write && self.map.allows(Feature::Verdicts) {
+        if has_older_write {
             return;
         }
 

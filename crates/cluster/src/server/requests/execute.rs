@@ -50,7 +50,7 @@ impl Server {
     /// Counts the exit of a short write, and returns the refusal that reports it to the router.
     pub(crate) fn count_exit(&mut self, why: Exit) -> Refusal {
         *self.requests.exit_counts.entry(why).or_default() += 1;
-        if self.config.tells_exits { Refusal::Left(why) } else { Refusal::NeedsLocks }
+        Refusal::Left(why)
     }
 
     pub(crate) fn is_standalone(&self) -> bool {
@@ -275,7 +275,7 @@ impl Server {
         let Some(request) = operation.request() else { return RequestRecords::default() };
         let entry = request.entry(outcome_of(&ran.changes));
         let mut records = RequestRecords { entry: Some(entry), reply: None };
-        if !self.map.has_transactions() || mutant!("a reply that is not recorded") {
+        if mutant!("a reply that is not recorded") {
             return records;
         }
         let Some(until_ms) = compute.reply_until_ms() else { return records };

@@ -23,7 +23,6 @@
 use std::time::Duration;
 
 use crate::event::Refusal;
-use crate::map::feature::Feature;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::txn::steps::Edit;
@@ -171,7 +170,7 @@ impl Server {
     /// Returns the fewest bytes that a full disk of the slot has left for drains; `None` if one of
     /// them accepts no drains.
     fn drain_len(&self, slot: SlotId, storage: &dyn Storage) -> Option<u64> {
-        let mut len = if storage.is_full() { self.own_drain_len(storage)? } else { u64::MAX };
+        let mut len = if storage.is_full() { storage.drain_len()? } else { u64::MAX };
         if mutant!("a drain ignores the disks of replicas") {
             return Some(len);
         }
@@ -181,17 +180,10 @@ impl Server {
         Some(len)
     }
 
-    fn own_drain_len(&self, storage: &dyn Storage) -> Option<u64> {
-        if !self.map.allows(Feature::FullDiskDrains) && !mutant!("a drain below its format level") {
-            return None;
-        }
-        storage.drain_len()
-    }
-
     /// Returns how many bytes of drains each primary may send to this server's full disk.
     pub(crate) fn drain_len_to_grant(&self, storage: &dyn Storage) -> Option<u64> {
         let sharing_count = self.peers.values().count().clamp(1, SHARING_COUNT_MAX);
-        Some(self.own_drain_len(storage)? / sharing_count as u64)
+        Some(storage.drain_len()? / sharing_count as u64)
     }
 
     fn charge_drain(&mut self, slot: SlotId, len: u64) {

@@ -100,9 +100,6 @@ impl Server {
     /// Returns whether the client's last entry is the fence that an earlier try of this request has
     /// left. That try changed nothing, and its reply was lost (R24).
     fn is_fenced_off(&self, slot: SlotId, request: RequestId, storage: &dyn Storage) -> bool {
-        if !self.map.has_transactions() {
-            return false;
-        }
         let last = self.newest_request(slot, request.client, storage);
         last.is_some_and(|last| last.request == request.fence())
     }

@@ -6,7 +6,6 @@
 use super::steps::{Outcome, reply_without_record};
 use crate::clocks::SKEW_MAX_MS;
 use crate::execution::KnownWaits;
-use crate::map::feature::Feature;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::txn::steps::{Answer, Grant, WaitReport};
@@ -29,10 +28,7 @@ impl Server {
 
     pub(crate) fn note_shown_time(&mut self, shown_us: u64, storage: &dyn Storage) {
         // All runs of a standalone server take their times from one source.
-        if !self.config.is_standalone
-            && self.map.allows(Feature::RisingTime)
-            && is_near(shown_us, storage)
-        {
+        if !self.config.is_standalone && is_near(shown_us, storage) {
             self.transactions.shown_us = shown_us.max(self.shown_us(storage));
         }
     }

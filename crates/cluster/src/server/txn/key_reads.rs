@@ -4,7 +4,6 @@
 use super::lock_waits::{Awaited, Intent};
 use super::steps::Outcome;
 use crate::event::{Ask, OpId, Refusal};
-use crate::map::feature::Feature;
 use crate::server::replication::Newest;
 use crate::server::requests::ClientOperation;
 use crate::server::server_machine::{Context, Server};
@@ -95,9 +94,7 @@ impl Server {
         let mut found = self.find(slot, key, extent, read.now_ms, storage)?;
         let is_pending =
             || self.local_slot(slot).is_none_or(|local| local.pending.newest(key).is_some());
-        // Below format level 3 no expired value is returned: an older coordinator would write it
-        // back.
-        if found.value.is_some() || !self.map.allows(Feature::ReadsAtRunTime) || is_pending() {
+        if found.value.is_some() || is_pending() {
             return Ok(found);
         }
         let expires_at_ms = storage.expires_at_ms(slot, key);

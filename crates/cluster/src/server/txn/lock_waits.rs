@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use super::lock_table::Holder;
 use crate::event::Refusal;
-use crate::map::feature::Feature;
 use crate::rules::clearings;
 use crate::server::replication::{LocalSlot, Phase, RoleNumber};
 use crate::server::requests::has_just_expired;
@@ -174,9 +173,7 @@ impl Server {
 
     /// Returns whether an attempt is long and makes progress, so that routers should wait for it.
     pub(super) fn is_occupying(&self, holder: &Holder, now: Time) -> bool {
-        let is_at_work =
-            holder.is_long() && !holder.has_expired(now) && !self.is_stuck(holder, now);
-        is_at_work && self.map.allows(Feature::LargeRequests)
+        holder.is_long() && !holder.has_expired(now) && !self.is_stuck(holder, now)
     }
 
     /// Returns whether an attempt has a vote whose home slot seems to be unavailable.

@@ -6,7 +6,6 @@ use super::lock_table::{Holder, OpenVote, Seen};
 use super::overdue::ASK_EVERY;
 use super::steps::{Outcome, reply_without_record};
 use crate::event::Refusal;
-use crate::map::feature::Feature;
 use crate::rules::pages;
 use crate::server::requests::ChangeSize;
 use crate::server::server_machine::{Context, Server};
@@ -85,8 +84,7 @@ impl Server {
         let table = self.transactions.tables.get(&slot);
         let place = table.map_or(Ok(0), |table| table.votes().first_free())?;
         let holder = table.and_then(|table| table.holder(vote.name));
-        let is_long =
-            holder.is_some_and(Holder::is_long) && self.map.allows(Feature::LargeRequests);
+        let is_long = holder.is_some_and(Holder::is_long);
         // The changes are written twice: in the vote, and when it is resolved.
         let record = vote.to_bytes();
         let sizes = vote.records().map(|edit| ChangeSize::of(slot, edit));

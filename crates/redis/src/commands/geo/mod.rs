@@ -26,7 +26,7 @@ use super::members::algebra::store_use;
 use super::members::score_text;
 use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
-use crate::base::flag::Flag::{DenyOom, MovableKeys, Newer, ReadOnly, Write};
+use crate::base::flag::Flag::{DenyOom, MovableKeys, ReadOnly, Write};
 use crate::base::flag::Group;
 use crate::call::Call;
 use crate::command::Run::Collections;
@@ -34,16 +34,16 @@ use crate::command::{Command, KeyUse, command};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("geoadd", -5, &[Write, DenyOom], (1, 1, 1), Collections(add), Group::Geo.since("3.2.0"), "Adds places to a sorted set, or moves them").with(Newer).only_writes().events(|it| it.own("zadd")),
-    command("geodist", -4, &[ReadOnly], (1, 1, 1), Collections(distance), Group::Geo.since("3.2.0"), "Returns the distance between two places").with(Newer),
-    command("geohash", -2, &[ReadOnly], (1, 1, 1), Collections(geohashes), Group::Geo.since("3.2.0"), "Returns the geohashes of places").with(Newer),
-    command("geopos", -2, &[ReadOnly], (1, 1, 1), Collections(positions), Group::Geo.since("3.2.0"), "Returns the coordinates of places").with(Newer),
-    command("georadius", -6, &[Write, DenyOom, MovableKeys], (1, 1, 1), Collections(|call, db, out| search(call, db, out, AroundPoint)), Group::Geo.since("3.2.0"), "Returns or stores the places near a point").with(Newer).more_keys(|call| AroundPoint.target(call)).key_use(radius_use).events(|it| it.replaced("georadiusstore")),
-    command("georadius_ro", -6, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| search(call, db, out, AroundPoint)), Group::Geo.since("3.2.10"), "Returns the places near a point").with(Newer),
-    command("georadiusbymember", -5, &[Write, DenyOom, MovableKeys], (1, 1, 1), Collections(|call, db, out| search(call, db, out, AroundMember)), Group::Geo.since("3.2.0"), "Returns or stores the places near another").with(Newer).more_keys(|call| AroundMember.target(call)).key_use(radius_use).events(|it| it.replaced("georadiusstore")),
-    command("georadiusbymember_ro", -5, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| search(call, db, out, AroundMember)), Group::Geo.since("3.2.10"), "Returns the places near another").with(Newer),
-    command("geosearch", -7, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| search(call, db, out, Search)), Group::Geo.since("6.2.0"), "Returns the places in a circle or a box").with(Newer),
-    command("geosearchstore", -8, &[Write, DenyOom], (1, 2, 1), Collections(|call, db, out| search(call, db, out, SearchStore)), Group::Geo.since("6.2.0"), "Stores the places in a circle or a box").with(Newer).key_use(store_use).stores(),
+    command("geoadd", -5, &[Write, DenyOom], (1, 1, 1), Collections(add), Group::Geo.since("3.2.0"), "Adds places to a sorted set, or moves them").only_writes().events(|it| it.own("zadd")),
+    command("geodist", -4, &[ReadOnly], (1, 1, 1), Collections(distance), Group::Geo.since("3.2.0"), "Returns the distance between two places"),
+    command("geohash", -2, &[ReadOnly], (1, 1, 1), Collections(geohashes), Group::Geo.since("3.2.0"), "Returns the geohashes of places"),
+    command("geopos", -2, &[ReadOnly], (1, 1, 1), Collections(positions), Group::Geo.since("3.2.0"), "Returns the coordinates of places"),
+    command("georadius", -6, &[Write, DenyOom, MovableKeys], (1, 1, 1), Collections(|call, db, out| search(call, db, out, AroundPoint)), Group::Geo.since("3.2.0"), "Returns or stores the places near a point").more_keys(|call| AroundPoint.target(call)).key_use(radius_use).events(|it| it.replaced("georadiusstore")),
+    command("georadius_ro", -6, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| search(call, db, out, AroundPoint)), Group::Geo.since("3.2.10"), "Returns the places near a point"),
+    command("georadiusbymember", -5, &[Write, DenyOom, MovableKeys], (1, 1, 1), Collections(|call, db, out| search(call, db, out, AroundMember)), Group::Geo.since("3.2.0"), "Returns or stores the places near another").more_keys(|call| AroundMember.target(call)).key_use(radius_use).events(|it| it.replaced("georadiusstore")),
+    command("georadiusbymember_ro", -5, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| search(call, db, out, AroundMember)), Group::Geo.since("3.2.10"), "Returns the places near another"),
+    command("geosearch", -7, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| search(call, db, out, Search)), Group::Geo.since("6.2.0"), "Returns the places in a circle or a box"),
+    command("geosearchstore", -8, &[Write, DenyOom], (1, 2, 1), Collections(|call, db, out| search(call, db, out, SearchStore)), Group::Geo.since("6.2.0"), "Stores the places in a circle or a box").key_use(store_use).stores(),
 ];
 
 /// Each unit of length, with its metres.

@@ -11,20 +11,18 @@ mod positions;
 
 use collections::list::End::{Left, Right};
 
-use crate::base::flag::Flag::{
-    Blocking, DenyOom, Fast, MovableKeys, Moves, NoScriptInRedis70, ReadOnly, Write,
-};
+use crate::base::flag::Flag::{Blocking, DenyOom, Fast, MovableKeys, Moves, ReadOnly, Write};
 use crate::base::flag::Group;
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("blmove", 6, &[Write, DenyOom, Blocking], (1, 2, 1), Collections(ends::lmove), Group::List.since("6.2.0"), "Moves an element to another list, or waits for one").blocks(ends::blmove_wait).with(Moves).events(ends::lmove_events).with(NoScriptInRedis70),
+    command("blmove", 6, &[Write, DenyOom, Blocking], (1, 2, 1), Collections(ends::lmove), Group::List.since("6.2.0"), "Moves an element to another list, or waits for one").blocks(ends::blmove_wait).with(Moves).events(ends::lmove_events),
     command("blmpop", -5, &[Write, Blocking, MovableKeys], (0, 0, 0), Collections(|call, db, out| ends::lmpop(call, db, out, 2)), Group::List.since("7.0.0"), "Pops elements of the first list that has any, or waits for some").more_keys(|call| call.counted_keys(2)).blocks(ends::blmpop_wait).events(|it| ends::lmpop_events(it, 2)),
-    command("blpop", -3, &[Write, Blocking], (1, -2, 1), Collections(|call, db, out| ends::bpop(call, db, out, Left)), Group::List.since("2.0.0"), "Pops the first element of the first list that has any, or waits for one").blocks(ends::last_wait).events(|it| it.edited("lpop")).with(NoScriptInRedis70),
-    command("brpop", -3, &[Write, Blocking], (1, -2, 1), Collections(|call, db, out| ends::bpop(call, db, out, Right)), Group::List.since("2.0.0"), "Pops the last element of the first list that has any, or waits for one").blocks(ends::last_wait).events(|it| it.edited("rpop")).with(NoScriptInRedis70),
-    command("brpoplpush", 4, &[Write, DenyOom, Blocking], (1, 2, 1), Collections(ends::rpoplpush), Group::List.since("2.2.0"), "Moves the last element to the front of another list, or waits for one").blocks(ends::last_wait).with(Moves).events(ends::rpoplpush_events).with(NoScriptInRedis70),
+    command("blpop", -3, &[Write, Blocking], (1, -2, 1), Collections(|call, db, out| ends::bpop(call, db, out, Left)), Group::List.since("2.0.0"), "Pops the first element of the first list that has any, or waits for one").blocks(ends::last_wait).events(|it| it.edited("lpop")),
+    command("brpop", -3, &[Write, Blocking], (1, -2, 1), Collections(|call, db, out| ends::bpop(call, db, out, Right)), Group::List.since("2.0.0"), "Pops the last element of the first list that has any, or waits for one").blocks(ends::last_wait).events(|it| it.edited("rpop")),
+    command("brpoplpush", 4, &[Write, DenyOom, Blocking], (1, 2, 1), Collections(ends::rpoplpush), Group::List.since("2.2.0"), "Moves the last element to the front of another list, or waits for one").blocks(ends::last_wait).with(Moves).events(ends::rpoplpush_events),
     command("lindex", 3, &[ReadOnly], (1, 1, 1), Collections(positions::lindex), Group::List.since("1.0.0"), "Returns the element at a position"),
     command("linsert", 5, &[Write, DenyOom], (1, 1, 1), Collections(positions::linsert), Group::List.since("2.2.0"), "Inserts an element before or after another").only_writes(),
     command("llen", 2, &[ReadOnly, Fast], (1, 1, 1), Collections(positions::llen), Group::List.since("1.0.0"), "Counts the elements of a list"),

@@ -10,7 +10,7 @@ use collections::collection::{Collection, Database, Kind};
 use collections::scores;
 use resp::{Writer, parse_integer};
 
-use super::{Layout, ValueForm};
+use super::Layout;
 use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
@@ -252,7 +252,7 @@ pub(crate) fn of_sorted_sets(
     let layout = Layout::of(call, query.has_scores);
     layout.begin(result.len(), out);
     for (member, score) in &result {
-        layout.write(ValueForm::of(Kind::SortedSet, call), (member, &scores::encode(*score)), out);
+        layout.write(Kind::SortedSet, (member, &scores::encode(*score)), out);
     }
     Ok(())
 }

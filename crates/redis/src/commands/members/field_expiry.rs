@@ -7,7 +7,7 @@ use resp::{Arg, Writer};
 
 use crate::base::digits::count;
 use crate::base::failure::Outcome;
-use crate::base::flag::Flag::{DenyOom, Fast, NeedsRedis74, ReadOnly, Write};
+use crate::base::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
 use crate::base::flag::{Group, Origin};
 use crate::call::{Call, CallContext};
 use crate::command::Run::Collections;
@@ -19,15 +19,15 @@ use crate::execution::request::Request;
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
-    command("hexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, SECONDS)), ORIGIN, "Sets the time to live of fields in seconds").with(NeedsRedis74).only_writes().events(|it| expire_events(it, SECONDS)),
-    command("hexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_SECONDS)), ORIGIN, "Sets the time at which fields expire, in seconds").with(NeedsRedis74).only_writes().events(|it| expire_events(it, UNIX_SECONDS)),
-    command("hpexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, MILLISECONDS)), ORIGIN, "Sets the time to live of fields in milliseconds").with(NeedsRedis74).only_writes().events(|it| expire_events(it, MILLISECONDS)),
-    command("hpexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Sets the time at which fields expire, in milliseconds").with(NeedsRedis74).only_writes().events(|it| expire_events(it, UNIX_MILLISECONDS)),
-    command("hexpiretime", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, UNIX_SECONDS)), ORIGIN, "Returns when fields expire, in seconds").with(NeedsRedis74),
-    command("hpexpiretime", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Returns when fields expire, in milliseconds").with(NeedsRedis74),
-    command("hpttl", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, MILLISECONDS)), ORIGIN, "Returns the time to live of fields in milliseconds").with(NeedsRedis74),
-    command("httl", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, SECONDS)), ORIGIN, "Returns the time to live of fields in seconds").with(NeedsRedis74),
-    command("hpersist", -5, &[Write, Fast], (1, 1, 1), Collections(persist), ORIGIN, "Lets fields live for ever").with(NeedsRedis74).only_writes(),
+    command("hexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, SECONDS)), ORIGIN, "Sets the time to live of fields in seconds").only_writes().events(|it| expire_events(it, SECONDS)),
+    command("hexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_SECONDS)), ORIGIN, "Sets the time at which fields expire, in seconds").only_writes().events(|it| expire_events(it, UNIX_SECONDS)),
+    command("hpexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, MILLISECONDS)), ORIGIN, "Sets the time to live of fields in milliseconds").only_writes().events(|it| expire_events(it, MILLISECONDS)),
+    command("hpexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Sets the time at which fields expire, in milliseconds").only_writes().events(|it| expire_events(it, UNIX_MILLISECONDS)),
+    command("hexpiretime", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, UNIX_SECONDS)), ORIGIN, "Returns when fields expire, in seconds"),
+    command("hpexpiretime", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Returns when fields expire, in milliseconds"),
+    command("hpttl", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, MILLISECONDS)), ORIGIN, "Returns the time to live of fields in milliseconds"),
+    command("httl", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, SECONDS)), ORIGIN, "Returns the time to live of fields in seconds"),
+    command("hpersist", -5, &[Write, Fast], (1, 1, 1), Collections(persist), ORIGIN, "Lets fields live for ever").only_writes(),
 ];
 
 /// See [`Request::remove_expired_fields`]. No client can give it.

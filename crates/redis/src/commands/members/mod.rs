@@ -26,7 +26,7 @@ use collections::collection::{Database, Kind};
 use collections::scores;
 use resp::{Protocol, Writer};
 
-use crate::base::digits::{Digits, count};
+use crate::base::digits::count;
 use crate::base::failure::Outcome;
 use crate::call::Call;
 
@@ -57,44 +57,23 @@ impl Layout {
     }
 
     /// Writes a member of a collection.
-    pub(super) fn write(
-        self,
-        form: ValueForm,
-        (member, value): (&[u8], &[u8]),
-        out: &mut Writer<'_>,
-    ) {
+    pub(super) fn write(self, kind: Kind, (member, value): (&[u8], &[u8]), out: &mut Writer<'_>) {
         if self == Self::Pairs {
             out.array(2);
         }
         out.bulk(member);
         if self != Self::Members {
-            write_value(form, Some(value), out);
+            write_value(kind, Some(value), out);
         }
-    }
-}
-
-/// How the values of a collection are written.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct ValueForm {
-    kind: Kind,
-    digits: Digits,
-}
-
-impl ValueForm {
-    /// Returns the form of a type of collection in the reply to a call.
-    pub(super) fn of(kind: Kind, call: &Call<'_>) -> Self {
-        Self { kind, digits: call.cx.digits() }
     }
 }
 
 /// Writes what a collection has for a member. For a set, that is whether it has it.
-fn write_value(form: ValueForm, value: Option<&[u8]>, out: &mut Writer<'_>) {
-    match (form.kind, value) {
+fn write_value(kind: Kind, value: Option<&[u8]>, out: &mut Writer<'_>) {
+    match (kind, value) {
         (Kind::Set, _) => out.integer(value.is_some().into()),
         (_, None) => out.null(),
-        (Kind::SortedSet, Some(score)) => {
-            score_text::write(scores::decode(score), form.digits, out)
-        }
+        (Kind::SortedSet, Some(score)) => score_text::write(scores::decode(score), out),
         (_, Some(value)) => out.bulk(value),
     }
 }
@@ -117,14 +96,13 @@ pub(super) fn get(
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {
-    let form = ValueForm::of(kind, call);
     let mut len = None;
     db.open(call.key(), kind)?.look_up_once(call.arg(2), &mut |value| {
         len = Some(value.len());
-        write_value(form, Some(value), out);
+        write_value(kind, Some(value), out);
     });
     if len.is_none() {
-        write_value(form, None, out);
+        write_value(kind, None, out);
     }
     db.collect(len.unwrap_or(0))
 }
@@ -141,7 +119,7 @@ pub(super) fn get_many(
     call.args_from(2).iter().try_for_each(|member| {
         let value = collection.value_of(member);
         db.collect(value.as_ref().map_or(0, Vec::len))?;
-        write_value(ValueForm::of(kind, call), value.as_deref(), out);
+        write_value(kind, value.as_deref(), out);
         Ok(())
     })
 }

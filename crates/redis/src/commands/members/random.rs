@@ -8,7 +8,7 @@ use collections::members::ALL;
 use collections::tree::Order;
 use resp::Writer;
 
-use super::{Layout, ValueForm};
+use super::Layout;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::memory_limits::REPLY_LEN_MAX;
 use crate::call::Call;
@@ -45,7 +45,6 @@ fn shuffled(collection: &Collection<'_>) -> impl Iterator<Item = usize> {
 
 /// Writes `count` members, each of which is drawn from all.
 fn write_repeated(
-    call: &Call<'_>,
     db: &Database<'_>,
     collection: &Collection<'_>,
     (count, layout): (usize, Layout),
@@ -57,7 +56,7 @@ fn write_repeated(
     let (len, mut reply_len, mut items) = (collection.len(), 0, BTreeMap::new());
     let positions: Vec<_> = (0..count).map(|_| random_index(len)).collect();
     let mut live = shuffled(collection);
-    let form = ValueForm::of(collection.kind, call);
+    let kind = collection.kind;
     for &index in &positions {
         let item = items.entry(index).or_insert_with(|| {
             // Expired fields leave gaps, so each drawn number then gets a live field of its own.
@@ -66,7 +65,7 @@ fn write_repeated(
             let mut item = Vec::new();
             let mut writer = Writer::new(&mut item, out.protocol());
             collection.each_member(index..index + 1, Order::Ascending, |member, value| {
-                layout.write(form, (member, value), &mut writer);
+                layout.write(kind, (member, value), &mut writer);
             });
             item
         });
@@ -108,7 +107,7 @@ pub(crate) fn members(
     let (signed, layout) = options.unwrap_or((1, Layout::Members));
     let count = usize::try_from(signed.unsigned_abs()).unwrap_or(usize::MAX);
     if signed < 0 && collection.exists() {
-        return write_repeated(call, db, &collection, (count, layout), out);
+        return write_repeated(db, &collection, (count, layout), out);
     }
     let mut drawn = draw(&collection, count);
     // Redis returns a whole sorted set from its end.
@@ -120,9 +119,7 @@ pub(crate) fn members(
         None if drawn.is_empty() => out.null(),
         None => {}
     }
-    drawn
-        .iter()
-        .for_each(|(member, value)| layout.write(ValueForm::of(kind, call), (member, value), out));
+    drawn.iter().for_each(|(member, value)| layout.write(kind, (member, value), out));
     Ok(())
 }
 

@@ -20,7 +20,7 @@ use collections::scores;
 use collections::tree::Order;
 use resp::Writer;
 
-use crate::base::digits::Digits;
+use crate::base::digits;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::glob;
 use crate::call::Call;
@@ -75,7 +75,11 @@ pub(crate) fn scan(
     let Options { pattern, count, has_values } =
         if collection.exists() { options(call, kind)? } else { Options::default() };
     // Redis 7.4 still scans a large sorted set with 17 digits.
-    let digits = if collection.is_compact() { call.cx.digits() } else { Digits::Seventeen };
+    let score_text: fn(f64) -> String = if collection.is_compact() {
+        digits::shortest
+    } else {
+        |score| digits::format_digits(score, 17)
+    };
     let mut found = Vec::new();
     let form = if call.cx.has_short_cursors { CursorForm::Short } else { CursorForm::Long };
     let next = walk(&collection, cursor, count, form, |member, value| {
@@ -85,7 +89,7 @@ pub(crate) fn scan(
             found.push(member.to_vec());
             found.extend(match kind {
                 _ if !has_values => None,
-                Kind::SortedSet => Some(digits.format(scores::decode(value)).into_bytes()),
+                Kind::SortedSet => Some(score_text(scores::decode(value)).into_bytes()),
                 _ => Some(value.to_vec()),
             });
         }
@@ -117,7 +121,6 @@ fn options<'c>(call: &'c Call<'_>, kind: Kind) -> Outcome<Options<'c>> {
             options.pattern = Some(call.arg(index + 1));
             2
         } else if call.is(index, "novalues") && kind == Kind::Hash {
-            call.cx.check_redis_74_commands()?;
             options.has_values = false;
             1
         } else {

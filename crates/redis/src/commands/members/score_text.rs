@@ -2,7 +2,7 @@
 
 use resp::Writer;
 
-use crate::base::digits::Digits;
+use crate::base::digits;
 use crate::base::failure::Outcome;
 use crate::commands::numbers::{NOT_A_FLOAT, parse_float};
 
@@ -15,6 +15,6 @@ pub(crate) fn parse(text: &[u8]) -> Outcome<f64> {
 }
 
 /// Writes a score.
-pub(crate) fn write(score: f64, digits: Digits, out: &mut Writer<'_>) {
-    out.double(&digits.format(score));
+pub(crate) fn write(score: f64, out: &mut Writer<'_>) {
+    out.double(&digits::shortest(score));
 }

@@ -8,7 +8,7 @@ use collections::collection::{Collection, Database};
 use resp::{Arg, Writer, parse_integer};
 
 use crate::base::failure::{Failure, Outcome};
-use crate::base::flag::Flag::{DenyOom, Fast, Newer, Write};
+use crate::base::flag::Flag::{DenyOom, Fast, Write};
 use crate::base::flag::{Group, Origin};
 use crate::call::Call;
 use crate::command::Run::Collections;
@@ -18,9 +18,9 @@ use crate::events::log::KeyEvents;
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
-    command("hgetdel", -5, &[Write, Fast], (1, 1, 1), Collections(hgetdel), ORIGIN, "Returns the values of fields and removes them").with(Newer).events(|it| it.edited("hdel")),
-    command("hgetex", -5, &[Write, Fast], (1, 1, 1), Collections(hgetex), ORIGIN, "Returns the values of fields and changes their time to live").with(Newer).events(hgetex_events),
-    command("hsetex", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hsetex), ORIGIN, "Sets fields and their time to live").with(Newer).only_writes().counts_its_change().events(hsetex_events),
+    command("hgetdel", -5, &[Write, Fast], (1, 1, 1), Collections(hgetdel), ORIGIN, "Returns the values of fields and removes them").events(|it| it.edited("hdel")),
+    command("hgetex", -5, &[Write, Fast], (1, 1, 1), Collections(hgetex), ORIGIN, "Returns the values of fields and changes their time to live").events(hgetex_events),
+    command("hsetex", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hsetex), ORIGIN, "Sets fields and their time to live").only_writes().counts_its_change().events(hsetex_events),
 ];
 
 const ORIGIN: Origin = Group::Hash.since("8.0.0");

@@ -18,9 +18,7 @@ use super::members::algebra::Output::{Count, Reply, Store};
 use super::members::algebra::{of_sorted_sets, store_use};
 use super::members::scan::scan;
 use super::members::{self, counts_one, random};
-use crate::base::flag::Flag::{
-    Blocking, DenyOom, Fast, MovableKeys, NoScriptInRedis70, ReadOnly, Write,
-};
+use crate::base::flag::Flag::{Blocking, DenyOom, Fast, MovableKeys, ReadOnly, Write};
 use crate::base::flag::Group;
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
@@ -28,8 +26,8 @@ use crate::command::{Command, command};
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("bzmpop", -5, &[Write, Blocking, MovableKeys], (0, 0, 0), Collections(|call, db, out| updates::zmpop(call, db, out, 2)), Group::SortedSet.since("7.0.0"), "Pops members of the first sorted set that has any, or waits for some").more_keys(|call| call.counted_keys(2)).blocks(updates::bzmpop_wait).events(|it| updates::zmpop_events(it, 2)),
-    command("bzpopmax", -3, &[Write, Blocking, Fast], (1, -2, 1), Collections(|call, db, out| updates::bpop(call, db, out, Descending)), Group::SortedSet.since("5.0.0"), "Pops the highest member of the first sorted set that has any, or waits for one").blocks(updates::bpop_wait).events(|it| it.edited("zpopmax")).with(NoScriptInRedis70),
-    command("bzpopmin", -3, &[Write, Blocking, Fast], (1, -2, 1), Collections(|call, db, out| updates::bpop(call, db, out, Ascending)), Group::SortedSet.since("5.0.0"), "Pops the lowest member of the first sorted set that has any, or waits for one").blocks(updates::bpop_wait).events(|it| it.edited("zpopmin")).with(NoScriptInRedis70),
+    command("bzpopmax", -3, &[Write, Blocking, Fast], (1, -2, 1), Collections(|call, db, out| updates::bpop(call, db, out, Descending)), Group::SortedSet.since("5.0.0"), "Pops the highest member of the first sorted set that has any, or waits for one").blocks(updates::bpop_wait).events(|it| it.edited("zpopmax")),
+    command("bzpopmin", -3, &[Write, Blocking, Fast], (1, -2, 1), Collections(|call, db, out| updates::bpop(call, db, out, Ascending)), Group::SortedSet.since("5.0.0"), "Pops the lowest member of the first sorted set that has any, or waits for one").blocks(updates::bpop_wait).events(|it| it.edited("zpopmin")),
     command("zadd", -4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| updates::zadd(call, db, out, false)), Group::SortedSet.since("1.2.0"), "Adds members to a sorted set, or changes their scores").key_use(updates::zadd_use).events(updates::zadd_events),
     command("zcard", 2, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| members::len(call, db, out, SortedSet)), Group::SortedSet.since("1.2.0"), "Counts the members of a sorted set"),
     command("zcount", 4, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| ranges::zcount(call, db, out, Score)), Group::SortedSet.since("2.0.0"), "Counts the members between two scores"),

@@ -12,7 +12,7 @@ use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
 use crate::commands::arguments::positions;
-use crate::commands::members::{Layout, ValueForm, algebra, score_text};
+use crate::commands::members::{Layout, algebra, score_text};
 use crate::commands::numbers::parse_float;
 
 const LIMIT_BY_RANK: &str =
@@ -136,14 +136,12 @@ pub(super) fn seen_from(order: Order, all: Range<usize>, part: Range<usize>) -> 
 
 /// Writes the members of some ranks.
 pub(super) fn write_ranks(
-    call: &Call<'_>,
     set: &Collection<'_>,
     (ranks, order): (Range<usize>, Order),
     layout: Layout,
     out: &mut Writer<'_>,
 ) {
-    let form = ValueForm::of(set.kind, call);
-    set.each_member(ranks, order, |member, score| layout.write(form, (member, score), out));
+    set.each_member(ranks, order, |member, score| layout.write(set.kind, (member, score), out));
 }
 
 /// Removes the members of some ranks from a key's sorted set. If that is all, it reads no page.
@@ -217,7 +215,7 @@ pub(super) fn zrange(
     let Selection { set, ranks, order, has_scores } = select(call, db, form, false)?;
     let layout = Layout::of(call, has_scores);
     layout.begin(ranks.len(), out);
-    write_ranks(call, &set, (ranks, order), layout, out);
+    write_ranks(&set, (ranks, order), layout, out);
     Ok(())
 }
 
@@ -274,7 +272,7 @@ pub(super) fn zrank(
 ) -> Outcome<()> {
     let has_score = match call.args.len() {
         3 => false,
-        4 if call.is(3, "withscore") => call.cx.check_redis_74_commands().map(|()| true)?,
+        4 if call.is(3, "withscore") => true,
         4 => return Err(Failure::SYNTAX),
         _ => return Err(call.wrong_arity()),
     };
@@ -288,7 +286,7 @@ pub(super) fn zrank(
         Some(score) if has_score => {
             out.array(2);
             out.integer(position(score));
-            score_text::write(score, call.cx.digits(), out);
+            score_text::write(score, out);
         }
         Some(score) => out.integer(position(score)),
         None if has_score => out.null_array(),

@@ -101,7 +101,7 @@ pub(super) fn zadd(
     }
     match last {
         _ if !options.is_increment => out.integer(count(counted)),
-        Some(score) => score_text::write(score, call.cx.digits(), out),
+        Some(score) => score_text::write(score, out),
         None => out.null(),
     }
     db.save(set)
@@ -126,19 +126,18 @@ pub(super) fn pop(
     };
     let set = db.open(call.key(), Kind::SortedSet)?;
     layout.begin(count.min(set.len()), out);
-    take(call, db, (call.key(), set), (order, count, layout), out)
+    take(db, (call.key(), set), (order, count, layout), out)
 }
 
 /// Writes and removes the first `count` members of a key's sorted set.
 fn take(
-    call: &Call<'_>,
     db: &Database<'_>,
     (key, set): (&[u8], Collection<'_>),
     (order, count, layout): (Order, usize, Layout),
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let ranks = seen_from(order, 0..set.len(), 0..count);
-    write_ranks(call, &set, (ranks.clone(), order), layout, out);
+    write_ranks(&set, (ranks.clone(), order), layout, out);
     remove_and_save(db, (key, set), ranks)
 }
 
@@ -150,7 +149,7 @@ pub(super) fn bpop(
     order: Order,
 ) -> Outcome<()> {
     call.wait()?;
-    pop_first(call, db, call.named_keys(), (order, None), out)
+    pop_first(db, call.named_keys(), (order, None), out)
 }
 
 /// `ZMPOP` and `BZMPOP`, whose number of keys is argument `index`.
@@ -163,12 +162,11 @@ pub(super) fn zmpop(
     let MultiPop { keys, is_front, count } = MultiPop::parse(call, index, END_NAMES)?;
     call.wait()?;
     let order = if is_front { Order::Ascending } else { Order::Descending };
-    pop_first(call, db, keys.map(|index| call.arg(index)), (order, Some(count)), out)
+    pop_first(db, keys.map(|index| call.arg(index)), (order, Some(count)), out)
 }
 
 /// Pops from the first sorted set that exists: one member, or an array of up to `count`.
 fn pop_first<'k>(
-    call: &Call<'_>,
     db: &Database<'_>,
     keys: impl Iterator<Item = &'k [u8]>,
     (order, count): (Order, Option<usize>),
@@ -181,7 +179,7 @@ fn pop_first<'k>(
             out.array(item_count);
             out.bulk(key);
             count.inspect(|count| out.array(set.len().min(*count)));
-            return take(call, db, (key, set), (order, count.unwrap_or(1), layout), out);
+            return take(db, (key, set), (order, count.unwrap_or(1), layout), out);
         }
     }
     out.null_array();

@@ -242,7 +242,7 @@ pub(super) fn xsetid(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
         }
     }
     let mut stream = Stream::open_existing(db, call.key())?;
-    if id < stream.deleted_id && call.cx.has_redis_74_replies {
+    if id < stream.deleted_id {
         return Err(
             "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id".into()
         );

@@ -24,7 +24,7 @@ use collections::stream::group::NAME_LEN_MAX;
 use collections::tree::Order::{Ascending, Descending};
 
 use crate::base::failure::Failure;
-use crate::base::flag::Flag::{Blocking, Conditional, DenyOom, Fast, MovableKeys, ReadOnly, Write};
+use crate::base::flag::Flag::{Blocking, DenyOom, Fast, MovableKeys, ReadOnly, Write};
 use crate::base::flag::Group;
 use crate::call::Call;
 use crate::command::Run::Collections;
@@ -33,12 +33,12 @@ use crate::command::{Command, command};
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("xack", -4, &[Write, Fast], (1, 1, 1), Collections(pending::xack), Group::Stream.since("5.0.0"), "Acknowledges pending entries of a group").only_writes().repeated(|call| (call.args.len() == 4).then_some(b":1\r\n")).without_event(),
-    command("xackdel", -6, &[Write, Fast], (1, 1, 1), Collections(references::xackdel), Group::Stream.since("8.2.0"), "Acknowledges pending entries of a group, and deletes them").only_writes().with(Conditional).without_event(),
+    command("xackdel", -6, &[Write, Fast], (1, 1, 1), Collections(references::xackdel), Group::Stream.since("8.2.0"), "Acknowledges pending entries of a group, and deletes them").only_writes().without_event(),
     command("xadd", -5, &[Write, DenyOom, Fast], (1, 1, 1), Collections(entries::xadd), Group::Stream.since("5.0.0"), "Adds an entry to a stream").only_writes(),
     command("xautoclaim", -6, &[Write, Fast], (1, 1, 1), Collections(pending::xautoclaim), Group::Stream.since("6.2.0"), "Gives a consumer the next pending entries that are idle").without_event(),
     command("xclaim", -6, &[Write, Fast], (1, 1, 1), Collections(pending::xclaim), Group::Stream.since("5.0.0"), "Gives a consumer the named pending entries").without_event(),
     command("xdel", -3, &[Write, Fast], (1, 1, 1), Collections(entries::xdel), Group::Stream.since("5.0.0"), "Deletes entries of a stream").only_writes().repeated(super::members::counts_one),
-    command("xdelex", -5, &[Write, Fast], (1, 1, 1), Collections(references::xdelex), Group::Stream.since("8.2.0"), "Deletes entries of a stream, with regard to its groups").only_writes().with(Conditional).without_event(),
+    command("xdelex", -5, &[Write, Fast], (1, 1, 1), Collections(references::xdelex), Group::Stream.since("8.2.0"), "Deletes entries of a stream, with regard to its groups").only_writes().without_event(),
     command("xgroup|create", -5, &[Write, DenyOom], (2, 2, 1), Collections(xgroup::create), Group::Stream.since("5.0.0"), "Creates a group").only_writes().confirms_its_change().events(|it| it.edited("xgroup-create")),
     command("xgroup|createconsumer", 5, &[Write, DenyOom], (2, 2, 1), Collections(xgroup::create_consumer), Group::Stream.since("6.2.0"), "Adds a consumer to a group").only_writes().counts_its_change().without_event(),
     command("xgroup|delconsumer", 5, &[Write], (2, 2, 1), Collections(xgroup::delete_consumer), Group::Stream.since("5.0.0"), "Deletes a consumer and its pending entries").only_writes().events(|it| it.edited("xgroup-delconsumer")),

@@ -22,8 +22,6 @@ use crate::execution::keyspace::too_long;
 use crate::execution::request::Request;
 use crate::host::{Connection, Retries};
 
-const UNBALANCED: &str =
-    "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
 const ONLY_WITHOUT_GROUP: &str = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.";
 const ONLY_WITH_GROUP: &str = "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.";
 
@@ -76,11 +74,10 @@ impl Options {
             };
         }
         match call.args_from(index + 1).len() {
-            count if count % 2 == 1 && call.cx.has_redis_74_replies => {
+            count if count % 2 == 1 => {
                 let (name, symbol) = if needs_group { ("xreadgroup", '>') } else { ("xread", '$') };
                 Err(format!("ERR Unbalanced '{name}' list of streams: for each stream key an ID or '{symbol}' must be specified.").into())
             }
-            count if count % 2 == 1 => Err(UNBALANCED.into()),
             _ if needs_group && options.group.is_none() => {
                 Err("ERR Missing GROUP option for XREADGROUP".into())
             }
@@ -97,11 +94,8 @@ impl Options {
             }
             (b"$", None) => Ok(stream.last_id),
             (b"$", Some(_)) => Err(ONLY_WITHOUT_GROUP.into()),
-            (b"+", Some(_)) if call.cx.has_redis_74_replies => {
-                Err(ONLY_WITHOUT_GROUP.replace('$', "+").into())
-            }
+            (b"+", Some(_)) => Err(ONLY_WITHOUT_GROUP.replace('$', "+").into()),
             (b"+", None) => {
-                call.cx.check_redis_74_commands()?;
                 let before_last = stream.len().checked_sub(2).and_then(|index| stream.id_at(index));
                 Ok(before_last.unwrap_or(Id::MIN))
             }
@@ -217,9 +211,6 @@ pub(super) fn note_poll(
     consumer: &[u8],
     wait: Option<Wait>,
 ) -> Outcome<()> {
-    if !call.cx.has_redis_74_replies {
-        return Ok(());
-    }
     let wait_ms = match wait {
         None => 0,
         Some(Wait::For(limit)) => u64::try_from(limit.as_millis()).unwrap_or(u64::MAX),
@@ -279,7 +270,7 @@ fn deliver(
     cx: &CallContext,
 ) -> Outcome<()> {
     let now_ms = cx.now_ms;
-    let extent = stream.extent(cx.has_redis_74_replies);
+    let extent = stream.extent();
     let mut ids = Vec::new();
     stream.trees.main.pass(range, |key, _| ids.push(Id::ending(key)));
     for id in ids {

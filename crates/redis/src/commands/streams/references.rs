@@ -38,7 +38,7 @@ impl References {
     pub(super) fn parse(call: &Call<'_>, index: usize) -> Option<Self> {
         let all = [("keepref", Self::Keep), ("delref", Self::Delete), ("acked", Self::Respect)];
         let found = all.into_iter().find(|(name, _)| call.is(index, name));
-        found.map(|(_, references)| references).filter(|_| call.cx.has_conditions)
+        found.map(|(_, references)| references)
     }
 
     /// Deletes up to `count` of the oldest entries before the position `end`. Returns how many.

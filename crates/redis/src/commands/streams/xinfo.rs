@@ -45,14 +45,11 @@ pub(super) fn consumers(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>
     let group = group_in(&stream, call)?;
     let consumers = stream.consumers(&group);
     out.array(consumers.len());
-    let has_activity = call.cx.has_redis_74_replies;
     for Consumer { name, seen_at_ms, active_at_ms } in consumers {
-        begin(&name, 3 + usize::from(has_activity), out);
+        begin(&name, 4, out);
         number("pending", stream.all_pending(&group, Some(&name)).len(), out);
         number("idle", call.cx.now_ms.saturating_sub(seen_at_ms), out);
-        if has_activity {
-            time("inactive", active_at_ms.map(|ms| call.cx.now_ms.saturating_sub(ms)), out);
-        }
+        time("inactive", active_at_ms.map(|ms| call.cx.now_ms.saturating_sub(ms)), out);
     }
     Ok(())
 }
@@ -65,7 +62,7 @@ pub(super) fn groups(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
         begin(&group.name, 6, out);
         number("consumers", stream.consumer_count(group), out);
         number("pending", stream.all_pending(group, None).len(), out);
-        write_progress(stream.extent(call.cx.has_redis_74_replies), group, out);
+        write_progress(stream.extent(), group, out);
     }
     Ok(())
 }
@@ -99,9 +96,9 @@ pub(super) fn stream(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
     id("last-generated-id", stream.last_id, out);
     id("max-deleted-entry-id", stream.deleted_id, out);
     number("entries-added", stream.added_count, out);
-    id("recorded-first-entry-id", stream.extent(call.cx.has_redis_74_replies).first_id, out);
+    id("recorded-first-entry-id", stream.extent().first_id, out);
     match listed_count {
-        Some(count) => write_contents(call, &stream, count, out),
+        Some(count) => write_contents(&stream, count, out),
         None => write_ends(&stream, out),
     }
     Ok(())
@@ -118,7 +115,7 @@ fn write_ends(stream: &Stream<'_>, out: &mut Writer<'_>) {
     }
 }
 
-fn write_contents(call: &Call<'_>, stream: &Stream<'_>, count: usize, out: &mut Writer<'_>) {
+fn write_contents(stream: &Stream<'_>, count: usize, out: &mut Writer<'_>) {
     out.bulk("entries");
     stream.write_entries(first(0..stream.len(), count), Order::Ascending, out);
     out.bulk("groups");
@@ -126,18 +123,15 @@ fn write_contents(call: &Call<'_>, stream: &Stream<'_>, count: usize, out: &mut 
     out.array(groups.len());
     for group in &groups {
         begin(&group.name, 7, out);
-        write_progress(stream.extent(call.cx.has_redis_74_replies), group, out);
+        write_progress(stream.extent(), group, out);
         write_all_pending(stream, (group, None), count, out);
         out.bulk("consumers");
         let consumers = stream.consumers(group);
         out.array(consumers.len());
-        let has_activity = call.cx.has_redis_74_replies;
         for Consumer { name, seen_at_ms, active_at_ms } in consumers {
-            begin(&name, 4 + usize::from(has_activity), out);
+            begin(&name, 5, out);
             number("seen-time", seen_at_ms, out);
-            if has_activity {
-                time("active-time", active_at_ms, out);
-            }
+            time("active-time", active_at_ms, out);
             write_all_pending(stream, (group, Some(&name)), count, out);
         }
     }

@@ -199,7 +199,7 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
         set_rule(len_max, policy, cx)?;
     }
     if let Some(letters) = &changes.letters {
-        set_letters(letters, call, cx)?;
+        set_letters(letters, cx)?;
     }
     out.simple("OK");
     Ok(())
@@ -260,8 +260,7 @@ impl Changes {
     }
 }
 
-fn set_letters(letters: &[u8], call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
-    call.cx.check_redis_74_commands()?;
+fn set_letters(letters: &[u8], cx: &mut Context<'_>) -> Outcome<()> {
     if cx.session.application().is_some() {
         set_event_letters(letters, cx)
     } else {
@@ -286,9 +285,6 @@ fn parse_databases(list: &[u8]) -> Result<BTreeSet<u8>, String> {
 
 /// Gives these databases their own channels, and lets all others share theirs (R104).
 fn set_own_channels(databases: &BTreeSet<u8>, cx: &mut Context<'_>) -> Outcome<()> {
-    if !cx.servers().caches().allows_own_channels() {
-        return Err(failed(OWN_CHANNELS, "it needs format level 7; finish the upgrade first"));
-    }
     cache::settings::change(cx, |settings| settings.own_channels.clone_from(databases))?;
     // The rest of its pipeline goes by the change.
     cx.session.follow_directory();
@@ -303,9 +299,7 @@ fn set_rule(len_max: Option<u64>, policy: Option<Policy>, cx: &mut Context<'_>) 
         len_max: len_max.unwrap_or(old.len_max),
         policy: policy.unwrap_or(old.policy),
     };
-    // Below format level 6 a cluster has the default rule.
-    let is_default = changed(Rule::default()) == Rule::default();
-    if len_max.is_none() && policy.is_none() || is_default && !cx.session.cx.has_newer_commands {
+    if len_max.is_none() && policy.is_none() {
         return Ok(());
     }
     cache::settings::change(cx, |settings| settings.cluster = changed(settings.cluster))?;

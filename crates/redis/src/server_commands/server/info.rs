@@ -5,6 +5,7 @@ use std::fmt::{Display, Write};
 use bitcask::KeyCounts;
 use resp::Writer;
 
+use crate::base::REDIS_VERSION;
 use crate::base::failure::Outcome;
 use crate::call::Call;
 use crate::connection::clients::ClientInfo;
@@ -139,7 +140,7 @@ fn code_sizes(call: &Call<'_>, shared: &Shared) -> (CatalogSize, CacheSize) {
 
 fn write_server(facts: &Facts, call: &Call<'_>, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     let id = cx.status().settings().cluster_id.unwrap_or(facts.id);
-    fields.add("redis_version", call.cx.redis_version());
+    fields.add("redis_version", REDIS_VERSION);
     fields.add("ringcask_version", env!("CARGO_PKG_VERSION"));
     fields.add("ringcask_id", format_args!("{id:032x}"));
     fields.add("redis_mode", cx.shared().mode(call.cx.numbering));

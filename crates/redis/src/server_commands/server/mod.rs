@@ -80,7 +80,7 @@ fn lastsave(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
 
 fn info_of_port(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     if cx.session.is_sentinel {
-        return super::sentinel::info(call, cx, out);
+        return super::sentinel::info(cx, out);
     }
     info(call, &cx.inquiry(), out)
 }

@@ -170,16 +170,14 @@ impl Part {
         json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(|| {
             let why = answer.split_once(' ').map_or(answer.as_str(), |(_, why)| why);
             let why: String = why.chars().filter(|c| !c.is_control()).take(5000).collect();
-            self.explain_refusal(step, &why)
+            self.explain_refusal(&why)
         })
     }
 
-    fn explain_refusal(&self, step: &str, why: &str) -> String {
+    fn explain_refusal(&self, why: &str) -> String {
         let server = self.link.address();
         if self.first_step != PULL || !is_outside_cut(why) {
             format!("{server} refused: {why}")
-        } else if step == PULL {
-            format!("{server} is too old: this needs servers of version 0.1.12 or later")
         } else {
             format!("{server} has restarted or lost its connection meanwhile")
         }

@@ -6,7 +6,7 @@
 //!                       ▲─ a longer pause ─┘
 //! ```
 //!
-//! At a low format level, and if no try succeeds, the servers make a [`cut`] instead (R49). A cut is
+//! For folders below format level 9, and if no try succeeds, the servers make a [`cut`] instead (R49). A cut is
 //! of one moment only if a single copy has all slots.
 
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use std::{iter, thread};
 
 use client::{Client, Error};
-use cluster::history::{MomentId, PAUSE_MAX, PAUSE_USUAL, Refusal, Reply, Request, Take};
+use cluster::history::{MomentId, PAUSE_MAX, PAUSE_USUAL, Reply, Request, Take};
 use cluster::{Feature, Level};
 use terminal::advice::explain;
 
@@ -99,18 +99,14 @@ pub(super) fn seal(client: &mut Client, purpose: Purpose<'_>) -> Result<Sealed, 
 /// # Errors
 /// Why some slot is in no copy.
 pub(super) fn hold(client: &mut Client) -> Result<Held, String> {
-    let Sealed { mut parts, infos, mut problems, no_moment } = seal(client, Purpose::Pull)?;
+    let Sealed { mut parts, mut problems, no_moment, .. } = seal(client, Purpose::Pull)?;
     let times = at_once(&mut parts, |part| part.ask("hold").map(End));
     problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
     let flaw = Flaw::of(parts.iter().flat_map(|part| &part.slots), no_moment);
-    let holders = parts.into_iter().zip(times).zip(infos).filter_map(|((part, time), info)| {
-        Some(Holder {
-            part,
-            cut_at: time?,
-            is_new: server_info::is_at_least(&info, [0, 1, 14]),
-            knows_applications: server_info::is_at_least(&info, [0, 1, 15]),
-        })
-    });
+    let holders = parts
+        .into_iter()
+        .zip(times)
+        .filter_map(|(part, time)| Some(Holder { part, cut_at: time? }));
     Ok(Held { holders: holders.collect(), problems, flaw })
 }
 
@@ -136,7 +132,10 @@ impl Sealing<'_> {
                 continue;
             }
             // A step has minutes, which a server that hangs would take.
-            match Client::new(vec![server.clone()], client.config().clone()).info() {
+            match server_info::fetch(&mut Client::new(
+                vec![server.clone()],
+                client.config().clone(),
+            )) {
                 Ok(info) => {
                     parts.push(Part::new(
                         &server,
@@ -146,7 +145,7 @@ impl Sealing<'_> {
                     ));
                     self.servers.infos.push(info);
                 }
-                Err(error) => self.servers.problems.push(explain(&error)),
+                Err(why) => self.servers.problems.push(why),
             }
         }
         cut::begin(&mut parts);
@@ -165,12 +164,8 @@ impl Sealing<'_> {
 
     /// Takes moments until the servers have sealed all slots of one.
     fn seal_at_moment(&mut self, client: &mut Client) -> Result<(), NoMoment> {
-        let low_level = |feature| NoMoment::LowLevel(Level::needed_for(feature));
         if self.purpose != Purpose::Pull && !self.servers.has_copies_at_moments() {
-            return Err(low_level(Feature::CopiesAtMoments));
-        }
-        if !self.servers.infos.iter().all(|info| server_info::is_at_least(info, [0, 1, 15])) {
-            return Err(low_level(Feature::History));
+            return Err(NoMoment::LowLevel(Level::needed_for(Feature::CopiesAtMoments)));
         }
         for (try_index, pause) in pauses().enumerate() {
             let step = self.moment_step();
@@ -179,7 +174,6 @@ impl Sealing<'_> {
             let mut takers: Vec<_> = parts.iter_mut().filter(|it| it.slots.is_ok()).collect();
             let Some(index) = try_index.checked_rem(takers.len()) else { break };
             match takers.swap_remove(index).ask_history(&take(pause)) {
-                Some(Reply::Refused(Refusal::LowLevel)) => return Err(low_level(Feature::History)),
                 Some(Reply::Moment(moment)) if moment.is_exact() => {
                     let step = format!("{step} {}", Reply::Moment(moment).to_line());
                     at_once(parts, |it| it.ask(&step).map(|slots| it.slots = Ok(slots)));

@@ -11,7 +11,6 @@ use std::time::Duration;
 use client::{Client, Config, Limits};
 use indicatif::ProgressBar;
 
-use crate::connections::redis_connection::RedisConnection;
 use crate::connections::server_info;
 use crate::formats::backup_contents::Contents;
 use crate::formats::backup_file::{BackupWriter, Rows, parse_piece};
@@ -103,7 +102,7 @@ impl PulledCopy {
         let contents = read_contents(&mut holders, &shares, extent)?;
         let mut libraries = Vec::new();
         if prefix.is_empty() && !matches!(extent, Extent::Application(_)) {
-            libraries = read_libraries(&mut holders, &shares, config)
+            libraries = read_libraries(&mut holders, &shares)
                 .map_err(|why| format!("cannot read the libraries of functions: {why}"))?;
         }
         let mut copy = Self {
@@ -138,9 +137,7 @@ impl PulledCopy {
                 continue;
             }
             self.cut_at = End(self.cut_at.0.max(holder.cut_at.0));
-            if holder.knows_applications {
-                holder.part.demand::<()>(&format!("databases {}", self.contents.mask()))?;
-            }
+            holder.part.demand::<()>(&format!("databases {}", self.contents.mask()))?;
             self.key_count += holder.part.demand::<u64>(&format!("choose {}", bits_of(&slots)))?;
             let share = Share::start(holder, limits, self.prefix.clone());
             self.unread.push_back(share.map_err(|error| error.to_string())?);
@@ -216,7 +213,7 @@ impl PulledCopy {
 fn hold(client: &mut Client) -> Result<Held, String> {
     let sign = progress::bar(progress::WAIT, "the servers are choosing a moment", None);
     sign.enable_steady_tick(Duration::from_millis(100));
-    server_info::adopt_limits(client).map_err(|error| explain(&error))?;
+    server_info::adopt_limits(client)?;
     moment::hold(client)
 }
 
@@ -226,31 +223,17 @@ fn read_contents(
     shares: &[Slots],
     extent: Extent<'_>,
 ) -> Result<Contents, String> {
-    // While a cluster has an older server, its format level allows no application.
-    let may_have_any = holders.iter().all(|holder| holder.knows_applications);
     let only = match extent {
-        Extent::Everything if may_have_any => None,
-        Extent::Application(name) if may_have_any => Some(name),
-        Extent::Application(_) => {
-            return Err("applications need Ringcask 0.1.15 or later on all servers".to_owned());
-        }
-        Extent::Everything | Extent::Plain => return Ok(Contents::default()),
+        Extent::Everything => None,
+        Extent::Application(name) => Some(name),
+        Extent::Plain => return Ok(Contents::default()),
     };
     let mut parts: Vec<_> = holders.iter_mut().map(|holder| &mut holder.part).zip(shares).collect();
     saved_applications::of_cut(&mut parts, only)
 }
 
-/// Reads the plain clients' libraries of functions. Servers before version 0.1.15 tell only the
-/// present ones.
-fn read_libraries(
-    holders: &mut [Holder],
-    shares: &[Slots],
-    config: &Config,
-) -> Result<Vec<Vec<u8>>, String> {
-    if let Some(old) = holders.iter().find(|holder| !holder.knows_applications) {
-        let connection = RedisConnection::to(old.part.address(), config);
-        return connection.and_then(|mut it| it.libraries()).map_err(|error| error.to_string());
-    }
+/// Reads the plain clients' libraries of functions.
+fn read_libraries(holders: &mut [Holder], shares: &[Slots]) -> Result<Vec<Vec<u8>>, String> {
     let mut parts: Vec<_> = holders.iter_mut().map(|holder| &mut holder.part).zip(shares).collect();
     saved_applications::plain_libraries(&mut parts)
 }

@@ -1,4 +1,4 @@
-//! Turns a server's answers to `cut values`, `cut keys` and `cut read` into entries and pieces. It has no I/O.
+//! Turns a server's answers to `cut values` and `cut read` into entries and pieces. It has no I/O.
 //!
 //! Many collections are asked for at once, so that small ones do not cost a round trip each.
 
@@ -29,15 +29,15 @@ pub(crate) enum Next {
     Found(Found),
     /// Send this with `cut read`, and give the answer to [`PulledKeys::take_replies`].
     Read(Vec<u8>),
-    /// Send `cut values` or `cut keys`, and give the answer to [`PulledKeys::take_keys`].
+    /// Send `cut values`, and give the answer to [`PulledKeys::take_keys`].
     Keys,
 }
 
-/// The keys of one answer to `cut keys`.
+/// The keys of one answer to `cut values`.
 pub(crate) struct PulledKeys {
     /// The longest request that fits into a line.
     request_len_max: usize,
-    /// The keys that have come whole: encoded, or as strings from a server before 0.1.14.
+    /// The keys that have come whole, each as the body of its only piece.
     pub(super) bodies: Bodies,
     whole: VecDeque<Piece>,
     collections: VecDeque<Collection>,
@@ -132,7 +132,7 @@ impl PulledKeys {
         Ok(())
     }
 
-    /// Takes an answer to `cut keys`, and keeps the encoded keys and those that begin with `prefix`.
+    /// Takes an answer to `cut values`, and keeps the encoded keys and those that begin with `prefix`.
     pub(crate) fn take_keys(&mut self, mut answer: &[u8], prefix: &[u8]) -> Result<(), String> {
         use Reply::{Array, Bulk, Integer, Simple};
         while !answer.is_empty() {

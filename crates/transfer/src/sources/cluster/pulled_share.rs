@@ -25,10 +25,6 @@ pub const SERVER_LOST: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 pub(super) struct Holder {
     pub(super) part: Part,
     pub(super) cut_at: End,
-    /// Whether it has version 0.1.14 or later, which encodes strings and small collections.
-    pub(super) is_new: bool,
-    /// Whether it has version 0.1.15 or later, and so the steps `system` and `databases`.
-    pub(super) knows_applications: bool,
 }
 
 /// What comes from a server.
@@ -75,7 +71,6 @@ struct ShareReader {
 
 impl ShareReader {
     fn read(&mut self) -> Result<(), String> {
-        let keys_step = if self.holder.is_new { "values" } else { "keys" };
         let mut found = VecDeque::new();
         loop {
             match self.keys.next()? {
@@ -87,7 +82,7 @@ impl ShareReader {
                 }
                 Next::Keys => {
                     self.deliver(mem::take(&mut found))?;
-                    let answer = self.fetch(keys_step)?;
+                    let answer = self.fetch("values")?;
                     if answer.is_empty() {
                         return Ok(());
                     }

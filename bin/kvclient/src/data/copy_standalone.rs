@@ -1,0 +1,33 @@
+//! `backup --cluster` of a standalone server. Its one copy has all slots, so it needs no cut.
+
+use client::Client;
+use transfer::connections::server_info;
+use transfer::formats::backup_manifest::{self, ServerCopy};
+use transfer::sources::cluster::linked_copies::{name_of, path_in};
+
+use super::copy_cluster::refused;
+use super::copy_server::BACKUP_TIMEOUT;
+use crate::answer::Answer;
+
+/// Has the server copy its data to a folder in `folder` on its machine. `info` is the server's.
+pub(super) fn copy(
+    client: &mut Client,
+    folder: &str,
+    info: &[(String, String)],
+) -> Result<ServerCopy, Answer> {
+    let server =
+        client.keyrange_read()?.first().map(|range| range.server.to_string()).unwrap_or_default();
+    let path = path_in(folder, &server);
+    let backup = client
+        .backup(path.as_bytes(), BACKUP_TIMEOUT)
+        .into_result()
+        .map_err(|error| refused(error.to_string()))?;
+    Ok(ServerCopy {
+        name: name_of(&server),
+        server,
+        path,
+        bytes: backup.len,
+        keys: server_info::figure(info, "keys").unwrap_or_default(),
+        slots: backup_manifest::runs(&backup_manifest::all_slots()),
+    })
+}

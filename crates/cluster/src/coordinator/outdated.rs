@@ -1,0 +1,58 @@
+//! Keeps a cluster of an older release waiting until its format level is raised (R155).
+//!
+//! This version has no code for the levels below [`Level::OLDEST`]. It needs
+//! none: no raise has ever migrated data, and a restarted server has no role before it registers.
+//! So the ECS answers no registration, and makes no decision of its own, until all servers and nodes
+//! have called with the new programs. The cluster then resumes as after a power cut.
+//!
+//! An operator can end the wait for a lost server with `leave`, and a hold with `raise-level`.
+
+use super::coordinator_machine::{Coordinator, PendingReply};
+use super::event::{Action, Answer, Command, ConnectionId, Event};
+use crate::map::level::Level;
+use crate::message::ToEcs;
+use crate::types::{ServerId, Time};
+
+impl Coordinator {
+    /// Returns whether a server of an outdated cluster runs an older program. Such a server may
+    /// still have its roles, so this ECS must not take the cluster over.
+    #[must_use]
+    pub fn is_old_program(&self, connection: ConnectionId, server: ServerId) -> bool {
+        self.map.is_outdated()
+            && self.map.servers().any(|(id, _)| id == server)
+            && self.peers.level_of(connection) < Level::OWN
+    }
+
+    /// Handles an event while the map [is outdated](crate::Map::is_outdated).
+    pub(super) fn step_outdated(&mut self, now: Time, event: Event, actions: &mut Vec<Action>) {
+        let due = match event {
+            Event::Received(connection, ToEcs::Register { server, version, .. })
+                if !mutant!("a registration answered below the oldest level") =>
+            {
+                // The server repeats its registration until it is answered.
+                if version <= self.map.version() && self.peers.may_speak(connection, server) {
+                    self.note_contact((connection, server), version, now, actions);
+                }
+                None
+            }
+            Event::Connected(_)
+            | Event::Level(..)
+            | Event::Zone(..)
+            | Event::Names(..)
+            | Event::Closed(_)
+            | Event::Received(_, ToEcs::Register { .. })
+            | Event::Command(
+                _,
+                Command::Leave(_) | Command::LeaveWithLoss(_) | Command::RaiseLevel,
+            ) => self.handle(now, event, actions),
+            Event::Command(ticket, _) | Event::Spread(ticket, _) | Event::Recover(ticket, ..) => {
+                Some(PendingReply::Command(ticket, Answer::NotNow))
+            }
+            Event::Tick | Event::Received(..) | Event::Room(_) | Event::Space(..) => None,
+        };
+        self.raise_level(now, actions);
+        // No server could serve so far, so all failure timeouts begin with the raise.
+        self.started_at = Some(now);
+        self.send_reply(due, actions);
+    }
+}
