@@ -92,6 +92,7 @@ pub const MUTANTS: &[(&str, &str)] = &[
     ("reads of one key tried at two places", "R30"),
     ("a pipeline called repeatable after a write", "R31"),
     ("a joiner's zone ignored", "R59"),
+    ("a registration answered below the oldest level", "R155"),
     ("data moved for zones without a command", "R59"),
     ("request table not moved", "R24"),
     ("tombstone floor ignored", "R5"),
@@ -167,7 +168,6 @@ pub const TRANSACTION_MUTANTS: &[(&str, &str)] = &[
     ("a reply that is not recorded", "R47"),
     ("a repeated request committed again", "R47"),
     ("a repetition with another home", "R47"),
-    ("large steps below their level", "R48"),
     ("a guess that is not validated", "R60"),
     ("a guess validated by its bytes", "R60"),
     ("a third run that guesses", "R60"),
@@ -183,7 +183,6 @@ pub const TRANSACTION_MUTANTS: &[(&str, &str)] = &[
 /// Every defect of collections that can be planted, with the rule that it breaks. Some stand in
 /// `bitcask`, `redis` and `node`, and a few in the simulator's host of the sweep.
 pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
-    ("collections below their format level", "R48"),
     ("a string that begins like a head", "R51"),
     ("a client writes a page", "R51"),
     ("pages left in another slot", "R51"),
@@ -222,7 +221,6 @@ pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
     ("a stream's end taken anew by each try", "R57"),
     ("a push taken for a drain", "R65"),
     ("a drain ignores the disks of replicas", "R65"),
-    ("a drain below its format level", "R65"),
     ("a drain refused at once", "R65"),
     ("drains take the whole reserve", "R65"),
     ("long files on a full disk", "R65"),
@@ -391,13 +389,6 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
 /// Every defect of the scrub's schedule that can be planted. The unit tests of `node` find them.
 const SCRUB_MUTANTS: &[(&str, &str)] =
     &[("a scrub timed from the last start", "R82"), ("a scrub forgets what it has read", "R82")];
-
-/// Every defect of new copies below format level 6. The tests of one state machine find them.
-const RENEWAL_MUTANTS: &[(&str, &str)] = &[
-    ("a copy renewed although another is damaged", "R4"),
-    ("a copy renewed while another is missing", "R4"),
-    ("a copy with unnamed damage continued", "R4"),
-];
 
 /// The defects of pinned databases. `--pinned` finds most; tests of one state machine find the others.
 #[doc(hidden)]
@@ -598,7 +589,6 @@ impl Planted {
             FORM_MUTANTS,
             APPLICATION_MUTANTS,
             SCRUB_MUTANTS,
-            RENEWAL_MUTANTS,
             GROUP_MUTANTS,
             LOST_FOLDER_MUTANTS,
             GROUP_COMMIT_MUTANTS,

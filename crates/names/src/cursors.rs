@@ -118,7 +118,7 @@ mod tests {
     fn the_short_form_has_14_digits_at_most_and_no_long_cursor_is_taken_for_one_r152() {
         let last = at_scan_hash((1 << CURSOR_BITS) - 1, ScanHash(u32::MAX));
         let names = (0..10_000).map(|number| format!("key{number}").into_bytes());
-        let hashed = names.clone().map(|name| ScanOrder::FULL_RING.cursor_of(&name));
+        let hashed = names.map(|name| ScanOrder::FULL_RING.cursor_of(&name));
         let starts = (0..4096).map(|slot| slot * (INNER_MASK + 1));
         for cursor in hashed.chain(starts).chain([last]) {
             assert!(to_short(cursor) < 10_u64.pow(14));
@@ -127,24 +127,17 @@ mod tests {
         // No key lies between the start of a slot and its first hash, so they have one short form.
         let start = INNER_MASK + 1;
         assert_eq!(to_long(to_short(at_scan_hash(start, ScanHash(0)))), start);
-        for cursor in names.map(|name| ring_cursor_of(&name)).chain([u64::MAX]) {
-            assert_eq!(to_long(cursor), cursor);
-        }
+        assert_eq!(to_long(u64::MAX), u64::MAX);
     }
 
     #[test]
-    fn a_cursor_of_the_other_order_begins_its_slot_again_r108() {
-        for slot_bits in [4, 12] {
-            let [ring, hashed] =
-                [false, true].map(|is_by_hash| ScanOrder { is_by_hash, slot_bits });
+    fn a_number_without_a_scan_hash_begins_its_slot_again_r108() {
+        for order in [4, 12].map(|slot_bits| ScanOrder { slot_bits }) {
             for number in 0..1000_u32 {
-                let name = number.to_le_bytes();
-                let start = ring.slot_start(ring.cursor_of(&name));
-                for (own, other) in [(ring, hashed), (hashed, ring)] {
-                    let cursor = own.cursor_of(&name);
-                    assert_eq!((own.adopt(cursor), other.adopt(cursor)), (cursor, start));
-                    assert_eq!(own.adopt(own.after(cursor)), own.after(cursor));
-                }
+                let cursor = order.cursor_of(&number.to_le_bytes());
+                assert_eq!(order.adopt(cursor), cursor);
+                assert_eq!(order.adopt(cursor + 1), order.slot_start(cursor));
+                assert_eq!(order.adopt(order.after(cursor)), order.after(cursor));
             }
         }
     }

@@ -68,6 +68,8 @@ pub enum Kind {
     Leave,
     /// The operator levels the shares.
     Rebalance,
+    /// The operator ends the hold of the format level.
+    RaiseLevel,
     /// A server never comes back.
     Lose,
     /// A disk answers no sync for a while, though the process goes on (R16).
@@ -297,7 +299,7 @@ impl Plan {
                 has_close_deadlines: seed % 10 == 4,
                 has_lists: seed % 5 == 1,
                 has_reserves: seed % 10 == 1,
-                ..Self::new(seed).with_zones()
+                ..Self::new(seed).with_zones().with_held_level()
             },
         }
     }
@@ -306,7 +308,11 @@ impl Plan {
     /// every tenth plan all do.
     pub fn with_group(seed: u64) -> Self {
         let is_only_victim = seed.is_multiple_of(10);
-        let plan = if is_only_victim { Self::calm(seed) } else { Self::new(seed).with_zones() };
+        let plan = if is_only_victim {
+            Self::calm(seed)
+        } else {
+            Self::new(seed).with_zones().with_held_level()
+        };
         let mut rng = plan.rng(31);
         let group = GroupPlan {
             size: [1, 3, 3, 3, 3, 5, 5][rng.usize(0..7)],
@@ -376,6 +382,17 @@ impl Plan {
             ..plan
         }
         .with_zones()
+    }
+
+    /// Lets a quarter of the plans begin at the format level of the last release. The operator
+    /// raises it among the faults (R48).
+    fn with_held_level(mut self) -> Self {
+        if self.rng(48).u8(0..4) == 0 {
+            self.settings.level_max = Some(cluster::Level::OLDEST);
+            let weight = self.kinds.iter().map(|(_, weight)| weight).sum::<u32>() / 4 + 1;
+            self.kinds.push((Kind::RaiseLevel, weight));
+        }
+        self
     }
 
     /// Gives zones to half of the plans.

@@ -2,7 +2,8 @@
 
 use cluster::coordinator::{Status, WholeMap};
 use cluster::lines::{
-    Opening, Secret, Welcome, read_from_ecs, read_welcome, write_opening, write_to_ecs,
+    Announcement, GroupOpening, Secret, Welcome, read_from_ecs, read_welcome, write_level,
+    write_to_ecs,
 };
 use cluster::{Change, Delta, FromEcs, Incarnation, Map, Number, ServerId, ToEcs};
 
@@ -174,10 +175,14 @@ pub(crate) fn open(ecs: &Ecs, name: u128, secret: Option<&str>) -> (Line, Welcom
     let mut line = ecs.connect();
     let secret = secret.map(|secret| Secret::new(secret.as_bytes()).unwrap());
     let mut opening = Vec::new();
-    write_opening(&mut opening, &Opening::Server { from: ServerId(name), secret });
+    GroupOpening::Follow { from: ServerId(name), secret }.write(&mut opening);
     line.write(&opening);
     let answer = line.line();
     let welcome = read_welcome(answer.as_bytes()).unwrap_or_else(|e| panic!("{e}: {answer}"));
+    while !Announcement::read(line.line().as_bytes()).expect("an announcement").is_leader {}
+    let mut level = Vec::new();
+    write_level(&mut level, cluster::Level::OWN);
+    line.write(&level);
     (line, welcome)
 }
 

@@ -17,7 +17,7 @@ use transfer::sources::cluster::flaw::Flaw;
 use transfer::sources::cluster::linked_copies::LinkedCopies;
 
 /// How long a server may take for the request `backup`. A standalone one reads all its files.
-pub(super) const BACKUP_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Has the server that the client talks to copy its data to `folder` on its machine.
 pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
@@ -61,10 +61,15 @@ fn finish(mut copies: LinkedCopies, folder: &str) -> Result<Answer, Answer> {
     Ok(Answer::done(format!("copied to {folder} on the server's machine: all slots, {len}")))
 }
 
-/// Sends the request `backup`, and returns what was copied, in words.
-fn copy_alone(client: &mut Client, folder: &str) -> Result<String, Answer> {
+/// Sends the request `backup`.
+pub(super) fn backup(client: &mut Client, folder: &str) -> Result<client::Backup, Answer> {
     let advice = "`kvclient verify` on the server's machine shows whether it is complete";
-    let backup = done(client.backup(folder.as_bytes(), BACKUP_TIMEOUT), advice)?;
+    done(client.backup(folder.as_bytes(), BACKUP_TIMEOUT), advice)
+}
+
+/// Has the server copy its data by itself, and returns what was copied, in words.
+fn copy_alone(client: &mut Client, folder: &str) -> Result<String, Answer> {
+    let backup = backup(client, folder)?;
     let files = show::count(backup.file_count, "file");
     Ok(format!("copied to {folder} on the server's machine: {files}, {}", HumanBytes(backup.len)))
 }

@@ -5,8 +5,7 @@ use transfer::connections::server_info;
 use transfer::formats::backup_manifest::{self, ServerCopy};
 use transfer::sources::cluster::linked_copies::{name_of, path_in};
 
-use super::copy_cluster::refused;
-use super::copy_server::BACKUP_TIMEOUT;
+use super::copy_server::backup;
 use crate::answer::Answer;
 
 /// Has the server copy its data to a folder in `folder` on its machine. `info` is the server's.
@@ -18,10 +17,7 @@ pub(super) fn copy(
     let server =
         client.keyrange_read()?.first().map(|range| range.server.to_string()).unwrap_or_default();
     let path = path_in(folder, &server);
-    let backup = client
-        .backup(path.as_bytes(), BACKUP_TIMEOUT)
-        .into_result()
-        .map_err(|error| refused(error.to_string()))?;
+    let backup = backup(client, &path)?;
     Ok(ServerCopy {
         name: name_of(&server),
         server,

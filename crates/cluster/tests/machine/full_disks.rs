@@ -43,7 +43,6 @@ impl Compute for Change {
 /// Returns a primary with the key `k`, and the link of its replica.
 fn primary() -> (Host, Link) {
     let (mut host, link) = unleased();
-    host.raise_level();
     host.echo(link);
     host.ask("k", put(&[0; VALUE_LEN]));
     host.ack(host.out(B));

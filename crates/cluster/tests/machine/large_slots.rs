@@ -34,7 +34,6 @@ fn state(records: Vec<Record>) -> SlotMessage {
 fn an_atomic_batch_counts_as_one_pending_write_r55() {
     let config = Config { pending_count_max: 3, ..Config::default() };
     let mut host = Host::with(config, Standing::Serving, vec![(slot(0), held(1, ME, &[B], None))]);
-    host.raise_level();
     host.connect_all();
     let link = host.out(B);
     host.tell(link, 1, state(Vec::new()));

@@ -96,7 +96,6 @@ fn slots_that_go_to_another_primary_are_asked_for_in_one_request_r23() {
 /// Returns a learner in the middle of its first copy.
 fn copying() -> Host {
     let mut host = Host::new(vec![(slot(0), held(2, B, &[], Some(ME)))]);
-    host.raise_level();
     let link = host.greet(B);
     let open = SlotMessage::Open { commit: Epoch(2).lsn(0), is_learner: true, above: Lsn(0) };
     host.tell(link, 2, open);

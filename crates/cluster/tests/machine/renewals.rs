@@ -150,7 +150,6 @@ fn a_full_server_and_one_that_can_repair_records_keep_their_copies() {
     assert_eq!((resignations(&host), decision(&host)), (vec![], Some(Renewal::Full)));
 
     let mut host = scrubbed(&[ME, C]);
-    host.raise_level();
     report(&mut host, &[B, C]);
     assert_eq!(resignations(&host), []);
 }

@@ -24,7 +24,6 @@ fn commit(upto: Lsn) -> SlotMessage {
 /// Returns a replica of `B` that has two committed records, and the link on which they came.
 pub fn replica(listed: Slot) -> (Host, Link) {
     let mut host = Host::new(vec![(slot(0), listed)]);
-    host.raise_level();
     let link = host.greet(B);
     for record in [record(1, 1, "a", 9), record(1, 2, "b", 9)] {
         host.tell(link, 1, SlotMessage::Prepare { commit: None, record });

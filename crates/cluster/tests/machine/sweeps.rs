@@ -22,7 +22,6 @@ fn head(id: PagesId, expires_at_ms: Option<u64>) -> Ask {
 /// Returns a primary with the collection `k`, whose replica acknowledges only when it is told to.
 fn primary() -> Host {
     let (mut host, link) = crate::reads::unleased();
-    host.raise_level();
     host.echo(link);
     host.send(slot(0), &ID.anchor(), put(b"k"));
     host.send(slot(0), &ID.page(1), put(b"page"));

@@ -118,7 +118,6 @@ fn retried_lock() -> Ask {
 #[test]
 fn a_third_try_learns_that_the_second_has_changed_nothing_r24() {
     let mut host = primary();
-    host.raise_level();
     for ask in [put(b"7"), retried_lock(), retried_lock()] {
         assert_eq!(host.ask("n", ask), None, "a failover may undo the fence");
     }

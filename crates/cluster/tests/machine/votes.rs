@@ -19,14 +19,12 @@ const NO: Option<Answer> = Some(Answer::No);
 /// Returns the only member of slot 0.
 pub fn alone() -> Host {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[], None))]);
-    host.raise_level();
     host
 }
 
 /// Returns a primary with leases, whose replica acknowledges only when it is told to.
 pub fn replicated() -> Host {
     let (mut host, link) = unleased();
-    host.raise_level();
     host.echo(link);
     host
 }
@@ -436,7 +434,6 @@ fn a_put_does_not_overtake_a_script_that_was_sent_away_in_a_slow_step_r46() {
         let config = Config { is_durable_when_written, ..Config::default() };
         let mut host =
             Host::with(config, Standing::Serving, vec![(slot(0), held(1, ME, &[], None))]);
-        host.raise_level();
         let update = Update(Arc::new(Script(true, false)));
         let reply = host.ask("k", Ask::Update { update, request: Some((7, 128)) });
         assert_eq!(reply, Some(Reply::Refused(Refusal::NeedsLocks)));

@@ -150,7 +150,6 @@ fn the_copy_of_a_large_slot_fills_its_window_and_tells_the_ecs_of_its_progress_r
         let config = Config { move_rate: 50 * 4 * CHUNK_LEN as u64, ..Config::default() };
         let mut host =
             Host::with(config, Standing::Serving, vec![(slot(0), held(1, ME, &[], Some(B)))]);
-        host.raise_level();
         host.storage.lens = [(slot(0), slot_len)].into();
         host.wait(Duration::from_millis(20));
         host.connect_all();

@@ -52,9 +52,11 @@ pub(crate) fn assert_needs(defect: &'static str, ends_well: impl Fn() -> bool) {
     assert!(!ends_well(), "{defect}");
 }
 
-fn without_level(message: &Message) -> Message {
-    let level = format!(r#"}},"level":{}}}"#, Level::OWN.0);
-    Message::from_line(message.to_line().replace(&level, "}}").as_bytes()).unwrap()
+/// Returns a message as a node of the last release sends it.
+fn of_last_release(message: &Message) -> Message {
+    let [own, old] =
+        [Level::OWN, Level::OLDEST].map(|level| format!(r#"}},"level":{}}}"#, level.0));
+    Message::from_line(message.to_line().replace(&own, &old).as_bytes()).unwrap()
 }
 
 impl Bench {
@@ -143,16 +145,16 @@ impl Bench {
         self.answers[&ticket]
     }
 
-    pub(crate) fn connect(&mut self, at: usize, is_legacy: bool) -> ConnectionId {
+    pub(crate) fn connect(&mut self, at: usize) -> ConnectionId {
         self.count += 1;
         let connection = ConnectionId(self.count);
-        self.step(at, Event::Connected { connection, is_legacy });
+        self.step(at, Event::Connected(connection));
         connection
     }
 
     /// A new process of a server registers at a machine.
     pub(crate) fn register(&mut self, at: usize, server: u128) {
-        let connection = self.connect(at, false);
+        let connection = self.connect(at);
         self.step(at, Event::Coordinator(coordinator::Event::Level(connection, Level::OWN)));
         let message = ToEcs::Register {
             server: ServerId(server),
@@ -178,7 +180,7 @@ impl Bench {
                     let to = to.strip_prefix('n').and_then(|number| number.parse().ok());
                     let to = to.filter(|to| !self.cut.contains(to) && !self.cut.contains(&at));
                     let message = match self.old.contains(&at) {
-                        true => without_level(&message),
+                        true => of_last_release(&message),
                         false => *message,
                     };
                     self.messages.extend(to.map(|to| (to, message)));

@@ -51,7 +51,7 @@ fn stored_clusters(bench: &Bench) -> BTreeSet<u128> {
 /// Connects a server to each machine, and returns the clusters that welcome it.
 fn welcoming_clusters(bench: &mut Bench) -> BTreeSet<u128> {
     for at in 0..bench.machines.len() {
-        let connection = bench.connect(at, false);
+        let connection = bench.connect(at);
         bench.step(at, Event::Closed(connection));
     }
     let welcomes = bench.to_servers.drain(..).filter_map(|action| match action {

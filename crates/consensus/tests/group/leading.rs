@@ -65,7 +65,7 @@ fn a_new_leader_gives_servers_time_to_find_it_r33() {
 fn a_leadership_ends_with_the_connections_of_its_servers_r35() {
     assert_needs("connections outlive a leadership", || {
         let mut bench = Bench::of(3);
-        let connection = bench.connect(0, false);
+        let connection = bench.connect(0);
         bench.cut.insert(0);
         bench.wait(SECOND);
         bench

@@ -166,7 +166,8 @@ fn a_flag_that_contradicts_the_cluster_is_refused_and_another_difference_is_name
 
 #[test]
 fn an_old_node_holds_the_format_level_back_and_may_not_join_once_it_is_raised_r48() {
-    let has_level = |bench: &Bench, at| bench.node(at).state().unwrap().map.has_transactions();
+    let has_level =
+        |bench: &Bench, at| bench.node(at).state().unwrap().map.level() == cluster::Level::OWN;
     let mut bench = Bench::of(3);
     bench.old.extend([2, 3]);
     bench.wait(SECOND);

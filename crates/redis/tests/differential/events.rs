@@ -133,7 +133,7 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
 
 #[test]
 fn random_commands_have_the_events_of_redis() {
-    let Some(mut reference) = Reference::start_newer() else { return };
+    let Some(mut reference) = Reference::start() else { return };
     let mut all = Vec::new();
     let mut event_count = 0;
     for templates in [Templates::load(), Templates::load_newer()] {

@@ -13,7 +13,7 @@ fn add(side: &mut dyn Side, numbers: std::ops::Range<usize>) -> [Value; 3] {
 
 #[test]
 fn an_imported_value_counts_on_with_the_bytes_of_redis() {
-    let Some(mut reference) = Reference::start_newer() else { return };
+    let Some(mut reference) = Reference::start() else { return };
     let redis = &mut reference.remote;
     let mut local = Local::new(1024);
     let mut lens = Vec::new();

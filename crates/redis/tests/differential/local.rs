@@ -10,7 +10,7 @@ use hashring::SlotId;
 use names::{Cut, PagesId};
 use records::{Announcement, Classes, Entry, Look, NewState, Records, Refusal};
 use redis::run::RunSettings;
-use redis::{CallContext, Current, Failure, Request};
+use redis::{CallContext, Failure, PresentValue, Request};
 use resp::{Protocol, Writer};
 
 use super::compare::Side;
@@ -70,13 +70,13 @@ impl Local {
         }
     }
 
-    fn current(&self, name: &[u8]) -> Option<Current<'_>> {
+    fn current(&self, name: &[u8]) -> Option<PresentValue<'_>> {
         let (value, expires_at_ms) = self.records.get(name)?;
         let is_live = expires_at_ms.is_none_or(|at_ms| at_ms > self.cx.now_ms);
-        is_live.then_some(Current { value, expires_at_ms: *expires_at_ms })
+        is_live.then_some(PresentValue { value, expires_at_ms: *expires_at_ms })
     }
 
-    fn live_keys(&self) -> impl Iterator<Item = (&[u8], Current<'_>)> {
+    fn live_keys(&self) -> impl Iterator<Item = (&[u8], PresentValue<'_>)> {
         let keys = self.records.keys().filter(|name| !names::is_page(name));
         keys.filter_map(|name| Some((&name[..], self.current(name)?)))
     }
@@ -89,7 +89,7 @@ impl Local {
         if let Some(id) = ids.find(|id| !self.records.contains_key(&id.anchor())) {
             return Err(format!("the pages of {id:?} have no anchor"));
         }
-        for (name, Current { value, .. }) in self.live_keys() {
+        for (name, PresentValue { value, .. }) in self.live_keys() {
             let Some(id) = PagesId::in_head(value) else { continue };
             let head = &mut &value[PREFIX.len() + 1 + size_of::<PagesId>()..];
             let ([_, page_count], mut reached) = ([number(head), number(head)], Vec::new());
@@ -217,7 +217,7 @@ impl Records for Local {
             costs.fetched.extend(costs.announced.iter().skip_while(|it| *it != key).cloned());
         }
         self.costs.touched_len += self.records.get(key).map_or(0, |(value, _)| value.len());
-        look(self.current(key).map(|Current { value, expires_at_ms }| records::Current {
+        look(self.current(key).map(|PresentValue { value, expires_at_ms }| records::Current {
             value,
             expires_at_ms,
             version: Lsn(1),

@@ -3,7 +3,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `templates`, `templates/*.txt` | draws commands; describes the format |
-//! | `templates/7.4/*.txt` | the commands that are compared with Redis 7.4 instead of 7.0 |
+//! | `templates/7.4/*.txt` | the commands that Redis has since 7.2 or 7.4 |
 //! | `templates/valkey9/*.txt`, `templates/redis8/*.txt` | those that are compared with Valkey 9, and with Redis 8 |
 //! | `compare` | runs a sequence on two sides; lists the intended differences |
 //! | `remote` | a side behind a socket; starts `redis-server` |
@@ -41,18 +41,11 @@ use harness::Setup;
 use harness::addresses::{Address, KINDS};
 use harness::resp::Resp;
 use local::Local;
-use remote::{Reference, SameDigits};
+use remote::Reference;
 use templates::Templates;
 
 const SEED_COUNT: u64 = 48;
 const NEWER_SEED_COUNT: u64 = 12;
-
-/// Whose replies a reference has. Those of Redis 7.0 hold below format level 6.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Replies {
-    OfRedis70,
-    Newer,
-}
 
 fn seeds(default_count: u64) -> Range<u64> {
     let Ok(text) = env::var("DIFFERENTIAL_SEEDS") else { return 0..default_count };
@@ -64,11 +57,7 @@ fn seeds(default_count: u64) -> Range<u64> {
 fn random_commands_get_the_replies_of_redis() {
     let address = env::var("DIFFERENTIAL_ADDRESS").ok();
     let mut remote = address.map(|it| Resp::connect(it.parse().expect("an address and a port")));
-    compare_newer_references(&mut remote);
-    if let Some(reference) = Reference::start() {
-        let templates = Templates::load();
-        compare_seeds(seeds(SEED_COUNT), &templates, reference, Replies::OfRedis70, &mut remote);
-    }
+    compare_references(&mut remote, SEED_COUNT);
 }
 
 #[test]
@@ -77,29 +66,28 @@ fn random_commands_get_the_replies_of_redis_in_a_pinned_and_in_a_spread_applicat
     for kind in KINDS {
         let cluster = Setup::steady(3).with_servers(&["--sync", "never"]).start();
         let fresh = Address::add_fresh(&cluster.servers[0], &[kind, "--databases", "16"]);
-        // Applications need a format level that no longer has the replies of Redis 7.0.
-        compare_newer_references(&mut Some(fresh.connect_at(fresh.server)));
+        compare_references(&mut Some(fresh.connect_at(fresh.server)), NEWER_SEED_COUNT);
     }
 }
 
-/// Compares the server behind `remote`, or else this crate, with Redis 7.4 and what came later.
-fn compare_newer_references(remote: &mut Option<Resp>) {
-    let mut compare_newer = |reference: Option<Reference>, templates: Templates| {
+/// Compares the server behind `remote`, or else this crate, with Redis 7.4 and what came later. The
+/// commands of `templates/*.txt` get `main_seed_count` seeds.
+fn compare_references(remote: &mut Option<Resp>, main_seed_count: u64) {
+    let mut compare = |reference: Option<Reference>, templates: Templates, seed_count: u64| {
         if let Some(reference) = reference {
-            compare_seeds(seeds(NEWER_SEED_COUNT), &templates, reference, Replies::Newer, remote);
+            compare_seeds(seeds(seed_count), &templates, reference, remote);
         }
     };
-    compare_newer(Reference::start_newer(), Templates::load_newer());
-    compare_newer(Reference::start_newer(), Templates::load());
-    compare_newer(Reference::start_valkey(), Templates::load_valkey());
-    compare_newer(Reference::start_redis_8(), Templates::load_redis_8());
+    compare(Reference::start(), Templates::load(), main_seed_count);
+    compare(Reference::start(), Templates::load_newer(), NEWER_SEED_COUNT);
+    compare(Reference::start_valkey(), Templates::load_valkey(), NEWER_SEED_COUNT);
+    compare(Reference::start_redis_8(), Templates::load_redis_8(), NEWER_SEED_COUNT);
 }
 
 fn compare_seeds(
     seeds: Range<u64>,
     templates: &Templates,
     mut reference: Reference,
-    replies: Replies,
     remote: &mut Option<Resp>,
 ) {
     let family = env::var("DIFFERENTIAL_FAMILY").ok();
@@ -120,16 +108,9 @@ fn compare_seeds(
         let mut random = fastrand::Rng::with_seed(!seed);
         let mut local = Local::new(*random.choice(&[64, 1024]).unwrap());
         local.cx.cut_count_min = random.choice([2, 8, local.cx.cut_count_min]).unwrap();
-        local.cx.slot_len_max = random.choice([1500, 6000, usize::MAX]).unwrap();
         local.cx.chunk_len = random.choice([1, 5, local.cx.chunk_len]).unwrap();
         local.cx.plain_len_max = 4 * local.cx.chunk_len;
-        local.cx.has_redis_74_replies = replies == Replies::Newer;
         let compared = match remote.as_mut() {
-            Some(remote) if replies == Replies::OfRedis70 => compare_sequence(
-                &steps,
-                &mut SameDigits(remote),
-                &mut SameDigits(&mut reference.remote),
-            ),
             Some(remote) => compare_sequence(&steps, remote, &mut reference.remote),
             None => compare_sequence(&steps, &mut local, &mut reference.remote),
         };

@@ -73,29 +73,6 @@ impl Side for Resp {
     }
 }
 
-/// A side whose fractions are written anew. A server has the digits of Redis 7.4, so only their
-/// values can be compared with those of Redis 7.0.
-pub(crate) struct SameDigits<'s>(pub(crate) &'s mut Resp);
-
-fn with_same_digits(mut value: Value) -> Value {
-    let text = String::from_utf8_lossy(&value.text);
-    if let (true, Ok(number)) = (text.contains(['.', 'e']) || text.len() > 17, text.parse::<f64>())
-    {
-        value.text = number.to_string().into();
-    }
-    Value { items: value.items.into_iter().map(with_same_digits).collect(), ..value }
-}
-
-impl Side for SameDigits<'_> {
-    fn say(&mut self, args: &[&[u8]]) -> Value {
-        with_same_digits(self.0.say(args))
-    }
-
-    fn say_without_waiting(&mut self, args: &[&[u8]]) -> Value {
-        with_same_digits(self.0.say_without_waiting(args))
-    }
-}
-
 /// A `redis-server`, which ends with it.
 pub(crate) struct Reference {
     pub(crate) remote: Resp,
@@ -104,13 +81,8 @@ pub(crate) struct Reference {
 }
 
 impl Reference {
-    /// Starts Redis 7.0, unless it is not installed. In CI it must be.
-    pub(crate) fn start() -> Option<Self> {
-        Self::of(Path::new("redis-server"))
-    }
-
     /// Starts Redis 7.4.
-    pub(crate) fn start_newer() -> Option<Self> {
+    pub(crate) fn start() -> Option<Self> {
         Self::of(&harness::peer("redis74")?)
     }
 

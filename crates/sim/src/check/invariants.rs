@@ -810,7 +810,7 @@ impl World {
 
     /// Looks for committed writes that no member has any more.
     pub fn check_end(&mut self) {
-        if !self.ecs.map.has_transactions() {
+        if self.ecs.map.level() < cluster::Level::OLDEST {
             self.fail("R48: a cluster of new servers lacks the format level".into());
         }
         let pair_count = if self.plan.has_pairs { self.plan.slots } else { 0 };

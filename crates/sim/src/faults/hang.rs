@@ -19,10 +19,8 @@ use crate::plan::Kind;
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::world::World;
 
-/// How long a write may wait among servers without heartbeats: 0.3 s without a beacon, 1 s of grace, and as much again for
-/// prepares that are slow, clocks, and an outcome that has to be asked for twice.
-const OLD_NOTICED_MAX: Nanos = 2_600 * MS;
-/// The same with heartbeats: 3 s without progress and 0.7 s for leases, instead of the first 1.3 s.
+/// How long a write may wait: 3 s without progress, 0.7 s for leases, and 1.3 s for prepares that are
+/// slow, clocks, and an outcome that has to be asked for twice.
 const NOTICED_MAX: Nanos = 5_000 * MS;
 /// How much longer the world is left alone to see it.
 const WATCHED_LONGER: Nanos = SECOND;
@@ -33,7 +31,6 @@ pub struct Watch {
     kind: Kind,
     node: usize,
     boot: u32,
-    noticed_max: Nanos,
     /// Slots that it holds with others, in which epoch.
     slots: Vec<(SlotId, Epoch)>,
 }
@@ -42,9 +39,7 @@ impl World {
     /// A server stalls.
     pub fn stall(&mut self, kind: Kind, node: usize) {
         let is_watched = self.is_calm() && self.are_disks_fast() && self.faults.rng.bool();
-        let is_old = self.servers[node].beats.is_old;
-        let noticed_max = if is_old { OLD_NOTICED_MAX } else { NOTICED_MAX };
-        let watched_for = noticed_max + WATCHED_LONGER;
+        let watched_for = NOTICED_MAX + WATCHED_LONGER;
         let (from, to) = match is_watched {
             true => (watched_for + 100 * MS, watched_for + 2 * SECOND),
             false => (200 * MS, 8 * SECOND),
@@ -68,7 +63,7 @@ impl World {
             slot.is_member(host.id) && slot.members().count() > 1 && slot.primary.is_some()
         };
         let slots = self.ecs.map.slots().filter(is_shared).map(|(id, slot)| (id, slot.epoch));
-        let watch = Watch { kind, node, boot: host.boot, noticed_max, slots: slots.collect() };
+        let watch = Watch { kind, node, boot: host.boot, slots: slots.collect() };
         self.faults.watch = Some(watch);
         self.queue.push(self.now + watched_for, What::HangSeen);
     }
@@ -81,7 +76,7 @@ impl World {
 
     /// Looks whether a stall was noticed.
     pub fn check_hang(&mut self) {
-        let Some(Watch { kind, node, boot, noticed_max, slots }) = self.faults.watch.take() else {
+        let Some(Watch { kind, node, boot, slots }) = self.faults.watch.take() else {
             return;
         };
         if self.faults.is_over
@@ -89,14 +84,14 @@ impl World {
             || !self.servers.iter().all(crate::hosts::node::Host::is_well)
             // An unverified copy keeps its last other member (R81).
             || self.servers.iter().any(|host| host.disk.has_unnamed_damage())
-            || !self.are_disks_fast() && !self.servers[node].beats.is_old
+            || !self.are_disks_fast()
         {
             return;
         }
         let same =
             slots.into_iter().filter(|(slot, epoch)| self.ecs.map.slot(*slot).epoch == *epoch);
         // Writes do not even reach a machine that is stuck.
-        let is_blocked = |slot: &SlotId| kind == Kind::Stuck || self.waits(*slot, noticed_max);
+        let is_blocked = |slot: &SlotId| kind == Kind::Stuck || self.waits(*slot);
         // A member that has just restarted is not left alone before the rejoin grace (R100).
         let grace = self.plan.settings.rejoin_grace.as_nanos() as Nanos;
         let is_awaited = |slot: &SlotId| {
@@ -104,7 +99,7 @@ impl World {
             let is_other = |id| id != self.servers[node].id && listed.is_member(id);
             let mut others = self.servers.iter().filter(|host| is_other(host.id));
             listed.members().count() == 2
-                && others.any(|host| self.now < host.started_at + grace + noticed_max)
+                && others.any(|host| self.now < host.started_at + grace + NOTICED_MAX)
         };
         let mut same = same.map(|(slot, _)| slot).filter(|slot| !is_awaited(slot));
         if let Some(slot) = same.find(is_blocked) {
@@ -116,7 +111,7 @@ impl World {
     }
 
     /// Returns whether a write waits at the slot's primary for longer than it may.
-    fn waits(&self, slot: SlotId, noticed_max: Nanos) -> bool {
+    fn waits(&self, slot: SlotId) -> bool {
         let primary = self.ecs.map.slot(slot).primary_id();
         let Some(host) = self.servers.iter().find(|host| Some(host.id) == primary) else {
             return false;
@@ -124,7 +119,7 @@ impl World {
         host.ops.iter().map(|attempt| &self.attempts[*attempt]).any(|attempt| {
             attempt.slot == slot
                 && !matches!(attempt.ask, Ask::Get)
-                && attempt.sent_at + noticed_max < self.now
+                && attempt.sent_at + NOTICED_MAX < self.now
         })
     }
 }

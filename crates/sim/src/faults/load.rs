@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use cluster::{
-    Ask, Bytes, Cause, Compute, Current, NewState, Refusal, Reply, ServerId, Update, Updated,
+    Ask, Bytes, Cause, Compute, NewState, Records, Refusal, Reply, ServerId, SlotId, Update,
 };
 
 use crate::hosts::asks::Owner;
@@ -51,17 +51,16 @@ impl Compute for Script {
         self.0.len()
     }
 
-    fn compute(&self, _: Option<Current<'_>>) -> Updated {
-        unreachable!("it names its keys")
+    fn may_run_long(&self) -> bool {
+        true
     }
 
-    fn keys(&self) -> Vec<&[u8]> {
-        vec![&self.0]
-    }
-
-    fn compute_several(&self, _: &[Option<Current<'_>>]) -> (Vec<NewState>, Vec<u8>) {
-        self.1.fetch_add(1, Ordering::Relaxed);
-        (vec![NewState::Value { value: vec![1], expires_at_ms: None }], Vec::new())
+    fn run(&self, slot: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        if records.read(slot, &self.0, &mut |_| {}).is_ok() {
+            self.1.fetch_add(1, Ordering::Relaxed);
+            records.write(slot, &self.0, NewState::Value { value: vec![1], expires_at_ms: None });
+        }
+        Vec::new()
     }
 }
 

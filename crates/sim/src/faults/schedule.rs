@@ -157,6 +157,10 @@ impl World {
                 self.note("rebalance".to_owned());
                 self.command(Command::Rebalance(By::Bytes));
             }
+            Kind::RaiseLevel => {
+                self.note("the format level may rise".to_owned());
+                self.command(Command::RaiseLevel);
+            }
             Kind::Lose => self.lose(node),
             Kind::Hang | Kind::Stuck | Kind::Choke => self.stall(kind, node),
             Kind::WrongClock => self.set_clock_wrong(),

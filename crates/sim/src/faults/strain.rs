@@ -24,8 +24,6 @@ pub struct Strain {
     pub value_len: usize,
     /// How long their scripts take; 0 if they send puts.
     pub script_cost: Nanos,
-    /// Of a hundred lives of servers, how many have a version without heartbeats.
-    pub old_percent: u8,
     /// Whether connections across a partition are refused, as if the server had ended.
     pub has_firewalls: bool,
     /// Whether the servers' leases have different lengths.
@@ -38,7 +36,6 @@ impl Strain {
         Self {
             bandwidth: [None, None, None, Some(1 << 20), Some(100_000)][rng.usize(0..5)],
             step_cost: [0, 0, 0, 100_000][rng.usize(0..4)],
-            old_percent: [0, 0, 0, 0, 30, 60, 100][rng.usize(0..7)],
             has_firewalls: rng.bool(),
             has_uneven_leases: rng.u8(0..3) == 0,
             ..Self::default()

@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
-use cluster::router::{Action, Event, Grouping, Route, Router, Settings, Try, View};
+use cluster::router::{
+    Grouping, Route, Router, RouterAction, RouterEvent, RouterView, Settings, Try,
+};
 use cluster::{Durability, Reply, Time};
 
 use crate::hosts::node::Host;
@@ -51,39 +53,44 @@ impl Connection {
     }
 
     /// Returns the events that submit a pipeline, whose commands have the numbers from `first` on.
-    pub fn submit(&mut self, first: usize, commands: Vec<Route>) -> Vec<Event> {
+    pub fn submit(&mut self, first: usize, commands: Vec<Route>) -> Vec<RouterEvent> {
         (self.ids, self.next) = (first..first + commands.len(), first);
         let submits = commands
             .into_iter()
-            .map(|route| Event::Enqueue(route, Grouping::Never, Durability::Synced));
-        [Event::PipelineEnded].into_iter().chain(submits).chain([Event::Tick]).collect()
+            .map(|route| RouterEvent::Enqueue(route, Grouping::Never, Durability::Synced));
+        [RouterEvent::PipelineEnded].into_iter().chain(submits).chain([RouterEvent::Tick]).collect()
     }
 
     /// Steps its router, unless its server has ended. Memory is granted at once.
-    pub fn route(&mut self, hosts: &[Host], now: Nanos, events: Vec<Event>) -> Option<Vec<Routed>> {
+    pub fn route(
+        &mut self,
+        hosts: &[Host],
+        now: Nanos,
+        events: Vec<RouterEvent>,
+    ) -> Option<Vec<Routed>> {
         let host = &hosts[self.node];
         let machine = host.machine.as_ref().filter(|_| host.boot == self.boot)?;
         let (now, mut actions) = (host.local(now), Vec::new());
         if machine.is_all_well(now) {
             self.well_at = now;
         }
-        let view = View { map: machine.map(), well_at: self.well_at };
+        let view = RouterView { map: machine.map(), well_at: self.well_at };
         for event in events {
             self.router.step(now, event, view, &mut actions);
-            if actions.pop_if(|action| matches!(action, Action::Claim(_))).is_some() {
-                self.router.step(now, Event::Claimed, view, &mut actions);
+            if actions.pop_if(|action| matches!(action, RouterAction::Claim(_))).is_some() {
+                self.router.step(now, RouterEvent::Claimed, view, &mut actions);
             }
         }
         let routed = |action| match action {
-            Action::Try(tried) => Routed::Try(self.ids.start + tried.id.index, tried),
-            Action::Reply { reply, may_repeat } => {
+            RouterAction::Try(tried) => Routed::Try(self.ids.start + tried.id.index, tried),
+            RouterAction::Reply { reply, may_repeat } => {
                 self.next += 1;
                 let is_transient = matches!(reply, Reply::Refused(it) if it.is_transient());
                 Routed::Reply { id: self.next - 1, reply, may_repeat: may_repeat && is_transient }
             }
-            Action::Group(_) => unreachable!("no command may join a group"),
-            Action::WakeAt(at) => Routed::WakeIn(at.since(now).as_nanos() as Nanos),
-            Action::Claim(_) => unreachable!("a claim is a step's last action"),
+            RouterAction::Group(_) => unreachable!("no command may join a group"),
+            RouterAction::WakeAt(at) => Routed::WakeIn(at.since(now).as_nanos() as Nanos),
+            RouterAction::Claim(_) => unreachable!("a claim is a step's last action"),
         };
         Some(actions.into_iter().map(routed).collect())
     }

@@ -237,7 +237,7 @@ impl World {
         }
         let host = &feeds.servers[node];
         let map = self.servers[node].machine.as_ref().unwrap().map();
-        if !map.allows(cluster::Feature::Notifications) {
+        if map.level() < cluster::Level::OLDEST {
             return;
         }
         let setting = host.feed.setting().changed_to(letters_of(&self.plan), map, self.now / MS);

@@ -31,8 +31,6 @@ const ERROR_MAX_MS: u64 = 30_000;
 pub struct Beats {
     /// The shipped state.
     pub state: Heartbeats,
-    /// Whether this life has a version without heartbeats.
-    pub is_old: bool,
     /// Steps of its machine.
     pub step_count: u64,
     /// The time of the sync of the log that the machine waits for.
@@ -59,7 +57,6 @@ impl Default for Beats {
     fn default() -> Self {
         Self {
             state: Heartbeats::new(Duration::from_nanos(EVERY)),
-            is_old: false,
             step_count: 0,
             log_sync: None,
             map_sync: None,
@@ -101,11 +98,8 @@ impl World {
     /// A server's process has started.
     pub fn begin_heartbeats(&mut self, node: usize) {
         let host = &mut self.servers[node];
-        let is_old = host.rng.u8(0..100) < self.plan.strain.old_percent;
-        host.beats = Beats { is_old, wrong_by_ms: host.beats.wrong_by_ms, ..Beats::default() };
-        if !is_old {
-            self.queue.push(self.now + EVERY, What::Beat { node, boot: host.boot });
-        }
+        host.beats = Beats { wrong_by_ms: host.beats.wrong_by_ms, ..Beats::default() };
+        self.queue.push(self.now + EVERY, What::Beat { node, boot: host.boot });
     }
 
     /// A host sends heartbeats.
@@ -187,7 +181,7 @@ impl World {
     pub fn give_tick(&mut self, node: usize) {
         let (boot, mut events) = (self.servers[node].boot, self.take_heard(node));
         let beats = &self.servers[node].beats;
-        events.extend((!beats.is_old).then(|| Event::Vitals(beats.vitals(self.now))));
+        events.push(Event::Vitals(beats.vitals(self.now)));
         events.push(Event::Tick);
         self.step_together(node, events);
         if self.is_alive(node, boot) {

@@ -73,10 +73,6 @@ impl World {
             let event = if is_refused { Event::Refused(link) } else { Event::Closed(link) };
             return self.step(node, event);
         };
-        let is_either_old = self.servers[node].beats.is_old || self.servers[other].beats.is_old;
-        if purpose == Purpose::Heartbeats && is_either_old {
-            return self.step(node, Event::Closed(link));
-        }
         let boots = [boot, self.servers[other].boot];
         let conn = self.net.open([node, other], boots, Some(session));
         self.net.conns[conn].purpose = purpose;
@@ -111,13 +107,6 @@ impl World {
         if self.trace.is_on {
             let to = crate::words::link(&link);
             tell!(self, "s{} → {to}  {}", node + 1, crate::words::message(&message));
-        }
-        if !self.plan.has_pairs
-            && !self.plan.has_transactions
-            && !self.plan.strain.is_load_alone
-            && crate::workloads::pairs::says_groups(&message)
-        {
-            return;
         }
         if let Some(conn) = self.servers[node].conn(link) {
             let end = usize::from(matches!(link, Link::Out(..)));

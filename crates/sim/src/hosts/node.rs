@@ -250,9 +250,7 @@ impl World {
     /// Starts a server's process.
     pub fn start(&mut self, node: usize) {
         let is_durable_when_written = self.plan.policy != Policy::Always;
-        // The first server gives no reasons for exits, like one of an older version.
-        let config =
-            Config { is_durable_when_written, tells_exits: node > 0, ..self.plan.config_of(node) };
+        let config = Config { is_durable_when_written, ..self.plan.config_of(node) };
         if self.servers[node].state != State::Down || self.servers[node].machine.is_some() {
             return;
         }
@@ -509,6 +507,9 @@ impl World {
             // An operator looks at it; after a failed sync the page cache is worth nothing.
             StopReason::Failed => self.crash(node, Crash::Power, Some(again)),
             StopReason::Asked => self.begin_drain(node),
+            StopReason::OldCluster => {
+                self.fail("R155: the ECS has answered with an outdated map".into())
+            }
             StopReason::Left => {
                 self.send_events(node);
                 self.end_gossip(node);

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use cluster::{
     Action, Ask, Beacon, Bytes, Change, Config, Delta, Epoch, Event, FromEcs, Identity,
-    Incarnation, Link, Map, Message, Number, OpId, Record, Reply, Server, ServerId, ServerInfo,
-    Session, Slot, SlotId, SlotMessage, Standing, Storage as _, Time, ToEcs, Version,
+    Incarnation, Level, Link, Map, Message, Number, OpId, Record, Reply, Server, ServerId,
+    ServerInfo, Session, Slot, SlotId, SlotMessage, Standing, Storage as _, Time, ToEcs, Version,
 };
 
 use super::fake::Fake;
@@ -136,7 +136,12 @@ impl Host {
     /// Starts the machine again on its storage and its map, with default settings.
     pub fn restart(&mut self) {
         let version = self.machine.map().version();
-        self.restart_with(Delta { from: version, to: version, ..Delta::default() });
+        self.restart_with(Delta {
+            from: version,
+            to: version,
+            level: Level::OWN,
+            ..Delta::default()
+        });
     }
 
     /// Restarts the machine as on an old image: the ECS answers its registration with these slots.
@@ -148,8 +153,23 @@ impl Host {
         self.restart_with(delta);
     }
 
+    /// Restarts the machine on a folder that a release with a lower format level has left. The ECS has
+    /// raised the level since, and answers the registration with these slots.
+    pub fn restart_after_upgrade(&mut self, from: Level, slots: Vec<(SlotId, Slot)>) {
+        let present = self.machine.map();
+        let mut map = Map::new(present.slot_count(), present.replica_count());
+        map.apply(&Delta { level: from, ..present.since(Version(0)) }).unwrap();
+        // A version must change something.
+        let listed = vec![(C, map.known_servers()[&C].clone())];
+        let delta = self.delta(listed, slots);
+        self.restart_on(map, delta);
+    }
+
     fn restart_with(&mut self, delta: Delta) {
-        let map = self.machine.map().clone();
+        self.restart_on(self.machine.map().clone(), delta);
+    }
+
+    fn restart_on(&mut self, map: Map, delta: Delta) {
         self.machine = Server::new(Config::default(), identity(), map, &self.storage);
         self.unfinished = self.machine.recall_unfinished(&self.unfinished);
         self.actions.clear();
@@ -179,25 +199,19 @@ impl Host {
         let to = Version(self.version);
         let servers = servers.into_iter().map(|(id, s)| (id, ServerInfo { changed: to, ..s }));
         let slots = slots.into_iter().map(|(id, s)| (id, Slot { changed: to, ..s }));
-        Delta { from, to, servers: servers.collect(), slots: slots.collect(), ..Delta::default() }
+        Delta {
+            from,
+            to,
+            servers: servers.collect(),
+            slots: slots.collect(),
+            level: Level::OWN,
+            ..Delta::default()
+        }
     }
 
     /// The coordinator tells of a change.
     pub fn change(&mut self, servers: Vec<(ServerId, ServerInfo)>, slots: Vec<(SlotId, Slot)>) {
         let delta = self.delta(servers, slots);
-        self.step(Event::FromEcs(FromEcs::Push(delta)));
-    }
-
-    /// The coordinator says that all servers know transactions.
-    pub fn raise_level(&mut self) {
-        self.raise_level_to(cluster::Level::OWN);
-    }
-
-    /// The coordinator sets this format level.
-    pub fn raise_level_to(&mut self, level: cluster::Level) {
-        // A version must change something.
-        let listed = vec![(C, self.machine.map().known_servers()[&C].clone())];
-        let delta = Delta { level, ..self.delta(listed, vec![]) };
         self.step(Event::FromEcs(FromEcs::Push(delta)));
     }
 
@@ -259,7 +273,7 @@ impl Host {
     /// The coordinator answers a request, and states its `--min-copies`.
     pub fn answer(&mut self, number: Number, min_copies: Option<usize>) {
         let version = self.machine.map().version();
-        let delta = Delta { from: version, to: version, ..Delta::default() };
+        let delta = Delta { from: version, to: version, level: Level::OWN, ..Delta::default() };
         self.step(Event::FromEcs(FromEcs::Answer { number, delta, min_copies }));
     }
 

@@ -8,9 +8,7 @@
 
 use std::sync::Arc;
 
-use cluster::{
-    Ask, Bytes, Compute, Current, Message, NewState, Reply, SlotId, Update, Updated, Version,
-};
+use cluster::{Ask, Bytes, Compute, NewState, Records, Reply, SlotId, Update};
 
 use crate::hosts::asks::Owner;
 use crate::plan::Policy;
@@ -59,31 +57,30 @@ impl Compute for CountBoth {
         self.0.iter().map(|key| key.len()).sum()
     }
 
-    fn compute(&self, _: Option<Current<'_>>) -> Updated {
-        unreachable!("it is for two keys")
+    fn may_run_long(&self) -> bool {
+        true
     }
 
-    fn keys(&self) -> Vec<&[u8]> {
-        self.0.iter().map(|key| &**key).collect()
-    }
-
-    fn compute_several(&self, current: &[Option<Current<'_>>]) -> (Vec<NewState>, Vec<u8>) {
-        let next = |current: &Option<Current<'_>>| {
-            let value = (current.map_or(0, |current| number(current.value)) + 1).to_string();
-            NewState::Value { value: value.into_bytes(), expires_at_ms: None }
-        };
-        (current.iter().map(next).collect(), Vec::new())
+    fn run(&self, slot: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let mut counts = [0; 2];
+        for (key, count) in self.0.iter().zip(&mut counts) {
+            let read = records
+                .read(slot, key, &mut |current| *count = current.map_or(0, |it| number(it.value)));
+            if read.is_err() {
+                return Vec::new();
+            }
+        }
+        for (key, count) in self.0.iter().zip(counts) {
+            let value = (count + 1).to_string().into_bytes();
+            records.write(slot, key, NewState::Value { value, expires_at_ms: None });
+        }
+        Vec::new()
     }
 }
 
 /// Returns whether only the actor changes this key.
 pub fn is_of_pair(key: &[u8]) -> bool {
     key.starts_with(b"pair")
-}
-
-/// Returns whether the message only says that the sender knows groups.
-pub fn says_groups(message: &Message) -> bool {
-    matches!(message, Message::Pull { version: Version(u64::MAX) })
 }
 
 impl World {

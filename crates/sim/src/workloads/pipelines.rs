@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cluster::execution::Way;
-use cluster::router::{Access, Event, Outcome, Place, Route, Try, TryId};
+use cluster::router::{Access, Place, Route, RouterEvent, Try, TryId, TryOutcome};
 use cluster::{Ask, Bytes, Compute, NewState, Records, Reply, SlotId, Update};
 use fastrand::Rng;
 use hashring::Token;
@@ -235,7 +235,7 @@ impl World {
         let is_busy = connection.as_ref().is_some_and(|it| !it.router.is_idle());
         self.pipelines.connections[index] = connection;
         if is_busy {
-            return self.step_router(index, vec![Event::Tick]);
+            return self.step_router(index, vec![RouterEvent::Tick]);
         }
         let Some(client) = self.connect_pipeline(index).filter(|_| self.healed_at == 0) else {
             if self.healed_at == 0 {
@@ -270,11 +270,11 @@ impl World {
         let Some(id) = id.filter(|_| self.pipelines.connections[index].is_some()) else { return };
         self.step_router(
             index,
-            vec![Event::Tried(id, Outcome::Replied(reply.unwrap_or(Reply::Unknown)))],
+            vec![RouterEvent::Tried(id, TryOutcome::Replied(reply.unwrap_or(Reply::Unknown)))],
         );
     }
 
-    fn step_router(&mut self, index: usize, events: Vec<Event>) {
+    fn step_router(&mut self, index: usize, events: Vec<RouterEvent>) {
         let connection = self.pipelines.connections[index].as_mut().unwrap();
         let Some(all) = connection.route(&self.servers, self.now, events) else { return };
         let is_idle = connection.router.is_idle();

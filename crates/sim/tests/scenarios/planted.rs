@@ -97,6 +97,7 @@ const FOUND_BY_HAND: &[&str] = &[
     "who hears nobody accuses at once",
     "a deaf backup kept",
     "a joiner's zone ignored",
+    "a registration answered below the oldest level",
     "data moved for zones without a command",
     "acknowledged on fewer copies than a write must be on",
     "a group appended record by record",

@@ -24,7 +24,6 @@ fn ms(count: u64) -> Duration {
 fn alone(config: Config) -> Host {
     let slots = vec![(slot(0), held(1, ME, &[], None))];
     let mut host = Host::with_replicas(1, config, Standing::Serving, slots);
-    host.raise_level();
     host.wait(ms(10));
     host
 }
@@ -81,7 +80,6 @@ fn a_primary_goes_on_by_itself_and_a_slot_that_then_commits_does_not_count_r128(
 /// Returns the primary of slot 0, whose replica `B` has answered but has granted no lease.
 fn with_replica() -> Host {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
-    host.raise_level();
     host.wait(ms(20));
     host.connect_all();
     follow(&mut host, B);

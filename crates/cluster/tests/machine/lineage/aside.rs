@@ -22,7 +22,6 @@ fn replaced(listed: Slot) -> Slot {
 fn replica_of_three() -> Host {
     let listed = |index| (slot(index), held(1, B, &[ME, C], None));
     let mut host = Host::new((0..3).map(listed).collect());
-    host.raise_level();
     let link = host.greet(B);
     for index in 0..3 {
         let commit = Some(Epoch(1).lsn(1));

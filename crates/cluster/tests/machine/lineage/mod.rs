@@ -342,7 +342,6 @@ fn an_unverified_old_image_knows_after_a_restart_that_its_records_are_no_log_r10
 fn a_slot_s_first_record_is_never_stored_without_a_commit_point_r100() {
     assert_holds_unless_planted("a first record without a commit point", || {
         let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
-        host.raise_level();
         let link = host.greet(B);
         let commit = Epoch(1).lsn(0);
         let floor = Lsn(0);

@@ -56,7 +56,6 @@ fn an_unfinished_image_that_is_no_member_at_its_start_reports_its_holes_r101() {
 fn an_image_of_a_first_copy_still_waits_after_a_second_restart_r101() {
     assert_holds_unless_planted("a second restart forgets an unfinished image", || {
         let mut host = Host::new(vec![(slot(0), held(1, B, &[], None))]);
-        host.raise_level();
         learn(&mut host, None);
         host.restart_as_image(vec![(slot(0), alone(Lsn(0)))]);
         wait_with_ecs(&mut host, 1);

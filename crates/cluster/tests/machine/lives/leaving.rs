@@ -10,7 +10,6 @@ use crate::host::{B, C, Host, ME, held, info, slot};
 fn one_of_three(replica_count: usize) -> Host {
     let slots = vec![(slot(0), held(1, B, &[ME], None))];
     let mut host = Host::with_replicas(replica_count, Config::default(), Standing::Serving, slots);
-    host.raise_level();
     host.settle();
     host.actions.clear();
     host

@@ -166,9 +166,7 @@ impl World {
         self.net.conns[conn].is_closed[1] |= parcel.is_none();
         let event = match parcel {
             None => consensus::Event::Closed(connection),
-            Some(Parcel::Open) if !is_closed => {
-                consensus::Event::Connected { connection, is_legacy: false }
-            }
+            Some(Parcel::Open) if !is_closed => consensus::Event::Connected(connection),
             Some(Parcel::ToEcs(message)) if !is_closed => {
                 let level = cluster::coordinator::Event::Level(connection, cluster::Level::OWN);
                 self.step_node(machine, consensus::Event::Coordinator(level));

@@ -2,7 +2,6 @@
 //!
 //! | rule | what must hold |
 //! |---|---|
-//! | R48 | before the upgrade, no record is a head or has a reserved name |
 //! | R57 | no client sleeps for long beside what it waits for |
 //! | R57 | at the end each pushed job is in its list or was in one reply |
 //! | R56 | a subscriber gets a publisher's messages once, in order, and only those of committed writes |
@@ -18,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use resp::{Reply, read_reply};
 
 use super::store::{LISTS, STREAM};
-use super::{LATE_MAX, State, UPGRADED_AT};
+use super::{LATE_MAX, State};
 use crate::queue::{MS, Nanos, SECOND};
 
 /// Unread messages with which a subscriber is too slow.
@@ -144,12 +143,6 @@ impl State {
     }
 
     pub(super) fn check_now(&mut self) -> Result<(), String> {
-        let is_new = |(name, value): (&Vec<u8>, &Vec<u8>)| {
-            names::is_head(value) || bitcask::reserved::is_reserved(name)
-        };
-        if self.now < UPGRADED_AT && self.store.records.iter().any(is_new) {
-            self.log.fail("R48: a record that an older server would take for damage".into());
-        }
         let (now, patience, mut wishes) =
             (self.now, self.patience(), std::mem::take(&mut self.log.wishes));
         for (client, wish) in &mut wishes {

@@ -8,7 +8,7 @@ use redis::pieces::{Part, write_commands};
 use super::checks::texts_in;
 use super::connection::Connection;
 use super::store::{GROUPS, LISTS, STREAM};
-use super::{QUIET_AT, UPGRADED_AT};
+use super::{BEGIN_AT, QUIET_AT};
 use crate::queue::{MS, Nanos, SECOND};
 
 pub type Client = fn(&mut Connection<'_>);
@@ -42,7 +42,7 @@ pub fn draw_for_change_of_form(rng: &mut Rng) -> Vec<Client> {
 
 /// Pins the database while workers wait, and gives them the time that R106 allows to follow.
 fn pin_and_produce(client: &mut Connection<'_>) {
-    client.host.pause(UPGRADED_AT + client.draw(SECOND));
+    client.host.pause(BEGIN_AT + client.draw(SECOND));
     client.host.state().store.pinned = names::Pinned::from_iter([0]);
     client.host.pause(SECOND + 10 * MS);
     produce(client);
@@ -86,7 +86,7 @@ impl Connection<'_> {
     }
 }
 
-/// Pushes jobs, and adds entries to the stream. It begins before the upgrade.
+/// Pushes jobs, and adds entries to the stream.
 fn produce(client: &mut Connection<'_>) {
     for round in 0.. {
         if client.draw(3) == 0 {
@@ -154,7 +154,7 @@ pub(super) fn take_entry(client: &mut Connection<'_>, group: &'static str, time_
 
 /// Takes the entries of the stream in turns with the others of its group.
 fn consume(client: &mut Connection<'_>) {
-    client.host.pause(UPGRADED_AT);
+    client.host.pause(BEGIN_AT);
     let group = GROUPS[usize::from(client.draw(4) == 0)];
     client.insist(&["XGROUP", "CREATE", STREAM, group, "0", "MKSTREAM"]);
     while client.rest(SECOND) {
@@ -165,7 +165,7 @@ fn consume(client: &mut Connection<'_>) {
 
 /// Publishes numbered messages, by themselves or together with a write.
 fn publish(client: &mut Connection<'_>) {
-    client.host.pause(UPGRADED_AT);
+    client.host.pause(BEGIN_AT);
     for number in 0.. {
         if !client.rest(SECOND) {
             return;
@@ -186,7 +186,7 @@ fn publish(client: &mut Connection<'_>) {
 
 /// Subscribes, and does so again when it is disconnected. Now and then it stops reading for a while.
 fn subscribe(client: &mut Connection<'_>) {
-    client.host.pause(UPGRADED_AT);
+    client.host.pause(BEGIN_AT);
     while client.rest(SECOND) {
         client.ask(&["SUBSCRIBE", "news"]);
         let (at, inbox) = (client.host.time(), client.host.inbox.clone());
@@ -201,7 +201,7 @@ fn subscribe(client: &mut Connection<'_>) {
 
 /// Scans a sorted set while it removes members that it has seen, and asks for a rank.
 fn scan(client: &mut Connection<'_>) {
-    client.host.pause(UPGRADED_AT);
+    client.host.pause(BEGIN_AT);
     // A long member keeps the set from being returned whole.
     let all: Vec<_> =
         (0..MEMBER_COUNT).map(|it| format!("{it:0>len$}", len = [65, 8][it.min(1)])).collect();
@@ -233,7 +233,7 @@ fn scan(client: &mut Connection<'_>) {
 
 /// Stores a copy of a head as a string, and overwrites a page.
 fn forge(client: &mut Connection<'_>) {
-    client.host.pause(UPGRADED_AT);
+    client.host.pause(BEGIN_AT);
     client.insist(&["RPUSH", "victim", &"x".repeat(100), &"y".repeat(100)]);
     let head = client.host.state().store.records[&b"victim"[..]].clone();
     let page = names::PagesId::in_head(&head).unwrap().page(1);
@@ -249,7 +249,7 @@ fn forge(client: &mut Connection<'_>) {
 
 /// Restores a list in pieces. After a failure or an interruption it begins with the first piece again.
 fn restore(client: &mut Connection<'_>) {
-    client.host.pause(UPGRADED_AT);
+    client.host.pause(BEGIN_AT);
     let all: Vec<_> = (0..12).map(|number| format!("{number:020}")).collect();
     let rows: Vec<_> = all.iter().map(|element| vec![element.clone().into_bytes()]).collect();
     let mut store = |(index, rows)| {

@@ -13,7 +13,7 @@ use redis::{Accepted, Alarm, Endpoints, Exchange, KeyPage, Outcome, Outlet, Requ
 use super::checks::Inbox;
 use super::links::{ANSWER_WAIT_MAX, Peers, id_of};
 use super::turns::Reported;
-use super::{Happening, State, UPGRADED_AT, World};
+use super::{Happening, State, World};
 use crate::queue::{MS, Nanos, SECOND};
 
 /// A connection to one server.
@@ -60,7 +60,6 @@ impl<'t> Connection<'t> {
     /// Sends a command, and returns its reply.
     pub fn ask(&mut self, words: &[impl AsRef<[u8]>]) -> Vec<u8> {
         let (args, mut out) = (words.iter().map(|word| word.as_ref().into()).collect(), Vec::new());
-        self.session.cx.has_collections = self.host.time() >= UPGRADED_AT;
         if self.session.cx.pinned != self.host.pinned() {
             self.session.follow_forms(self.host.pinned());
         }
@@ -227,7 +226,7 @@ impl Servers for Host<'_> {
         unreachable!("{UNUSED}")
     }
 
-    fn clearable_slot_count(&self, _: u8) -> Option<u16> {
+    fn slot_count(&self) -> u16 {
         unreachable!("{UNUSED}")
     }
 

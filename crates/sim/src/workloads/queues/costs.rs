@@ -5,7 +5,7 @@ use fastrand::Rng;
 use super::clients::{Client, take_entry};
 use super::connection::Connection;
 use super::store::{GROUPS, LISTS, STREAM};
-use super::{SERVER_COUNT, UPGRADED_AT, run_clients};
+use super::{BEGIN_AT, SERVER_COUNT, run_clients};
 use crate::queue::{MS, Nanos};
 
 const IDLE_COUNT: usize = 90;
@@ -20,13 +20,13 @@ fn run_beside(idle: Client, writer: Client) {
 }
 
 fn pop_once(client: &mut Connection<'_>) {
-    client.host.pause(UPGRADED_AT);
+    client.host.pause(BEGIN_AT);
     let (reply, _) = client.block(&LISTS[..1], &["BRPOP", LISTS[0], "0.9"]);
     client.host.state().log.popped.extend(reply.into_iter().nth(1));
 }
 
 fn consume_once(client: &mut Connection<'_>) {
-    client.host.pause(UPGRADED_AT);
+    client.host.pause(BEGIN_AT);
     let group = GROUPS[client.host.number % GROUPS.len()];
     client.ask(&["XGROUP", "CREATE", STREAM, group, "0", "MKSTREAM"]);
     take_entry(client, group, "900");

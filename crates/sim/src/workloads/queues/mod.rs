@@ -50,8 +50,8 @@ use store::Store;
 
 const SERVER_COUNT: usize = 3;
 
-/// Until then the cluster has no collections.
-const UPGRADED_AT: Nanos = 20 * MS;
+/// When most clients begin. Producers begin at once.
+const BEGIN_AT: Nanos = 20 * MS;
 
 /// From then on there are no mishaps, and clients only wait.
 const QUIET_AT: Nanos = 4 * SECOND;

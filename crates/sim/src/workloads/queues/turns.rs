@@ -66,7 +66,7 @@ mod tests {
 
     use super::super::clients::Client;
     use super::super::store::LISTS;
-    use super::super::{SERVER_COUNT, UPGRADED_AT, run_clients};
+    use super::super::{BEGIN_AT, SERVER_COUNT, run_clients};
     use crate::queue::MS;
 
     /// Asserts that no seed fails, and that some do with the defect.
@@ -81,12 +81,12 @@ mod tests {
     #[test]
     fn all_blocked_clients_pop_before_a_later_delete_r90() {
         let worker: Client = |client| {
-            client.host.pause(UPGRADED_AT);
+            client.host.pause(BEGIN_AT);
             let (reply, _) = client.block(&LISTS[..1], &["BRPOP", LISTS[0], "0.9"]);
             client.host.state().log.popped.extend(reply.into_iter().nth(1));
         };
         let writer: Client = |client| {
-            client.host.pause(UPGRADED_AT + 10 * MS);
+            client.host.pause(BEGIN_AT + 10 * MS);
             client.ask(&["LPUSH", LISTS[0], "a", "b", "c", "left over"]);
             client.host.state().log.pushed.extend(["a", "b", "c"].map(String::from));
             client.ask(&["DEL", LISTS[0]]);
@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn a_client_pops_from_the_first_of_two_lists_that_are_filled_at_any_moment_r57() {
         let worker: Client = |client| {
-            client.host.pause(UPGRADED_AT);
+            client.host.pause(BEGIN_AT);
             let (reply, _) = client.block(&LISTS, &["BRPOP", LISTS[0], LISTS[1], "0.9"]);
             if reply[0] != LISTS[0] {
                 client.host.state().log.fail("R57: a pop from the second list".into());
@@ -106,7 +106,7 @@ mod tests {
         };
         let writer: Client = |client| {
             let delay = client.host.state().rng.u64(..4 * MS);
-            client.host.pause(UPGRADED_AT + delay);
+            client.host.pause(BEGIN_AT + delay);
             client.ask(&["MULTI"]);
             for list in LISTS {
                 client.ask(&["LPUSH", list, "job"]);

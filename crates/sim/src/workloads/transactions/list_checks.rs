@@ -13,9 +13,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use cluster::{Current, Entry, Lsn, NewState, Refusal, SlotId};
 use cluster::{Owner, Record};
 use names::{Cut, PagesId, is_page};
-use redis::{Current, Outcome, Version, Written};
+use redis::run::RunSettings;
 use resp::{Protocol, Writer};
 
 use super::checks::Evidence;
@@ -165,20 +166,33 @@ fn check_run<'a>(
 /// The committed records, and the pages that were read of them.
 struct Committed<'a>(&'a Evidence<'a>, Vec<Vec<u8>>);
 
-impl redis::Records for Committed<'_> {
-    fn read(&mut self, name: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+impl cluster::Records for Committed<'_> {
+    fn slot_of(&self, name: &[u8]) -> SlotId {
+        names::token_of(name).slot()
+    }
+
+    fn read(
+        &mut self,
+        _: SlotId,
+        name: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Result<(), Refusal> {
         let mark_len = if is_page(name) { 0 } else { MARK_LEN };
         let value = self.0.committed(name).and_then(|record| record.value.as_deref());
-        look(value.map(|it| Current { value: &it[..it.len() - mark_len], expires_at_ms: None }));
+        look(value.map(|it| Current {
+            value: &it[..it.len() - mark_len],
+            expires_at_ms: None,
+            version: Lsn(0),
+        }));
         self.1.extend(is_page(name).then(|| name.to_vec()));
         Ok(())
     }
 
-    fn version(&mut self, _: &[u8], _: u64) -> Outcome<Version> {
+    fn newest(&mut self, _: SlotId, _: &[u8], _: u64) -> Result<Option<Entry>, Refusal> {
         unreachable!("LRANGE reads values")
     }
 
-    fn write(&mut self, _: &[u8], _: Written) {
+    fn write(&mut self, _: SlotId, _: &[u8], _: NewState) {
         unreachable!("LRANGE only reads")
     }
 }
@@ -280,7 +294,11 @@ impl Evidence<'_> {
         let command = workload.command("LRANGE", &[key], vec!["0".into(), "-1".into()]);
         let mut cx = lists::context();
         cx.pinned = names::Pinned::NONE.matching(name);
-        workload.parse(&[command], cx).run(&mut records, &mut found);
+        workload.parse(&[command], cx).run_on(
+            &mut records,
+            &RunSettings::at_ms(cx.now_ms),
+            &mut found,
+        );
         let elements = &written[&(run_in(head), key)].elements;
         write_all(elements, &mut Writer::new(&mut expected, Protocol::Resp2));
         if found != expected {

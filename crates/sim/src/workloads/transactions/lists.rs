@@ -53,11 +53,10 @@ pub(super) fn element(request: usize, index: usize) -> String {
     format!("{:-<1$}", format!("{request}.{index}"), [8, 16, 24, 40, 80][request % 5])
 }
 
-/// Returns that context with tiny limits for cuts and rebuilds.
+/// Returns that context with a tiny limit for cuts.
 pub fn context_with_cuts() -> CallContext {
     let mut cx = context();
     cx.cut_count_min = CUT_COUNT_MIN;
-    cx.slot_len_max = SLOT_LEN_MAX;
     cx
 }
 

@@ -7,9 +7,7 @@ use std::sync::Arc;
 use cluster::execution::read::{Reader, Unanswered};
 use cluster::router::TryOutcome;
 use cluster::txn::{Answer, CopyCheck, Lock, Read, Settlement, Step};
-use cluster::{
-    Ask, Bytes, Durability, ForwardingCapabilities, Refusal, Reply, ServerId, SlotId, Update,
-};
+use cluster::{Ask, Bytes, Durability, Refusal, Reply, ServerId, SlotId, Update};
 use execution::LinkReply;
 use node::optimistic_reads::{answer_by_permit, answer_unchecked};
 use node::read_runs::PublishedCopies;
@@ -91,8 +89,7 @@ pub struct Settling {
 fn over_link(reply: Reply, repeated_reply: Option<&'static [u8]>) -> OperationOutcome {
     let outcome = TryOutcome::Replied(reply);
     let mut bytes = Vec::new();
-    let rest =
-        LinkReply::of(repeated_reply, &outcome).write_head(ForwardingCapabilities::OWN, &mut bytes);
+    let rest = LinkReply::of(repeated_reply, &outcome).write_head(&mut bytes);
     OperationOutcome::Forwarded([&bytes, rest].concat())
 }
 

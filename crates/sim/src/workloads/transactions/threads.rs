@@ -195,7 +195,7 @@ impl World {
             let host = &self.servers[node];
             let map = host.machine.as_ref().filter(|_| host.takes_requests())?.map();
             let is_pinned = |pinned: names::Pinned| pinned.has(self.plan.shared_database());
-            if !map.has_transactions()
+            if map.level() < cluster::Level::OLDEST
                 || is_pinned(map.forms().pinned) != is_pinned(self.plan.settings.pinned)
             {
                 return None;
