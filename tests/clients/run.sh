@@ -3,7 +3,7 @@
 #
 #   run.sh PROGRAM… -- HOST:PORT [HOST:PORT …]
 #   run.sh --list       prints the programs. Each works on a standalone server and on a cluster, or needs a cluster
-#   run.sh --install    installs the clients, and the applications of applications/, and runs nothing
+#   run.sh --install    installs the clients, and the programs of programs/, and runs nothing
 #   run.sh --lint       checks the Python and JavaScript of all these folders with ruff and ESLint, and scripts/bench with ruff and mypy
 #
 # Prints `ok NAME` or `FAILED NAME` for each program, with its output if it failed. A program named *_cluster gets every

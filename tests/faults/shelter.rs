@@ -54,7 +54,7 @@ pub(crate) fn enter(args: &Args) -> ExitCode {
         }
     }
     if args.seed.is_none() {
-        inside.args(["--seed", &harness::draws::generator().u32(..).to_string()]);
+        inside.args(["--seed", &harness::draws::seeds().u32(..).to_string()]);
     }
     let mut child = inside.stdin(Stdio::piped()).spawn().expect("unshare can be run");
     // Held until the end: it closes when this program ends.

@@ -344,7 +344,7 @@ fn clients_and_applications_that_cannot_be_installed_fail_in_ci() {
     }
     let path = format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap());
     let variables = [("PATH", path.as_ref()), ("CLIENTS_DIR", folder.path())];
-    for name in ["exclusive::clients::real_clients", "redis::applications::"] {
+    for name in ["exclusive::clients::real_clients", "redis::frameworks::"] {
         assert_skips_only_outside_ci(name, &variables, "no clients can be installed");
     }
 }

@@ -268,7 +268,7 @@ fn sentinel_clients_lose_no_job_in_a_rolling_restart_and_outlive_a_kill() {
     }
     let is_secured = match std::env::var("RINGCASK_SENTINEL_TLS") {
         Ok(value) => value == "1",
-        Err(_) => harness::draws::generator().bool(),
+        Err(_) => harness::draws::choices().bool(),
     };
     eprintln!("RINGCASK_SENTINEL_TLS={}", u8::from(is_secured));
     let secrets = is_secured.then(|| Secrets::new(&["jobs read write"]));

@@ -1,6 +1,5 @@
 //! Redis's protocol in whole servers: replies, real clients and applications.
 
-mod applications;
 mod blocking;
 pub(crate) mod clients;
 mod collections;
@@ -9,6 +8,7 @@ mod eviction;
 mod expiry;
 pub(crate) mod failover;
 mod few_keys;
+mod frameworks;
 mod full_disks;
 mod functions;
 pub(crate) mod groups;

@@ -14,14 +14,14 @@ const PATH: [&str; 24] = [
     "crates/node/src/request/",
     "crates/cluster/src/event.rs",
     "crates/cluster/src/update.rs",
-    "crates/cluster/src/execution/",
+    "crates/cluster/src/ways/",
     "crates/cluster/src/router/",
     "crates/cluster/src/txn/",
     "crates/cluster/src/server/requests/",
     "crates/redis/src/call.rs",
     "crates/redis/src/command.rs",
     "crates/redis/src/connection/session.rs",
-    "crates/redis/src/execution/",
+    "crates/redis/src/run_state/",
     "crates/redis/src/host/",
     "crates/redis/src/queries/",
     "crates/redis/src/blocking/",
@@ -46,17 +46,12 @@ const BANNED_WORDS: [&str; 11] = [
     "surveyed", "board",
 ];
 
-/// Released names of what is now a `Way`, or `may_run_long`.
+/// Former names of what is now a `Way`, or `may_run_long`.
 const OLD_NAMES: [&str; 2] = ["is_spanning", "is_script"];
-
-/// The file of the released trait `Compute`, which must keep `is_script`.
-const RELEASED_TRAIT: &str = "crates/cluster/src/update.rs";
 
 /// Returns whether shipped requests pass a file.
 pub(crate) fn is_on_path(source: &Source) -> bool {
-    PATH.iter().any(|start| source.path.starts_with(start))
-        && !source.path.contains("/compat/")
-        && !source.path.ends_with("tests.rs")
+    PATH.iter().any(|start| source.path.starts_with(start)) && !source.path.ends_with("tests.rs")
 }
 
 /// Returns the name and the position of each item that begins with one of these keywords, at the top
@@ -112,7 +107,7 @@ pub(crate) fn strange_words(source: &Source) -> Vec<String> {
     }
     let code = source.shipped_code();
     let old = code.iter().filter(|token| OLD_NAMES.contains(&&*token.text));
-    for token in old.filter(|_| source.path != RELEASED_TRAIT) {
+    for token in old {
         complaints.push(format!("{}:{}: goes by `{}`", source.path, token.line, token.text));
     }
     complaints

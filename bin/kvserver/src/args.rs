@@ -72,7 +72,6 @@ pub struct Args {
     pub max_script_ms: u64,
 
     /// Forces a way of execution, for tests
-    #[doc(hidden)]
     #[arg(long, hide = true, value_enum, default_value_t = BudgetName::Usual)]
     pub budget: BudgetName,
 

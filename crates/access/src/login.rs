@@ -197,7 +197,6 @@ impl Login {
 
     /// Returns the rights that another server must check for this user's scripts, as text. `None`:
     /// they may use all keys and commands.
-    #[doc(hidden)]
     #[must_use]
     pub fn rights_to_forward(&self) -> Option<&str> {
         match &self.user {
@@ -212,7 +211,6 @@ impl Login {
     ///
     /// # Errors
     /// What is wrong with them.
-    #[doc(hidden)]
     pub fn with_forwarded_rights(text: &str) -> Result<Self, String> {
         let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
         Ok(Self { user: Some(crate::forwarded::user_with(text)?), ..Self::open(nowhere) })

@@ -5,7 +5,6 @@
 
 /// The commands of Redis that can be denied. They are listed here so that the ECS, which has none of
 /// them, accepts the same files as a server. A test in `redis` compares the list with its table.
-#[doc(hidden)]
 pub const DENIABLE_COMMANDS: &str = include_str!("commands.txt");
 
 /// Requests of the line protocol, and the commands that they count as.

@@ -37,7 +37,6 @@ pub struct BackupReport {
 }
 
 /// A backup that has begun. No merge runs while it exists.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct OpenBackup<'s> {
     engine: &'s Engine,
@@ -45,7 +44,6 @@ pub struct OpenBackup<'s> {
 }
 
 /// The files of a backup, which are final.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct SealedFiles<'b> {
     engine: &'b Engine,
@@ -53,7 +51,6 @@ pub struct SealedFiles<'b> {
 }
 
 /// A data file that a backup's folder shares with the store. It can be read after a merge.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct LinkedFile(pub(crate) Arc<DataFile>);
 

@@ -31,7 +31,6 @@ impl Clock {
 
     /// Returns a clock that asks the program. Merges remove expired values for good, so they go by
     /// `merge_ms`, which may lag while the program doubts its time.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_program(now_ms: fn() -> u64, merge_ms: fn() -> u64) -> Self {
         Self(Source::Program(Arc::new(Functions { now_ms, merge_ms })))

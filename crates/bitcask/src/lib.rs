@@ -99,7 +99,6 @@ mod merge;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod recovery;
-#[doc(hidden)]
 pub mod reserved;
 mod rules;
 mod slot_id;
@@ -140,8 +139,6 @@ pub use stats::{KeyCounts, SlotStats, Stats};
 pub use store::{PendingInfo, Store};
 pub use write::{Op, Request, Write};
 
-// What only the other crates of the workspace use.
-#[doc(hidden)]
 pub use self::{
     append::free_space::Share,
     append::kept::KeptRange,

@@ -23,7 +23,6 @@ static NUMBERED_CLEARINGS: LazyLock<Vec<Vec<u8>>> =
     LazyLock::new(|| (0..=u8::MAX).map(|database| [CLEARING, &[database]].concat()).collect());
 
 /// Returns the key of the clearing that ends the keys of a database.
-#[doc(hidden)]
 #[must_use]
 pub fn clearing_of(database: u8) -> &'static [u8] {
     match NUMBERED_CLEARINGS.get(usize::from(database)) {
@@ -33,7 +32,6 @@ pub fn clearing_of(database: u8) -> &'static [u8] {
 }
 
 /// Returns the key of the clearing that ends a key, if that is a user's.
-#[doc(hidden)]
 #[must_use]
 pub fn clearing_over(key: &[u8]) -> Option<&'static [u8]> {
     match Space::of(key) {
@@ -43,7 +41,6 @@ pub fn clearing_over(key: &[u8]) -> Option<&'static [u8]> {
 }
 
 /// Returns the database that a key clears, if it is the key of a clearing.
-#[doc(hidden)]
 #[must_use]
 #[inline]
 pub fn cleared_database(key: &[u8]) -> Option<u8> {
@@ -55,7 +52,6 @@ pub fn cleared_database(key: &[u8]) -> Option<u8> {
 }
 
 /// Returns whether a key is that of a clearing.
-#[doc(hidden)]
 #[must_use]
 #[inline]
 pub fn is_clearing(key: &[u8]) -> bool {
@@ -72,11 +68,9 @@ pub fn is_reserved(key: &[u8]) -> bool {
 /// The byte after the prefix in a key of a further database. The database's number follows.
 pub const DATABASE: u8 = b'd';
 /// The database in which servers keep what holds for a whole cluster. Its keys count as no user's.
-#[doc(hidden)]
 pub const SYSTEM_DATABASE: u8 = u8::MAX;
 /// A key of a *pinned* database has this number added to its database's, which needs `RCMANI8`.
 /// The engine counts, lists and clears it like any other key of that database.
-#[doc(hidden)]
 pub const PINNED: u8 = 128;
 /// The stored number of the last database that can be pinned.
 const PINNED_LAST: u8 = PINNED + 63;
@@ -84,7 +78,6 @@ const PINNED_LAST: u8 = PINNED + 63;
 pub(crate) const FIRST_HIGH_DATABASE: u8 = 16;
 
 /// Returns the database of a stored number, if that is the number of a pinned one.
-#[doc(hidden)]
 #[must_use]
 #[inline]
 pub fn pinned_database(stored: u8) -> Option<u8> {
@@ -102,7 +95,6 @@ pub const PAGE: u8 = b'p';
 pub const ANCHOR: u8 = b'a';
 
 /// The byte after the prefix in the head of a hash with expiring fields, which needs `RCMANI6`.
-#[doc(hidden)]
 pub const EXPIRING_HASH: u8 = 6;
 
 pub(crate) fn has_expiring_fields(value: &[u8]) -> bool {
@@ -110,11 +102,9 @@ pub(crate) fn has_expiring_fields(value: &[u8]) -> bool {
 }
 
 /// The byte after the prefix in the head of a string that lies in pages, which needs `RCMANI7`.
-#[doc(hidden)]
 pub const PAGED_STRING: u8 = 7;
 
 /// Returns whether a value is the head of a string that lies in pages.
-#[doc(hidden)]
 #[must_use]
 #[inline]
 pub fn is_paged_string(value: &[u8]) -> bool {
@@ -123,7 +113,6 @@ pub fn is_paged_string(value: &[u8]) -> bool {
 
 /// The byte after the prefix in the head of a list that has elements beside its tree, which needs
 /// `RCMANI7`.
-#[doc(hidden)]
 pub const BUFFERED_LIST: u8 = 8;
 
 pub(crate) fn is_buffered_list(value: &[u8]) -> bool {
@@ -140,7 +129,6 @@ pub(crate) fn outline_of(len: u32) -> Vec<u8> {
 }
 
 /// Returns the length of the string that a value stands for, if that is an outline.
-#[doc(hidden)]
 #[must_use]
 #[inline]
 pub fn outlined_len(value: &[u8]) -> Option<usize> {

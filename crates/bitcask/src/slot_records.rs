@@ -65,7 +65,6 @@ impl Records {
     }
 
     /// Leaves out the records of reserved keys, without reading them. Call it before the first record is taken.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_reserved(mut self) -> Self {
         self.has_reserved = false;
@@ -73,7 +72,6 @@ impl Records {
     }
 
     /// Leaves out all records but those of one database's keys, in the same way.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_database(mut self, database: u8) -> Self {
         self.database = Some(database);
@@ -82,7 +80,6 @@ impl Records {
 
     /// Walks over the next part of the slot without reading a record, and shows `visit` the keys of
     /// the collections' pages in it. It holds the slot's lock. Returns whether there may be more.
-    #[doc(hidden)]
     pub fn visit_pages(&mut self, mut visit: impl FnMut(&[u8])) -> bool {
         if let Some((slot, at)) = self.walk.step(&self.engine.keydir) {
             for (key, entry) in slot.table.entries(at) {

@@ -22,7 +22,6 @@ use crate::slot_id::SlotId;
 use crate::store::Store;
 
 /// A store's data at one moment.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Snapshot {
     folder: PathBuf,

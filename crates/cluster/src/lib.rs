@@ -25,7 +25,7 @@
 //! | `server/` | one server: requests, replication, liveness, membership, locks and votes |
 //! | `router/` | one connection's commands, on their way to their primaries |
 //! | `txn/` | the coordinator of a transaction, its steps and its records |
-//! | `execution/` | the three ways to execute a request, and the choice among them |
+//! | `ways/` | the three ways to execute a request, and the choice among them |
 //! | `feed/` | the events of keyspace notifications, on their way to all servers |
 //! | `history/` | moments, and the requests of a recorder |
 //! | `coordinator/` | the decisions of the ECS |
@@ -48,18 +48,13 @@ mod clocks;
 mod config;
 pub mod coordinator;
 mod event;
-#[doc(hidden)]
-pub mod execution;
-#[doc(hidden)]
 pub mod feed;
 pub mod gossip;
 mod heartbeats;
-#[doc(hidden)]
 pub mod history;
 pub mod leader_search;
 pub mod lines;
 mod map;
-#[doc(hidden)]
 pub mod memory_limit;
 mod message;
 #[cfg(feature = "mutants")]
@@ -77,6 +72,7 @@ mod sweep;
 pub mod txn;
 mod types;
 mod update;
+pub mod ways;
 mod write;
 
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
@@ -126,8 +122,6 @@ pub use types::{
 pub use update::{Compute, Current, NewState, Purpose, Records, Update};
 pub use write::{Durability, Write};
 
-// What only the other crates of the workspace use.
-#[doc(hidden)]
 pub use self::{
     map::replica_sets::ReplicaSet, map::slot_set::SlotSet, rules::expiry::has_just_expired,
     update::Extent,

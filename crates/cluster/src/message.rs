@@ -267,7 +267,6 @@ pub struct Beacon {
     /// Whether the sender's disk is full.
     pub is_full: bool,
     /// If so, how many bytes of drains it takes from the receiver until its next beacon (R65).
-    #[doc(hidden)]
     pub drain_len: Option<u64>,
 }
 

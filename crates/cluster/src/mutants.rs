@@ -305,7 +305,6 @@ const LOST_FOLDER_MUTANTS: &[(&str, &str)] = &[
 ];
 
 /// Every defect of a standalone server that can be planted, with the rule that it breaks.
-#[doc(hidden)]
 pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
     ("a reply before its sync", "R3"),
     ("a read of a write that is not synced", "R3"),
@@ -322,7 +321,6 @@ pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
 ];
 
 /// Every defect of repairs and comparisons that can be planted, with the rule that it breaks.
-#[doc(hidden)]
 pub const REPAIR_MUTANTS: &[(&str, &str)] = &[
     ("a record fetched from members only", "R80"),
     ("a late repair stored", "R80"),
@@ -391,7 +389,6 @@ const SCRUB_MUTANTS: &[(&str, &str)] =
     &[("a scrub timed from the last start", "R82"), ("a scrub forgets what it has read", "R82")];
 
 /// The defects of pinned databases. `--pinned` finds most; tests of one state machine find the others.
-#[doc(hidden)]
 pub const FORM_MUTANTS: &[(&str, &str)] = &[
     ("a closed database that takes requests", "R106"),
     ("a name of the other form taken", "R106"),
@@ -415,7 +412,6 @@ pub const FORM_MUTANTS: &[(&str, &str)] = &[
 ];
 
 /// The defects of applications. `--applications` finds them.
-#[doc(hidden)]
 pub const APPLICATION_MUTANTS: &[(&str, &str)] = &[
     ("a confirmation while a request is open", "R117"),
     ("a forwarded script without its numbering", "R121"),
@@ -424,7 +420,6 @@ pub const APPLICATION_MUTANTS: &[(&str, &str)] = &[
 ];
 
 /// Every defect of group commit that can be planted, with the rule that it breaks.
-#[doc(hidden)]
 pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
     ("a member that leaves without the later ones of its connection", "R67"),
     ("a member that leaves is not undone", "R67"),
@@ -458,7 +453,6 @@ const EXECUTION_MUTANTS: &[(&str, &str)] = &[
 ];
 
 /// Every defect of the feed of events that can be planted, with the rule that it breaks.
-#[doc(hidden)]
 pub const FEED_MUTANTS: &[(&str, &str)] = &[
     ("an event sent before its commit", "R70"),
     ("a lost frame unnoticed", "R70"),
@@ -471,7 +465,6 @@ pub const FEED_MUTANTS: &[(&str, &str)] = &[
 ];
 
 /// Every defect of eviction and of clients' caches that can be planted, with the rule that it breaks.
-#[doc(hidden)]
 pub const CACHE_MUTANTS: &[(&str, &str)] = &[
     ("a database's own policy ignored", "R93"),
     ("a key evicted without a second look", "R93"),
@@ -485,7 +478,6 @@ const LIMIT_MUTANTS: &[(&str, &str)] =
     &[("reports of different maps added", "R93"), ("no write refused over the limit", "R93")];
 
 /// Every defect of expiry and of lists of keys that can be planted, with the rule that it breaks.
-#[doc(hidden)]
 pub const EXPIRY_MUTANTS: &[(&str, &str)] = &[
     ("an expiry told by a permit", "R76"),
     ("an expiry told by a replica", "R76"),
@@ -506,7 +498,6 @@ pub const EXPIRY_MUTANTS: &[(&str, &str)] = &[
 ];
 
 /// Every defect of the limit of memory that can be planted, with the rule that it breaks.
-#[doc(hidden)]
 pub const MEMORY_MUTANTS: &[(&str, &str)] = &[
     ("full memory refuses nothing", "R78"),
     ("the cache keeps its memory", "R78"),
@@ -520,7 +511,6 @@ pub const MEMORY_MUTANTS: &[(&str, &str)] = &[
 ];
 
 /// Every defect of moments and histories that can be planted, with the rule that it breaks.
-#[doc(hidden)]
 pub const HISTORY_MUTANTS: &[(&str, &str)] = &[
     ("a release before all have answered", "R128"),
     ("a slot that counts after its pause", "R128"),
@@ -548,7 +538,6 @@ pub const HISTORY_MUTANTS: &[(&str, &str)] = &[
 ];
 
 /// Every defect of relaxed databases that can be planted, with the rule that it breaks.
-#[doc(hidden)]
 pub const RELAXED_MUTANTS: &[(&str, &str)] = &[
     ("a relaxed change of another database", "R138"),
     ("a staged record reported as written", "R139"),

@@ -132,7 +132,6 @@ impl Permits {
 
     /// Returns whether the slot's primary has answered writes that it has not published, and so gives
     /// no permit (R141). A read then runs as an update at once.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_withheld(&self, slot: SlotId) -> bool {
         self.slot(slot).is_some_and(|permit| permit.is_withheld.load(Ordering::Relaxed))
@@ -146,7 +145,6 @@ impl Permits {
 
     /// Returns whether a value of the slot may be replaced unread. It may not while blocked clients
     /// could be waiting for its elements (R90).
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn allows_blind_puts(&self, slot: SlotId) -> bool {

@@ -115,12 +115,10 @@ pub trait Storage {
     fn is_full(&self) -> bool;
     /// Returns how many bytes of a full disk's reserve are left for drains (R65). `None` if it takes
     /// none, even after a merge.
-    #[doc(hidden)]
     fn drain_len(&self) -> Option<u64> {
         None
     }
     /// Returns whether the disk has space for more values of a slot that is being copied.
-    #[doc(hidden)]
     fn takes_copies(&self) -> bool {
         true
     }
@@ -142,17 +140,14 @@ pub trait Storage {
         self.read(slot, key)?.current()?.expires_at_ms
     }
     /// Returns the time by which values expire, in milliseconds since 1970-01-01 UTC.
-    #[doc(hidden)]
     fn now_ms(&self) -> u64 {
         0
     }
     /// Returns the deadlines of a key's newest published value, if it is a hash with expiring fields.
-    #[doc(hidden)]
     fn field_expiry(&self, slot: SlotId, key: &[u8]) -> Option<FieldExpiry> {
         FieldExpiry::in_head(&self.read(slot, key)?.value?)
     }
     /// Returns whether a key's newest published value is a hash that expires with its last field.
-    #[doc(hidden)]
     fn ends_with_last_field(&self, _slot: SlotId, _key: &[u8]) -> bool {
         false
     }
@@ -174,7 +169,6 @@ pub trait Storage {
         true
     }
     /// Does the same, but may give the [outline](names::outlined_len) of a long string.
-    #[doc(hidden)]
     fn look_at_outline(
         &mut self,
         slot: SlotId,
@@ -184,7 +178,6 @@ pub trait Storage {
         self.look_at(slot, key, look)
     }
     /// Returns a [pending record](Self::read_pending), whose value may be such an outline.
-    #[doc(hidden)]
     fn read_pending_outline(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
         self.read_pending(slot, lsn, key)
     }
@@ -243,16 +236,12 @@ pub trait Storage {
 
     /// Keeps the published records of a recorder's moment when later ones replace them, in up to
     /// `len_max` bytes of memory (R130). This ends the moment before, and takes no slot's lock.
-    #[doc(hidden)]
     fn begin_moment(&mut self, _id: MomentId, _slots: &[Kept], _len_max: usize) {}
     /// Frees those records.
-    #[doc(hidden)]
     fn end_moment(&mut self) {}
     /// Frees the lists of changes, because the recorder is gone.
-    #[doc(hidden)]
     fn stop_following(&mut self) {}
     /// Returns about the bytes of memory that tombstones take.
-    #[doc(hidden)]
     fn tombstones_len(&self) -> u64 {
         0
     }

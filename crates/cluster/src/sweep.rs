@@ -112,7 +112,6 @@ impl Compute for Sweep {
 
 /// Deletes the next pages of a cut, and after the last one the cut itself. It writes only
 /// tombstones, so it works on a full disk.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct CutSweep {
     /// The id of the cut's anchor.

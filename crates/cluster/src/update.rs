@@ -17,7 +17,6 @@ use crate::storage::Storage;
 use crate::types::{Lsn, Record, SlotId};
 
 /// What changes are for. It matters only on a full disk (R65).
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Purpose {
     /// Anything.
@@ -36,13 +35,11 @@ pub trait Compute: fmt::Debug + Send + Sync {
     fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8>;
 
     /// Returns the thresholds of its runs.
-    #[doc(hidden)]
     fn budget(&self) -> &Budget {
         &Budget::USUAL
     }
 
     /// Returns whether the update may hold its primary's lock for long.
-    #[doc(hidden)]
     fn may_run_long(&self) -> bool {
         false
     }

@@ -167,7 +167,6 @@ impl Message {
     }
 
     /// Returns what it promises its receiver to have on disk: a term, and the entries up to an index.
-    #[doc(hidden)]
     #[must_use]
     pub fn promised(&self) -> Option<(u64, u64)> {
         let Body::Raft(message) = &self.body else { return None };

@@ -23,8 +23,6 @@
 //!
 //! `docs/internals/request-paths.md` follows four requests through these files.
 
-#![doc(hidden)]
-
 pub mod activity;
 mod cache;
 mod clients;

@@ -30,5 +30,4 @@ pub use error::Error;
 pub use ring::{Ring, arcs_by};
 pub use server::ServerId;
 pub use token::{SLOT_COUNT, SlotId, Token};
-#[doc(hidden)]
 pub use zones::Zones;

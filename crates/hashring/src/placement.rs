@@ -111,7 +111,6 @@ pub fn join(ring: &Ring, server: ServerId, loads: &[u64], settings: Settings) ->
 }
 
 /// Like [`join()`], for a server in `zone`. A ring without zones ignores that.
-#[doc(hidden)]
 #[must_use]
 pub fn join_in_zone(
     ring: &Ring,
@@ -192,7 +191,6 @@ pub fn rebalance_at(ring: &Ring, loads: &[u64], costs: &[u64], settings: Setting
 }
 
 /// A slot that is too large to be moved for level shares.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FixedSlot {
     /// The slot.
@@ -210,7 +208,6 @@ pub struct FixedSlot {
 /// # Panics
 ///
 /// If there is not one load for each slot of the ring.
-#[doc(hidden)]
 #[must_use]
 pub fn rebalance_around(
     ring: &Ring,
@@ -236,7 +233,6 @@ pub fn rebalance_around(
 
 /// Returns the ring in which `slot` and the slots behind it belong to `count` of `servers`, which
 /// then hold it. Earlier servers are preferred, and those that have too many arcs are left out.
-#[doc(hidden)]
 #[must_use]
 pub fn relocate(
     ring: &Ring,

@@ -88,7 +88,6 @@ impl Ring {
 
     /// Returns the same arcs, with copies placed by `zones`. Servers off the ring are dropped from
     /// these.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_zones(self, zones: Option<Zones>) -> Self {
         let zoning = zones.map(|mut zones| {
@@ -101,14 +100,12 @@ impl Ring {
     }
 
     /// Returns the zones by which copies are placed, if they are.
-    #[doc(hidden)]
     #[must_use]
     pub fn zones(&self) -> Option<&Zones> {
         self.zoning.as_ref().map(|zoning| &zoning.zones)
     }
 
     /// Returns the ring in which the arcs of all but `servers` have gone to their successors.
-    #[doc(hidden)]
     #[must_use]
     pub fn restricted_to(&self, servers: &[ServerId]) -> Self {
         let kept = self.tokens().filter(|(_, owner)| servers.contains(owner));

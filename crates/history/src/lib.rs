@@ -16,8 +16,6 @@
 //! | `reading/` | which moments a folder has, and their records |
 //! | `files/` | the files' names and bytes |
 
-#![doc(hidden)]
-
 #[macro_use]
 extern crate mutant;
 

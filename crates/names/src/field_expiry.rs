@@ -14,7 +14,6 @@ use crate::PagesId;
 use crate::cut::take_number;
 
 /// What the head of a hash says about its expiring fields. Times are Unix milliseconds.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FieldExpiry {
     /// The earliest deadline of a stored field. It may have passed.
@@ -26,7 +25,6 @@ pub struct FieldExpiry {
 }
 
 /// When a stored value and its fields expire or have expired. Times are Unix milliseconds.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deadlines {
     /// The deadline of its record.

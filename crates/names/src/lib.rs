@@ -14,7 +14,6 @@
 //! type (1 byte) and the id of its pages follow. The id is zero if it has no anchor. A large string that
 //! has been edited has a head too (R91).
 
-#[doc(hidden)]
 pub mod cursors;
 mod cut;
 mod field_expiry;
@@ -30,12 +29,9 @@ use std::ops::Deref;
 use bitcask::reserved::{ANCHOR, DATABASE, PAGE, PREFIX, is_reserved, pinned_database};
 use hashring::{SlotId, Token};
 
-#[doc(hidden)]
 pub use bitcask::reserved::{SYSTEM_DATABASE, is_paged_string, outlined_len};
 pub use field_expiry::{Deadlines, FieldExpiry};
 
-// What only the other crates of the workspace use.
-#[doc(hidden)]
 pub use self::{
     cut::{Cut, Subtree},
     forms::{Form, Pinned, database_and_form, databases_in, in_other_form, pinned_slot},
@@ -46,7 +42,6 @@ pub use self::{
 };
 
 /// A name that is kept for a while. That of a page, or of a usual key, needs no allocation.
-#[doc(hidden)]
 pub type Name = smallvec::SmallVec<[u8; 36]>;
 
 /// The number of databases that one connection can see. Plain connections see the first ones.
@@ -80,7 +75,6 @@ pub fn key_in(name: &[u8]) -> Option<(u8, &[u8])> {
 }
 
 /// Returns the key in a name, or the name itself if it is that of no key.
-#[doc(hidden)]
 #[must_use]
 #[inline]
 pub fn key_of(name: &[u8]) -> &[u8] {
@@ -88,7 +82,6 @@ pub fn key_of(name: &[u8]) -> &[u8] {
 }
 
 /// Does the same as [`key_in`], except for the keys that servers keep in [`SYSTEM_DATABASE`].
-#[doc(hidden)]
 #[must_use]
 #[inline]
 pub fn users_key_in(name: &[u8]) -> Option<(u8, &[u8])> {
@@ -143,7 +136,6 @@ fn tag_of(key: &[u8]) -> Option<&[u8]> {
 const PAGE_NAME_LEN_MAX: usize = PREFIX.len() + 1 + size_of::<u128>() + size_of::<u64>();
 
 /// The name of a page.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct PageName {
     bytes: [u8; PAGE_NAME_LEN_MAX],
@@ -199,7 +191,6 @@ impl PagesId {
     }
 
     /// Returns that name without an allocation.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn page_name(self, number: u64) -> PageName {
@@ -216,7 +207,6 @@ impl PagesId {
     }
 
     /// Returns the number in the name of one of its pages.
-    #[doc(hidden)]
     #[must_use]
     pub fn number_in(self, name: &[u8]) -> Option<u64> {
         let digits = name.strip_prefix(&*self.page(0))?;

@@ -117,7 +117,6 @@ impl Replies {
     }
 
     /// Lets the next reads take up to `len` bytes, if input memory is plentiful.
-    #[doc(hidden)]
     pub fn widen_reads(&mut self, len: usize) {
         self.wanted_read_len = len;
     }
@@ -218,7 +217,6 @@ impl Replies {
     }
 
     /// Returns a function with which any thread can ask [`has_peer_ended`](Self::has_peer_ended).
-    #[doc(hidden)]
     pub fn end_watch(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let outbox = Arc::downgrade(&self.outbox);
         move || outbox.upgrade().is_none_or(|outbox| outbox.has_peer_ended())
@@ -295,7 +293,6 @@ impl Replies {
     }
 
     /// Raises the claim for the next reply to `len` bytes, if that needs no waiting.
-    #[doc(hidden)]
     #[must_use]
     pub fn raise_claim(&mut self, len: usize) -> bool {
         match &self.room {

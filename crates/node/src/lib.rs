@@ -39,7 +39,6 @@ mod node;
 mod peer;
 mod request;
 mod scrub;
-#[doc(hidden)]
 pub mod simulation;
 mod storage;
 pub mod wall_clock;
@@ -81,8 +80,6 @@ pub use storage::metadata::{Metadata, MetadataError};
 pub use storage::metadata_updates::StoppedNode;
 pub use storage::sweeper::sweep_pause;
 
-// What only the other crates of the workspace use.
-#[doc(hidden)]
 pub use self::{
     ecs::standalone, history::jobs::Prepared as PreparedHistory, peer::audience,
     request::front_end, request::listing::Listed, request::multi_key::MultiKeyJob,

@@ -12,7 +12,6 @@ use crate::record::{Bytes, Current, Entry, NewState, Record};
 use crate::refusal::Refusal;
 
 /// How much of a long string a reader needs.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent {
     /// Its bytes.
@@ -47,7 +46,6 @@ pub trait Records {
     ///
     /// # Errors
     /// Why the update is refused.
-    #[doc(hidden)]
     fn read_outline(
         &mut self,
         slot: SlotId,
@@ -69,7 +67,6 @@ pub trait Records {
     fn write(&mut self, slot: SlotId, key: &[u8], state: NewState);
 
     /// Says that the changes work a backlog off, so that a full disk takes them (R65).
-    #[doc(hidden)]
     fn mark_as_drain(&mut self) {}
 
     /// Returns the key's newest value as it is stored, even if it has expired. Only a primary can.
@@ -81,19 +78,16 @@ pub trait Records {
     }
 
     /// Gives the events of the changes in a slot. Call it at most once for each slot.
-    #[doc(hidden)]
     fn announce(&mut self, _slot: SlotId, _announcement: Announcement) {}
 
     /// Returns whether a key's value has expired, and nobody is about to change it. Only a primary
     /// knows. It reads no value.
-    #[doc(hidden)]
     fn may_expire(&mut self, _slot: SlotId, _key: &[u8], _now_ms: u64) -> bool {
         false
     }
 
     /// Returns whether a key's newest record is a committed value of this version, which nobody is
     /// about to change, and whether the time is before `until_ms`. Only a primary knows.
-    #[doc(hidden)]
     fn may_evict(&mut self, _slot: SlotId, _key: &[u8], _version: Lsn, _until_ms: u64) -> bool {
         false
     }
@@ -103,7 +97,6 @@ pub trait Records {
     ///
     /// # Errors
     /// Why the update is refused.
-    #[doc(hidden)]
     fn deadlines(&mut self, _slot: SlotId, _key: &[u8]) -> Result<Deadlines, Refusal> {
         Ok(Deadlines::default())
     }
@@ -115,7 +108,6 @@ pub trait Records {
 
     /// Says that these pages will probably be read next, in this order. If one of them must come
     /// from another server, those behind it come with it.
-    #[doc(hidden)]
     fn read_ahead(&mut self, _id: PagesId, _numbers: &[u64]) {}
 
     /// Says that the update now needs `len` bytes of memory in all, for its reply, its changes and
@@ -123,33 +115,28 @@ pub trait Records {
     ///
     /// # Errors
     /// The memory is not free. The update runs again when it is.
-    #[doc(hidden)]
     fn reserve(&mut self, _len: usize) -> Result<(), Refusal> {
         Ok(())
     }
 
     /// Returns the bytes of memory that are claimed for this update alone.
-    #[doc(hidden)]
     fn claimed_len(&self) -> usize {
         0
     }
 
     /// Says that the run has lacked memory which others hold. Returns whether it ends. It then
     /// counts for nothing, and the request runs again on its way to a claim of `len` bytes.
-    #[doc(hidden)]
     fn exit_for_claim(&mut self, _len: usize) -> bool {
         self.exit(Exit::Size)
     }
 
     /// Returns what the run may spend.
-    #[doc(hidden)]
     fn allowance(&self) -> &Allowance {
         &Allowance::NOT_LONG
     }
 
     /// Says why the run should not go on here. Returns whether it ends. It then counts for nothing,
     /// and the request runs again where it has what it lacks.
-    #[doc(hidden)]
     fn exit(&mut self, _why: Exit) -> bool {
         false
     }
@@ -163,29 +150,24 @@ pub trait Records {
     ///
     /// # Errors
     /// Why the run cannot go on.
-    #[doc(hidden)]
     fn ask_servers(&mut self, why: Exit, _ask: &mut dyn FnMut()) -> Result<(), Refusal> {
         Err(if self.exit(why) { Refusal::Left(why) } else { Refusal::CrossSlot })
     }
 
     /// Returns what blocked clients want of a key (R90).
-    #[doc(hidden)]
     fn awaited(&self, _key: &[u8]) -> Vec<Bytes> {
         Vec::new()
     }
 
     /// Returns the latest time that writers of the slot have shown, in microseconds since 1970 (R89).
-    #[doc(hidden)]
     fn shown_us(&self) -> u64 {
         0
     }
 
     /// Notes the latest time that this run may show.
-    #[doc(hidden)]
     fn note_shown_time(&mut self, _shown_us: u64) {}
 
     /// Notes the processor time that the run's scripts have taken.
-    #[doc(hidden)]
     fn note_script_time(&mut self, _time: Duration) {}
 }
 

@@ -19,8 +19,6 @@
 //! | `varint` | the binary form of their lengths |
 //! | `held_time` | the time by which a thread's reads find values expired |
 
-#![doc(hidden)]
-
 #[macro_use]
 extern crate mutant;
 

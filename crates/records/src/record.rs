@@ -24,7 +24,6 @@ pub struct Record {
 
 impl Record {
     /// Approximate bytes of a record besides its key and value: lsn, lengths, request id.
-    #[doc(hidden)]
     pub const HEAD_LEN: usize = 48;
 
     /// Returns a tombstone without a request id.
@@ -94,7 +93,6 @@ pub enum NewState {
     Absent,
 }
 
-#[doc(hidden)]
 impl NewState {
     /// Returns the value with its expiry, if there is one.
     #[must_use]
@@ -117,7 +115,6 @@ impl NewState {
     }
 }
 
-#[doc(hidden)]
 impl Record {
     /// Returns the value as an update sees it.
     #[must_use]

@@ -49,7 +49,6 @@ pub enum Refusal {
 
 impl Refusal {
     /// What the line protocol tells a client about [`Self::FewCopies`].
-    #[doc(hidden)]
     pub const FEW_COPIES_REASON: &str = "too few servers have a complete copy: run `kvclient cluster leave` for each server that is gone for good, start the others or a new one, or lower `ecs --min-copies`";
 
     /// Returns whether the request must run again as a batch (R46).

@@ -38,33 +38,24 @@ pub struct CallContext {
     /// The stored number of its database.
     pub database: u8,
     /// The stored databases that its client calls 0, 1, and so on (R121).
-    #[doc(hidden)]
     pub numbering: Numbering,
     /// A revision of the settings in which its application had these databases (R126).
-    #[doc(hidden)]
     pub settings_revision: u64,
     /// The databases that are pinned, which decides the names of their keys (R105).
-    #[doc(hidden)]
     pub pinned: Pinned,
     /// Most bytes of a collection's leaves. Tests use less, to get many levels.
     pub leaf_len_max: usize,
     /// Whether all servers know the cursors that have at most 14 digits (R152).
-    #[doc(hidden)]
     pub has_short_cursors: bool,
     /// The order in which the keys of a slot are scanned (R108).
-    #[doc(hidden)]
     pub scan_order: ScanOrder,
     /// The bytes of a chunk of a string that moves into pages. Tests use less (R91).
-    #[doc(hidden)]
     pub chunk_len: u16,
     /// An edited string of up to so many bytes stays one record. Tests use less (R91).
-    #[doc(hidden)]
     pub plain_len_max: u16,
     /// A removal of so many whole pages leaves them to the sweep (R64).
-    #[doc(hidden)]
     pub cut_count_min: u16,
     /// The plain databases that have their own channels (R104).
-    #[doc(hidden)]
     pub own_channels: OwnChannels,
     /// The number of its connection.
     pub(crate) client_id: i64,
@@ -119,7 +110,6 @@ impl CallContext {
     }
 
     /// Returns whether it allows all that any format level does.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn is_at_newest_level(&self) -> bool {

@@ -15,10 +15,10 @@ use crate::base::key_indexes::KeyIndexes;
 use crate::call::Call;
 use crate::connection::session::Context;
 use crate::events::log::{self, KeyEvents};
-use crate::execution::keyspace::Keyspace;
 use crate::host::Connection;
 use crate::pubsub::subscriptions::Kind;
 use crate::queries::RunView;
+use crate::run_state::keyspace::Keyspace;
 
 /// Executes a command for one key: writes the reply, and returns the key's change.
 pub(crate) type RunOne =
@@ -111,7 +111,7 @@ pub struct Command {
     /// The first key, the last one (-1 is the last argument), and the distance between two.
     pub(crate) keys: (i64, i64, i64),
     pub(crate) run: Run,
-    /// The function that [`on_record`](crate::execution::strings::on_record) runs, and that also runs on pages.
+    /// The function that [`on_record`](crate::run_state::strings::on_record) runs, and that also runs on pages.
     pub(crate) on_parts: Option<OnParts>,
     pub(crate) origin: Origin,
     pub(crate) summary: &'static str,

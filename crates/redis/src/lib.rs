@@ -22,7 +22,7 @@
 //! | 4 | `requests/`, `blocking/` | run a request on records; let a client wait |
 //! | 3 | `commands/` | the commands on keys, by family |
 //! | 2 | `command`, `table`, `call` | what a row is; rows by name; a command with its arguments |
-//! | | `execution/`, `eval/` | the keyspace of a run; scripts on it |
+//! | | `run_state/`, `eval/` | the keyspace of a run; scripts on it |
 //! | | `queries/` | `SCAN`, `INFO` and their like inside a script or a transaction |
 //! | | `connection/`, `shared` | the state of one connection, and of all |
 //! | | `host/` | what commands need from the server |
@@ -47,7 +47,6 @@ extern crate mutant;
 mod applications;
 mod base;
 mod blocking;
-#[doc(hidden)]
 pub mod cache;
 mod call;
 mod command;
@@ -58,21 +57,18 @@ mod counts;
 mod entry;
 mod eval;
 mod events;
-mod execution;
-#[doc(hidden)]
 pub mod functions;
-#[doc(hidden)]
 pub mod host;
 mod peers;
 mod pubsub;
 mod queries;
 mod requests;
+mod run_state;
 mod script;
 mod sentinel;
 mod server_commands;
 mod shared;
 #[cfg(feature = "mutants")]
-#[doc(hidden)]
 pub mod simulation;
 mod system_keys;
 mod table;
@@ -94,28 +90,23 @@ pub use connection::stats::Meter;
 pub use copies::pieces;
 pub use counts::hits::Tally;
 pub use entry::receive::Accepted;
-pub use execution::request::Request;
-pub use execution::run_records::Version;
 pub use host::{CURSOR_END, Facts, KeyPage, Member, ProcessorTimes, ServerSettings, Traffic};
 pub use peers::exchange::{Exchange, Peers};
 pub use peers::sentinel::Sentinel;
 pub use pubsub::envelope::Notices;
 pub use pubsub::subscriptions::Outlet;
-#[doc(hidden)]
 pub use requests::forwarded::UNKNOWN_SOURCE;
+pub use run_state::request::Request;
+pub use run_state::run_records::Version;
 pub use script::{SHORT_RUN_MAX, script_start_count, suspend_scripts};
 pub use server_commands::all_keys::after_deletes;
 pub use server_commands::cluster::hash_slot;
 pub use shared::{Appearance, Shared};
 pub use waiters::clients::Alarm;
 
-#[doc(hidden)]
 pub use collections::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;
-#[doc(hidden)]
 pub use names::FieldExpiry;
 
-// What only the other crates of the workspace use.
-#[doc(hidden)]
 pub use self::{
     applications::{Directory, LocalApplication},
     base::memory_limits,

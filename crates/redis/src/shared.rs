@@ -22,7 +22,6 @@ use crate::waiters::clients::BlockedClients;
 use crate::waiters::queues::End;
 
 /// How a server presents itself to clients.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Appearance {
     /// Whether it calls itself a Redis Cluster.
@@ -40,7 +39,6 @@ pub struct Appearance {
 pub struct Shared {
     pub(crate) appearance: Appearance,
     /// The applications, as this server has last read them.
-    #[doc(hidden)]
     pub applications: Directory,
     pub(crate) sentinel: Sentinel,
     /// `None` if connections have no limit.
@@ -57,7 +55,6 @@ pub struct Shared {
     pub(crate) client_budget: Arc<ClientBudget>,
     pub(crate) flush_turn: MemoryTurn,
     /// What the last round of eviction has found.
-    #[doc(hidden)]
     pub cache: EvictionStats,
     pub(crate) functions: KnownCatalog,
     pub(crate) tracking: Arc<tracking::registry::Registry>,
@@ -91,7 +88,6 @@ impl Shared {
     }
 }
 
-#[doc(hidden)]
 impl Shared {
     /// Returns the state of a server that has no clients yet.
     #[must_use]

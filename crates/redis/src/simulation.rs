@@ -4,7 +4,7 @@ use resp::Arg;
 
 use crate::base::failure::Outcome;
 use crate::call::{Call, CallContext};
-use crate::execution::request::{EXEC, Multi, MultiStep, Request, Scope};
+use crate::run_state::request::{EXEC, Multi, MultiStep, Request, Scope};
 use crate::shared::Shared;
 
 pub use crate::script::skip_turns;

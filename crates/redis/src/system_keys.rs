@@ -21,9 +21,9 @@ use crate::base::flag::{Flag, Origin};
 use crate::call::{Call, CallContext};
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
-use crate::execution::keyspace::Keyspace;
-use crate::execution::request::Request;
 use crate::host::{Connection, Retries};
+use crate::run_state::keyspace::Keyspace;
+use crate::run_state::request::Request;
 
 /// The key of the settings of eviction.
 pub const EVICTION_KEY: &[u8] = b"e";
@@ -113,7 +113,6 @@ fn own_context(database: u8, cx: CallContext) -> CallContext {
 
 impl<'a> Request<'a> {
     /// Returns a server's own read of a key. [`peeked_value`] parses the reply.
-    #[doc(hidden)]
     #[must_use]
     pub fn peek(database: u8, key: &'a [u8], cx: CallContext) -> Self {
         Self::of(Call::of(&PEEK, [key], own_context(database, cx)))

@@ -10,8 +10,6 @@
 //!
 //! A [large value](LargeValue) may pass its pool's limit, but not what the others have left.
 
-#![doc(hidden)]
-
 mod large_values;
 
 use std::sync::OnceLock;

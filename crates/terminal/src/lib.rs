@@ -3,8 +3,6 @@
 //!
 //! This crate is internal to `kvclient`, and promises nothing: any release may change all of it.
 
-#![doc(hidden)]
-
 pub mod advice;
 pub mod exit_status;
 pub mod lines;

@@ -47,14 +47,12 @@ impl Connector {
     }
 
     /// Returns a connector that expects this host's name, unless it has been given one for all hosts.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_host(&self, host: &str) -> Self {
         Self { name: self.name.clone().or_else(|| server_name(host).ok()), ..self.clone() }
     }
 
     /// Returns the names that it expects of servers at IP addresses.
-    #[doc(hidden)]
     #[must_use]
     pub fn hosts(&self) -> &Hosts {
         &self.hosts

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// What the clones of a connector have learnt of names.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Hosts(Arc<Mutex<Known>>);
 

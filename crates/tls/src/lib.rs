@@ -21,7 +21,6 @@ pub use acceptor::{Accepted, Acceptor};
 pub use connector::Connector;
 pub use error::Error;
 pub use files::Identity;
-#[doc(hidden)]
 pub use hosts::Hosts;
 pub use session::RECEIVED_LEN_MAX;
 pub use socket::Socket;

@@ -19,8 +19,6 @@
 //! | `formats/` | what sources and sinks both know of files |
 //! | `connections/` | connections in Redis's protocol |
 
-#![doc(hidden)]
-
 pub mod compare;
 pub mod connections;
 pub mod follow;

@@ -80,7 +80,7 @@ fn compare(with_servers: impl Fn(&[&str], &dyn Fn(&[Server]))) {
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
     }
-    let seed = harness::draws::generator().u64(..);
+    let seed = harness::draws::seeds().u64(..);
     let (_redis, address, _folder) = start_redis();
     let expected = record(&[address], seed);
     for budget in BUDGETS {

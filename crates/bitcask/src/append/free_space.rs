@@ -27,7 +27,6 @@ const SHORT_FILE_LEN_MIN: u64 = 128 << 10;
 const SHORT_FILE_COUNT_MAX: u64 = 256;
 
 /// A kind of write that may use a part of a full disk's reserve.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Share {
     /// Copies of slots that the server is given: a quarter.

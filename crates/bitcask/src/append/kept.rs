@@ -19,7 +19,6 @@ use crate::slot_id::SlotId;
 const KEPT_ENTRY_LEN: usize = 128;
 
 /// What a moment needs of a slot.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeptRange {
     /// The slot.

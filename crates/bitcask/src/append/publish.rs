@@ -236,7 +236,6 @@ impl Store {
 
     /// Does the same for a caller that may still have the record's `value`. If the cache has the key,
     /// it then keeps it, so that the next change of a page need not read a file.
-    #[doc(hidden)]
     pub fn publish_pending_value(
         &self,
         slot: SlotId,

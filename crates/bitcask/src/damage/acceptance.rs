@@ -17,7 +17,6 @@ use crate::error::{Context, Result};
 use crate::format::hint_file::{self, OnDamage};
 
 /// Names the unnamed damage that a store has now. It is shown as eight hexadecimal digits.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LossId(u32);
 

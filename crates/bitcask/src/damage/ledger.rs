@@ -20,7 +20,6 @@ use crate::slot_id::{Generation, SlotId};
 pub type RecordName = (Lsn, Vec<u8>);
 
 /// Something about damage that an operator should hear of.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Finding {
@@ -47,7 +46,6 @@ pub enum Finding {
 }
 
 /// How much damage a store has, and has had since it was opened.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DamageCounts {

@@ -63,7 +63,6 @@ pub trait Disk: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    #[doc(hidden)]
     fn open_uncached(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         self.open(name)
     }
@@ -86,7 +85,6 @@ pub trait Disk: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// What the disk says.
-    #[doc(hidden)]
     fn remove_gradually(&self, name: &str) -> io::Result<()> {
         self.remove(name)
     }
@@ -167,7 +165,6 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
 
     /// Keeps a sealed file readable after [`Disk::remove_gradually`], until it is closed. Returns
     /// whether that succeeded.
-    #[doc(hidden)]
     fn pin(&self) -> bool {
         false
     }

@@ -67,7 +67,6 @@ thread_local! {
 
 /// Gives the stores that this thread opens from now on parts of at most so many entries.
 #[cfg(any(test, feature = "sim"))]
-#[doc(hidden)]
 pub fn limit_parts(count_max: usize) {
     NEXT_PART_COUNT_MAX.set(count_max.min(PART_COUNT_MAX));
 }

@@ -34,7 +34,6 @@ use crate::keydir::cache_budget::{CacheBudget, Share};
 use crate::reserved::is_reserved;
 
 /// The longest record that the cache keeps, in bytes.
-#[doc(hidden)]
 pub const CACHED_LEN_MAX: usize = 4096;
 /// The longest ring, in bytes. Its records are moved under the slot's lock, which takes some tens of milliseconds at this length.
 const RING_LEN_MAX: usize = 32 << 20;

@@ -7,7 +7,6 @@ use super::{Keydir, Usage};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
 /// What each database takes, up to the highest that was used.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct UsageSums {
     /// In all slots.

@@ -25,14 +25,12 @@ impl Store {
     }
 
     /// Returns how many clients the slot remembers.
-    #[doc(hidden)]
     #[must_use]
     pub fn request_count(&self, slot: SlotId) -> usize {
         self.engine.keydir.lock(slot).requests.count()
     }
 
     /// Returns the slot's [request floor](Self::set_request_floors).
-    #[doc(hidden)]
     #[must_use]
     pub fn request_floor(&self, slot: SlotId) -> Lsn {
         self.engine.keydir.lock(slot).requests.floor()

@@ -19,7 +19,6 @@ use crate::slot_records::{ORDERING_PAUSE, Record, record_of};
 const CHOSEN_COUNT_MAX: usize = 4096;
 
 /// The records of a slot whose lsns are above `above`, and up to `upto`.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted {
     /// The slot.
@@ -35,7 +34,6 @@ pub struct Wanted {
 }
 
 /// The first entries of a range, in the order of their lsns.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Chosen {
     generation: Generation,
@@ -52,7 +50,6 @@ pub struct Chosen {
     pub visited_count: usize,
 }
 
-#[doc(hidden)]
 impl Store {
     /// Keeps the entries that a moment needs when they are replaced, up to `len_max` bytes of
     /// memory. This ends the moment before.

@@ -11,7 +11,6 @@ use crate::store::Store;
 /// A page of keys ends after so many parts, however few of their keys are live.
 const PAGE_PART_COUNT_MAX: usize = 16;
 
-#[doc(hidden)]
 impl Store {
     /// Returns a slot's keys of a database whose values have not expired, in no order. They have
     /// their [prefix](crate::reserved::DATABASE).

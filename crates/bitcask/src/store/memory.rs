@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 use crate::store::Store;
 
 /// How tight the memory for keys is. Each case includes those before it.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemoryPressure {
     /// Keys may be added.
@@ -56,7 +55,6 @@ impl SharedPressure {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// Returns the bytes of memory that keys, tombstones, pending records and requests need.
     ///

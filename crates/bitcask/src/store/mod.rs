@@ -90,7 +90,6 @@ impl Store {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    #[doc(hidden)]
     pub fn open_within(path: &Path, config: Config, keys_len_max: u64) -> Result<(Self, Recovery)> {
         let disk = RealDisk::open(path).context("open", || path.to_owned())?;
         Self::open_on_within(Arc::new(disk), config, keys_len_max)
@@ -108,7 +107,6 @@ impl Store {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    #[doc(hidden)]
     pub fn open_on_within(
         disk: Arc<dyn Disk>,
         config: Config,

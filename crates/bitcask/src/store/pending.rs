@@ -63,7 +63,6 @@ impl Store {
 
     /// Keeps appended records as [pending](Self::keep_pending), and returns their memory for
     /// [`prepare_behind`](Self::prepare_behind).
-    #[doc(hidden)]
     pub fn keep_pending_and_reuse(&self, appended: Appended) -> Prepared {
         self.keep_all_pending(&appended);
         appended.into_empty()

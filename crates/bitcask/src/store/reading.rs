@@ -236,7 +236,6 @@ impl Store {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// Does the same as [`get_up_to`](Self::get_up_to), but gives the
     /// [outline](crate::reserved::outlined_len) of a string that is too long for the cache. It reads

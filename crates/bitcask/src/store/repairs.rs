@@ -18,7 +18,6 @@ use crate::store::Store;
 use crate::write::Write;
 
 /// What the keydir knows of a key's newest published record.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
     /// The key.
@@ -30,7 +29,6 @@ pub struct Listed {
 }
 
 /// A data file of an open store.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FileInfo {
@@ -42,7 +40,6 @@ pub struct FileInfo {
     pub has_hint: bool,
 }
 
-#[doc(hidden)]
 impl Store {
     /// From now on, has the background work inspect damaged files, and remove each one when nothing
     /// in its damaged bytes is needed. Without this call a damaged file stays as it is.
@@ -156,7 +153,6 @@ impl Store {
 
     /// Returns whether the store has unnamed damage in a file that was growing, or a file that has
     /// lost its end. Other servers may then have lost the same records, because they are the newest.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_damaged_end(&self) -> bool {
         let damage = &self.engine.damage;
@@ -195,7 +191,6 @@ impl Store {
 
     /// Does a bounded part of the work that [`list`](Self::list) needs in a large slot. Returns
     /// whether that will be quick now.
-    #[doc(hidden)]
     #[must_use]
     pub fn prepare_list(&self, slot: SlotId, above: Lsn) -> bool {
         self.engine.keydir.lock(slot).unmarked_table().prepare_order(above, ORDERED_PART_COUNT_MAX)

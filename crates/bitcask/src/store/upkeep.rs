@@ -42,7 +42,6 @@ impl Store {
     }
 
     /// Begins a backup whose moment the caller chooses. It waits for a running merge.
-    #[doc(hidden)]
     #[must_use]
     pub fn begin_backup(&self) -> OpenBackup<'_> {
         OpenBackup::new(&self.engine)
@@ -69,7 +68,6 @@ impl Store {
 
     /// Returns how many more bytes a kind of write may take of the reserve. There is no limit unless
     /// the disk [is full](Self::is_full).
-    #[doc(hidden)]
     #[must_use]
     pub fn left_of(&self, share: Share) -> u64 {
         if !self.is_full() {

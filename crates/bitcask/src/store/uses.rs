@@ -20,7 +20,6 @@ thread_local! {
 
 /// Calls `read`, whose reads of any store count as uses of their keys only if they `are_uses`. All
 /// other reads of values do.
-#[doc(hidden)]
 #[inline]
 pub fn counting_uses<T>(are_uses: bool, read: impl FnOnce() -> T) -> T {
     let were_uses = ARE_READS_USES.replace(are_uses);
@@ -29,7 +28,6 @@ pub fn counting_uses<T>(are_uses: bool, read: impl FnOnce() -> T) -> T {
     result
 }
 
-#[doc(hidden)]
 impl Store {
     #[inline]
     pub(super) fn note_read(&self, slot: &mut SlotGuard<'_>, hash: u64, key: &[u8]) {

@@ -63,7 +63,6 @@ impl Store {
     ///
     /// # Errors
     /// As [`prepare`](Self::prepare).
-    #[doc(hidden)]
     pub fn prepare_behind(&self, mut prepared: Prepared, writes: &[Write<'_>]) -> Result<Prepared> {
         prepared.batch.reserve(writes.len(), self.check_limits(writes)?);
         self.encode(&mut prepared, writes)?;

@@ -27,9 +27,9 @@ fn number_from(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Returns a generator that `RINGCASK_DRAW` decides, or else a random one.
+/// Returns a generator that `RINGCASK_SEED_BASE` decides, or else a random one.
 fn draws() -> fastrand::Rng {
-    number_from("RINGCASK_DRAW").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed)
+    number_from("RINGCASK_SEED_BASE").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed)
 }
 
 fn seed_count() -> u64 {

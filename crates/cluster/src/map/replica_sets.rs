@@ -33,7 +33,6 @@ impl PartialEq for ReplicaSets {
 
 impl Eq for ReplicaSets {}
 
-#[doc(hidden)]
 impl Map {
     /// Returns the replica sets. Each slot is in one of them.
     pub fn replica_sets(&self) -> &[ReplicaSet] {

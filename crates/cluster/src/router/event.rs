@@ -50,7 +50,6 @@ pub enum Access {
 }
 
 /// What the router must know of a command, a transaction or a script.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Route {
     /// The slot of its first key.
@@ -86,7 +85,6 @@ impl Route {
 }
 
 /// Whether a request may share a batch with others (R68).
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grouping {
     /// The request runs by itself.
@@ -137,10 +135,8 @@ pub struct Try {
     /// The bytes that are claimed.
     pub claimed_len: usize,
     /// Whether the command has waited long enough for blocked clients to go first (R90).
-    #[doc(hidden)]
     pub ignores_waits: bool,
     /// Whether the command is a blocked client's, and has a short time limit (R57).
-    #[doc(hidden)]
     pub is_brief: bool,
     /// Why the command has become a batch, if a run has said so.
     pub exit: Option<Exit>,
@@ -148,7 +144,6 @@ pub struct Try {
 
 impl Try {
     /// Returns the way in which the try is executed. Reads among writes take the way of these.
-    #[doc(hidden)]
     #[must_use]
     pub fn way(&self) -> Way {
         match self.place {
@@ -173,14 +168,11 @@ pub enum TryOutcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RouterEvent {
     /// The client has sent another command. It begins at the next [`Tick`](Self::Tick).
-    #[doc(hidden)]
     Enqueue(Route, Grouping, Durability),
     /// The outcome of [`RouterAction::Group`].
-    #[doc(hidden)]
     Grouped(Grouped),
     /// A database has changed its form, so the command at this position has other names and this
     /// route (R106). The host sends it during a pause, for each command that is not answered.
-    #[doc(hidden)]
     Reroute(usize, Route),
     /// Commands were submitted, or the time of [`RouterAction::WakeAt`] has come.
     Tick,
@@ -200,7 +192,6 @@ pub enum RouterAction {
     /// Try a command, and report [`RouterEvent::Tried`].
     Try(Try),
     /// Run commands in a group if that is quicker, and report [`RouterEvent::Grouped`]. Groups have their own time limits.
-    #[doc(hidden)]
     Group(Candidates),
     /// Claim this many bytes of memory for the next reply, and report [`RouterEvent::Claimed`].
     Claim(usize),

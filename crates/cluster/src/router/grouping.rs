@@ -1,4 +1,4 @@
-//! Decides which of a connection's commands may run in a [group](crate::execution::batch) (R68),
+//! Decides which of a connection's commands may run in a [group](crate::ways::batch) (R68),
 //! and which reads are one snapshot (R151). Both keep the order of commands in different slots
 //! without a wait for each.
 

@@ -161,20 +161,17 @@ impl Router {
 
     /// Gives the commands that are submitted next a short time limit, because their client tries
     /// again by itself. A write that may have been executed still runs to its outcome.
-    #[doc(hidden)]
     pub fn shorten_time_limit(&mut self) {
         self.is_brief = true;
     }
 
     /// Makes the commands that are submitted next the parts of one command. Those of different
     /// slots may then overlap.
-    #[doc(hidden)]
     pub fn order_by_slot(&mut self) {
         self.order = Order::BySlot;
     }
 
     /// Handles [`RouterEvent::PipelineEnded`], which needs neither the time nor a map.
-    #[doc(hidden)]
     pub fn end_pipeline(&mut self) {
         if matches!(self.phase, RouterPhase::Idle) {
             self.has_written = false;
@@ -302,7 +299,6 @@ impl Router {
     }
 
     /// Returns whether it waits before it tries again.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_paused(&self) -> bool {
         matches!(self.phase, RouterPhase::Paused { .. })

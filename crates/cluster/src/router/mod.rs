@@ -32,6 +32,5 @@ pub use event::{
     Access, Grouping, Order, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try,
     TryId, TryOutcome,
 };
-#[doc(hidden)]
 pub use grouping::{Candidates, Grouped, Rest};
 pub use machine::{Memory, Router};

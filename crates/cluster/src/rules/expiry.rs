@@ -10,7 +10,6 @@ use names::FieldExpiry;
 const RENEWABLE_FOR_MS: u64 = 60_000;
 
 /// Returns whether a value has expired, but so lately that its renewal may still be committed.
-#[doc(hidden)]
 #[must_use]
 pub fn has_just_expired(expires_at_ms: u64, now_ms: u64) -> bool {
     now_ms.checked_sub(expires_at_ms).is_some_and(|age_ms| age_ms < RENEWABLE_FOR_MS)

@@ -256,7 +256,6 @@ impl Server {
     }
 }
 
-#[doc(hidden)]
 impl Server {
     /// Announces the classes of a newer setting from now on.
     pub fn set_notifications(&mut self, setting: Setting) {

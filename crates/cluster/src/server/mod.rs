@@ -26,7 +26,7 @@
 //! **Owns** all state of a server but its records, which the host keeps in a
 //! [`Storage`](crate::Storage).
 //!
-//! **May call** `execution/` to run updates;
+//! **May call** `ways/` to run updates;
 //! `map/` and `rules/`; `txn/` for the steps and records of transactions; `feed/` for
 //! events; `history/` for a recorder's requests.
 

@@ -19,14 +19,12 @@ use crate::types::{SlotId, Time};
 
 impl Server {
     /// Returns the quiet slots.
-    #[doc(hidden)]
     #[must_use]
     pub fn quiet_slots(&self, now: Time) -> SlotSet {
         self.quiet_slots_like(now, |_| true)
     }
 
     /// Returns the quiet slots whose primary this server is.
-    #[doc(hidden)]
     #[must_use]
     pub fn quiet_led_slots(&self, now: Time) -> SlotSet {
         self.quiet_slots_like(now, |newest| self.map.slot(newest).primary_id() == Some(self.me()))
@@ -91,7 +89,6 @@ impl Server {
 
     /// Returns whether a slot counts as quiet although a visit would show otherwise. This must
     /// never happen.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_wrongly_quiet(&self, now: Time, slot: SlotId) -> bool {
         self.at_rest.contains(slot)

@@ -67,7 +67,6 @@ impl Server {
     }
 }
 
-#[doc(hidden)]
 impl Server {
     /// Returns this server's role in a slot.
     #[must_use]

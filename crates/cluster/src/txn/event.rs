@@ -21,7 +21,6 @@ pub struct Plan {
     /// Whether it needs to know only whether keys have values.
     pub is_blind: bool,
     /// Those of its keys for which the outline of a long string will probably do, sorted.
-    #[doc(hidden)]
     pub outline_keys: Vec<Bytes>,
     /// Whether it may change keys.
     pub is_write: bool,
@@ -90,7 +89,6 @@ pub struct StepId {
 }
 
 /// What a run waits for.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Need {
     /// A key, and pages of it at the same moment. Those after the first may be left out.
@@ -102,7 +100,6 @@ pub enum Need {
 }
 
 /// What a run gets when it has waited.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Supply {
     pub(super) found: Vec<(Bytes, Found)>,
@@ -127,7 +124,6 @@ pub enum TxnEvent {
     /// The run has proved long by itself, and goes on (R61).
     ProvedLong,
     /// The answer to [`TxnAction::Gather`].
-    #[doc(hidden)]
     Gathered(Gathered),
 }
 
@@ -150,7 +146,6 @@ pub enum TxnAction {
     /// Raise the request's claim to this many bytes without waiting, and report whether that worked.
     Claim(usize),
     /// Close the group, and report [`TxnEvent::Gathered`].
-    #[doc(hidden)]
     Gather,
     /// Settle an attempt in the background.
     Settle(Settlement),

@@ -1,4 +1,4 @@
-//! The transaction of a [group](crate::execution::batch). Each attempt locks the hot key first, and
+//! The transaction of a [group](crate::ways::batch). Each attempt locks the hot key first, and
 //! learns its other keys when it has that lock (R66).
 
 use budget::Budget;
@@ -24,7 +24,6 @@ pub(super) const MEMORY_LEN_MAX: usize = 16 << 20;
 const SIZE_FACTOR: usize = 4;
 
 /// The keys of a group's members. They may repeat.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Gathered {
     pub(crate) keys: Vec<Bytes>,
@@ -62,7 +61,6 @@ impl Transaction {
     }
 
     /// Returns the slots whose refusal or silence has ended it.
-    #[doc(hidden)]
     #[must_use]
     pub fn failed_slots(&self) -> &[SlotId] {
         &self.failed_slots

@@ -542,7 +542,6 @@ impl Transaction {
     }
 }
 
-#[doc(hidden)]
 impl Transaction {
     /// Returns one with other thresholds.
     #[must_use]

@@ -70,5 +70,4 @@ pub use steps::{
     Read, Step, VotePart, WaitReport,
 };
 pub use stored_votes::committed_edits;
-#[doc(hidden)]
 pub use sync_pace::{SyncPace, Urgency};

@@ -29,7 +29,6 @@ const CLAIM_FACTOR: usize = 2;
 
 impl Transaction {
     /// Returns the run that [`TxnAction::Run`] asks for.
-    #[doc(hidden)]
     pub fn begin_run(&mut self) -> Runner {
         let keys = std::mem::take(&mut self.attempt.keys);
         self.runner(keys)

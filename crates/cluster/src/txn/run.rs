@@ -44,7 +44,6 @@ const DOUBTED_COUNT: usize = 4096;
 const COPY_COUNT: usize = 2;
 
 /// Whether a run's attempt locks the head whose pages the run reads.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeadLock {
     /// The attempt only reads, so another one may change the pages meanwhile.
@@ -65,7 +64,6 @@ pub enum CopyCheck {
 }
 
 /// What a run needs from its server.
-#[doc(hidden)]
 pub trait RunHost {
     /// Returns whether this server is a member of a slot.
     fn has_copy(&mut self, _slot: SlotId) -> bool {
@@ -91,7 +89,6 @@ pub trait RunHost {
 }
 
 /// A run that has not begun. It has the attempt's keys until it ends.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Runner {
     pub(super) keys: Keys,

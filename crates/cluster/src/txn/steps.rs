@@ -229,7 +229,6 @@ impl Wire for Box<Step> {
     }
 }
 
-#[doc(hidden)]
 impl Read {
     /// The [`len_max`](Self::len_max) that asks for outlines.
     pub const OUTLINES: Option<u64> = Some(0);

@@ -10,7 +10,6 @@ use crate::types::{Bytes, SlotId};
 ///
 /// # Errors
 /// Those of `read`.
-#[doc(hidden)]
 pub fn committed_edits<E>(
     slot: SlotId,
     read: impl Fn(SlotId, &[u8]) -> Result<Option<Vec<u8>>, E>,

@@ -1,16 +1,16 @@
 //! Who joins a group, who leaves it, and what a router offers (R66 to R68).
 
 use cluster::Durability;
-use cluster::execution::batch::{
-    BatchMember, BatchTime, ConnectionMembers, Footprint, Group, MEMBER_COUNT_MAX, Progress,
-    Registry,
-};
-use cluster::execution::{Allowance, Budget, CallHistory, CallKind, Exit};
 use cluster::router::{
     Access, Action, Candidates, Command, Event, Grouped, Grouping, Outcome, Rest, Router, Settings,
     View,
 };
 use cluster::txn::Plan;
+use cluster::ways::batch::{
+    BatchMember, BatchTime, ConnectionMembers, Footprint, Group, MEMBER_COUNT_MAX, Progress,
+    Registry,
+};
+use cluster::ways::{Allowance, Budget, CallHistory, CallKind, Exit};
 use cluster::{Current, Entry, Level, NewState, Records, Refusal, Reply, SlotId, Time};
 use hashring::Ring;
 

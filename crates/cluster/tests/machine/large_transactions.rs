@@ -4,12 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use bitcask::reserved::PREFIX;
-use cluster::execution::Budget;
 use cluster::router::Outcome;
 use cluster::txn::{
     Action, Answer, CopyCheck, Edit, Event, Found, Names, Need, Plan, Read, RunHost, Step, Supply,
     Transaction, View, VotePart,
 };
+use cluster::ways::Budget;
 use cluster::{
     Ask, Bytes, Compute, Level, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _, Time,
 };

@@ -18,7 +18,6 @@ mod commits;
 mod credit;
 mod damage;
 mod deferred;
-mod execution;
 mod expiry;
 mod full_disks;
 mod group_commit;
@@ -41,5 +40,6 @@ mod transactions;
 mod updates;
 mod votes;
 mod walks;
+mod ways;
 
 use sim::one_server::host;

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cluster::execution::Budget;
 use cluster::router::Outcome;
 use cluster::txn::{
     Action, Answer, CopyCheck, Event, Found, Name, Names, Need, Plan, Read, RunHost, Settlement,
     Step, StepId, Supply, Transaction, View,
 };
+use cluster::ways::Budget;
 use cluster::{Ask, Bytes, Compute, Level, NewState, OpId, Records, Refusal, Reply, SlotId};
 use sim::client::slot_of;
 

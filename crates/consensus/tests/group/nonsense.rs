@@ -122,7 +122,7 @@ fn nonsense_from_another_node_causes_no_panic() {
 #[ignore = "heavy: seeds that nobody has tried"]
 fn new_nonsense_from_another_node_causes_no_panic() {
     let count = std::env::var("RINGCASK_SEEDS").map_or(300, |count| count.parse().unwrap());
-    let draw = std::env::var("RINGCASK_DRAW").ok().and_then(|text| text.parse().ok());
+    let draw = std::env::var("RINGCASK_SEED_BASE").ok().and_then(|text| text.parse().ok());
     let first =
         draw.map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed).u64(1 << 32..1 << 62);
     assert_no_panic(first..first + count);

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-use cluster::execution::ClientWait;
+use cluster::ways::ClientWait;
 use names::token_of;
 use net::Pusher;
 use node::request_counts::note_blocked;

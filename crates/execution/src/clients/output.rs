@@ -5,8 +5,8 @@
 
 use std::ops::Range;
 
-use cluster::execution::Way;
-use cluster::execution::read::Unanswered;
+use cluster::ways::Way;
+use cluster::ways::read::Unanswered;
 use cluster::{Refusal, Reply};
 use net::{Replies, SMALL_REPLY_LEN};
 use node::front_end::{LocalRequest as _, Quota};

@@ -4,9 +4,9 @@
 //! Reads at its beginning are answered by permits, straight into the connection's buffer. All from the
 //! first other request on goes through the node's [`Pipeline`](node::Pipeline).
 
-use cluster::execution::Way;
-use cluster::execution::batch::MEMBER_COUNT_MAX;
 use cluster::router::Access;
+use cluster::ways::Way;
+use cluster::ways::batch::MEMBER_COUNT_MAX;
 use net::{LARGE_REPLY_LEN, Replies, SMALL_REPLY_LEN};
 use node::request_counts::Kind;
 use node::{BATCH_COUNT_MAX, Pool};

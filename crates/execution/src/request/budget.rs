@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use cluster::execution::{Allowance, Budget, Way};
+use cluster::ways::{Allowance, Budget, Way};
 
 static CHOSEN: OnceLock<Budget> = OnceLock::new();
 

@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
 use bitcask::Found;
-use cluster::execution::batch::{BatchMember, BatchTime};
-use cluster::execution::read::Unanswered;
-use cluster::execution::{Budget, Choice, Way};
 use cluster::feed::Classes;
 use cluster::router::{self, Access, Grouping, Route};
 use cluster::txn::{KEY_COUNT_MAX, Plan};
+use cluster::ways::batch::{BatchMember, BatchTime};
+use cluster::ways::read::Unanswered;
+use cluster::ways::{Budget, Choice, Way};
 use cluster::{Compute, Durability, Extent, Records, SlotId, Time, Update};
 use eviction::Databases;
 use net::LARGE_REPLY_LEN;
@@ -561,7 +561,7 @@ impl Compute for Job<'_> {
     }
 }
 
-/// A copy of a request, for the thread that leads its [group](cluster::execution::batch).
+/// A copy of a request, for the thread that leads its [group](cluster::ways::batch).
 #[derive(Debug)]
 struct GroupedJob {
     job: Job<'static>,

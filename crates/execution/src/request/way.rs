@@ -1,8 +1,8 @@
 //! Finds the slot of a Redis request, and has its way chosen (R87).
 
 use cluster::SlotId;
-use cluster::execution::{Budget, Choice, Exit, Nature, Profile, Way, choose};
 use cluster::router::{Access, Route};
+use cluster::ways::{Budget, Choice, Exit, Nature, Profile, Way, choose};
 use names::{cached_token_of, token_of};
 use node::server::{ServerView, spans_slots};
 use redis::Request;

@@ -1,11 +1,11 @@
 //! The questions that servers ask each other for commands such as `SCAN`. A question is routed like a
 //! read, to the primary of a slot.
 
-use cluster::execution::Way;
-use cluster::execution::batch::BatchTime;
-use cluster::execution::read::Unanswered;
 use cluster::router::{self, Access, Route};
 use cluster::txn::{Plan, Wire};
+use cluster::ways::Way;
+use cluster::ways::batch::BatchTime;
+use cluster::ways::read::Unanswered;
 use cluster::{Records, SlotId};
 use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
 use node::{Attempt, Node, OperationOutcome, Task};

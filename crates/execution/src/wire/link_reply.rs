@@ -1,7 +1,7 @@
 //! What a primary tells the server that has forwarded a request, whatever its form on the link.
 
-use cluster::execution::Exit;
 use cluster::router::{self, Access};
+use cluster::ways::Exit;
 use cluster::{Refusal, Reply};
 
 /// How all errors with a code begin.

@@ -35,7 +35,6 @@ fn database_of(name: &[u8]) -> Option<u8> {
     names::key_in(name).map(|(database, _)| database)
 }
 
-#[doc(hidden)]
 impl Node {
     /// Evicts `victims`, which are ordered by slot, unless the time is `until_ms` or later. Works
     /// in waves, waits for each wave's commits, and stops at the first wave that writes nothing.

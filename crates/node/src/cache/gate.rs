@@ -43,7 +43,6 @@ pub(super) struct Gate {
     round_count: AtomicU64,
 }
 
-#[doc(hidden)]
 impl Node {
     /// Applies the admissions of a round.
     pub fn set_admissions(&self, admissions: Admissions) {

@@ -31,7 +31,6 @@ thread_local! {
 }
 
 /// A key that gets more than half of a server's sampled requests.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HotKey {
     /// The key's [name](names).
@@ -90,7 +89,6 @@ impl HotKeys {
     }
 }
 
-#[doc(hidden)]
 impl Node {
     /// Notes a request whose first key has this name.
     #[inline]

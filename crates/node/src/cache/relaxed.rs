@@ -14,7 +14,6 @@ use crate::node::Node;
 /// Pause between two checks whether writes are committed: a fraction of a sync.
 const CHECK_EVERY: Duration = Duration::from_micros(200);
 
-#[doc(hidden)]
 impl Node {
     /// Sets the relaxed databases. A standalone server ignores the setting.
     pub fn set_relaxed_databases(&self, databases: Databases) {

@@ -19,6 +19,5 @@ pub(crate) mod connection;
 mod layout;
 pub(crate) mod old_programs;
 pub(crate) mod outage;
-#[doc(hidden)]
 pub mod standalone;
 pub(crate) mod welcome;

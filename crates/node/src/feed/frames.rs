@@ -100,7 +100,6 @@ impl Node {
     }
 
     /// Handles a broadcast and returns the answer, if its words belong to the feed.
-    #[doc(hidden)]
     pub fn hear_feed(&self, words: &[Arg<'_>]) -> Option<Vec<u8>> {
         let [command, bytes] = words else { return None };
         match &**command {

@@ -28,7 +28,6 @@ use cluster::feed::{Classes, Events, Feed, Setting};
 use crate::node::Node;
 
 /// This server's subscribers of events.
-#[doc(hidden)]
 pub trait Subscribers: fmt::Debug + Send + Sync {
     /// Delivers events on the kinds of channels that the setting's `letters` enable. This never
     /// waits.
@@ -73,7 +72,6 @@ impl Notifications {
     }
 }
 
-#[doc(hidden)]
 impl Node {
     /// Sets the receiver of events. Later calls are ignored.
     pub fn set_subscribers(&self, subscribers: impl Subscribers + 'static) {

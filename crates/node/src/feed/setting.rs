@@ -28,7 +28,6 @@ const FORMAT: &str = "RCNOTE1";
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Why a change of the setting is not acknowledged.
-#[doc(hidden)]
 #[derive(Debug, thiserror::Error)]
 pub enum SettingError {
     /// Nothing has changed.
@@ -63,7 +62,6 @@ fn parse(line: &str) -> Option<Setting> {
     })
 }
 
-#[doc(hidden)]
 impl Node {
     /// Returns the newest setting that this server knows.
     pub fn notification_setting(&self) -> Setting {

@@ -15,7 +15,6 @@ use crate::storage::conversions::{engine_slot, record};
 const PAGE_LEN_MAX: usize = 4 << 20;
 
 /// A request of which the part that needs locks is done. Only the disk reads may be left.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Prepared(Rest);
 

@@ -23,7 +23,6 @@ use cluster::history::{Answer, Limits, Refusal, Reply, Request, Status};
 use crate::node::Node;
 use jobs::Prepared;
 
-#[doc(hidden)]
 impl Node {
     /// Executes the part of a request that takes locks. `finish_history` then reads the records.
     pub fn prepare_history(self: &Arc<Self>, request: Request) -> Prepared {

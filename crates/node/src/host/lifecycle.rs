@@ -129,7 +129,6 @@ impl Node {
 
     /// Returns whether [`hang_up`](Self::hang_up) was called. The server then opens no more
     /// connections.
-    #[doc(hidden)]
     pub fn is_ending(&self) -> bool {
         self.host.is_ending.load(Ordering::Relaxed)
     }

@@ -74,7 +74,6 @@ impl Queued {
 
 impl<'a> Task<'a> {
     /// Returns the task's key, the length of its values, and an owned copy for the state machine.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn to_ask(self) -> (&'a [u8], usize, Ask) {

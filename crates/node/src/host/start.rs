@@ -125,7 +125,6 @@ impl Start {
     ///
     /// # Errors
     /// As [`run`](Self::run).
-    #[doc(hidden)]
     pub fn run_with_layout(
         self,
         mut metadata: Option<Metadata>,

@@ -117,7 +117,6 @@ impl Node {
     }
 }
 
-#[doc(hidden)]
 impl Node {
     /// Returns the current time of the monotonic clock, by which waits are measured.
     pub fn now(&self) -> Time {

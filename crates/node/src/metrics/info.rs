@@ -1,6 +1,6 @@
 //! This crate's part of the reply to `info`.
 
-use cluster::execution::Exit;
+use cluster::ways::Exit;
 use cluster::{Map, Standing};
 
 use crate::host::machine::Core;

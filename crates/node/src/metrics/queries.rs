@@ -89,7 +89,6 @@ impl Node {
     }
 }
 
-#[doc(hidden)]
 impl Node {
     /// Returns the servers that are the primary of some slot, each with its first slot.
     pub fn all_primaries(&self) -> BTreeMap<ServerId, SlotId> {

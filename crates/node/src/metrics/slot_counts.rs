@@ -67,7 +67,6 @@ impl SlotCounts {
 
 impl Node {
     /// Returns whether this server holds slots, and can read all of them.
-    #[doc(hidden)]
     pub fn serves_all_slots(&self) -> bool {
         let slots = self.inspect(|core| SlotCounts::of(core.machine(), self.id, |_| false));
         slots.readable > 0 && slots.readable == slots.primary + slots.replica

@@ -19,7 +19,6 @@
 //! steps, and `history/` to pause for a moment.
 
 pub(crate) mod accept;
-#[doc(hidden)]
 pub mod audience;
 pub(crate) mod broadcast;
 pub(crate) mod dialer;

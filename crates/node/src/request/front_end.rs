@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::execution::Budget;
-use cluster::execution::batch::{BatchMember, BatchTime};
-use cluster::execution::read::Unanswered;
 use cluster::router::{Grouping, Route};
 use cluster::txn::Plan;
+use cluster::ways::Budget;
+use cluster::ways::batch::{BatchMember, BatchTime};
+use cluster::ways::read::Unanswered;
 use cluster::{Durability, Records, Reply, Write, router};
 use net::SMALL_REPLY_LEN;
 
@@ -251,7 +251,6 @@ pub trait Client<R> {
 
     /// Raises the claim for the next reply to `len`, if that needs no waiting. Returns whether the
     /// claim was raised.
-    #[doc(hidden)]
     fn raise_claim(&mut self, _len: usize) -> bool {
         false
     }

@@ -1,4 +1,4 @@
-//! Runs [groups](cluster::execution::batch) for this server's clients: requests that wait for the
+//! Runs [groups](cluster::ways::batch) for this server's clients: requests that wait for the
 //! same keys, and commit as one transaction. The first connection of a group leads it. Its thread
 //! coordinates the transaction and runs all members, while the other connections' threads wait.
 //!
@@ -8,12 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cluster::Reply;
-use cluster::execution::batch::{
-    Batch, ConnectionMembers, Footprint, Group, GroupId, Lead, Registry,
-};
-use cluster::execution::{Budget, CallKind};
 use cluster::router::{Candidates, Grouped, Rest};
 use cluster::txn::Plan;
+use cluster::ways::batch::{Batch, ConnectionMembers, Footprint, Group, GroupId, Lead, Registry};
+use cluster::ways::{Budget, CallKind};
 use smallvec::SmallVec;
 
 use crate::node::Node;

@@ -100,7 +100,6 @@ impl Node {
     }
 }
 
-#[doc(hidden)]
 impl Node {
     /// Returns slots of this primary that are known to have no keys of a database.
     pub fn empty_slots(&self, database: u8) -> SlotSet {

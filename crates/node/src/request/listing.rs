@@ -16,7 +16,6 @@ use crate::{clock, wall_clock};
 const CHECK_EVERY: Duration = Duration::from_micros(200);
 
 /// What was found in slots whose keys are complete here.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Listed<T> {
     /// The slots that were listed.

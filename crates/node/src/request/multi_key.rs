@@ -6,12 +6,12 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use cluster::execution::batch::BatchTime;
-use cluster::execution::read::Unanswered;
-use cluster::execution::{Budget, Way};
 use cluster::feed::{Announcer, Classes, Event};
 use cluster::router::{self, Access, Route};
 use cluster::txn::{Plan, READ_LEN_MAX};
+use cluster::ways::batch::BatchTime;
+use cluster::ways::read::Unanswered;
+use cluster::ways::{Budget, Way};
 use cluster::{Current, Lsn, NewState, Records, Refusal, Reply, SlotId};
 use names::{PagedString, Pinned, key_of, token_of};
 use net::Replies;
@@ -51,7 +51,6 @@ pub enum MultiKey<'a> {
     Snapshot(Snapshot<'a>),
     /// A get that this server cannot answer alone. Its reply is the version and the value, or
     /// empty.
-    #[doc(hidden)]
     Get(Cow<'a, [u8]>),
 }
 

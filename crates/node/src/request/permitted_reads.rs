@@ -93,7 +93,6 @@ impl Node {
     }
 }
 
-#[doc(hidden)]
 impl Node {
     /// Returns the forms of the databases in this server's map. It takes no lock.
     #[inline]

@@ -4,12 +4,12 @@
 
 use std::sync::Arc;
 
-use cluster::execution::Way;
-use cluster::execution::batch::GroupId;
 use cluster::router::{
     Access, Candidates, Grouping, Memory, Place, Route, Router, RouterAction, RouterEvent,
     RouterView, Try,
 };
+use cluster::ways::Way;
+use cluster::ways::batch::GroupId;
 use cluster::{Map, ServerId, Time};
 use net::SMALL_REPLY_LEN;
 use spare::LargeValue;
@@ -105,9 +105,8 @@ impl<H: RequestHost> Pipeline<H> {
 
     /// Returns whether the last requests ran as one group, which saves a sync for each change of
     /// slot or command (R68). If more of that pipeline follows, a cluster takes it in parts of up to
-    /// [`cluster::execution::batch::MEMBER_COUNT_MAX`] requests. Always `false` on a standalone
+    /// [`cluster::ways::batch::MEMBER_COUNT_MAX`] requests. Always `false` on a standalone
     /// server.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_grouped(&self) -> bool {
         self.is_grouped && !self.host.requests().routing.is_standalone
@@ -135,7 +134,6 @@ impl<H: RequestHost> Pipeline<H> {
     }
 
     /// Gives the requests of the next [`run`](Self::run) the short time limit of a blocked client.
-    #[doc(hidden)]
     pub fn shorten_time_limit(&mut self) {
         self.router.shorten_time_limit();
     }

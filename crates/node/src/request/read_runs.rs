@@ -1,12 +1,12 @@
 //! Executes a request that reads several records, without taking the state machine's lock. The [way
-//! of a read](cluster::execution::read) has the logic, and this file gives it the server's store,
+//! of a read](cluster::ways::read) has the logic, and this file gives it the server's store,
 //! permits and clock.
 
 use std::sync::Arc;
 
-use cluster::execution::read::{Copies, Reader, Unanswered};
 use cluster::router::Access;
 use cluster::txn::READ_LEN_MAX;
+use cluster::ways::read::{Copies, Reader, Unanswered};
 use cluster::{Compute, Current, Entry, Refusal, Reply, SlotId, Time};
 use names::token_of;
 use net::LARGE_REPLY_LEN;

@@ -4,8 +4,8 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cluster::execution::CallKind;
-use cluster::execution::batch::{self, BatchMember, BatchTime};
+use cluster::ways::CallKind;
+use cluster::ways::batch::{self, BatchMember, BatchTime};
 use cluster::{Records, router};
 
 use crate::clock;

@@ -4,7 +4,7 @@
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use cluster::execution::{ClientWait, WaitReporter};
+use cluster::ways::{ClientWait, WaitReporter};
 
 use crate::clock;
 use crate::node::Node;
@@ -24,7 +24,6 @@ impl Drop for ReportedWaits {
 
 impl Node {
     /// Reports to the primaries what a client waits for. The waits end when the result is dropped.
-    #[doc(hidden)]
     pub fn report_waits(self: &Arc<Self>, mut waits: Vec<ClientWait>) -> impl Sized + use<> {
         self.send_reports(|reporter| reporter.begin(&mut waits));
         ReportedWaits { node: Arc::clone(self), waits }

@@ -53,7 +53,6 @@ impl Node {
 
     /// Repairs the records that could not be read from a backup's `copy`. Returns `true` if there
     /// were any and all are repaired, so that the caller may repeat its reads.
-    #[doc(hidden)]
     pub fn repair_copy(&self, copy: &Store) -> bool {
         let mut has_repaired = false;
         for slot in copy.damaged_slots() {
@@ -72,7 +71,6 @@ impl Node {
 
     /// Makes the store inspect the file on which a backup has failed, so that the next backup does
     /// not fail on it too.
-    #[doc(hidden)]
     pub fn note_failed_backup(&self, error: &Error) {
         let (Error::Corrupt { path, .. } | Error::Io { path, .. }) = error else { return };
         if let Some(id) = path.file_stem().and_then(|stem| stem.to_str()?.parse().ok()) {

@@ -66,7 +66,6 @@ pub enum CutProgress {
     /// The files are linked into their folder.
     Linked(LinkedCopy),
     /// The files are held open for a client to pull.
-    #[doc(hidden)]
     Held(Box<HeldCopy>),
 }
 
@@ -116,7 +115,6 @@ impl Cut {
     ///
     /// # Errors
     /// The cause, in words.
-    #[doc(hidden)]
     pub fn prepare_pull(node: &Arc<Node>) -> Result<Self, String> {
         Self::start(node, None)
     }

@@ -14,7 +14,6 @@ use crate::storage::conversions::engine_slot;
 const HEAD_LEN_MAX: u32 = 1 << 20;
 
 /// Removes the expired fields of hashes.
-#[doc(hidden)]
 pub trait RemoveFields: std::fmt::Debug + Send + Sync {
     /// Removes up to `count_max` expired fields from each of the hashes with these [names]. Returns
     /// the names of the hashes that have more.
@@ -23,7 +22,6 @@ pub trait RemoveFields: std::fmt::Debug + Send + Sync {
 
 impl Node {
     /// Sets the remover of expired fields. Later calls have no effect.
-    #[doc(hidden)]
     pub fn set_field_remover(&self, remover: impl RemoveFields + 'static) {
         self.disk.field_remover.get_or_init(|| Box::new(remover));
     }

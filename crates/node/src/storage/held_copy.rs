@@ -27,7 +27,6 @@ const NAME_COUNT_MAX: usize = 1 << 14;
 const PLAIN_DATABASES: u64 = (1 << DATABASE_COUNT) - 1;
 
 /// A server's data at the moment of a cut. No other cut can begin while this copy exists.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct HeldCopy {
     snapshot: Snapshot,
@@ -47,7 +46,6 @@ pub struct HeldCopy {
 }
 
 /// Some keys of a held copy.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Pass {
     /// A store with these keys.

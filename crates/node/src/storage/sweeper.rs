@@ -129,7 +129,6 @@ pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
 }
 
 /// Returns how long a sweep pauses after it has written `tombstone_count` tombstones.
-#[doc(hidden)]
 pub fn sweep_pause(store: &Store, tombstone_count: usize) -> Duration {
     let is_scarce = store.is_scarce() && !mutant!("a sweep that takes the whole reserve");
     let each = if is_scarce { SCARCE_TOMBSTONE_PAUSE } else { TOMBSTONE_PAUSE };

@@ -194,7 +194,6 @@ impl Directory {
     }
 }
 
-#[doc(hidden)]
 impl Shared {
     /// Goes by the settings that the server has just read, and closes the connections whose password
     /// or database is gone.

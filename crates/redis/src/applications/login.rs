@@ -213,7 +213,6 @@ impl Session {
     }
 
     /// Takes over the changes of channels and of its application. Call it when requests arrive.
-    #[doc(hidden)]
     #[inline]
     pub fn follow_directory(&mut self) {
         let version = self.shared.applications.version();

@@ -107,7 +107,6 @@ impl LocalApplication {
     }
 }
 
-#[doc(hidden)]
 impl Shared {
     /// Returns what an application holds of this server, and what it may hold.
     pub fn shares_of(&self, application: &LocalApplication) -> Shares {

@@ -18,11 +18,11 @@ use records::Extent;
 
 use crate::base::failure::Outcome;
 use crate::call::{Call, CallContext};
-use crate::execution::keyspace::Keyspace;
-use crate::execution::read_cache::ReadCache;
-use crate::execution::request::Request;
-use crate::execution::run_records::RunRecords;
 use crate::host::AwaitedKey;
+use crate::run_state::keyspace::Keyspace;
+use crate::run_state::read_cache::ReadCache;
+use crate::run_state::request::Request;
+use crate::run_state::run_records::RunRecords;
 use crate::waiters::queues::Wanted;
 
 const LIST: u8 = b'l';

@@ -3,7 +3,7 @@
 //!
 //! **Owns** the course of one client's wait.
 //!
-//! **May call** `waiters/` for the queues, `connection/`, `commands/` and `execution/` for each
+//! **May call** `waiters/` for the queues, `connection/`, `commands/` and `run_state/` for each
 //! try, the crate `collections` to look at a key, and `base/`. It reaches the server through
 //! `host/`.
 

@@ -14,8 +14,8 @@ use crate::base::flag::Group;
 use crate::call::Call;
 use crate::commands::keys::EXISTS;
 use crate::connection::session::Session;
-use crate::execution::request::{EXEC, Multi, MultiStep, Request};
 use crate::host::{Connection, Retries};
+use crate::run_state::request::{EXEC, Multi, MultiStep, Request};
 use crate::waiters::queues::{Leaving, Wanted};
 
 /// Most keys that a server reads in one round. An unavailable one would fail all later rounds.

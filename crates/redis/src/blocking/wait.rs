@@ -41,7 +41,6 @@ impl Shared {
     }
 
     /// Returns whether a blocking pop is under way, or a worker may still be recording its job.
-    #[doc(hidden)]
     pub fn has_open_pops(&self, now: Instant) -> bool {
         // A client notes its pop before it leaves its place, so none slips between the two checks.
         let has_waiters = !self.blocked.lock().alarms.is_empty();

@@ -13,7 +13,7 @@ use crate::call::{Call, check_name_len};
 use crate::command::Run::Keys;
 use crate::command::{Command, KeyUse, command};
 use crate::events::log::KeyEvents;
-use crate::execution::keyspace::Keyspace;
+use crate::run_state::keyspace::Keyspace;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -12,7 +12,7 @@ use crate::base::flag::{Flag, Group};
 use crate::call::Call;
 use crate::command::Run::{Collections, Keys};
 use crate::command::{Command, command};
-use crate::execution::keyspace::Keyspace;
+use crate::run_state::keyspace::Keyspace;
 use crate::script::check_time;
 
 #[rustfmt::skip]

@@ -12,8 +12,8 @@ use crate::call::Call;
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, KeyUse, command};
 use crate::counts::hits;
-use crate::execution::keyspace::Keyspace;
-use crate::execution::strings::look_at_whole;
+use crate::run_state::keyspace::Keyspace;
+use crate::run_state::strings::look_at_whole;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -13,7 +13,7 @@ use crate::base::flag::{Flag, Group};
 use crate::call::Call;
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
-use crate::execution::keyspace::Keyspace;
+use crate::run_state::keyspace::Keyspace;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

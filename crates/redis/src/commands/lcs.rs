@@ -10,7 +10,7 @@ use crate::base::flag::Group;
 use crate::call::Call;
 use crate::command::Run::Keys;
 use crate::command::{Command, command};
-use crate::execution::keyspace::Keyspace;
+use crate::run_state::keyspace::Keyspace;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

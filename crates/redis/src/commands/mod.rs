@@ -3,7 +3,7 @@
 //!
 //! **Owns** the arguments, replies and error texts of commands.
 //!
-//! **May call** the crate `collections`, `execution/` for other keys, `events/` to name their
+//! **May call** the crate `collections`, `run_state/` for other keys, `events/` to name their
 //! changes, `queries/` to read a cursor, `script/` for random numbers and the time limit, `base/`
 //! and `counts/`. A blocking `XREAD` finds its stream's end through `host/`.
 

@@ -20,8 +20,8 @@ use crate::command::{Command, Merge, command};
 use crate::counts::hits;
 use crate::events::letters::GENERIC;
 use crate::events::log::KeyEvents;
-use crate::execution::keyspace::{Keyspace, MemoryUse, too_long};
-use crate::execution::strings::look_at_whole;
+use crate::run_state::keyspace::{Keyspace, MemoryUse, too_long};
+use crate::run_state::strings::look_at_whole;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

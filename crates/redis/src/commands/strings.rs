@@ -18,8 +18,8 @@ use crate::command::Run::One;
 use crate::command::{Command, KeyUse, PutArgs, command};
 use crate::events::letters::GENERIC;
 use crate::events::log::KeyEvents;
-use crate::execution::keyspace::Keyspace;
-use crate::execution::strings::{look_at_whole, on_record};
+use crate::run_state::keyspace::Keyspace;
+use crate::run_state::strings::{look_at_whole, on_record};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

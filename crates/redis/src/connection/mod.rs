@@ -12,7 +12,7 @@
 //! **Owns** each connection's user, database, protocol and queued transaction.
 //!
 //! **May call** `applications/`, `functions/`, `pubsub/`, `tracking/` and `waiters/` for their
-//! parts of a session, `execution/` to make requests, `script/` to kill scripts, and `base/`,
+//! parts of a session, `run_state/` to make requests, `script/` to kill scripts, and `base/`,
 //! `counts/` and `sentinel/`. It reaches the server through `host/`.
 
 mod activity;

@@ -15,10 +15,10 @@ use crate::connection::clients::{Endpoints, Registration};
 use crate::connection::monitors::Monitoring;
 use crate::connection::queue::Queue;
 use crate::connection::stats::Meter;
-use crate::execution::request::{Multi, Request, Scope};
 use crate::functions::CheckedCatalog;
 use crate::host::{Connection, Servers, Status};
 use crate::pubsub::subscriptions::{Kind, Subscriptions};
+use crate::run_state::request::{Multi, Request, Scope};
 use crate::sentinel::address::HostPort;
 use crate::shared::Shared;
 use crate::tracking::session::Tracking;
@@ -69,10 +69,8 @@ pub struct Session {
     /// What the present command has left for the server to execute.
     pub(crate) request: Option<Request<'static>>,
     /// Whether it has come to the port that is only a Sentinel.
-    #[doc(hidden)]
     pub is_sentinel: bool,
     /// The bytes of the present read of the socket, which stay in memory while a command blocks.
-    #[doc(hidden)]
     pub input_len: usize,
     pub(crate) is_closing: bool,
     pub(crate) is_http: bool,
@@ -252,7 +250,6 @@ impl Session {
     }
 }
 
-#[doc(hidden)]
 impl Session {
     /// Notes that all its requests so far are answered, and no longer hold memory.
     pub fn note_requests_ended(&mut self) {

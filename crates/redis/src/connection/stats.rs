@@ -111,7 +111,6 @@ impl Stats {
     }
 }
 
-#[doc(hidden)]
 impl Shared {
     /// Returns the counts of each stored database.
     #[must_use]

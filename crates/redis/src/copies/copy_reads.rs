@@ -7,8 +7,8 @@ use resp::Writer;
 
 use crate::base::failure::{Failure, Outcome};
 use crate::call::CallContext;
-use crate::execution::request::Request;
 use crate::requests::run::RunSettings;
+use crate::run_state::request::Request;
 
 pub use crate::copies::small::encode_small_collection;
 

@@ -9,7 +9,7 @@
 //!
 //! **Owns** the form in which keys are copied.
 //!
-//! **May call** `requests/` and `execution/` to run its reads, the crate `collections`, and
+//! **May call** `requests/` and `run_state/` to run its reads, the crate `collections`, and
 //! `base/`.
 
 pub mod copy_reads;

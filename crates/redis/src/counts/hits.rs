@@ -81,7 +81,6 @@ const HEAD_LEN_MAX: usize = 50;
 const MISS: u64 = 1 << 32;
 
 /// The counts of one run.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Its hits, and [`MISS`] for each miss.

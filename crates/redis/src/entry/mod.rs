@@ -10,7 +10,7 @@
 //! **Owns** the table of commands.
 //!
 //! **May call** `commands/` and `server_commands/` for their rows, `connection/` for the session,
-//! `blocking/` to wait, `execution/` for requests, `peers/` and `pubsub/` for other servers, and
+//! `blocking/` to wait, `run_state/` for requests, `peers/` and `pubsub/` for other servers, and
 //! `base/`. It reaches the server through `host/`.
 
 mod families;

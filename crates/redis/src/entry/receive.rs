@@ -11,8 +11,8 @@ use crate::call::{Call, CallContext};
 use crate::command::{Command, Run};
 use crate::connection::permissions;
 use crate::connection::session::{ReplyMode, Session};
-use crate::execution::request::Request;
 use crate::host::Connection;
+use crate::run_state::request::Request;
 use crate::server_commands::sentinel::{SENTINEL_COMMANDS, check_at_sentinel};
 
 /// How much of an unknown command is shown in the error.
@@ -38,7 +38,6 @@ pub(crate) type Rejection = (Option<&'static Command>, Vec<u8>);
 
 impl Session {
     /// Takes a command. Unless it becomes a request, its reply is appended to `out`.
-    #[doc(hidden)]
     pub fn receive<'a>(
         &mut self,
         args: Vec<Arg<'a>>,

@@ -6,8 +6,8 @@ use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag;
 use crate::call::{Call, CallContext};
 use crate::counts::hits;
-use crate::execution::dispatch;
-use crate::execution::keyspace::{Keyspace, MemoryUse};
+use crate::run_state::dispatch;
+use crate::run_state::keyspace::{Keyspace, MemoryUse};
 use crate::script::Commands;
 
 /// Bytes of most replies to a script's commands.

@@ -7,7 +7,7 @@
 //!
 //! **Owns** what a script may call, and the database that it has selected.
 //!
-//! **May call** `script/` to run Lua, `execution/` for the commands, `base/` and `counts/`.
+//! **May call** `script/` to run Lua, `run_state/` for the commands, `base/` and `counts/`.
 
 mod calls;
 mod run;

@@ -7,7 +7,7 @@ use super::shebang::Shebang;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag;
 use crate::call::{Call, CallContext};
-use crate::execution::keyspace::Keyspace;
+use crate::run_state::keyspace::Keyspace;
 use crate::script::cache::{NO_SCRIPT, ScriptCache};
 use crate::script::owner::Owner;
 use crate::script::{Script, Stop, check_syntax};

@@ -45,7 +45,6 @@ pub(crate) fn is_for_events(kind: Kind, name: &[u8]) -> bool {
 
 impl Shared {
     /// Sends events to their subscribers. `has_letter` tells the plain clients' setting.
-    #[doc(hidden)]
     pub fn notify(
         &self,
         events: &mut dyn Iterator<Item = KeyEvent<'_>>,
@@ -99,7 +98,6 @@ impl Shared {
 
     /// Disconnects the subscribers that can get events, because some may be lost. Others stay,
     /// also those whose own setting has no kind of channel. `has_letter` tells the plain clients'.
-    #[doc(hidden)]
     pub fn disconnect_event_subscribers(&self, has_letter: &dyn Fn(u8) -> bool) {
         let applications = self.applications.known();
         let is_owed_events = |login: &Login| {

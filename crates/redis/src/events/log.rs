@@ -7,7 +7,7 @@ use super::KeyEvent;
 use super::letters::{self, GENERIC, HASH, NEW};
 use crate::call::Call;
 use crate::command::Run;
-use crate::execution::run_records::RunRecords;
+use crate::run_state::run_records::RunRecords;
 
 /// A request's events become a gap when they take this much memory. No subscriber could take them.
 const LEN_MAX: usize = 64 << 20;

@@ -9,7 +9,7 @@
 //! **Owns** the names of events and of their channels.
 //!
 //! **May call** `base/`, `pubsub/` to reach subscribers, `applications/` for their letters and
-//! numbers, and `execution/` to hand events to the records.
+//! numbers, and `run_state/` to hand events to the records.
 
 pub(crate) mod channels;
 pub(crate) mod letters;

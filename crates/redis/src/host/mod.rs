@@ -12,7 +12,7 @@
 //!
 //! **Owns** nothing.
 //!
-//! **May call** `base/`, `cache/`, `execution/`, `peers/`, `pubsub/`, `sentinel/` and `waiters/`
+//! **May call** `base/`, `cache/`, `run_state/`, `peers/`, `pubsub/`, `sentinel/` and `waiters/`
 //! for their types.
 
 mod facts;
@@ -24,9 +24,9 @@ use std::time::{Duration, Instant};
 use crate::base::failure::Outcome;
 use crate::base::run_time::RunTime;
 use crate::cache::HotKey;
-use crate::execution::request::Request;
 use crate::peers::exchange::Exchange;
 use crate::pubsub::subscriptions::Outlet;
+use crate::run_state::request::Request;
 use crate::waiters::clients::Alarm;
 
 pub use facts::{

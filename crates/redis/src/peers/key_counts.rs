@@ -45,7 +45,6 @@ impl ReportedCounts {
 
 impl Exchange {
     /// Tells the other servers how many keys of each database `server` is the primary of.
-    #[doc(hidden)]
     pub fn report_key_counts(&self, server: u128, counts: &[KeyCounts]) {
         let numbers = counts.iter().flat_map(|it| [it.live.to_string(), it.expiring.to_string()]);
         let words = [server.to_string()].into_iter().chain(numbers);
@@ -56,7 +55,6 @@ impl Exchange {
 
 impl Shared {
     /// Adds the other servers' last counts to `sums`, by database.
-    #[doc(hidden)]
     pub fn add_reported_key_counts(&self, sums: &mut Vec<KeyCounts>) {
         for report in self.key_counts.lock().values() {
             sums.resize(sums.len().max(report.len()), KeyCounts::default());
@@ -68,7 +66,6 @@ impl Shared {
     }
 
     /// Forgets the counts of servers that are no longer primaries. Their successors count the keys.
-    #[doc(hidden)]
     pub fn retain_key_counts(&self, is_primary: impl Fn(u128) -> bool) {
         self.key_counts.lock().retain(|server, _| is_primary(*server));
     }

@@ -167,7 +167,6 @@ impl Exchange {
 
     /// Looks the masters up if the cluster has Sentinel clients, so that this server knows the
     /// others' choices. Returns whether a client of this server listens for a change.
-    #[doc(hidden)]
     pub fn watch_masters(&self, cluster: ClusterFacts) -> bool {
         let sentinel = &self.shared.sentinel;
         *lock(&sentinel.cluster) = cluster;
@@ -184,7 +183,6 @@ impl Exchange {
 
 impl Shared {
     /// Returns the server's state as a Sentinel.
-    #[doc(hidden)]
     pub fn sentinel(&self) -> &Sentinel {
         &self.sentinel
     }

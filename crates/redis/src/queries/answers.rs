@@ -13,8 +13,8 @@ use super::listing::{Filter, Listing};
 use crate::base::failure::Outcome;
 use crate::base::memory_limits::check_request;
 use crate::call::Call;
-use crate::execution::keyspace::Keyspace;
 use crate::queries::keys::{PAGE_COUNT, walk};
+use crate::run_state::keyspace::Keyspace;
 
 /// Most bytes of the answers for one request: as much as a script's own memory.
 const LEN_MAX: usize = 256 << 20;

@@ -8,9 +8,9 @@ use resp::{Writer, parse_integer};
 
 use crate::base::failure::{Failure, Outcome};
 use crate::call::{Call, CallContext};
-use crate::execution::request::Request;
 use crate::host::{CURSOR_END, KeyPage};
 use crate::queries::Inquiry;
+use crate::run_state::request::Request;
 
 /// Keys that `SCAN` looks at if it is not told otherwise.
 const COUNT_DEFAULT: usize = 10;

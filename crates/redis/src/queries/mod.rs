@@ -13,7 +13,7 @@
 //!
 //! **Owns** the answers for one request.
 //!
-//! **May call** `execution/`, `script/` for the time limit, the permissions of `connection/`, and
+//! **May call** `run_state/`, `script/` for the time limit, the permissions of `connection/`, and
 //! `base/`. It reaches the server through `host/`.
 
 mod answers;

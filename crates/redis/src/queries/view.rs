@@ -16,10 +16,10 @@ use super::listing::{Filter, Placed};
 use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
-use crate::execution::dispatch::execute;
-use crate::execution::keyspace::Keyspace;
 use crate::host::CURSOR_END;
 use crate::queries::keys::{ScanOptions, is_other_type, write_cursor, write_keys};
+use crate::run_state::dispatch::execute;
+use crate::run_state::keyspace::Keyspace;
 use crate::script::check_time;
 
 /// A key that the run has written.

@@ -7,7 +7,7 @@
 use resp::{Reply, read_reply};
 
 use crate::base::failure::Outcome;
-use crate::execution::request::MultiStep;
+use crate::run_state::request::MultiStep;
 
 /// Checks that a request's reply contains no error, if its `first` step is `ABORTONERROR`. Commands
 /// count from the next step.

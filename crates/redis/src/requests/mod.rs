@@ -1,4 +1,4 @@
-//! Runs whole requests, at their client's server or at another. `execution/` executes each command.
+//! Runs whole requests, at their client's server or at another. `run_state/` executes each command.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -10,7 +10,7 @@
 //!
 //! **Owns** the order of a run's steps, and the form in which a request travels.
 //!
-//! **May call** `execution/` and `commands/` for each command, `script/` for turns, `blocking/` for
+//! **May call** `run_state/` and `commands/` for each command, `script/` for turns, `blocking/` for
 //! the clients that go first, `pubsub/`, `queries/` and `base/`.
 
 mod abort_on_error;

@@ -16,8 +16,8 @@ use records::Extent;
 
 use crate::base::flag::Flag;
 use crate::call::Call;
-use crate::execution::read_cache::ReadCache;
-use crate::execution::request::Request;
+use crate::run_state::read_cache::ReadCache;
+use crate::run_state::request::Request;
 
 /// Scripts whose sources have the same hash share a mark. Few scripts read long strings.
 const MARK_COUNT: usize = 1 << 14;
@@ -52,7 +52,6 @@ fn needed_positions(call: &Call<'_>) -> u16 {
 
 impl Request<'_> {
     /// Returns the [keys](Self::keys) for which an outline will probably do, in order and each once.
-    #[doc(hidden)]
     #[must_use]
     pub fn outline_keys(&self) -> Vec<&[u8]> {
         if self.calls().all(|call| needed_positions(call) == ALL_POSITIONS) {

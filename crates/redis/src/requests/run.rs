@@ -17,20 +17,20 @@ use crate::base::run_time::{RunTime, write_time};
 use crate::blocking::holds;
 use crate::call::Call;
 use crate::command::{Command, Run, command};
-use crate::execution::dispatch::execute;
-use crate::execution::guard::Scope;
-use crate::execution::keyspace::{Keyspace, MemoryUse};
-use crate::execution::read_cache::ReadCache;
-use crate::execution::request::{MultiStep, Request};
-use crate::execution::run_records::{RunNotes, RunRecords};
 use crate::pubsub::envelope::Notices;
 use crate::queries::Asker;
 use crate::requests::abort_on_error::check_replies;
+use crate::run_state::dispatch::execute;
+use crate::run_state::guard::Scope;
+use crate::run_state::keyspace::{Keyspace, MemoryUse};
+use crate::run_state::read_cache::ReadCache;
+use crate::run_state::request::{MultiStep, Request};
+use crate::run_state::run_records::{RunNotes, RunRecords};
 use crate::script::owner::Owner;
 use crate::script::{self, seed_random, take_turn_for};
 
 pub use crate::base::refusals::refusal_text;
-pub use crate::execution::run_records::RunSettings;
+pub use crate::run_state::run_records::RunSettings;
 
 /// Writes the clearing of a slot (R50): `clear <its key> <one of 4,096 positions on the ring>`. It is not in the
 /// table, so only servers can send it. [`Request::run`] executes it.
@@ -240,7 +240,6 @@ impl Request<'_> {
     }
 }
 
-#[doc(hidden)]
 impl Request<'_> {
     /// Runs the request: gives its changes to `stored`, and appends the reply. Returns what others
     /// must hear of. `stored` must have all values that are live at the run's time.

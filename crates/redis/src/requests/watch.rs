@@ -20,8 +20,8 @@ use crate::base::refusals::failure;
 use crate::call::{Call, CallContext};
 use crate::command::Run::Keys;
 use crate::command::{Command, command};
-use crate::execution::request::Request;
-use crate::execution::run_records::{RunRecords, Version};
+use crate::run_state::request::Request;
+use crate::run_state::run_records::{RunRecords, Version};
 
 /// Ends the version of a key in which something has expired and is still stored.
 const HAS_EXPIRED: &str = "!";

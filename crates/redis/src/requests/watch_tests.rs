@@ -11,8 +11,8 @@ use resp::{Reply, read_reply};
 
 use super::watch::{DELETE_EXPIRED, FIELD_COUNT_MAX, versions_of};
 use crate::call::{Call, CallContext};
-use crate::execution::request::Request;
-use crate::execution::run_records::{RunSettings, Version};
+use crate::run_state::request::Request;
+use crate::run_state::run_records::{RunSettings, Version};
 
 /// Records in memory, each with its version, and the time by which they expire.
 #[derive(Default)]

@@ -102,7 +102,6 @@ pub(crate) fn take_turn_for<T>(
 
 /// Calls `wait` in the middle of a run. Other scripts may run meanwhile, on this thread too: the run
 /// may be waiting for one of them.
-#[doc(hidden)]
 pub fn suspend_scripts<T>(wait: impl FnOnce() -> T) -> T {
     let given_up = OWN_TURN.take().map(|turn| (turn.turns, turn.owner));
     let waited = deadline::suspend(|| random::suspend(|| limits::suspend(wait)));

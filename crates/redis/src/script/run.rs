@@ -14,7 +14,6 @@ use crate::base::failure::Outcome;
 static START_COUNT: AtomicU64 = AtomicU64::new(0);
 
 /// Returns how often this process has begun to run a script or a function.
-#[doc(hidden)]
 #[must_use]
 pub fn script_start_count() -> u64 {
     START_COUNT.load(Relaxed)

@@ -4,7 +4,6 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 /// A host name or an IP address, with a port.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostPort {
     /// The name or the address, without brackets.
@@ -14,7 +13,6 @@ pub struct HostPort {
 }
 
 /// Where clients reach one server.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SentinelAddresses {
     /// Its port for Redis clients, for Sentinels that know no names.

@@ -22,11 +22,11 @@ use crate::call::{Call, CallContext};
 use crate::command::Run::Session;
 use crate::command::{Command, command};
 use crate::connection::session::Context;
-use crate::execution::request::{KEY_COUNT_MAX, Request};
 use crate::host::{CURSOR_END, KeyPage, Retries, Servers};
 use crate::queries::Inquiry;
 use crate::queries::keys::{PAGE_COUNT, ScanOptions, keep_type, walk, write_cursor, write_keys};
 use crate::requests::run::CLEAR;
+use crate::run_state::request::{KEY_COUNT_MAX, Request};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -177,7 +177,6 @@ fn node_line(member: &Share, own_id: &str) -> String {
 }
 
 /// Returns the hash slot of a key in Redis: the CRC-16 of the key, or of what stands in its first braces.
-#[doc(hidden)]
 #[must_use]
 pub fn hash_slot(key: &[u8]) -> u16 {
     let tag = key.iter().position(|byte| *byte == b'{').and_then(|begin| {

@@ -17,9 +17,9 @@ use crate::call::Call;
 use crate::command::Run;
 use crate::connection::session::Context;
 use crate::counts::hits;
-use crate::execution::request::{Multi, MultiStep};
 use crate::host::Retries;
 use crate::pubsub::subscriptions::Subscriptions;
+use crate::run_state::request::{Multi, MultiStep};
 use crate::script::cache::{KnownScript, NO_SCRIPT, ScriptCache};
 use crate::script::sha1_hex;
 

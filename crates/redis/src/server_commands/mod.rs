@@ -5,7 +5,7 @@
 //!
 //! **May call** `connection/` for the session, and `applications/`, `cache/`, `eval/`, `events/`,
 //! `functions/`, `peers/`, `pubsub/`, `queries/`, `script/`, `sentinel/`, `tracking/` and
-//! `waiters/` for the commands about them. `requests/`, `commands/`, `execution/`, `base/` and
+//! `waiters/` for the commands about them. `requests/`, `commands/`, `run_state/`, `base/` and
 //! `counts/` serve them all. It reaches the server through `host/`.
 
 pub(crate) mod all_keys;

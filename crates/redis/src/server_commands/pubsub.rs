@@ -14,12 +14,12 @@ use crate::command::{Command, command};
 use crate::connection::permissions::{check_channel, check_own_channels};
 use crate::connection::session::Context;
 use crate::events::channels::is_for_events;
-use crate::execution::keyspace::Keyspace;
 use crate::peers::sentinel::hears_of_changes;
 use crate::pubsub::envelope::NO_COUNT;
 use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
 use crate::pubsub::subscriptions::{Subscriptions, subscription_len};
 use crate::queries::Inquiry;
+use crate::run_state::keyspace::Keyspace;
 use crate::sentinel::channels::is_for_sentinels;
 use crate::tracking::INVALIDATIONS_CHANNEL;
 

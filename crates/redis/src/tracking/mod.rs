@@ -16,7 +16,7 @@
 //! **Owns** the tracked keys and prefixes.
 //!
 //! **May call** `base/`, `connection/` and `applications/` for clients, `pubsub/` for the way to
-//! them, and `events/` and `execution/` for the keys that have changed. It reaches the server
+//! them, and `events/` and `run_state/` for the keys that have changed. It reaches the server
 //! through `host/`.
 
 pub(crate) mod options;

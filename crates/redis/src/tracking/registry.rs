@@ -17,7 +17,7 @@ use super::tracker::{Invalidation, Tracker};
 use crate::applications::Known;
 use crate::base::flag::Flag;
 use crate::events::KeyEvent;
-use crate::execution::request::Request;
+use crate::run_state::request::Request;
 use crate::shared::Shared;
 
 /// Most memory of tracked keys: about Redis's million. Beyond it the oldest are invalidated.
@@ -290,7 +290,6 @@ impl Registry {
     }
 }
 
-#[doc(hidden)]
 impl Shared {
     /// Takes the feed's events of changed keys.
     pub fn invalidate(

@@ -12,9 +12,9 @@ use crate::base::flag::Flag;
 use crate::base::memory_limits::Claim;
 use crate::command::Command;
 use crate::connection::session::{Context, Session};
-use crate::execution::request::Request;
 use crate::host::Connection;
 use crate::pubsub::subscriptions::subscription_len;
+use crate::run_state::request::Request;
 
 /// The tracking of one connection. It ends with this value.
 #[derive(Debug)]
@@ -123,7 +123,6 @@ impl Session {
     }
 
     /// Returns whether [`release_invalidations`](Self::release_invalidations) is due.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn holds_invalidations(&self) -> bool {
@@ -132,7 +131,6 @@ impl Session {
 
     /// Sends the invalidations that have waited for replies. All replies so far must be ahead of
     /// the messages of an outlet.
-    #[doc(hidden)]
     pub fn release_invalidations(&mut self) {
         if let Some(tracking) = &mut self.tracking {
             tracking.is_holding = false;

@@ -163,7 +163,7 @@ fn seeds(args: &Args) -> Result<Vec<u64>, String> {
     let mut seeds: Vec<u64> = match (args.seed, args.fresh) {
         (Some(seed), _) => vec![seed],
         (None, Some(count)) => {
-            let draw = std::env::var("RINGCASK_DRAW").ok().and_then(|text| text.parse().ok());
+            let draw = std::env::var("RINGCASK_SEED_BASE").ok().and_then(|text| text.parse().ok());
             // Far from the small numbers that everybody tries.
             let first = draw
                 .map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed)

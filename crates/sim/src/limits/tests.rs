@@ -37,7 +37,8 @@ fn no_key_goes_without_need_and_the_limit_holds_r93() {
 #[ignore = "heavy: seeds that nobody has tried"]
 fn the_limit_of_data_holds_with_new_seeds() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let mut rng = number("RINGCASK_DRAW").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed);
+    let mut rng =
+        number("RINGCASK_SEED_BASE").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed);
     let first = rng.u64(1 << 32..1 << 62);
     run_all(&Vec::from_iter(first..first + number("RINGCASK_SEEDS").unwrap_or(300)));
 }

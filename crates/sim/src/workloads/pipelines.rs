@@ -14,8 +14,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cluster::execution::Way;
 use cluster::router::{Access, Place, Route, RouterEvent, Try, TryId, TryOutcome};
+use cluster::ways::Way;
 use cluster::{Ask, Bytes, Compute, NewState, Records, Reply, SlotId, Update};
 use fastrand::Rng;
 use hashring::Token;

@@ -65,7 +65,7 @@ fn a_worker_gets_its_job_after_its_own_server_has_stood_still_for_two_minutes_r5
 fn workers_keep_their_jobs_in_outages_with_new_seeds() {
     let number_in = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let mut rng =
-        number_in("RINGCASK_DRAW").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed);
+        number_in("RINGCASK_SEED_BASE").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed);
     let first = rng.u64(1 << 32..1 << 62);
     let count = number_in("RINGCASK_SEEDS").unwrap_or(20);
     println!("90 s: {:?}", run(first..first + count, SHORT).unwrap());

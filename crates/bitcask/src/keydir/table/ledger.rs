@@ -28,7 +28,6 @@ use crate::reserved::{PREFIX, Space};
 const COLLECTION_LEN: usize = 256;
 
 /// What the head of a collection says.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeadSummary {
     /// The id of its pages.

@@ -10,7 +10,6 @@ use super::part::Part;
 use crate::lsn::Lsn;
 
 /// A key's place in the order in which a slot is walked and scanned.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ScanHash(pub u32);
 

@@ -4,7 +4,6 @@ use super::{ENTRY_LEN, INDEX_ENTRY_LEN};
 use crate::keydir::entry::Entry;
 
 /// What the values of a database take.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// The keys that have a value. One that has expired counts until it is removed.

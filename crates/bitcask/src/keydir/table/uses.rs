@@ -47,7 +47,6 @@ const LOOKS_PER_KEY: usize = 256;
 const LOOK_COUNT_MAX: usize = 1 << 16;
 
 /// A key of a random sample.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sampled {
     /// The key, with the prefix of its database. Most need no allocation.

@@ -10,7 +10,6 @@ use crate::types::{ServerId, Time, Version, millis};
 impl Status {
     /// Notes that a server has said that its memory is full. The coordinator knows only that it is
     /// full, and has blamed its disk.
-    #[doc(hidden)]
     pub fn note_full_memory(&mut self, id: ServerId, has_full_disk: bool) {
         let Some(server) = self.servers.iter_mut().find(|server| server.id == id) else { return };
         server.is_memory_full = server.is_full;
@@ -22,7 +21,6 @@ impl Status {
 
     /// Takes back the blame of the disk for the full servers that have named no cause yet. A server
     /// reports at once that it is full, but the host asks for its figures only now and then.
-    #[doc(hidden)]
     pub fn note_unknown_causes(&mut self, has_full_disk: impl Fn(ServerId) -> bool) {
         for server in self.servers.iter_mut().filter(|it| it.is_full && !it.is_memory_full) {
             server.is_cause_unknown = !has_full_disk(server.id);

@@ -74,7 +74,6 @@ impl HistoryStatus {
 impl Status {
     /// Adds the state of the history, with its hints. The server with the newest moment counts,
     /// because the recorder may not reach all.
-    #[doc(hidden)]
     pub fn add_history(&mut self, reports: impl IntoIterator<Item = HistoryStatus>) {
         self.history = reports.into_iter().min_by_key(|report| report.age_s);
         let Some(history) = self.history else { return };

@@ -55,7 +55,6 @@ pub(crate) struct History {
     status: Status,
 }
 
-#[doc(hidden)]
 impl Server {
     /// Sets the limits on what this server keeps for a recorder, and for how long.
     pub fn limit_history(&mut self, limits: Limits) {

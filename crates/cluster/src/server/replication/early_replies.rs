@@ -194,21 +194,18 @@ impl Server {
 
     /// Returns the reply points of the slots in which this primary has answered writes that are not
     /// committed yet.
-    #[doc(hidden)]
     pub fn early_reply_points(&self) -> impl Iterator<Item = (SlotId, Lsn)> {
         let early = self.local_slots.iter().filter(|local| local.has_early_replies());
         early.map(|local| (local.slot, local.reply_point()))
     }
 
     /// Returns whether this server knows that a slot's records up to an lsn are committed.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_committed(&self, slot: SlotId, lsn: Lsn) -> bool {
         self.local_slot(slot).is_some_and(|local| local.commit >= lsn)
     }
 
     /// Returns the slots of which this process is the primary, with their terms.
-    #[doc(hidden)]
     pub fn led_terms(&self) -> impl Iterator<Item = (SlotId, Epoch)> {
         let led = self.local_slots.iter().filter(|local| local.primary().is_some());
         led.map(|local| (local.slot, local.term))

@@ -55,7 +55,6 @@ const FILLER_CLIENT: u64 = u64::from_le_bytes(*b"a filler");
 impl Server {
     /// Sets whether the tombstones' age is shortened, as it is for a full server. A server that
     /// evicts keys needs the memory of their tombstones soon (R93).
-    #[doc(hidden)]
     pub fn note_memory_short(&mut self, is_short: bool) {
         self.replication.is_memory_short = is_short;
     }

@@ -16,7 +16,6 @@ use budget::Exit;
 use super::operation::{Begun, ClientOperation};
 use super::packed_reply;
 use crate::event::{OpId, Refusal, Reply};
-use crate::execution::short_write::{Changes, KeyChange, PerChange, RunResult, outcome_of};
 use crate::request_id::RequestId;
 use crate::rules::old_messages;
 use crate::server::replication::Proposal;
@@ -28,6 +27,7 @@ use crate::txn::ledger::REPLY_LEN_MAX;
 use crate::txn::steps::{CHANGES_LEN_MAX, Edit};
 use crate::types::{Bytes, Request, SlotId};
 use crate::update::Compute;
+use crate::ways::short_write::{Changes, KeyChange, PerChange, RunResult, outcome_of};
 use crate::write::Write;
 
 /// What a slot keeps to answer a repetition of an update (R24, R47).
@@ -41,7 +41,6 @@ struct RequestRecords {
 
 impl Server {
     /// Returns how many short writes have had this exit, and so must run in another way.
-    #[doc(hidden)]
     #[must_use]
     pub fn exit_count(&self, why: Exit) -> u64 {
         self.requests.exit_counts.get(&why).copied().unwrap_or(0)

@@ -80,14 +80,12 @@ impl Server {
     }
 
     /// Returns whether a server that shares slots with this one has a full disk.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_full_peer(&self) -> bool {
         self.peers.values().any(|peer| peer.health.has_full_disk())
     }
 
     /// Records whether any database has keys that may be evicted (R93).
-    #[doc(hidden)]
     pub fn note_evictable(&mut self, can_evict: bool) {
         self.requests.can_evict = can_evict;
     }

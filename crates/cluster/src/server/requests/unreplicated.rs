@@ -8,7 +8,6 @@
 use super::operation::ClientOperation;
 use super::packed_reply;
 use crate::event::{Ask, Reply, WriteOutcome};
-use crate::execution::short_write::PerChange;
 use crate::request_id::RequestId;
 use crate::server::replication::LocalSlot;
 use crate::server::server_machine::{Context, Server};
@@ -16,6 +15,7 @@ use crate::server::txn::Intent;
 use crate::storage::Storage;
 use crate::storage_types::Refused;
 use crate::types::{SlotId, Time};
+use crate::ways::short_write::PerChange;
 use crate::write::{Effect, Write};
 
 impl Server {

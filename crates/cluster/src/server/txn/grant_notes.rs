@@ -5,11 +5,11 @@
 
 use super::steps::{Outcome, reply_without_record};
 use crate::clocks::SKEW_MAX_MS;
-use crate::execution::KnownWaits;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::txn::steps::{Answer, Grant, WaitReport};
 use crate::types::{Bytes, SlotId, Time};
+use crate::ways::KnownWaits;
 
 /// Returns whether a time is as near to this server's clock as two good clocks are to each other
 /// (R29). Other times are ignored: waiting for one that is far ahead would stop `TIME` for all
@@ -38,7 +38,6 @@ impl Server {
     }
 
     /// Returns the number of keys for which this server knows of blocked clients.
-    #[doc(hidden)]
     #[must_use]
     pub fn awaited_key_count(&self) -> usize {
         self.transactions.waits.key_count()

@@ -40,7 +40,6 @@ impl Server {
     ///
     /// A vote in parts changes pages before their head (R69). So while the slot has a vote, only a
     /// run that locks the head may read here.
-    #[doc(hidden)]
     pub fn read_busy_copy(
         &self,
         now: Time,

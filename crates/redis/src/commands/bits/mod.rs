@@ -22,8 +22,8 @@ use crate::base::flag::Group;
 use crate::call::Call;
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
-use crate::execution::keyspace::Keyspace;
-use crate::execution::strings::on_record;
+use crate::run_state::keyspace::Keyspace;
+use crate::run_state::strings::on_record;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -15,7 +15,7 @@ use crate::command::{Command, command};
 use crate::commands::arguments::NOT_POSITIVE;
 use crate::commands::expiry::{Conditions, ExpiryOption, Unit};
 use crate::events::log::KeyEvents;
-use crate::execution::request::Request;
+use crate::run_state::request::Request;
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
@@ -57,7 +57,6 @@ const WRONG_COUNT: &str = "ERR Number of fields must be a positive integer";
 impl Request<'static> {
     /// Returns the request that removes up to `count_max` expired fields, or about 256 KiB of
     /// them, from the hash `key` in the database of `cx`. It replies how many are left.
-    #[doc(hidden)]
     #[must_use]
     pub fn remove_expired_fields(key: &[u8], count_max: u16, cx: CallContext) -> Self {
         let count_max = count_max.to_string();
@@ -65,7 +64,6 @@ impl Request<'static> {
     }
 
     /// Returns the request that reads all pages with the deadlines of a hash, and replies `OK`.
-    #[doc(hidden)]
     #[must_use]
     pub fn check_field_deadlines(key: &[u8], cx: CallContext) -> Self {
         Self::of(Call::of(&CHECK, [key], cx).to_owned())

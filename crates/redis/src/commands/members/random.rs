@@ -13,7 +13,7 @@ use crate::base::failure::{Failure, Outcome};
 use crate::base::memory_limits::REPLY_LEN_MAX;
 use crate::call::Call;
 use crate::commands::arguments::NOT_POSITIVE;
-use crate::execution::keyspace::too_long;
+use crate::run_state::keyspace::too_long;
 use crate::script::random_index;
 
 /// Most members for a negative count. It repeats members, so the collection's size does not limit it.

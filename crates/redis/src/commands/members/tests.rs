@@ -10,7 +10,7 @@ use super::random::REPEATED_COUNT_MAX;
 use crate::base::failure::Outcome;
 use crate::base::memory_limits::REPLY_LEN_MAX;
 use crate::call::CallContext;
-use crate::execution::request::Request;
+use crate::run_state::request::Request;
 use crate::{Records, Version};
 
 /// Records in memory.

@@ -12,7 +12,7 @@ use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::memory_limits::REPLY_LEN_MAX;
 use crate::call::Call;
-use crate::execution::keyspace::too_long;
+use crate::run_state::keyspace::too_long;
 
 /// `XAUTOCLAIM` looks at so many entries for each that it may claim.
 const ATTEMPT_COUNT: usize = 10;

@@ -18,9 +18,9 @@ use crate::base::flag::Flag;
 use crate::base::memory_limits::REPLY_LEN_MAX;
 use crate::call::{Call, CallContext};
 use crate::command::Wait;
-use crate::execution::keyspace::too_long;
-use crate::execution::request::Request;
 use crate::host::{Connection, Retries};
+use crate::run_state::keyspace::too_long;
+use crate::run_state::request::Request;
 
 const ONLY_WITHOUT_GROUP: &str = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.";
 const ONLY_WITH_GROUP: &str = "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.";

@@ -11,7 +11,7 @@ use collections::{PresentValue, Written};
 use crate::base::failure::Outcome;
 use crate::call::CallContext;
 use crate::compat::records::keyspace_on;
-use crate::execution::request::Request;
+use crate::run_state::request::Request;
 use crate::{Records, Version};
 
 #[derive(Default)]

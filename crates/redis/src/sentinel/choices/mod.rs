@@ -97,7 +97,6 @@ impl Choice {
 }
 
 /// What a server knows of its cluster without asking.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ClusterFacts {
     /// The servers that have not left, running or not.

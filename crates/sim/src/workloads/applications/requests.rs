@@ -7,7 +7,7 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use cluster::execution::{Allowance, Budget};
+use cluster::ways::{Allowance, Budget};
 use cluster::{Ask, Bytes, Map, Permits, Reply, SlotId, Time, router};
 use execution::{Job, Tag};
 use hashring::Token;

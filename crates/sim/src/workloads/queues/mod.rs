@@ -36,7 +36,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use cluster::execution::WaitReporter;
+use cluster::ways::WaitReporter;
 use corosensei::{Coroutine, CoroutineResult};
 use fastrand::Rng;
 use node::audience::Audience;

@@ -45,7 +45,7 @@ fn no_job_is_lost_or_left_beside_a_worker_and_no_subscriber_waits_in_vain_r57() 
 #[test]
 #[ignore = "heavy: seeds that nobody has tried"]
 fn blocked_clients_and_subscribers_are_served_with_new_seeds() {
-    let draw = std::env::var("RINGCASK_DRAW").ok().and_then(|text| text.parse().ok());
+    let draw = std::env::var("RINGCASK_SEED_BASE").ok().and_then(|text| text.parse().ok());
     let first =
         draw.map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed).u64(1 << 32..1 << 62);
     for seed in first..first + 300 {

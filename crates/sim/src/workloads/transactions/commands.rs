@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use cluster::execution::{Allowance, Budget, Way};
+use cluster::ways::{Allowance, Budget, Way};
 use execution::{EndWatch, Job};
 use names::Pinned;
 use node::server::RequestHost;

@@ -20,9 +20,6 @@ const LEAF_LEN_MAX: usize = 64;
 /// A pop or a trim of so many pages cuts them off (R64).
 const CUT_COUNT_MIN: u16 = 3;
 
-/// A larger change rebuilds its list. Two heads fit.
-const SLOT_LEN_MAX: usize = 1000;
-
 /// So many elements of [`LONG_LEN`] bytes take over 256 pages.
 const LONG_COUNT: usize = 200;
 const LONG_LEN: usize = 32;

@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::execution::Way;
 use cluster::feed::Classes;
 use cluster::router::{Access, Place, Settings};
 use cluster::txn::{Answer, CopyCheck, Read, Settlement};
+use cluster::ways::Way;
 use cluster::{Ask, Map, Permits, Reply, ServerId, SlotId, Time};
 use corosensei::Yielder;
 use execution::{Job, Tag};

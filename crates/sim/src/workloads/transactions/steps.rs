@@ -4,9 +4,9 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cluster::execution::read::{Reader, Unanswered};
 use cluster::router::TryOutcome;
 use cluster::txn::{Answer, CopyCheck, Lock, Read, Settlement, Step};
+use cluster::ways::read::{Reader, Unanswered};
 use cluster::{Ask, Bytes, Durability, Refusal, Reply, ServerId, SlotId, Update};
 use execution::LinkReply;
 use node::optimistic_reads::{answer_by_permit, answer_unchecked};

@@ -14,7 +14,7 @@ use collections::Written;
 use collections::collection::DELETED_COUNT_MAX;
 use names::{Cut, PagesId};
 
-use crate::execution::keyspace::Keyspace;
+use crate::run_state::keyspace::Keyspace;
 
 /// The changes of the pages with one id, with their anchor and their cuts.
 #[derive(Default)]

@@ -9,7 +9,7 @@ use foldhash::HashMap;
 use records::Extent;
 
 use crate::base::failure::Outcome;
-use crate::execution::run_records::RunRecords;
+use crate::run_state::run_records::RunRecords;
 
 /// Shorter values are read as fast as a command runs.
 const CACHED_LEN_MIN: usize = 4096;

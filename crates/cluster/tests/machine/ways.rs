@@ -1,9 +1,9 @@
 //! The choice of a way, the validation of a read, and what a grant tells (R87 to R90).
 
-use cluster::execution::read::{Copies, Reader, Unanswered};
-use cluster::execution::{Budget, ClientWait, Exit, Nature, Profile, WaitReporter, Way, choose};
 use cluster::router::Settings;
 use cluster::txn::{Answer, Grant, Step, Wire as _};
+use cluster::ways::read::{Copies, Reader, Unanswered};
+use cluster::ways::{Budget, ClientWait, Exit, Nature, Profile, WaitReporter, Way, choose};
 use cluster::{Bytes, Current, Entry, Event, Level, Lsn, Purpose, SlotId, Time};
 use sim::disk::Disk as _;
 

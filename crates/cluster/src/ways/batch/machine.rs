@@ -12,10 +12,10 @@ use super::member::{BatchMember, BatchTime, ConnectionMembers};
 use super::overlay::GroupOverlay;
 use super::registry::{GroupId, Lead};
 use crate::event::Reply;
-use crate::execution::{CallHistory, CallKind};
 use crate::router::{Grouped, Try, TryOutcome};
 use crate::txn::{Plan, Ran, RunHost, Runner, Transaction, TxnAction, TxnEvent, TxnView};
 use crate::types::Time;
+use crate::ways::{CallHistory, CallKind};
 
 /// What the batches of a server share. The host reaches a connection by a `C`.
 pub trait Shared<C> {

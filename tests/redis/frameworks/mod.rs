@@ -1,7 +1,7 @@
 //! Real applications on three servers: job queues, caches and message layers, unmodified, from their
-//! registries. `clients/applications/run.sh` drives them, and says what all queues do alike.
+//! registries. `clients/programs/run.sh` drives them, and says what all queues do alike.
 //!
-//! All of them take many minutes, so a run draws some. `RINGCASK_APPLICATIONS` chooses instead:
+//! All of them take many minutes, so a run draws some. `RINGCASK_FRAMEWORKS` chooses instead:
 //! `all`, or names with commas between them, such as `celery,rq/own`. `RINGCASK_BINARIES` names a
 //! folder with other programs than those of this build, such as optimized ones.
 
@@ -73,20 +73,20 @@ fn draw(names: &[&'static str], count: usize) -> Vec<&'static str> {
     if !has_programs() {
         return Vec::new();
     }
-    let drawn = match env::var("RINGCASK_APPLICATIONS").as_deref() {
-        Err(_) => harness::draws::generator().choose_multiple(names.iter().copied(), count),
+    let drawn = match env::var("RINGCASK_FRAMEWORKS").as_deref() {
+        Err(_) => harness::draws::choices().choose_multiple(names.iter().copied(), count),
         Ok("all") => names.to_vec(),
         Ok(chosen) => chosen.split(',').flat_map(|one| named(names, one)).collect(),
     };
     // Past the capture of test output, so that a run that passes shows it too.
-    writeln!(io::stderr(), "RINGCASK_APPLICATIONS={}", drawn.join(",")).unwrap();
+    writeln!(io::stderr(), "RINGCASK_FRAMEWORKS={}", drawn.join(",")).unwrap();
     drawn
 }
 
 /// Returns those of `names` that `chosen` means: `rq` means `rq` and `rq/own`.
 fn named(names: &[&'static str], chosen: &str) -> Vec<&'static str> {
     let known = [&QUEUES[..], &OTHERS, &KILLS, &BACKLOGS].concat();
-    assert!(known.contains(&chosen), "RINGCASK_APPLICATIONS: `{chosen}` is none of {known:?}");
+    assert!(known.contains(&chosen), "RINGCASK_FRAMEWORKS: `{chosen}` is none of {known:?}");
     let is_meant = |name: &&str| *name == chosen || name.split('/').next() == Some(chosen);
     names.iter().copied().filter(is_meant).collect()
 }
@@ -147,7 +147,7 @@ impl Application {
             let path = self.home.path().join(format!("{action}.{suffix}"));
             File::options().append(true).create(true).open(path).unwrap()
         };
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/applications/run.sh");
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/programs/run.sh");
         let mut command = Command::new(script);
         command.args([self.name, action]);
         command.args(addresses.iter().map(|address| format!("{}{address}", self.login)));

@@ -18,7 +18,7 @@ use crate::command::{Command, Merge, Run, command};
 use crate::counts::hits;
 use crate::queries::CachedAnswers;
 
-pub(crate) use crate::execution::guard::Scope;
+pub(crate) use crate::run_state::guard::Scope;
 
 /// Most keys of a request in a cluster.
 pub(crate) const KEY_COUNT_MAX: usize = 1024;
@@ -417,7 +417,6 @@ impl<'a> Request<'a> {
     }
 }
 
-#[doc(hidden)]
 impl<'a> Request<'a> {
     /// Does the same without moving the request, which may only be dropped afterwards.
     #[inline]
@@ -533,7 +532,6 @@ impl<'a> Request<'a> {
     }
 
     /// Counts the commands of a client's transaction as processed, if `reply` says that they were.
-    #[doc(hidden)]
     #[inline]
     pub fn count_queued(&self, reply: &[u8]) {
         hits::count_queued(self.steps().len(), reply);

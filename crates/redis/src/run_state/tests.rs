@@ -19,8 +19,8 @@ use crate::call::{Call, CallContext};
 use crate::command::{Command, Run, command};
 use crate::compat::records::keyspace_on;
 use crate::connection::queue::Queue;
-use crate::execution::dispatch::execute;
-use crate::execution::request::{Multi, MultiStep, Request, Scope};
+use crate::run_state::dispatch::execute;
+use crate::run_state::request::{Multi, MultiStep, Request, Scope};
 use crate::table::Table;
 use crate::{Records, Version};
 

@@ -25,7 +25,7 @@ use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag;
 use crate::call::{Call, CallContext};
 use crate::command::OnParts;
-use crate::execution::keyspace::Keyspace;
+use crate::run_state::keyspace::Keyspace;
 
 /// A string of which only the length is known. It counts the bytes that it is asked for.
 struct Unread {

@@ -18,11 +18,11 @@ use names::token_of;
 use super::member::{BatchTime, ConnectionMembers, MemberState};
 use super::overlay::{GroupOverlay, Verdict};
 use crate::event::{Refusal, Reply};
-use crate::execution::CallHistory;
 use crate::router::{Grouped, Rest, TryOutcome};
 use crate::txn::{Gathered, Plan, Transaction};
 use crate::types::{Bytes, SlotId, Time};
 use crate::update::Records;
+use crate::ways::CallHistory;
 use crate::write::Durability;
 
 /// No member begins when a run has taken this long, because other servers wait for its keys.

@@ -5,7 +5,7 @@ use records::Records;
 use crate::base::failure::Outcome;
 use crate::base::memory_limits::{check_request, lone_request_len_max};
 use crate::base::refusals::failure;
-use crate::execution::keyspace::MemoryUse;
+use crate::run_state::keyspace::MemoryUse;
 use crate::script;
 
 /// The bytes of each [`MemoryUse`], and the highest sum so far.

@@ -19,13 +19,13 @@ use crate::base::memory_limits::{NO_MEMORY, REPLY_LEN_MAX};
 use crate::call::{Call, CallContext};
 use crate::events::letters::NEW;
 use crate::events::log::{ChangedKey, EventLog};
-use crate::execution::guard::Guard;
-use crate::execution::memory::RunMemory;
-use crate::execution::read_cache::ReadCache;
 use crate::peers::receivers::ReceiverCounts;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
 use crate::queries::{Asker, Inquiry, ListedChange, RunView};
+use crate::run_state::guard::Guard;
+use crate::run_state::memory::RunMemory;
+use crate::run_state::read_cache::ReadCache;
 
 /// What a request needs memory for, besides its changes.
 #[derive(Clone, Copy, Debug)]

@@ -10,8 +10,8 @@ use crate::base::flag::Flag;
 use crate::base::memory_limits::REPLY_LEN_MAX;
 use crate::call::Call;
 use crate::command::Run;
-use crate::execution::keyspace::{Keyspace, too_long};
-use crate::execution::strings::execute_on_pages;
+use crate::run_state::keyspace::{Keyspace, too_long};
+use crate::run_state::strings::execute_on_pages;
 
 /// Executes a command whose lengths have been checked: appends the reply, and changes the keyspace.
 pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) {

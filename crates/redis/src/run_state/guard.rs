@@ -6,7 +6,7 @@ use crate::base::failure::{NOT_ONE_SLOT, Outcome};
 use crate::base::flag::Flag;
 use crate::call::Call;
 use crate::connection::permissions::{self, check_key, check_restrictions};
-use crate::execution::drains::DrainCheck;
+use crate::run_state::drains::DrainCheck;
 use crate::script;
 
 const NO_KEYS: &str = "ERR in a cluster, a script can only use a key that it declares";

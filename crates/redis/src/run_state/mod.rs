@@ -8,7 +8,7 @@
 //! | `guard` | what a script may use |
 //! | `keyspace` | what commands see: the records, and the changes until they are written |
 //! | `strings` | runs a command on a string, in one record or in pages |
-//! | `page_changes` | drops needless changes of pages, and fits the others into their slots |
+//! | `page_changes` | drops needless changes of pages |
 //! | `memory` | the memory that it reserves |
 //! | `drains` | whether a full disk takes it |
 //!

@@ -4,11 +4,11 @@ use std::fmt;
 
 use budget::Exit;
 
-use crate::execution::{CallHistory, CallKind};
 use crate::router::Rest;
 use crate::txn::Plan;
 use crate::types::{Bytes, SlotId};
 use crate::update::Records;
+use crate::ways::{CallHistory, CallKind};
 use crate::write::Durability;
 
 /// The time of an attempt's runs, in microseconds since 1970.
