@@ -157,6 +157,9 @@ const SLOTS: [OfSlots; 8] = [
     (
         "ringcask_cluster_slots_unserved",
         |status| {
+            if status.is_outdated() {
+                return status.slot_count.into();
+            }
             status.slots.without_primary
                 + status.slots.waiting
                 + if status.is_starting { 0 } else { status.waiting_slot_count() }

@@ -62,6 +62,9 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
     return ['bad', 'This ECS has the wrong folder', 'Its servers run on without it. Start it on its latest folder.'];
   }
   if (status.version === 0) return ['rest', 'No server yet', 'Start some: they register here.'];
+  if (status.level < 8 && slots.waiting > 0) {
+    return ['bad', 'No data is served', 'The format level must rise first. kvclient cluster status says what it waits for.'];
+  }
   if (slots.without_primary > 0) {
     return ['bad', 'Some data is not served', `${slotsAre(slots.without_primary)} can be neither read nor written.`];
   }

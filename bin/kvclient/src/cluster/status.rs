@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use cluster::Standing;
 use cluster::coordinator::{Difference, HistoryStatus, Move, Next, ServerStatus, Status};
-use cluster::{Level, Standing};
 
 use super::plan::{copies, decided_line, next_lines, spawned_lines};
 use super::table::{Names, add_part, bar, bytes, percent, seen, table};
@@ -135,7 +135,7 @@ fn level_obstacles(status: &Status) -> Vec<String> {
     if status.level_obstacles.is_empty() {
         return Vec::new();
     }
-    let head = if status.level < Some(Level::OLDEST) {
+    let head = if status.is_outdated() {
         "the cluster serves nothing until its format level is raised:"
     } else {
         "new features wait for a higher format level:"
@@ -193,6 +193,9 @@ pub(super) fn verdict(status: &Status) -> String {
             "this ECS does not have the folder of its cluster; still running without it: {}",
             count(status.strangers, "server")
         );
+    }
+    if status.is_outdated() {
+        return "no slot is served until the format level is raised".to_owned();
     }
     if slots.without_primary > 0 {
         return format!(

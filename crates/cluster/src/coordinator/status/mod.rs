@@ -143,6 +143,13 @@ impl Status {
         self.servers.iter().filter(|server| server.owned > 0).count()
     }
 
+    /// Returns whether nothing is served until the format level is raised (R155). Older programs
+    /// do serve at such a level, and report no waiting slots there.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        self.level < Some(Level::OLDEST) && self.slots.waiting > 0
+    }
+
     /// Returns how many slots have a primary that the ECS does not hear.
     #[must_use]
     pub fn waiting_slot_count(&self) -> usize {
@@ -242,7 +249,8 @@ pub struct SlotsStatus {
     /// Slots that can be read but not written, because they have fewer members than a write needs.
     #[serde(default)]
     pub refusing_writes: usize,
-    /// Slots that are not served, because their primary reports that it waits for other copies.
+    /// Slots that are not served, because their primary reports that it waits for other copies. All
+    /// slots count while the cluster waits for its format level (R155).
     #[serde(default)]
     pub waiting: usize,
 }
@@ -380,7 +388,8 @@ impl Coordinator {
             let is_refusing =
                 member_count < min_copies && slot.members().any(|member| self.is_seen(now, member));
             counts.refusing_writes += usize::from(is_refusing);
-            counts.waiting += usize::from(self.has_waiting_primary(now, id));
+            counts.waiting +=
+                usize::from(self.map.is_outdated() || self.has_waiting_primary(now, id));
         }
         counts
     }
