@@ -73,14 +73,14 @@ class ScaleDowns(unittest.TestCase):
             self.assertEqual(hook["metadata"]["annotations"]["helm.sh/hook"], events)
             self.assertEqual(pod_of(hook)["spec"]["containers"][0]["args"][:2], ["r-ringcask-server-", "3"])
 
-    def test_only_an_image_that_has_the_command_gets_the_hook(self):
-        for tag, has_hook in [("0.1.13", False), ("v0.1.9-1", False), ("0.1.14", True), ("0.1.130", True), ("latest", True)]:
-            self.assertEqual("Job/r-ringcask-leave" in render({"image": {"tag": tag}}), has_hook, tag)
+    def test_an_image_before_the_last_release_is_refused(self):
+        for tag, is_refused in [("0.1.14", True), ("v0.1.9-1", True), ("0.1.15", False), ("0.1.130", False), ("latest", False)]:
+            self.assertEqual("0.1.15 or later" in helm({"image": {"tag": tag}}).stderr, is_refused, tag)
 
     def test_an_upgrade_that_replaces_pods_needs_all_of_them_ready(self):
         for unready, said in [((1, 0), "1 of 3 pods of r-ringcask-server"), ((0, 1), "1 of 3 pods of r-ringcask-ecs")]:
             present = running({}, *unready)
-            for change in [{"image": {"tag": "newer"}}, {"servers": {"extraArgs": ["--log-level=info"]}}, {"ecs": {"maxFormatLevel": 6}}]:
+            for change in [{"image": {"tag": "newer"}}, {"servers": {"extraArgs": ["--log-level=info"]}}, {"ecs": {"maxFormatLevel": 8}}]:
                 refusal = helm(change, present).stderr
                 self.assertIn(said, refusal)
                 self.assertIn("skipChecks=true", refusal)
@@ -93,7 +93,6 @@ class ScaleDowns(unittest.TestCase):
         for before, after, reason in [
             ({}, {"servers": {"replicas": 2}}, "2 servers cannot hold 3 copies"),
             ({}, {"ecs": {"replicas": 1}}, "remove-node"),
-            ({"servers": {"replicas": 4}}, {"image": {"tag": "0.1.13"}}, "cannot run the hook"),
             ({}, tls, "with and without TLS"),
             (tls, {}, "with and without TLS"),
             ({}, {"auth": {"existingSecret": "other"}}, "different cluster secrets"),
@@ -274,8 +273,6 @@ class Applications(unittest.TestCase):
 
     def test_entries_that_cannot_work_are_refused_with_their_reason(self):
         for values, reason in [
-            ({**self.shop(), "image": {"tag": "0.1.14"}}, "0.1.15 or later"),
-            ({**self.shop(), "ecs": {"maxFormatLevel": 7}}, "format level 8"),
             ({"apps": {"shop": {"maxmemory": "1GiB"}}}, "needs a kind"),
             ({"apps": {"shop": {}}}, "needs a kind"),
             ({"apps": {"mymaster": {"kind": "store"}}}, "No application can be called mymaster"),
@@ -291,8 +288,8 @@ class Applications(unittest.TestCase):
 
 class Backups(unittest.TestCase):
     @staticmethod
-    def containers(rclone, tag=""):
-        values = {"backup": {**BACKUP, "rclone": rclone}, "image": {"tag": tag}}
+    def containers(rclone):
+        values = {"backup": {**BACKUP, "rclone": rclone}}
         return {it["name"]: it for it in containers_of(pod_of(render(values)["CronJob/r-ringcask-backup"]))}
 
     def assert_kept(self, made, kept, warning):
@@ -326,9 +323,9 @@ class Backups(unittest.TestCase):
         self.assertEqual(containers["backup"]["command"][-1], "--no-confirm")
         self.assertEqual(containers["confirm"]["command"], ["kvclient", "backup", "--confirm"])
         self.assertLessEqual({"RINGCASK_SERVERS", "RINGCASK_PASSWORD"}, set(variables_of(containers["confirm"])))
-        for containers in [self.containers({"keepCount": 2}), self.containers({"remote": "s3:bucket"}, "0.1.14")]:
-            self.assertEqual(list(containers), ["backup", "rclone"])
-            self.assertNotIn("--no-confirm", containers["backup"]["command"])
+        containers = self.containers({"keepCount": 2})
+        self.assertEqual(list(containers), ["backup", "rclone"])
+        self.assertNotIn("--no-confirm", containers["backup"]["command"])
 
 
 class History(unittest.TestCase):
@@ -356,13 +353,8 @@ class History(unittest.TestCase):
         self.assertEqual(older, usual)
 
     def test_values_that_cannot_work_are_refused_with_their_reason(self):
-        for history, others, reason in [
-            ({}, {"image": {"tag": "0.1.14"}}, "0.1.15 or later"),
-            ({}, {"ecs": {"maxFormatLevel": 7}}, "format level 8"),
-            ({"keep": "7"}, {}, "keep"),
-            ({"every": "11s"}, {}, "every"),
-        ]:
-            refusal = helm({"history": {"enabled": True, **history}, **others})
+        for history, reason in [({"keep": "7"}, "keep"), ({"every": "11s"}, "every")]:
+            refusal = helm({"history": {"enabled": True, **history}})
             self.assertNotEqual(refusal.returncode, 0, reason)
             self.assertIn(reason, refusal.stderr)
 

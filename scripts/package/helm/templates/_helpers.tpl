@@ -46,16 +46,6 @@ app.kubernetes.io/component: {{ last . }}
 {{- end -}}
 {{- end }}
 
-{{/* Is not empty if the image's tag is a version before 0.1.14, whose kvclient lacks `cluster shrink`. */}}
-{{- define "ringcask.isOldImage" -}}
-{{ regexFind "^v?0[.]1[.]([0-9]|1[0-3])($|[^0-9])" .Values.image.tag }}
-{{- end }}
-
-{{/* Is not empty if the image's tag is a version before 0.1.15, whose kvclient lacks `backup --confirm` and `app`. */}}
-{{- define "ringcask.lacksConfirm" -}}
-{{ regexFind "^v?0[.]1[.]([0-9]|1[0-4])($|[^0-9])" .Values.image.tag }}
-{{- end }}
-
 {{/* What every pod has. */}}
 {{- define "ringcask.pod" -}}
 automountServiceAccountToken: false

@@ -10,12 +10,6 @@ The key `passwords` has the passwords that log in, the newest last. It is the fi
 {{- end }}
 {{- end }}
 {{- if $apps }}
-{{- if include "ringcask.lacksConfirm" . }}
-{{- fail "The value `apps` needs an image of 0.1.15 or later." }}
-{{- end }}
-{{- if lt (int (.Values.ecs.maxFormatLevel | default 8)) 8 }}
-{{- fail "The value `apps` needs format level 8. Finish the upgrade first: remove ecs.maxFormatLevel, and run `kvclient cluster raise-level`." }}
-{{- end }}
 {{- $present := (include "ringcask.present" . | fromJson).appSecrets | default dict }}
 {{- range $name, $app := $apps }}
 {{- if has (lower $name) (list "default" (lower $.Values.servers.sentinelName)) }}

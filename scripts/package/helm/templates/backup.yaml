@@ -2,7 +2,7 @@
 {{- $rclone := .Values.backup.rclone | default dict }}
 {{- $has_rclone := or $rclone.remote $rclone.keepCount }}
 {{- /* A backup for a remote is saved only after its upload. */}}
-{{- $confirms_later := and $rclone.remote (not (include "ringcask.lacksConfirm" .)) }}
+{{- $confirms_later := not (empty $rclone.remote) }}
 {{- if not (or .Values.backup.existingClaim $rclone.remote) }}
 {{- fail "backup.existingClaim or backup.rclone.remote must name the place for the backups" }}
 {{- end }}

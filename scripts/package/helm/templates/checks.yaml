@@ -24,10 +24,6 @@ After that, the number of the new revision says the same.
 {{- fail (printf "Nodes of the ECS that just stop still count for its majority. First run `kvclient cluster remove-node` for each surplus one. %s" $override) }}
 {{- end }}
 
-{{- if and (lt $wanted (int $present.servers.spec.replicas)) (include "ringcask.isOldImage" .) }}
-{{- fail (printf "An image before 0.1.14 cannot run the hook of a scale-down. Upgrade first, or run `kvclient cluster leave` for each surplus server. %s" $override) }}
-{{- end }}
-
 {{- $secrets := dict }}
 {{- range $pod.volumes }}
 {{- $_ := set $secrets .name (.secret).secretName }}
@@ -59,4 +55,9 @@ After that, the number of the new revision says the same.
 {{- /* This is a lasting fact about Kubernetes, so any skipChecks overrides it. */}}
 {{- if and .Values.spreadOverZones (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) (not .Values.skipChecks) }}
 {{- fail "With spreadOverZones a pod needs its host's zone as a label, which Kubernetes sets from 1.35 on. If yours has the feature PodTopologyLabelsAdmission, the value skipChecks=true overrides this." }}
+{{- end }}
+
+{{- /* The hooks and jobs run commands that older images lack. */}}
+{{- if regexMatch "^v?0[.]1[.]([0-9]|1[0-4])($|[^0-9])" .Values.image.tag }}
+{{- fail "This chart needs an image of 0.1.15 or later. Upgrade with the chart of 0.1.15 first, and run `kvclient cluster raise-level`." }}
 {{- end }}

@@ -1,11 +1,5 @@
 {{- if (.Values.history).enabled }}
 {{- $history := .Values.history }}
-{{- if include "ringcask.lacksConfirm" . }}
-{{- fail "A history needs an image of 0.1.15 or later." }}
-{{- end }}
-{{- if and (not (kindIs "invalid" .Values.ecs.maxFormatLevel)) (lt (int .Values.ecs.maxFormatLevel) 8) }}
-{{- fail "A history needs format level 8. Raise ecs.maxFormatLevel, or remove it." }}
-{{- end }}
 {{- /* It has the labels of a job, so the network policy admits it and no service or monitor selects it. */}}
 {{- $labels := dict "app.kubernetes.io/name" "ringcask-job" "ringcask/release" .Release.Name "app.kubernetes.io/component" "history" }}
 apiVersion: apps/v1

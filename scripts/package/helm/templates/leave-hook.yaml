@@ -2,7 +2,6 @@
 Before a scale-down, the surplus servers hand over their data. Otherwise their copies would be lost at once.
 A rollback renders nothing, and runs the hook of the stored revision. So the hook asks the cluster who is surplus.
 */}}
-{{- if not (include "ringcask.isOldImage" .) }}
 {{- $wanted := int .Values.servers.replicas }}
 {{- $present_count := dig "spec" "replicas" 0 (include "ringcask.present" . | fromJson).servers | int }}
 apiVersion: batch/v1
@@ -30,4 +29,3 @@ spec:
           env: {{- include "ringcask.clientEnv" . | nindent 12 }}
           volumeMounts: [{name: tls, mountPath: /tls, readOnly: true}]
       volumes: {{- include "ringcask.authorityVolume" . | nindent 8 }}
-{{- end }}
