@@ -2,13 +2,10 @@
 //! eviction (R120).
 
 use std::fs;
-use std::process::Command;
 
-use harness::binaries::released;
 use harness::resp::Resp;
-use harness::tool::kvclient_succeeds;
 use harness::{Cluster, Launch, Server, Setup, applications, copies};
-use harness::{eventually, figure, folder, kvclient, run, skip};
+use harness::{eventually, figure, folder, kvclient};
 
 /// The passwords of two applications with two databases each. The first is spread, and has the lowest
 /// numbers above 15. The second has the highest numbers, which a cluster pins.
@@ -281,41 +278,4 @@ fn only_a_key_above_database_15_raises_the_folder_s_version_r120() {
     server.kill();
     server.start_again();
     passwords.assert_filled(&server);
-}
-
-#[test]
-#[ignore = "heavy: builds the released version"]
-fn the_released_server_refuses_a_folder_only_after_its_first_key_above_database_15_r120() {
-    let Some(old) = released("965368d5") else {
-        return skip("this clone has no history to build the released version from");
-    };
-    let mut server = Server::start(&[]);
-    assert_eq!(Resp::connect(server.address()).last_of("SELECT 15,SET k v"), "+OK");
-    server.terminate();
-    server.start_again_as(Launch::new(&[]).of_version(&old));
-    assert_eq!(Resp::connect(server.address()).last_of("SELECT 15,GET k"), "v");
-    server.terminate();
-
-    server.upgrade();
-    let passwords = Passwords::add_at(&server, "");
-    passwords.fill(&server);
-    server.terminate();
-    let mut kvserver = Command::new(old.join("kvserver"));
-    let refused =
-        run(kvserver.args(["--address=127.0.0.1", "--port=0", "--dir"]).arg(server.dir()));
-    assert!(refused.stderr.contains("not a manifest of this version"), "{refused:?}");
-    server.start_again();
-    passwords.assert_filled(&server);
-}
-
-#[test]
-fn below_level_8_only_the_plain_databases_can_be_pinned_r120() {
-    let cluster = Setup::steady(1).with_ecs(&["--replicas=1", "--max-format-level=7"]).start();
-    eventually("the cluster has level 7", || {
-        cluster.ask(&cluster.ecs, "pin 15").starts_with("pin_success 15")
-    });
-    let refusal = cluster.ask(&cluster.ecs, "pin 16");
-    assert!(refusal.contains("needs format level 8, and the cluster has level 7"), "{refusal}");
-    assert_eq!(cluster.status().pinned.len(), 1);
-    kvclient_succeeds(&cluster.servers[0], &["cluster", "unpin", "15"]);
 }

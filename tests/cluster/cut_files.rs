@@ -175,11 +175,3 @@ fn a_primary_whose_file_is_cut_after_a_kill_serves_no_older_value_r99() {
     cut(&cluster.servers[0], CUT_LEN);
     assert_recovers(cluster);
 }
-
-#[test]
-fn below_level_6_a_server_with_a_cut_file_gets_new_copies_r99() {
-    let mut cluster = filled(Setup::of(3).with_ecs(&["--max-format-level", "5"]));
-    cluster.servers[0].terminate();
-    cut(&cluster.servers[0], CUT_LEN);
-    assert_recovers(cluster);
-}

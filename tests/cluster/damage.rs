@@ -329,61 +329,10 @@ fn a_scrub_goes_on_after_a_restart_with_the_files_that_it_has_not_read_r82() {
     assert!((1..6_100_000).contains(&read_len), "{read_len}");
 }
 
-/// Returns the setup of a cluster that cannot repair single records.
-fn held_at_level_5() -> Setup {
-    Setup::steady(3).with_ecs(&["--max-format-level", "5"]).with_servers(&FLAGS)
-}
-
 #[test]
-fn at_level_5_a_bit_that_only_the_scrub_finds_gets_a_new_copy_r4() {
-    let mut cluster = held_at_level_5().with_servers(&["--scrub-interval-s=2"]).start();
-    let keys = keys_of_one_slot(2);
-    fill(&cluster.servers, &keys);
-    // First a primary, then a replica.
-    for (place, key) in keys.iter().enumerate() {
-        let server = &cluster.servers[cluster.members(key)[place]];
-        let file = flip(server, &value_of(key));
-        wait_until_whole(server, &file);
-        assert!(server.log().contains("slot 0: this server gives up its damaged copy"));
-        kvclient(server, &["cluster", "health", "--settled", "--wait", "60"]).succeeded();
-    }
-    for key in &keys {
-        assert!(cluster.servers.iter().all(|server| get(server, key) == value_of(key)));
-    }
-    copies::assert_equal(&mut cluster);
-}
-
-#[test]
-fn at_level_5_two_members_with_damage_keep_their_copies_and_name_the_keys_r4() {
-    let mut cluster = held_at_level_5().start();
-    let keys = keys_of_one_slot(2);
-    fill(&cluster.servers, &keys);
-    let damaged = [0, 1].map(|index| flip(&cluster.servers[index], &value_of(&keys[index])));
-    for server in &cluster.servers[..2] {
-        assert!(server.ask("verify start").starts_with("verify_success"));
-    }
-    for (server, key) in cluster.servers.iter().zip(&keys) {
-        let line =
-            format!("reports damage or does not answer. To repair it, write or delete key {key}");
-        eventually("the key is named", || server.log().contains(&line));
-    }
-    assert!(cluster.servers.iter().all(|server| !server.log().contains("gives up")));
-    assert!(damaged.iter().all(|file| file.exists()));
-
-    // When one is whole again, the other gets its new copy.
-    set(&cluster.servers[2], &keys[0], "new");
-    for (server, file) in cluster.servers.iter().zip(&damaged) {
-        wait_until_whole(server, file);
-    }
-    kvclient(&cluster.servers[0], &["cluster", "health", "--wait", "60"]).succeeded();
-    assert_eq!(get(&cluster.servers[1], &keys[1]), value_of(&keys[1]));
-    copies::assert_equal(&mut cluster);
-}
-
-#[test]
-fn at_level_5_a_damaged_copy_is_renewed_among_servers_with_tls_and_users_r4() {
+fn a_damaged_record_is_repaired_among_servers_with_tls_and_users_r80() {
     let secrets = Secrets::new(&[]);
-    let setup = held_at_level_5().with_servers(&["--scrub-interval-s=2"]);
+    let setup = Setup::steady(3).with_servers(&FLAGS).with_servers(&["--scrub-interval-s=2"]);
     let setup = setup.with_all(secrets.flags("TLS USERS SECRET"));
     let cluster = setup.with_clients(secrets.config()).start();
     let mut client = cluster.client(Duration::from_secs(60));
@@ -391,7 +340,7 @@ fn at_level_5_a_damaged_copy_is_renewed_among_servers_with_tls_and_users_r4() {
     let server = &cluster.servers[0];
     let file = flip(server, &value_of("key"));
     eventually("the damaged file is gone", || !file.exists());
-    assert!(server.log().contains("gives up its damaged copy"));
+    assert_eq!(figure(&cluster.ask(server, "info"), "records_repaired"), 1);
 }
 
 /// Changes a key in the folder of a server that has ended, with valid checksums.

@@ -1,6 +1,6 @@
 //! Zones with real processes: the loss of a whole zone, the warnings, and the command that ends them.
 
-use harness::binaries::{binary, released};
+use harness::binaries::binary;
 use harness::browser::Browser;
 use harness::cluster::free_address;
 use harness::http::{get, site_of};
@@ -89,30 +89,6 @@ fn status_page_metrics_and_alerts_name_a_zone_that_must_not_be_lost_until_that_i
     if let Some(prometheus) = &prometheus {
         prometheus.expect(&[]);
     }
-    replace_values(&cluster, Some("before"), "after");
-}
-
-#[test]
-#[ignore = "heavy: builds the released version"]
-fn servers_with_zones_work_with_a_released_ecs_and_their_copies_spread_after_its_upgrade() {
-    let Some(old) = released("bac2199") else { return };
-    let mut cluster = Setup::of(0).of_version(&old).start_only();
-    for zone in ["east", "east", "east", "east", "west"] {
-        cluster.start_server(in_zone(Launch::new(&[]), zone));
-    }
-    cluster.wait_until_level();
-    replace_values(&cluster, None, "before");
-    cluster.ecs.terminate();
-    cluster.ecs.upgrade();
-    eventually("the level rises", || cluster.status().level == Some(cluster::Level::OWN));
-    cluster.wait_until_level();
-    assert!(
-        cluster.status().zones.iter().any(|zone| zone.name == "east" && zone.slots_at_risk > 0)
-    );
-    eventually("the sizes are known", || operate(&cluster, "spread").code() == 0);
-    eventually("the west has all slots", || {
-        cluster.status().zones.iter().all(|zone| zone.slots_at_risk == 0)
-    });
     replace_values(&cluster, Some("before"), "after");
 }
 

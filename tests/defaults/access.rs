@@ -78,7 +78,7 @@ fn a_process_that_other_machines_reach_starts_only_with_logins_or_on_purpose() {
 fn insecure_switches_off_neither_a_secret_nor_users() {
     let secrets = Secrets::new(&[]);
     let ecs = on_all_addresses("ecs", secrets.flags("SECRET --insecure --slots=2")).start();
-    let greeting = "server 1 00000000000000000000000000000001";
+    let greeting = "follow 1 00000000000000000000000000000001";
     let refusal = Coordinator::new(on_loopback(&ecs).to_string(), Config::default()).ask(greeting);
     assert_eq!(refusal.unwrap(), "error wrong secret");
     let server = on_all_addresses("kvserver", secrets.flags("USERS --insecure")).start();

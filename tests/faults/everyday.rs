@@ -17,9 +17,6 @@ use crate::node::Node;
 use harness::wait::{eventually, eventually_some};
 use harness::workers::{ACCUSATION, Workers};
 
-/// The release with which the cluster begins.
-pub(crate) const RELEASE: &str = "bac2199";
-
 /// Jobs that are done before and after each event.
 const JOB_COUNT: usize = 30;
 
@@ -60,44 +57,30 @@ fn event(
     name: &str,
     happen: impl FnOnce(&mut Cluster),
 ) -> Result<(), String> {
-    event_with_victim(cluster, name, None, happen)
-}
-
-/// Lets an event happen that may kill a `victim`. No worker uses that, and only that may be accused.
-fn event_with_victim(
-    cluster: &mut Cluster,
-    name: &str,
-    victim: Option<Place>,
-    happen: impl FnOnce(&mut Cluster),
-) -> Result<(), String> {
     println!("          {name}");
     let log_lens: Vec<_> = cluster.servers.iter().map(|server| server.log().len()).collect();
-    let used = cluster.servers.iter().filter(|server| Some(server.place) != victim);
-    let workers = Workers::start(used.map(socket_of).collect());
+    let workers = Workers::start(cluster.servers.iter().map(socket_of).collect());
     workers.wait_for(JOB_COUNT);
     happen(cluster);
     cluster.wait_until_whole()?;
     workers.wait_for(JOB_COUNT);
     let running = cluster.servers.iter().find(|server| server.is_running());
     workers.assert_nothing_lost(socket_of(running.expect("the cluster is whole")));
-    let is_wrong = |line: &&str| {
-        line.contains(ACCUSATION) && victim.is_none_or(|it| !line.contains(&it.address()))
-    };
     for (server, old_len) in cluster.servers.iter().zip(log_lens) {
-        if let Some(line) = server.log()[old_len..].lines().find(is_wrong) {
+        if let Some(line) = server.log()[old_len..].lines().find(|line| line.contains(ACCUSATION)) {
             return Err(format!("{name}: {}: {line}", server.place));
         }
     }
     Ok(())
 }
 
-/// Upgrades as the changelog says: workers go to other servers, and the old process is killed. The
-/// round's other Redis and line clients write at that server until then.
+/// Upgrades the cluster of the last release as the guide says: the servers one at a time, and then the
+/// nodes.
 fn upgrade(cluster: &mut Cluster, binaries: &Path) -> Result<(), String> {
     for place in cluster.on_ring.clone().into_iter().map(Place::Server) {
-        event_with_victim(cluster, &format!("an upgrade of {place}"), Some(place), |cluster| {
+        event(cluster, &format!("an upgrade of {place}"), |cluster| {
             let server = cluster.node(place);
-            server.kill();
+            terminate(server);
             server.binary = binaries.join("kvserver");
             server.start();
             server.wait_until_it_listens();

@@ -16,7 +16,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::thread;
 
 use crate::args::Args;
-use harness::binaries::{binary, released};
+use harness::binaries::{LAST_RELEASE, binary, released};
 use harness::wait::{has_command, is_root, skip};
 
 /// Commands that the run stands on.
@@ -48,7 +48,7 @@ pub(crate) fn enter(args: &Args) -> ExitCode {
     inside.arg(env::current_exe().expect("a program knows itself"));
     inside.args(env::args().skip(1)).arg("--inside").arg(folder);
     if args.has_everyday_events() {
-        match released(crate::everyday::RELEASE) {
+        match released(LAST_RELEASE) {
             Some(folder) => _ = inside.arg("--released").arg(folder),
             None => skip("faults: this clone has no history to build the released version from"),
         }

@@ -77,7 +77,7 @@ fn the_page_fits_a_phone_obeys_the_keyboard_and_shows_names_as_text() {
     let cluster = Setup::of(1).with_ecs(&PAGE).start();
     let mut stranger = cluster.ecs.connect();
     let id = "0000000000000000000000000000000a";
-    stranger.send(format!("server 1 {id}\n"));
+    stranger.send(format!("follow 1 {id}\n"));
     stranger.next();
     let name = "<img/src=x/onerror=document.body.remove()>";
     stranger.send(format!("level {}\nregister {id} 7 0 complete {name}\n", cluster::Level::OWN.0));

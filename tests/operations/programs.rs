@@ -170,7 +170,7 @@ fn a_signal_ends_it_cleanly_and_what_was_there_is_there_at_the_next_start() {
         assert_eq!(server.ask(&format!("put k{round} v")), format!("put_success k{round}"));
         assert_eq!(server.ask("get k0"), "get_success k0 v");
         let mut peer = ecs.connect();
-        peer.send("server 1 0000000000000000000000000000000a\n");
+        peer.send("follow 1 0000000000000000000000000000000a\n");
         welcomes.push(String::from_utf8(peer.next().expect("a welcome")).unwrap());
         for (program, last) in [(&mut server, "stopped after"), (&mut ecs, "stopped")] {
             program.signal(signal);

@@ -2,7 +2,7 @@
 
 use crate::redis::replies::start_redis;
 use client::{Client, Config, Credentials, Outcome};
-use harness::binaries::released;
+use harness::binaries::{LAST_RELEASE, released};
 use harness::http::{get, site_of};
 use harness::resp::Resp;
 use harness::secrets::{Secrets, until_logged};
@@ -336,7 +336,7 @@ fn a_user_who_is_limited_to_databases_exports_these_and_no_others() {
 #[test]
 #[ignore = "heavy: builds the released version"]
 fn restrictions_hold_for_keys_whose_primary_is_not_upgraded_yet() {
-    let Some(binaries) = released("bac2199") else { return };
+    let Some(binaries) = released(LAST_RELEASE) else { return };
     let old_secrets = Secrets::new(&[]);
     let secrets = Secrets::new(&["app read write db=0", "keeper read write deny=del"]);
     let launch = |secrets: &Secrets| Launch::new(&[]).with_flags(secrets.flags("USERS"));

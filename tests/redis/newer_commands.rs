@@ -154,7 +154,6 @@ fn places_and_timed_writes_work_at_every_server_of_a_cluster() {
     let cluster = Setup::steady(3).with_servers(&FLAGS).start();
     for (number, server) in cluster.servers.iter().enumerate() {
         let connection = &mut Resp::connect(server.address());
-        eventually("it has the level", || ask(connection, "GEOPOS none") == "*0");
         for (line, reply) in [
             ("FLUSHALL", "+OK"),
             (&*format!("SELECT {number}"), "+OK"),

@@ -30,7 +30,7 @@ fn live_upgrades_without_the_history_fail_in_ci() {
     let empty = folder();
     let variables = [("GIT_DIR", empty.path()), ("XDG_CACHE_HOME", empty.path())];
     assert_skips_only_outside_ci(
-        "released::a_released_cluster_is_upgraded",
+        "released::queues::a_released_cluster_is_upgraded",
         &variables,
         "no history",
     );

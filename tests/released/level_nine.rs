@@ -10,20 +10,22 @@ use std::process::Command;
 
 use cluster::Level;
 use harness::applications::log_in;
-use harness::binaries::{binary, released};
+use harness::binaries::binary;
 use harness::copies::assert_equal;
 use harness::resp::Resp;
 use harness::tool::kvclient_succeeds;
-use harness::wait::{DEADLINE, skip};
+use harness::wait::DEADLINE;
 use harness::{Cluster, Crowd, Ended, Launch, Server, eventually, folder, run};
 use serde_json::Value;
 
 use super::applications::settings_at;
-use super::level_eight::{assert_all_at_level, write_pinned_values};
-use super::level_seven::restart_servers;
-use super::level_six::{Process, released_group, take_back, upgrade_held, upgrade_some_held};
+use super::held_values::{assert_values_at_level, write_values};
 use super::types::ask;
-use super::{RELEASED, wait_for_format_level};
+use super::upgrades::{
+    Process, programs_of, released_group, restart_servers, take_back, upgrade_held,
+    upgrade_some_held,
+};
+use super::{LAST_RELEASE, wait_for_format_level};
 
 const HELD: Level = Level::VERDICTS;
 
@@ -79,11 +81,9 @@ fn assert_old_programs_restore_backups(cluster: &Cluster, old: &Path, applicatio
 #[test]
 #[ignore = "heavy: builds the released version"]
 fn a_cluster_that_is_held_at_level_8_is_used_taken_back_and_then_raised_to_level_9_r48() {
-    let Some(old) = released(RELEASED[6]) else {
-        return skip("this clone has no history to build the released version from");
-    };
+    let Some(old) = programs_of(LAST_RELEASE) else { return };
     let cluster = &mut released_group(&old);
-    write_pinned_values(cluster);
+    write_values(cluster);
     let kinds = [("mail", "--queue"), ("shop", "--store"), ("pages", "--cache")];
     let mut applications =
         Vec::from(kinds.map(|(name, kind)| add(&old.join("kvclient"), cluster, name, kind)));
@@ -99,13 +99,13 @@ fn a_cluster_that_is_held_at_level_8_is_used_taken_back_and_then_raised_to_level
         kvclient_succeeds(&cluster.servers[0], &["app", "set", "shop", "--maxmemory=64MiB"]);
         use_applications(cluster, &mut applications);
         assert_old_programs_restore_backups(cluster, &old, &applications[0]);
-        assert_all_at_level(cluster, HELD);
+        assert_values_at_level(cluster, HELD);
         let settings = settings_at(&cluster.servers[0]);
 
         take_back(cluster, &old, progress);
         use_applications(cluster, &mut applications);
         assert_eq!(settings_at(&cluster.servers[0]), settings);
-        assert_all_at_level(cluster, HELD);
+        assert_values_at_level(cluster, HELD);
 
         upgrade_held(cluster, HELD, progress);
         assert_eq!(cluster.status().level, Some(HELD));
@@ -114,7 +114,7 @@ fn a_cluster_that_is_held_at_level_8_is_used_taken_back_and_then_raised_to_level
         progress.wait_for(20);
         use_applications(cluster, &mut applications);
         assert_eq!(settings_at(&cluster.servers[0]), settings);
-        assert_all_at_level(cluster, Level::SAFE_DEFAULTS);
+        assert_values_at_level(cluster, Level::SAFE_DEFAULTS);
     });
     crowd.assert_all_done();
     crowd.judge(cluster);

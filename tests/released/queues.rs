@@ -6,13 +6,13 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
-use cluster::Level;
 use harness::oracle::End;
 use harness::resp::Resp;
 use harness::wait::DEADLINE;
-use harness::{Cluster, Server, eventually, eventually_some};
+use harness::{Cluster, Server, Setup, eventually, eventually_some};
 
-use super::{RELEASED, released_cluster, wait_for_format_level};
+use super::upgrades::programs_of;
+use super::{LAST_RELEASE, wait_for_format_level};
 
 /// Jobs that wait at any time. Their ids have 100 bytes, so the list has several pages.
 const WAITING_COUNT: usize = 50;
@@ -30,11 +30,6 @@ const TURN: &str = "
         redis.call('del', 'job:' .. id)
     end
     return number";
-
-const MANY_KEYS: &str = "
-    local sum = 0
-    for n = 1, 2000 do sum = sum + redis.call('incr', 'many:' .. n) end
-    return sum";
 
 /// The clients of the queue, one at each server. They connect again when their server is back.
 #[derive(Debug, Default)]
@@ -95,22 +90,6 @@ impl Workers {
     }
 }
 
-fn use_many_keys(server: &Server) -> String {
-    let mut client = Resp::connect(server.address());
-    eventually_some("the script is answered", || {
-        client.send(&["EVAL", MANY_KEYS, "0"]);
-        let reply = client.gist();
-        (!reply.starts_with("-TRYAGAIN")).then_some(reply)
-    })
-}
-
-fn assert_released_limits(cluster: &Cluster) {
-    assert!(cluster.status().level < Some(Level::BACKLOGS));
-    for reply in cluster.running().map(use_many_keys) {
-        assert!(reply.contains("at most 1024 keys"), "{reply}");
-    }
-}
-
 /// Upgrades the server with this index, or else the ECS.
 fn upgrade_process(cluster: &mut Cluster, index: Option<usize>) {
     let process = index.map_or(&mut cluster.ecs, |index| &mut cluster.servers[index]);
@@ -122,8 +101,9 @@ fn upgrade_process(cluster: &mut Cluster, index: Option<usize>) {
 #[test]
 #[ignore = "heavy: builds the released version"]
 fn a_released_cluster_is_upgraded_while_its_queues_run() {
+    let Some(old) = programs_of(LAST_RELEASE) else { return };
     for order in [[None, Some(0), Some(1), Some(2)], [Some(0), Some(1), Some(2), None]] {
-        let Some(mut cluster) = released_cluster(RELEASED[2]) else { return };
+        let mut cluster = Setup::of(3).of_version(&old).start();
         let workers = &Workers::default();
         workers.locate(&cluster);
         thread::scope(|scope| {
@@ -131,39 +111,12 @@ fn a_released_cluster_is_upgraded_while_its_queues_run() {
             let _end = End(&workers.is_over);
             for upgraded in order {
                 workers.wait_for_progress();
-                assert_released_limits(&cluster);
                 upgrade_process(&mut cluster, upgraded);
                 workers.locate(&cluster);
             }
             wait_for_format_level(&cluster);
-            assert_eq!(
-                use_many_keys(&cluster.servers[0]),
-                ":2000",
-                "refused scripts wrote nothing"
-            );
-            assert_eq!(use_many_keys(&cluster.servers[1]), ":4000");
             workers.wait_for_progress();
         });
         workers.assert_each_job_was_added_once(&cluster.servers[2]);
     }
-}
-
-#[test]
-#[ignore = "heavy: builds the released version"]
-fn a_released_cluster_reaches_level_6_while_its_queues_run_r48() {
-    let Some(mut cluster) = released_cluster(RELEASED[3]) else { return };
-    let workers = &Workers::default();
-    workers.locate(&cluster);
-    thread::scope(|scope| {
-        (0..3).for_each(|index| drop(scope.spawn(move || workers.work(index))));
-        let _end = End(&workers.is_over);
-        for upgraded in [None, Some(0), Some(1), Some(2)] {
-            workers.wait_for_progress();
-            upgrade_process(&mut cluster, upgraded);
-            workers.locate(&cluster);
-        }
-        wait_for_format_level(&cluster);
-        workers.wait_for_progress();
-    });
-    workers.assert_each_job_was_added_once(&cluster.servers[2]);
 }

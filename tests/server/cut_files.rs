@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use harness::binaries::{binary, released};
+use harness::binaries::binary;
 use harness::{Launch, Server, kvclient, run};
 
 use crate::cluster::cut_files::{
@@ -55,32 +55,4 @@ fn a_missing_data_file_refuses_the_start_r99() {
     let ended = run(Command::new(binary("kvserver")).args(["--port=0", "--dir"]).arg(server.dir()));
     let name = newest.file_name().unwrap().to_str().unwrap();
     assert!(ended.code() != 0 && ended.stderr.contains(name), "{ended:?}");
-}
-
-#[test]
-fn a_released_version_ignores_the_note_and_its_runs_raise_no_false_alarm_r99() {
-    let Some(binaries) = released("ecf31804") else { return };
-    let mut server = Server::start(&[NO_MERGES]);
-    fill(&server);
-    // The released server replaces a file without a footer, and continues behind a sealed one.
-    for is_killed in [true, false] {
-        if is_killed {
-            kill_when_noted(&mut server);
-        } else {
-            server.terminate();
-        }
-        let note = fs::read(server.dir().join("SYNCED")).unwrap();
-        run(Command::new(binaries.join("kvclient")).arg("verify").arg(server.dir())).succeeded();
-        server.start_again_as(Launch::new(&[]).of_version(&binaries));
-        fill(&server);
-        let backup = server.dir().with_file_name(format!("backup-{is_killed}"));
-        assert!(server.ask(&format!("backup {}", backup.display())).starts_with("backup_success"));
-        server.kill();
-        assert_eq!(fs::read(server.dir().join("SYNCED")).unwrap(), note);
-        assert!(!backup.join("SYNCED").exists());
-
-        server.start_again_as(Launch::new(&[NO_MERGES]));
-        assert!(server.ask("info").contains(" damage_unnamed no "));
-        fill(&server);
-    }
 }

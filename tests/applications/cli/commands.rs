@@ -64,7 +64,6 @@ impl Site<'_> {
         assert!(lines[2].starts_with("  by Sentinel: the name shop, at "), "{lines:?}");
         assert!(self.servers.iter().all(|it| lines[2].contains(&it.to_string())), "{lines:?}");
         assert_eq!(added.stderr.contains("safe only from accidents"), self.secrets.is_none());
-        assert!(added.stderr.contains("refuse the backups"), "{added:?}");
         password
     }
 
@@ -252,16 +251,6 @@ fn logins_and_changes_without_a_form_work_while_the_ecs_is_down_r116() {
     let is_added = || Some(run(server, "app add jobs --queue")).filter(|it| it.code() == 0);
     assert!(logs_in(server.address(), &password_in(&eventually_some("it is added", is_added))));
     assert_eq!(pinned_databases(&cluster).len(), 2);
-}
-
-#[test]
-fn a_cluster_at_level_7_refuses_applications_r48() {
-    let cluster =
-        Setup::steady(1).with_ecs(&["--max-format-level", "7", "--replicas", "1"]).start();
-    for line in ["app add shop --queue", "app apply shop --store", "--app shop get k"] {
-        assert_fails(&run(&cluster.servers[0], line), 1, "format level 8");
-    }
-    assert_eq!(pinned_databases(&cluster), [0; 0]);
 }
 
 #[test]

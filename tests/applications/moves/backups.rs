@@ -2,12 +2,11 @@
 
 use std::fs;
 use std::io::Read as _;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use harness::binaries::released;
 use harness::resp::Resp;
 use harness::secrets::Secrets;
-use harness::{Server, Setup, run, skip};
+use harness::{Server, Setup, run};
 
 use super::{FLAGS, Operator, get, key_counts, load_library, log_in, who, write};
 
@@ -170,45 +169,11 @@ fn only_a_user_of_all_databases_gets_the_applications_r127() {
 }
 
 #[test]
-fn a_client_that_knows_no_applications_is_refused_once_there_is_one_r127() {
+fn a_client_that_names_no_databases_is_refused_r127() {
     let server = &Server::start(&FLAGS);
-    let choose = || {
-        let mut line = server.connect();
-        for step in ["pull", "pause", "mark", "seal", "check", "hold"] {
-            assert!(line.ask(&format!("cut {step}")).starts_with("cut_success"));
-        }
-        line.ask("cut choose AQ==")
-    };
-    assert_eq!(choose(), "cut_success 0");
-    Operator::new().add(server, "shop --store");
-    assert!(choose().starts_with("error there are applications, whose keys"));
-}
-
-#[test]
-#[ignore = "heavy: builds a released version"]
-fn the_released_kvclient_neither_makes_nor_reads_a_backup_with_applications_r127() {
-    let Some(binaries) = released("965368d5") else { return skip("the repository lacks 965368d5") };
-    let server = &Server::start(&FLAGS);
-    let operator = Operator::new();
-    let old = |words: &str| {
-        let mut command = Command::new(binaries.join("kvclient"));
-        command.args(["-s", &server.address().to_string()]).args(words.split(' '));
-        run(command.current_dir(operator.path("")))
-    };
-    write(&mut Resp::connect(server.address()), "SET text plain");
-    operator.run(server, "backup --to plain");
-    old("verify plain").succeeded();
-    old("backup --to plain").succeeded();
-    write(&mut log_in(server, &operator.add(server, "shop --store")), "SET text mine");
-    operator.run(server, "backup --to all");
-    for (words, text) in [
-        ("backup --to plain", "Use kvclient 0.1.15 or later"),
-        ("verify all", "written by a later version"),
-        ("restore --cluster all --replace", "written by a later version"),
-    ] {
-        let ended = old(words);
-        assert!(ended.code() == 1 && ended.stderr.contains(text), "{ended:?}");
+    let mut line = server.connect();
+    for step in ["pull", "pause", "mark", "seal", "check", "hold"] {
+        assert!(line.ask(&format!("cut {step}")).starts_with("cut_success"));
     }
-    old("export plain.jsonl --format jsonl").succeeded();
-    operator.run(server, "restore --cluster plain --replace");
+    assert!(line.ask("cut choose AQ==").starts_with("error the step `databases` comes first"));
 }

@@ -53,9 +53,12 @@ fn the_forms_outlast_a_restart_of_all_processes_and_the_flag_changes_no_old_clus
     assert_eq!(pinned_databases(&cluster), [2]);
     assert_eq!(client_of(&cluster.servers[1], 2).last_of("MGET a b"), "1 2");
 
-    let held = Setup::of(1).with_ecs(&["--pin=1", "--max-format-level=6"]).start();
-    assert_eq!(pinned_databases(&held), [0_u8; 0]);
-    assert!(held.status().hints.iter().any(|hint| hint.contains("--pin had no effect")));
+    let mut late = Setup::of(1).start();
+    let launch = harness::Launch::new(&["--pin=1"]).of("ecs").at(late.ecs.address());
+    late.ecs.kill();
+    late.ecs.start_again_as(launch);
+    assert_eq!(pinned_databases(&late), [0_u8; 0]);
+    assert!(late.status().hints.iter().any(|hint| hint.contains("--pin had no effect")));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use harness::binaries::{folder, released};
+use harness::binaries::{LAST_RELEASE, folder, released};
 use harness::eventually;
 use harness::tool::{kvclient_succeeds, run};
 use harness::wait::{DEADLINE, skip};
@@ -69,7 +69,7 @@ fn the_library_finds_a_pinned_database_0_also_with_one_copy_r105() {
 #[test]
 #[ignore = "heavy: builds the released version"]
 fn a_released_kvclient_uses_a_pinned_database_0_and_its_backup_is_whole_r105() {
-    let Some(old) = released("ecf31804") else {
+    let Some(old) = released(LAST_RELEASE) else {
         return skip("this clone has no history to build the released version from");
     };
     let (cluster, place) = (pinned(6, "0"), folder());

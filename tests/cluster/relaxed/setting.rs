@@ -3,7 +3,7 @@
 use harness::applications::log_in;
 use harness::resp::Resp;
 use harness::tool::kvclient_succeeds;
-use harness::{Cluster, Server, Setup, eventually, kvclient};
+use harness::{Cluster, Server, eventually, kvclient};
 
 const RISK: &str = "can lose the last 0.2 s of writes if all copies lose power";
 
@@ -79,16 +79,6 @@ fn a_cache_is_relaxed_by_default_and_its_database_is_synced_again_after_its_remo
     assert_eq!(appendfsync(&cluster, 5), ["everysec"; 3]);
     kvclient_succeeds(server, &["app", "remove", "pages", "--yes"]);
     eventually("the database is synced", || appendfsync(&cluster, 5) == ["always"; 3]);
-}
-
-#[test]
-fn level_7_refuses_the_setting_r48() {
-    let cluster = Setup::steady(3).with_ecs(&["--max-format-level", "7"]).start();
-    let client = &mut Resp::connect(cluster.servers[0].address());
-    for request in ["CONFIG SET relaxed-databases 3", "CACHE DURABILITY 3 relaxed"] {
-        assert!(client.words(request).contains("needs format level 8"), "{request}");
-    }
-    assert_eq!(appendfsync(&cluster, 3), ["always"; 3]);
 }
 
 #[test]

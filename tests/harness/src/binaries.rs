@@ -16,6 +16,9 @@ use std::process::{Command, Stdio};
 use std::sync::{LazyLock, OnceLock};
 use tempfile::TempDir;
 
+/// The commit of the last release: the only one whose clusters are upgraded while they run.
+pub const LAST_RELEASE: &str = "ac3a1e01";
+
 /// The programs that run and operate a cluster.
 const PROGRAMS: [&str; 3] = ["ecs", "kvclient", "kvserver"];
 

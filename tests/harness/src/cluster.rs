@@ -141,7 +141,10 @@ impl Setup {
             config: self.config,
         };
         if self.node_count > 1 {
-            while cluster.start_node() + 1 < self.node_count {}
+            for _ in 1..self.node_count {
+                let launch = cluster.joining(free_address()).of_same_version(&cluster.ecs);
+                cluster.joined.push(launch.start());
+            }
             cluster.wait_for_group(self.node_count, 0);
         }
         for launch in self.wrappers {

@@ -46,6 +46,11 @@ impl Launch {
         self
     }
 
+    /// Takes the program of the same version as `other`.
+    pub(super) fn of_same_version(self, other: &Server) -> Self {
+        Self { version: other.launch.version.clone(), ..self }
+    }
+
     /// Starts `program` and not a `kvserver`: one that takes the same flags for address, port and folder.
     pub fn of(mut self, program: &'static str) -> Self {
         self.program = program;

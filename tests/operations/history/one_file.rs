@@ -184,13 +184,6 @@ fn a_backup_of_six_servers_is_in_order_and_read_from_all_although_one_is_late_r1
 }
 
 #[test]
-fn below_level_8_a_server_with_all_slots_is_read_alone_and_keeps_the_order_r49() {
-    let setup = Setup::steady(0).with_ecs(&["--max-format-level=7"]);
-    let relays = back_up_with_late_server(setup, 3, "--to");
-    assert_eq!(relays.iter().filter(|relay| relay.count("cut values") > 0).count(), 1);
-}
-
-#[test]
 fn the_folders_of_five_servers_are_in_order_although_one_is_late_r154() {
     let relays = back_up_with_late_server(Setup::steady(0), 5, "--cluster");
     assert!(relays.iter().all(|it| it.count("cut link") == 1 && it.count("cut seal") == 0));

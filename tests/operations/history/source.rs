@@ -237,9 +237,10 @@ fn a_pulled_copy_has_the_keys_of_its_moment_and_no_later_write_r128() {
         let slots = line.ask(&format!("cut at {}", Reply::Moment(moment).to_line()));
         assert_eq!(slots.matches(',').count() + 1, 4096, "{slots}");
         assert_eq!(line.ask("cut hold"), format!("cut_success {at_ms}"));
+        assert!(line.ask("cut databases 1").starts_with("cut_success"));
         line.ask(&format!("cut choose {}", BASE64.encode([u8::MAX; 512])));
         let mut keys = String::new();
-        let answers = std::iter::repeat_with(|| line.ask("cut keys"));
+        let answers = std::iter::repeat_with(|| line.ask("cut values"));
         for answer in answers.take_while(|answer| answer != "cut_success \"\"") {
             let bytes = BASE64.decode(answer.split('"').nth(1).unwrap()).unwrap();
             keys += &String::from_utf8_lossy(&bytes);
