@@ -31,8 +31,6 @@ pub struct Config {
     pub stall: Duration,
     /// How long a backup without heartbeats may leave a record unacknowledged before it is accused.
     pub prepare_max: Duration,
-    /// How long a sync may take before beacons to peers without heartbeats stop.
-    pub sync_max: Duration,
     /// The bytes that may be on their way to a peer, however slow it is (R26).
     pub window_len_min: usize,
     /// Whether data counts as durable when it is written, before any sync.
@@ -108,7 +106,6 @@ impl Default for Config {
             silence_max: Duration::from_millis(600),
             stall: Duration::from_secs(3),
             prepare_max: Duration::from_millis(1000),
-            sync_max: Duration::from_millis(300),
             window_len_min: 1 << 20,
             is_durable_when_written: false,
             is_standalone: false,

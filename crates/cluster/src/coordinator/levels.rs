@@ -61,7 +61,9 @@ impl Coordinator {
                 "{id} ({address}) is not seen: upgrade and start it, or run `kvclient cluster leave {id}` if it will never come back"
             ),
         };
-        let hold = self.level_max.filter(|level| self.map.level().max(*level) < Level::OWN);
+        // A hold at the oldest level does not keep an outdated cluster from serving (R155).
+        let wanted = if self.map.is_outdated() { Level::OLDEST } else { Level::OWN };
+        let hold = self.level_max.filter(|level| self.map.level().max(*level) < wanted);
         let hold = hold.map(|Level(level)| {
             format!("the cluster is held at level {level}: run `kvclient cluster raise-level` when you will not go back")
         });

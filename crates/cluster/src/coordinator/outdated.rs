@@ -30,7 +30,10 @@ impl Coordinator {
                 if !mutant!("a registration answered below the oldest level") =>
             {
                 // The server repeats its registration until it is answered.
-                if version <= self.map.version() && self.peers.may_speak(connection, server) {
+                if self.map.known_servers().contains_key(&server)
+                    && version <= self.map.version()
+                    && self.peers.may_speak(connection, server)
+                {
                     self.note_contact((connection, server), version, now, actions);
                 }
                 None
@@ -51,8 +54,10 @@ impl Coordinator {
             Event::Tick | Event::Received(..) | Event::Room(_) | Event::Space(..) => None,
         };
         self.raise_level(now, actions);
-        // No server could serve so far, so all failure timeouts begin with the raise.
-        self.started_at = Some(now);
+        if !self.map.is_outdated() {
+            // No server could serve so far, so all failure timeouts begin with the raise.
+            self.started_at = Some(now);
+        }
         self.send_reply(due, actions);
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn are_heartbeats_heard() -> bool {
 /// because they may share their storage (R28).
 pub(crate) fn sync_max(config: &Config, own: SyncTimes) -> Duration {
     if mutant!("a slow sync taken for a stall") {
-        return config.sync_max;
+        return Duration::from_millis(300);
     }
     let shared = own.longest().saturating_mul(OWN_SYNC_COUNT);
     if mutant!("the accuser's own disk ignored") { config.stall } else { config.stall.max(shared) }

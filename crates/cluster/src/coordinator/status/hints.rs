@@ -81,6 +81,8 @@ impl Coordinator {
                 "only {seen_count} of {count} servers are seen: the ECS changes nothing by itself until half are"
             ));
         }
+        // The ECS of an outdated cluster takes nobody off the ring either (R155).
+        let is_stopped = is_stopped || self.map.is_outdated();
         let shown = servers.iter().filter(|server| server.is_seen || !is_starting);
         hints.extend(shown.filter_map(|server| self.hint_about(now, server, servers, is_stopped)));
         hints.extend(self.hot_hints());
