@@ -5,10 +5,9 @@ use cluster::{Change, Level, Planted, Standing, Version};
 
 use crate::play::{Play, id, ms, small};
 
-/// Returns a settled cluster of upgraded servers, numbered from 1.
+/// Returns a settled cluster of servers that are numbered from 1.
 fn cluster_with(settings: Settings, server_count: u128) -> Play {
     let mut play = Play::new(settings);
-    play.upgraded = (1..=9).map(id).collect();
     (1..=server_count).for_each(|name| play.start(id(name)));
     play.settle();
     play

@@ -24,7 +24,6 @@ fn load(slot: SlotId) -> u64 {
 
 fn two() -> Play {
     let mut play = Play::new(Settings { space_wait: Some(ms(3000)), ..small() });
-    play.upgraded = (1..=3).map(id).collect();
     play.start(id(1));
     play.start(id(2));
     play.settle();

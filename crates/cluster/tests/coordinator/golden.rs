@@ -4,7 +4,7 @@
 //! `4/3 b2 ca d5`. `ask 0 depose b`: b asks for it with the epoch that it knows.
 
 use cluster::coordinator::Settings;
-use cluster::{Change, ServerId, SlotId};
+use cluster::{Change, Level, ServerId, SlotId};
 
 use crate::play::{Play, id, ms};
 
@@ -27,12 +27,13 @@ fn play() -> Play {
         ids.iter().enumerate().map(each).collect::<Vec<_>>().join(",")
     };
     let snapshot = format!(
-        "{}\n{{\"from\":0,\"to\":1,\"servers\":{{{}}},\"ring\":{{{},\"tokens\":[{}]}},\"slots\":[{}]}}\n",
+        "{}\n{{\"from\":0,\"to\":1,\"servers\":{{{}}},\"ring\":{{{},\"tokens\":[{}]}},\"slots\":[{}],\"level\":{}}}\n",
         r#"{"format":1,"slot_count":4,"replica_count":3}"#,
         all(&server),
         r#""changed":1,"slots":4"#,
         all(&token),
         all(&slot),
+        Level::OWN.0,
     );
     let settings = Settings { slot_count: 4, learner_count_max: 4, ..Settings::default() };
     Play::from_snapshot(settings, &snapshot, &NAMES)

@@ -112,6 +112,22 @@ fn an_entry_is_one_line_of_known_text() {
     let mut play = Play::new(settings);
     play.start(id(0xab));
     let expected = concat!(
+        r#"{"delta":["format level 9, which needs Ringcask 0.1.16 or later","#,
+        r#"{"from":0,"to":1,"servers":{"000000000000000000000000000000ab":"#,
+        r#"{"address":"127.0.0.1:171","incarnation":1,"life":1,"standing":"serving","changed":1}},"#,
+        r#""ring":{"changed":1,"slots":1,"tokens":[[0,"000000000000000000000000000000ab"]],"#,
+        r#""zones":{"copies":3,"names":{"000000000000000000000000000000ab":"127.0.0.1"}}},"#,
+        r#""slots":[[0,{"epoch":1,"term":1,"changed":1,"#,
+        r#""primary":["000000000000000000000000000000ab",1],"backups":[],"learner":null}]],"level":9}],"#,
+        r#""why":"000000000000000000000000000000ab registered, complete, as life 1: begun 1, format level 9"}"#
+    );
+    assert_eq!(play.log[0].to_line(), expected);
+    assert!(Entry::from_line(&expected[1..]).is_err());
+}
+
+#[test]
+fn an_entry_of_the_first_release_is_read_and_leaves_an_outdated_map_r155() {
+    let line = concat!(
         r#"{"delta":{"from":0,"to":1,"servers":{"000000000000000000000000000000ab":"#,
         r#"{"address":"127.0.0.1:171","incarnation":1,"life":1,"standing":"serving","changed":1}},"#,
         r#""ring":{"changed":1,"slots":1,"tokens":[[0,"000000000000000000000000000000ab"]]},"#,
@@ -119,6 +135,8 @@ fn an_entry_is_one_line_of_known_text() {
         r#""primary":["000000000000000000000000000000ab",1],"backups":[],"learner":null}]]},"#,
         r#""why":"000000000000000000000000000000ab registered, complete, as life 1: begun 1"}"#
     );
-    assert_eq!(play.log[0].to_line(), expected);
-    assert!(Entry::from_line(&expected[1..]).is_err());
+    let entry = Entry::from_line(line).unwrap();
+    assert_eq!(entry.to_line(), line);
+    let settings = Settings { slot_count: 1, ..small() };
+    assert!(Coordinator::restore(settings, None, [entry].into_iter()).unwrap().map().is_outdated());
 }

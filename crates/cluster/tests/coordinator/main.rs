@@ -13,6 +13,7 @@ mod golden;
 mod journal;
 mod levels;
 mod marks;
+mod outdated;
 mod play;
 mod random;
 mod recovery;

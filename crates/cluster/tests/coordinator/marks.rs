@@ -12,10 +12,9 @@ fn assert_holds_unless_planted(defect: &'static str, scenario: fn() -> bool) {
     assert!(!scenario(), "with {defect:?}");
 }
 
-/// Returns three servers at this version's level, and the members of slot 0, its primary first.
+/// Returns three servers, and the members of slot 0, its primary first.
 fn cluster() -> (Play, [ServerId; 3]) {
     let mut play = Play::new(small());
-    play.upgraded = (1..=4).map(id).collect();
     (1..=3).for_each(|name| play.start(id(name)));
     play.settle();
     let members: Vec<ServerId> = first(&play).members().collect();
@@ -87,16 +86,6 @@ fn the_copy_of_a_leaving_server_is_marked_until_a_serving_primary_has_it_forgott
     assert_eq!(state_of(&play, c), Some(CopyState::Absent), "a replica may not ask for that");
     play.ask(a, vec![forget]);
     assert_eq!(state_of(&play, c), None);
-}
-
-#[test]
-fn below_level_7_no_slot_has_marks_r48() {
-    let mut play = Play::with_servers(&[1, 2, 3]);
-    let [a, b, _] = first(&play).members().collect::<Vec<_>>().try_into().unwrap();
-    report(&mut play, b, CopyReport::Differs);
-    lose(&mut play, b);
-    ask_for_checks(&mut play, a);
-    assert!(play.log.iter().all(|entry| !entry.to_line().contains("marks")));
 }
 
 #[test]

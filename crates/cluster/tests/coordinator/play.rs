@@ -9,8 +9,8 @@ use cluster::coordinator::{
     Ticket,
 };
 use cluster::{
-    Change, Delta, Epoch, FromEcs, Incarnation, Map, Number, ServerId, SlotId, SlotLoad, Time,
-    ToEcs, Version,
+    Change, Delta, Epoch, FromEcs, Incarnation, Level, Map, Marks, Number, ServerId, SlotId,
+    SlotLoad, Time, ToEcs, Version,
 };
 
 /// A server that holds a map and says what it is made to say.
@@ -33,8 +33,8 @@ pub struct Actor {
 }
 
 pub struct Play {
-    /// Servers that state this version's format level when they connect.
-    pub upgraded: Vec<ServerId>,
+    /// The format levels of the servers that do not state this version's.
+    pub levels: BTreeMap<ServerId, Level>,
     /// The zones that servers state.
     pub zones: BTreeMap<ServerId, cluster::Zone>,
     /// The hosts of servers that are not at 127.0.0.1.
@@ -119,7 +119,7 @@ impl Play {
             next_connection: 0,
             next_life: 0,
             seed: None,
-            upgraded: Vec::new(),
+            levels: BTreeMap::new(),
             zones: BTreeMap::new(),
             hosts: BTreeMap::new(),
             addresses: BTreeMap::new(),
@@ -338,9 +338,8 @@ impl Play {
         }
         self.inboxes.insert(connection, (server, VecDeque::new()));
         self.step(Event::Connected(connection));
-        if self.upgraded.contains(&server) {
-            self.step(Event::Level(connection, cluster::Level::OWN));
-        }
+        let level = self.levels.get(&server).copied().unwrap_or(Level::OWN);
+        self.step(Event::Level(connection, level));
         if let Some(zone) = self.zones.get(&server) {
             self.step(Event::Zone(connection, zone.clone()));
         }
@@ -495,6 +494,49 @@ impl Play {
         self.machine = kept;
         self.inboxes.clear();
         self.actors.values_mut().for_each(|actor| actor.connection = None);
+    }
+
+    /// Stops all processes, and starts the ECS on the log that a release of this level has left.
+    pub fn restart_after_upgrade(&mut self, from: Level) {
+        self.maps.truncate(1);
+        for entry in &mut self.log {
+            let delta = &mut entry.delta;
+            delta.level = from;
+            delta.needs_two_copies = false;
+            if from < Level(7) {
+                delta.slots.iter_mut().for_each(|(_, slot)| slot.marks = Marks::NONE);
+            }
+            if from < Level(3) {
+                delta.ring = delta.ring.take().map(|(at, ring)| (at, ring.with_zones(None)));
+            }
+            let mut map = self.maps.last().unwrap().clone();
+            map.apply(delta).unwrap();
+            self.maps.push(map);
+        }
+        self.machine = self.restored(Version(0));
+        self.inboxes.clear();
+        for actor in self.actors.values_mut() {
+            actor.connection = None;
+            actor.map = self.maps[usize::try_from(actor.map.version().0).unwrap()].clone();
+        }
+    }
+
+    /// Lets time pass in which everybody who is connected and has no incarnation registers again.
+    pub fn repeat_registrations(&mut self, time: Duration) {
+        let end = self.now + time;
+        while self.now < end {
+            self.now = self.now + ms(100);
+            for (server, actor) in self.actors.clone() {
+                match actor.connection {
+                    Some(connection) if actor.incarnation == Incarnation(0) => {
+                        self.step(Event::Received(connection, self.registration(server)));
+                    }
+                    _ => self.ask(server, Vec::new()),
+                }
+            }
+            self.step(Event::Tick);
+            self.deliver_all();
+        }
     }
 
     /// Returns what a snapshot at `cut` and the entries after it lead to.

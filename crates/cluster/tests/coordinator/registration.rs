@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cluster::coordinator::{Event, Settings};
-use cluster::{Epoch, Incarnation, Standing, ToEcs, Version};
+use cluster::{Epoch, Incarnation, Level, Standing, ToEcs, Version};
 
 use crate::play::{Play, id, ms, small};
 
@@ -144,6 +144,7 @@ fn nonsense_closes_the_connection_and_decides_nothing() {
         let mut play = Play::new(small());
         let connection = cluster::coordinator::ConnectionId(9);
         play.step(Event::Connected(connection));
+        play.step(Event::Level(connection, Level::OWN));
         let (server, life) = (id(1), 5);
         let (is_complete, is_standby) = (true, true);
         let said = ToEcs::Register {
@@ -180,6 +181,7 @@ fn as_many_servers_as_the_limit_are_registered_and_not_one_more() {
         actions.clear();
         let now = cluster::Time(1);
         machine.step(now, Event::Connected(connection), &mut actions);
+        machine.step(now, Event::Level(connection, Level::OWN), &mut actions);
         machine.step(now, Event::Received(connection, said), &mut actions);
         machine.step(now, Event::Closed(connection), &mut actions);
         assert_eq!(machine.map().known_servers().len() as u64, (name + 1).min(4096));
@@ -203,8 +205,13 @@ fn a_server_that_was_forgotten_comes_back_in_a_life_that_it_never_had() {
     };
     let mut map = cluster::Map::new(16, 3);
     let servers = (10..2058).map(gone).collect();
-    let delta =
-        cluster::Delta { from: Version(0), to: Version(1), servers, ..cluster::Delta::default() };
+    let delta = cluster::Delta {
+        from: Version(0),
+        to: Version(1),
+        servers,
+        level: Level::OWN,
+        ..cluster::Delta::default()
+    };
     map.apply(&delta).unwrap();
     let mut play = Play::from_snapshot(small(), &cluster::coordinator::snapshot_of(&map), &[]);
     play.start(id(1));

@@ -55,7 +55,6 @@ fn nobody_is_advised_to_remove_an_address_that_a_new_server_has_r85() {
 #[test]
 fn the_status_knows_a_successor_by_its_host_name_r85() {
     let mut play = Play::new(small());
-    play.upgraded = (1..=4).map(id).collect();
     play.advertised.extend([(id(3), "pod:5153"), (id(4), "pod:5153")]);
     (1..=3).for_each(|name| play.start(id(name)));
     play.settle();

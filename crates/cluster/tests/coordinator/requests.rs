@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::coordinator::{ConnectionId, Event, Settings};
 use cluster::{
-    Change, Epoch, Incarnation, Number, ServerId, Slot, SlotId, SlotLoad, Standing, ToEcs,
+    Change, Epoch, Incarnation, Level, Number, ServerId, Slot, SlotId, SlotLoad, Standing, ToEcs,
 };
 
 use crate::play::{Play, id, slot, small};
@@ -243,6 +243,7 @@ fn an_unknown_server_and_a_life_of_the_future_are_sent_away() {
     for (connection, said) in [(70, request(id(8), 1)), (71, request(id(1), 2))] {
         let connection = ConnectionId(connection);
         play.step(Event::Connected(connection));
+        play.step(Event::Level(connection, Level::OWN));
         play.step(Event::Received(connection, said));
         assert_eq!(play.closed.last(), Some(&connection));
     }
@@ -274,7 +275,7 @@ fn a_member_that_cannot_read_its_copy_is_taken_out_where_another_is_seen_r4() {
     play.ask(p, vec![Change::Resign { slot, epoch: after.epoch }]);
     assert_eq!(play.map().slot(slot).members().count(), 2, "it is no member any more");
     play.settle();
-    assert!(play.map().slot(slot).is_member(p), "it was asked back, with nothing");
+    assert!(play.map().slot(slot).is_member(p), "it was asked back");
     let mut play = Play::with_servers(&[1]);
     let epoch = play.map().slot(slot).epoch;
     play.ask(id(1), vec![Change::Resign { slot, epoch }]);

@@ -228,7 +228,6 @@ fn operations_are_levelled_by_hand_and_shown() {
 #[test]
 fn the_plan_says_that_more_servers_cannot_share_a_pinned_database_r105() {
     let mut play = Play::new(Settings { pinned: [3].into_iter().collect(), ..elastic(Mode::Off) });
-    play.upgraded = (1..=3).map(id).collect();
     (1..=3).for_each(|name| play.start_as(id(name), true, false));
     play.settle();
     let pinned = play.map().pinned_slot(3);
@@ -245,7 +244,6 @@ fn the_plan_says_that_more_servers_cannot_share_a_pinned_database_r105() {
 #[test]
 fn no_server_is_drained_while_another_is_stopping_r149() {
     let mut play = Play::new(Settings { slot_count: 16, ..elastic(Mode::On) });
-    play.upgraded = (1..=4).map(id).collect();
     (1..=4).for_each(|name| play.start(id(name)));
     play.settle();
     play.ask(id(2), vec![cluster::Change::Stop]);

@@ -15,7 +15,6 @@ fn three() -> Play {
     // A server that is alone would otherwise refuse writes, whether it waits or not.
     let settings = cluster::coordinator::Settings { min_copies: Some(1), ..small() };
     let mut play = Play::new(settings);
-    play.upgraded = (1..=4).map(id).collect();
     [A, B, C].into_iter().for_each(|server| play.start(server));
     play.settle();
     play

@@ -30,16 +30,21 @@ fn start(play: &mut Play, hosts: &str) {
 
 fn founded(settings: Settings, hosts: &str) -> Play {
     let mut play = Play::new(settings);
-    play.upgraded = (1..=20).map(id).collect();
     start(&mut play, hosts);
     play
 }
 
+/// Returns a cluster that a release without zones has founded on these hosts. Its servers are down.
+fn founded_before_zones(hosts: &str) -> Play {
+    let mut play = founded(settings(), &"a".repeat(hosts.len()));
+    play.restart_after_upgrade(Level(2));
+    play.hosts = (1..).map(id).zip(hosts.chars().map(String::from)).collect();
+    play
+}
+
 fn upgrade(play: &mut Play) {
-    for server in play.map().ring().servers() {
-        play.upgraded.push(server);
-        play.start(server);
-    }
+    play.map().ring().servers().into_iter().for_each(|server| play.start(server));
+    play.repeat_registrations(ms(100));
     play.settle();
 }
 
@@ -115,8 +120,7 @@ fn slots_that_are_recovered_begin_in_different_zones_r59() {
 #[test]
 fn an_upgrade_moves_no_data_unless_a_defect_is_planted_r59() {
     let has_moved = || {
-        let mut play = Play::new(settings());
-        start(&mut play, "aabbcc");
+        let mut play = founded_before_zones("aabbcc");
         let before = play.map().ring().clone();
         upgrade(&mut play);
         assert_eq!(play.map().level(), Level::OWN);
@@ -129,9 +133,7 @@ fn an_upgrade_moves_no_data_unless_a_defect_is_planted_r59() {
 
 #[test]
 fn an_existing_cluster_warns_and_spreads_on_command_if_every_server_has_room_r59() {
-    let mut play = Play::new(settings());
-    start(&mut play, "aaaaaabc");
-    assert!(spread(&mut play, u64::MAX).unwrap().contains("format level 3"));
+    let mut play = founded_before_zones("aaaaaabc");
     upgrade(&mut play);
     let slots = play.map().slots();
     let at_risk = slots.filter(|(_, slot)| slot.members().all(|member| member.0 <= 6)).count();
@@ -161,14 +163,12 @@ fn an_existing_cluster_warns_and_spreads_on_command_if_every_server_has_room_r59
 
 #[test]
 fn a_stated_zone_enters_the_map_with_the_format_level_r48() {
-    let mut play = Play::with_servers(&[1, 2]);
-    play.upgraded.push(id(1));
+    let mut play = founded_before_zones("aa");
     play.zones.insert(id(1), "east".parse().unwrap());
     play.start(id(1));
     assert_eq!(status(&play).servers[0].zone, "east");
     assert!(!play.machine.snapshot().contains("\"zone"));
-    play.upgraded.push(id(2));
-    play.start(id(2));
+    upgrade(&mut play);
     assert_eq!(play.map().known_servers()[&id(1)].zone_name(), "east");
 }
 

@@ -2,8 +2,8 @@
 //! stands there.
 
 use cluster::lines::{
-    Reader, read_from_ecs, read_gossip, read_opening, read_to_ecs, read_welcome, write_from_ecs,
-    write_gossip, write_message, write_opening, write_to_ecs, write_welcome,
+    GroupOpening, Reader, read_from_ecs, read_gossip, read_opening, read_to_ecs, read_welcome,
+    write_from_ecs, write_gossip, write_message, write_opening, write_to_ecs, write_welcome,
 };
 use protocol::Limits;
 
@@ -25,6 +25,8 @@ fn again(line: &[u8]) -> Option<Vec<u8>> {
     let mut reader = Reader::new(Limits::default());
     if let Some(opening) = read_opening(line) {
         write_opening(&mut out, &opening.ok()?);
+    } else if let Some(opening) = GroupOpening::read(line) {
+        opening.ok()?.write(&mut out);
     } else if let Ok(message) = read_to_ecs(line) {
         write_to_ecs(&mut out, &message);
     } else if let Ok(message) = read_from_ecs(line) {

@@ -142,7 +142,7 @@ fn nonsense_in_gossip_is_refused_with_its_place() {
 
 #[test]
 fn an_opening_of_another_version_is_refused_by_its_number() {
-    for line in ["peer 2", "peer 2 whatever else", "gossip 2 x", "server 2 x"] {
+    for line in ["peer 2", "peer 2 whatever else", "gossip 2 x", "steps 2 x"] {
         let error = read_opening(line.as_bytes()).unwrap().unwrap_err();
         assert_eq!(error.fault, Fault::Version { found: 2 });
         let said = format!("version 2 of the protocol not spoken at column {}", error.column);
@@ -178,9 +178,10 @@ fn what_the_other_side_said_is_cut_and_made_plain() {
 #[test]
 fn a_secret_is_shown_in_no_error_and_no_trace() {
     let id = "0".repeat(32);
-    let opening = read_opening(format!("server 1 {id} hush").as_bytes()).unwrap().unwrap();
+    let opening = read_opening(format!("peer 1 {id} {id} hush").as_bytes()).unwrap().unwrap();
     assert!(!format!("{opening:?}").contains("hush"), "{opening:?}");
-    let error = read_opening(format!("server 1 {id} hush hush").as_bytes()).unwrap().unwrap_err();
+    let error =
+        read_opening(format!("peer 1 {id} {id} hush hush").as_bytes()).unwrap().unwrap_err();
     assert!(!error.to_string().contains("hush"), "{error}");
 }
 

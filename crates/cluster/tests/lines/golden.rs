@@ -1,12 +1,12 @@
 //! Every kind of message stands as exactly these bytes, and is read back from them.
 
 use cluster::lines::{
-    read_from_ecs, read_gossip, read_opening, read_to_ecs, write_from_ecs, write_gossip,
-    write_opening, write_refusal, write_to_ecs,
+    GroupOpening, Secret, read_from_ecs, read_gossip, read_opening, read_to_ecs, write_from_ecs,
+    write_gossip, write_opening, write_refusal, write_to_ecs,
 };
 use protocol::Limits;
 
-use crate::{read_all, samples, written};
+use crate::{read_all, samples, server, written};
 
 #[test]
 fn messages_between_servers_stand_as_these_bytes() {
@@ -57,6 +57,27 @@ fn openings_stand_as_these_bytes() {
 }
 
 #[test]
+fn openings_to_the_ecs_stand_as_these_bytes() {
+    let follow = |secret| GroupOpening::Follow { from: server(1), secret };
+    for (opening, text) in [
+        (follow(None), "follow 1 00000000000000000000000000000001\n"),
+        (follow(Secret::new(b"-")), "follow 1 00000000000000000000000000000001 -\n"),
+        (GroupOpening::Node { secret: Secret::new(b"hush") }, "node 1 hush\n"),
+    ] {
+        let mut out = Vec::new();
+        opening.write(&mut out);
+        assert_eq!(String::from_utf8(out).unwrap(), text);
+        assert_eq!(GroupOpening::read(text.trim_end().as_bytes()), Some(Ok(opening)));
+    }
+    // The ECS tells a server before version 0.1.4 to upgrade, so it must know its opening.
+    let old = GroupOpening::read(b"server 1 00000000000000000000000000000001");
+    assert_eq!(old, Some(Ok(follow(None))));
+    for line in ["follow", "follow x", "server", "node 2"] {
+        assert!(matches!(GroupOpening::read(line.as_bytes()), Some(Err(_))), "{line}");
+    }
+}
+
+#[test]
 fn no_request_of_a_client_is_taken_for_an_opening() {
     for verb in protocol::Verb::ALL {
         for line in [verb.name().to_owned(), format!("{verb} peer 1"), format!("{verb} server")] {
@@ -66,7 +87,7 @@ fn no_request_of_a_client_is_taken_for_an_opening() {
     for line in ["", " peer 1", "peers 1", "pee", "PEER 1", "servers 1", "get peer", "peer\t1"] {
         assert_eq!(read_opening(line.as_bytes()), None, "{line}");
     }
-    for line in ["peer", "peer ", "gossip", "gossip 1", "server", "server x"] {
+    for line in ["peer", "peer ", "gossip", "gossip 1"] {
         assert!(matches!(read_opening(line.as_bytes()), Some(Err(_))), "{line}");
     }
 }

@@ -24,11 +24,12 @@ fn written(message: &Message) -> String {
     String::from_utf8(out).unwrap()
 }
 
-/// Reads all lines of `text`, which ends in LF.
+/// Reads all of `text`, which ends in LF.
 fn read_all(text: &[u8], limits: Limits) -> Result<Vec<Message>, LineError> {
-    let mut reader = Reader::new(limits);
-    let lines = text.strip_suffix(b"\n").unwrap().split(|byte| *byte == b'\n');
-    lines.filter_map(|line| reader.read(line).transpose()).collect()
+    let mut messages = Vec::new();
+    let consumed = Reader::new(limits).read_bytes(text, &mut messages)?;
+    assert_eq!(consumed.len, text.len());
+    Ok(messages)
 }
 
 /// Returns the server of this number.

@@ -25,17 +25,22 @@ fn line_count(text: &[u8]) -> usize {
     count
 }
 
-fn record_count(message: &Message) -> usize {
-    match message {
-        Message::Slot {
-            body:
-                SlotMessage::Chunk { records, .. }
-                | SlotMessage::Group { records, .. }
-                | SlotMessage::State(State { records, .. }),
-            ..
-        } => records.len(),
-        _ => 0,
-    }
+/// Returns how many lines a message has: one, one for each further record, and those of each value
+/// that travels unescaped.
+fn expected_line_count(message: &Message) -> usize {
+    let Message::Slot { body, .. } = message else { return 1 };
+    let (records, record_line_count) = match body {
+        SlotMessage::Prepare { record, .. } => (std::slice::from_ref(record), 0),
+        SlotMessage::Chunk { records, .. }
+        | SlotMessage::Group { records, .. }
+        | SlotMessage::State(State { records, .. }) => (&records[..], records.len()),
+        _ => return 1,
+    };
+    let values = records.iter().filter_map(|record| record.value.as_ref());
+    let unescaped = values.filter(|value| value.len() >= 32);
+    let value_line_count: usize =
+        unescaped.map(|value| 1 + value.split(|byte| *byte == b'\n').count()).sum();
+    1 + record_line_count + value_line_count
 }
 
 #[test]
@@ -44,7 +49,7 @@ fn messages_between_servers_come_back_as_they_were_written() {
         let message = Maker(Rng::with_seed(seed)).message();
         let mut text = Vec::new();
         write_message(&mut text, &message);
-        assert_eq!(line_count(&text), 1 + record_count(&message), "seed {seed}");
+        assert_eq!(line_count(&text), expected_line_count(&message), "seed {seed}");
         assert_eq!(read_all(&text, Limits::default()), Ok(vec![message]), "seed {seed}");
     }
 }

@@ -423,12 +423,8 @@ pub(crate) fn openings() -> Vec<(Opening, &'static str)> {
             "gossip 1 00000000000000000000000000000001 00000000000000000000000000000002 hush\n",
         ),
         (
-            Opening::Server { from: server(1), secret: None },
-            "server 1 00000000000000000000000000000001\n",
-        ),
-        (
-            Opening::Server { from: server(1), secret: Secret::new(b"-") },
-            "server 1 00000000000000000000000000000001 -\n",
+            Opening::Steps { from: server(1), to: server(2), secret: Secret::new(b"-") },
+            "steps 1 00000000000000000000000000000001 00000000000000000000000000000002 -\n",
         ),
     ]
 }

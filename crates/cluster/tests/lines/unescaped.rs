@@ -1,7 +1,7 @@
 //! Large values that travel unescaped, read in pieces as they arrive.
 
-use cluster::lines::{Fault, Reader, write_message, write_message_binary, write_message_unescaped};
-use cluster::{Capabilities, Epoch, Message, Record, SlotId, SlotMessage, Terms};
+use cluster::lines::{Fault, Reader, write_message};
+use cluster::{Epoch, Message, Record, SlotId, SlotMessage, Terms};
 use protocol::Limits;
 
 fn record(value_len: usize) -> Record {
@@ -44,14 +44,11 @@ fn large_values_are_sent_as_they_are_and_read_in_pieces_of_any_length() {
         Message::Ack { upto: 7 },
         message(SlotMessage::Group { commit: None, records }),
     ];
-    let (mut unescaped, mut escaped) = (Vec::new(), Vec::new());
-    all.iter().for_each(|message| write_message_unescaped(&mut unescaped, message));
-    all.iter().for_each(|message| write_message(&mut escaped, message));
+    let mut bytes = Vec::new();
+    all.iter().for_each(|message| write_message(&mut bytes, message));
     let mut rng = fastrand::Rng::with_seed(1);
     for piece_len_max in [1, 2, 100, 20_000, 1 << 20] {
-        let mut piece_len = || rng.usize(1..=piece_len_max);
-        assert!(read(&unescaped, &mut piece_len) == Ok((all.clone(), 136_384)));
-        assert!(read(&escaped, &mut piece_len) == Ok((all.clone(), 0)));
+        assert!(read(&bytes, || rng.usize(1..=piece_len_max)) == Ok((all.clone(), 136_384)));
     }
 }
 
@@ -60,7 +57,7 @@ fn short_values_are_sent_as_they_are_too_and_count_as_no_progress_r16() {
     let records = [0, 31, 32, 1000, 16_383, 16_384].map(record).to_vec();
     let group = message(SlotMessage::Group { commit: None, records });
     let mut bytes = Vec::new();
-    write_message_binary(&mut bytes, &group);
+    write_message(&mut bytes, &group);
     assert_eq!(String::from_utf8_lossy(&bytes).matches(" put_value ").count(), 4);
     for piece_len in (1..200).chain([1 << 20]) {
         assert!(read(&bytes, || piece_len) == Ok((vec![group.clone()], 16_384)));
@@ -82,10 +79,11 @@ fn a_value_without_its_record_and_a_record_without_its_value_are_errors() {
 }
 
 #[test]
-fn terms_of_a_later_version_may_say_more() {
+fn terms_state_groups_and_those_of_a_later_version_may_say_more() {
     let (lease, read_lease) =
         (std::time::Duration::from_nanos(2), std::time::Duration::from_nanos(3));
-    let terms =
-        Message::Terms(Terms { life: 1, lease, read_lease, capabilities: Capabilities::OWN });
+    let terms = Message::Terms(Terms { life: 1, lease, read_lease });
+    // Version 0.1.15 sends atomic batches to a learner only if it has stated `groups`.
+    assert_eq!(crate::written(&terms), "terms 1 2 3 groups\n");
     assert_eq!(read(b"terms 1 2 3 transactions groups\n", || 100), Ok((vec![terms], 0)));
 }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use cluster::{Action, Change, Config, Message, SlotMessage, State};
+use cluster::{Action, Change, Config, Epoch, Message, SlotMessage, State};
 
 use crate::heard::{Heard, accused_after, assert_caught};
 use crate::host::{B, C, Host, ME, held, record, slot};
+use crate::repairs::commit;
 
 /// How a backup behaves from the beginning on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,13 +27,13 @@ fn removal(b: Backup, c: Backup) -> Option<(Duration, cluster::ServerId)> {
     host.connect_all();
     let outs = [B, C].map(|peer| host.out(peer));
     let links = [(host.greet(B), b), (host.greet(C), c)];
-    for ((link, how), out) in links.into_iter().zip(outs) {
+    for ((link, _), out) in links.into_iter().zip(outs) {
         host.echo(link);
-        if how == Backup::Well {
-            let state = State { is_last: true, ..State::default() };
-            host.tell(out, 1, SlotMessage::State(state));
-        }
+        host.tell(out, 1, SlotMessage::State(State { is_last: true, ..State::default() }));
     }
+    // A primary that has not served yet would wait for the rejoin grace (R100).
+    outs.into_iter().for_each(|out| host.ack(out));
+    assert!(host.machine.slot_status(host.now, slot(0)).can_write);
     for _ in 0..30 {
         for ((link, how), out) in links.into_iter().zip(outs) {
             match how {
@@ -74,8 +75,11 @@ fn a_backup_that_is_silent_or_does_not_hear_its_primary_is_to_be_removed_r15() {
 #[test]
 fn a_server_that_has_just_started_waits_a_full_grace_for_its_primary_r15() {
     assert_caught(&["no grace after a restart"], || {
-        let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
-        accused_after(&mut host, Duration::from_secs(5), |_| {}).unwrap() >= Config::default().grace
+        // Without a third member it would wait for the rejoin grace (R100).
+        let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
+        let after =
+            accused_after(&mut host, Duration::from_secs(5), |host| Heard::of(C).both(host));
+        after.unwrap() >= Config::default().grace
     });
 }
 
@@ -109,13 +113,14 @@ fn a_backup_whose_disk_hangs_is_not_removed_before_its_read_lease_is_over_r21() 
     });
 }
 
-/// Returns a backup of `B` that is connected to it.
+/// Returns a backup of `B` that is connected to it, and whose copy `B` has accepted.
 fn backup_of_b() -> (Host, cluster::Link) {
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     host.wait(Duration::from_millis(20));
     host.connect_all();
     let link = host.greet(B);
     host.echo(link);
+    host.tell(link, 1, commit(Epoch(1).lsn(0)));
     (host, link)
 }
 

@@ -8,12 +8,14 @@ use cluster::{
 use sim::clearings::clearing;
 
 use crate::host::{B, C, Host, ME, held, record, slot};
+use crate::repairs::commit;
 
 /// Returns the keys that a new primary writes again. It has committed `old` and `new`, and a member
 /// of a recovered slot reports a clearing between them that was never committed.
 fn keys_written_again() -> Vec<Bytes> {
     let mut host = Host::new(vec![(slot(0), held(3, B, &[ME], None))]);
     let link = host.greet(B);
+    host.tell(link, 3, commit(Epoch(2).lsn(0)));
     for record in [record(2, 1, "old", 1), record(3, 1, "new", 1)] {
         host.tell(link, 3, SlotMessage::Prepare { commit: Some(record.lsn), record });
     }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use cluster::{
-    Ask, Compute, Config, Current, Event, Link, Message, NewState, OpId, Refusal, Reply,
-    Storage as _, Update, Updated, Version,
+    Ask, Compute, Config, Event, Link, NewState, OpId, Records, Refusal, Reply, SlotId,
+    Storage as _, Update,
 };
 
 use crate::heard::{Heard, assert_caught};
@@ -22,7 +22,6 @@ fn filled() -> (Host, Link) {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
     host.connect_all();
     let link = host.out(B);
-    host.step(Event::Received(link, Message::Pull { version: Version(u64::MAX) }));
     host.wait(ms(50));
     state(&mut host, B);
     host.wait(ms(10));
@@ -106,14 +105,12 @@ impl Compute for Script {
         0
     }
 
-    fn compute(&self, _: Option<Current<'_>>) -> Updated {
-        Updated {
-            state: NewState::Value { value: vec![1], expires_at_ms: None },
-            reply: Vec::new(),
-        }
+    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        records.write(slot, key, NewState::Value { value: vec![1], expires_at_ms: None });
+        Vec::new()
     }
 
-    fn is_script(&self) -> bool {
+    fn may_run_long(&self) -> bool {
         true
     }
 }

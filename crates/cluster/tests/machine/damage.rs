@@ -1,10 +1,15 @@
-//! Copies that cannot be read whole, or were half sent (R4).
+//! Copies that cannot be read whole, or were half sent (R4, R80).
 
 use std::time::Duration;
 
-use cluster::{Action, Ask, Change, Epoch, Event, Lsn, Refusal, Reply, SlotMessage, Storage as _};
+use cluster::{
+    Action, Ask, Change, Epoch, Event, Link, Lsn, Record, Refusal, Reply, SlotMessage, Storage as _,
+};
 
 use crate::host::{B, C, Host, ME, held, put, record, slot};
+use crate::moves::follow;
+use crate::reads::ms;
+use crate::repairs::{damage, fetched, replica};
 
 fn open(is_learner: bool) -> SlotMessage {
     SlotMessage::Open { commit: Lsn(0), is_learner, above: Lsn(0) }
@@ -14,59 +19,153 @@ fn prepare(counter: u64, key: &str, value_len: usize) -> SlotMessage {
     SlotMessage::Prepare { commit: None, record: record(1, counter, key, value_len) }
 }
 
-#[test]
-fn a_member_that_cannot_read_a_record_states_nothing_and_resigns() {
-    let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
-    let link = host.greet(B);
-    host.tell(link, 1, prepare(1, "a", 9));
-    host.tell(link, 1, prepare(2, "b", 9));
-    host.storage.unreadable.insert(Epoch(1).lsn(1));
-    host.actions.clear();
-    host.tell(link, 1, open(false));
-    assert!(host.sent().is_empty(), "less than it holds is a lie");
-    host.wait(Duration::from_millis(50));
-    let change = Change::Resign { slot: slot(0), epoch: Epoch(1) };
-    assert_eq!(host.asked(), [change]);
-    host.wait(Duration::from_millis(200));
-    assert_eq!(host.asked(), [change], "once, until it is settled");
-    // It is asked back as a learner, and begins with nothing.
-    host.change(vec![], vec![(slot(0), held(2, B, &[C], None))]);
-    host.change(vec![], vec![(slot(0), held(3, B, &[C], Some(ME)))]);
+/// The connections between this server and `B`.
+#[derive(Clone, Copy)]
+struct Links {
+    inward: Link,
+    outward: Link,
+}
+
+/// Lets tenths of a second pass, in which `B` and the ECS stay in touch and answer no question.
+fn wait_tenths(host: &mut Host, links: Links, count: usize) {
+    for _ in 0..count {
+        host.echo(links.inward);
+        host.ack(links.outward);
+        host.hear_ecs();
+        host.wait(ms(100));
+    }
+}
+
+fn pending_record() -> Record {
+    record(1, 3, "c", 9)
+}
+
+/// Returns a replica that cannot read its pending record, and has been asked for it by its primary.
+fn asked_for_damaged_record() -> (Host, Links) {
+    let (mut host, inward) = replica(held(1, B, &[ME, C], None));
+    let links = Links { inward, outward: host.out(B) };
+    host.tell(inward, 1, SlotMessage::Prepare { commit: None, record: pending_record() });
+    damage(&mut host, &pending_record());
+    assert_eq!(reported(&mut host, links, 1), None, "less than it holds is a lie");
+    (host, links)
+}
+
+/// `B` asks for the records above its commit point. Returns those that the server reports.
+fn reported(host: &mut Host, links: Links, epoch: u32) -> Option<Vec<Record>> {
+    let is_learner = !host.machine.map().slot(slot(0)).is_member(ME);
+    let open = SlotMessage::Open { commit: Epoch(1).lsn(2), is_learner, above: Lsn(0) };
     host.sent();
-    host.tell(link, 3, open(true));
-    let sent = host.sent();
-    assert!(
-        matches!(&sent[..], [SlotMessage::State(s)] if s.is_empty && s.is_last && s.records.is_empty()),
-        "{sent:?}"
-    );
+    host.tell(links.inward, epoch, open);
+    host.sent().into_iter().find_map(|message| match message {
+        SlotMessage::State(state) => Some(state.records),
+        _ => None,
+    })
 }
 
 #[test]
-fn a_primary_with_an_unreadable_record_serves_no_more_until_its_resignation_is_settled() {
-    let mut host = Host::new(vec![(slot(0), held(1, ME, &[], None))]);
-    host.wait(Duration::from_millis(20));
-    assert!(matches!(host.ask("k", put(b"v")), Some(Reply::Stored(_))));
+fn a_member_that_cannot_read_a_record_reports_nothing_until_it_is_repaired_r80() {
+    let (mut host, links) = asked_for_damaged_record();
+    wait_tenths(&mut host, links, 1);
+    host.tell(links.outward, 1, fetched(&pending_record()));
+    wait_tenths(&mut host, links, 20);
+    assert_eq!(host.asked(), [], "it keeps its role");
+    assert_eq!(reported(&mut host, links, 1), Some(vec![pending_record()]));
+}
+
+#[test]
+fn a_member_that_resigns_for_damage_keeps_its_copy_and_repairs_it_as_a_learner_r80() {
+    let (mut host, links) = asked_for_damaged_record();
+    wait_tenths(&mut host, links, 9);
+    assert_eq!(host.asked(), [], "a repair may still come");
+    wait_tenths(&mut host, links, 4);
+    let change = Change::Resign { slot: slot(0), epoch: Epoch(1) };
+    assert_eq!(host.asked(), [change], "once, until it is settled");
+
+    host.change(vec![], vec![(slot(0), held(2, B, &[C], None))]);
+    host.change(vec![], vec![(slot(0), held(3, B, &[C], Some(ME)))]);
+    let names = reported(&mut host, links, 3).unwrap();
+    assert_eq!(names.iter().map(|it| it.lsn).collect::<Vec<_>>(), [pending_record().lsn]);
+    assert_eq!(host.storage.read(slot(0), b"a"), Some(record(1, 1, "a", 9)));
+
+    assert_eq!(host.storage.damaged_count(slot(0)), 1);
+    for _ in 0..20 {
+        wait_tenths(&mut host, links, 1);
+        host.tell(links.outward, 3, fetched(&pending_record()));
+    }
+    assert_eq!(host.storage.damaged_count(slot(0)), 0);
+    assert_eq!(reported(&mut host, links, 3), Some(vec![pending_record()]));
+}
+
+/// A client asks for the key `k`, whose record cannot be read. Returns the reply.
+fn get_damaged(host: &mut Host) -> Option<Reply> {
     host.ask("k", Ask::Get);
-    let ticket = host.actions.iter().find_map(|action| match action {
-        Action::Read { ticket, .. } => Some(ticket.clone()),
-        _ => None,
-    });
-    let ticket = ticket.expect("a read");
-    host.step(Event::ReadFailed(ticket.clone()));
-    let broken = Reply::Refused(Refusal::Broken);
-    assert_eq!(host.reply(ticket.op), Some(broken), "there is nobody else");
-    host.wait(Duration::from_millis(100));
-    assert_eq!(host.asked(), [], "the only copy stays");
-    assert!(matches!(host.ask("other", put(b"v")), Some(Reply::Stored(_))), "and serves");
+    let reads = host.actions.extract_if(.., |action| matches!(action, Action::Read { .. }));
+    if let Some(Action::Read { ticket, key }) = reads.last() {
+        assert_eq!(host.storage.read(slot(0), &key), None);
+        host.step(Event::ReadFailed(ticket));
+    }
+    host.last_reply()
+}
+
+/// Returns the only member of slot 0, and the record of `k` before it was damaged.
+fn damaged_primary() -> (Host, Record) {
+    let mut host = Host::new(vec![(slot(0), held(1, ME, &[], None))]);
+    host.wait(ms(20));
+    assert!(matches!(host.ask("k", put(b"v")), Some(Reply::Stored(_))));
+    let good = host.storage.read(slot(0), b"k").unwrap();
+    damage(&mut host, &good);
+    (host, good)
+}
+
+/// Makes `B` the replica of slot 0.
+fn add_replica(host: &mut Host) -> Links {
     host.change(vec![], vec![(slot(0), held(2, ME, &[B], None))]);
-    host.actions.clear();
-    host.wait(Duration::from_millis(50));
+    host.wait(ms(20));
+    host.connect_all();
+    follow(host, B);
+    let links = Links { inward: host.greet(B), outward: host.out(B) };
+    wait_tenths(host, links, 1);
+    links
+}
+
+#[test]
+fn the_only_member_reports_an_unreadable_record_and_serves_the_others_r4() {
+    let (mut host, _) = damaged_primary();
+    assert_eq!(get_damaged(&mut host), Some(Reply::Refused(Refusal::Broken)));
+    host.wait(ms(3000));
+    assert_eq!(host.asked(), [], "the only copy stays");
+    assert!(matches!(host.ask("other", put(b"v")), Some(Reply::Stored(_))));
+}
+
+#[test]
+fn a_primary_fetches_an_unreadable_record_from_its_replica_and_keeps_its_role_r80() {
+    let (mut host, good) = damaged_primary();
+    let links = add_replica(&mut host);
+    assert_eq!(get_damaged(&mut host), Some(Reply::Refused(Refusal::Stopped)));
+    wait_tenths(&mut host, links, 1);
+    host.tell(links.outward, 2, fetched(&good));
+    wait_tenths(&mut host, links, 30);
+    assert_eq!(host.asked(), []);
+    assert_eq!(host.storage.read(slot(0), b"k"), Some(good));
+}
+
+#[test]
+fn a_primary_that_gets_no_repair_serves_no_more_until_its_resignation_is_settled_r4() {
+    let (mut host, _) = damaged_primary();
+    let links = add_replica(&mut host);
+    assert_eq!(get_damaged(&mut host), Some(Reply::Refused(Refusal::Stopped)));
+    wait_tenths(&mut host, links, 19);
+    assert_eq!(host.asked(), [], "a repair may still come");
+    wait_tenths(&mut host, links, 3);
     assert_eq!(host.asked(), [Change::Resign { slot: slot(0), epoch: Epoch(2) }]);
-    assert_eq!(host.ask("k", Ask::Get), Some(Reply::Refused(Refusal::Stopped)));
-    assert_eq!(host.ask("k", put(b"v")), Some(Reply::Refused(Refusal::Stopped)));
-    // The other is away: it was refused, and this copy is the best there is.
+    assert_eq!(host.ask("other", Ask::Get), Some(Reply::Refused(Refusal::Stopped)));
+    assert_eq!(host.ask("other", put(b"v")), Some(Reply::Refused(Refusal::Stopped)));
+
+    // The ECS refuses, so this copy is the best there is.
     host.settle();
-    assert_eq!(host.ask("k", put(b"v")), None, "it waits for the backup's acknowledgement");
+    assert_eq!(host.ask("other", put(b"v")), None, "it waits for the replica");
+    host.ack(links.outward);
+    assert!(matches!(host.last_reply(), Some(Reply::Stored(_))));
 }
 
 #[test]
@@ -93,6 +192,8 @@ fn a_statement_is_made_in_parts_and_all_of_it_by_the_end() {
     const COUNT: u64 = 40;
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     let link = host.greet(B);
+    // Records before a reconciliation would be those of an unfinished copy (R100).
+    host.tell(link, 1, open(false));
     for counter in 1..=COUNT {
         host.tell(link, 1, prepare(counter, &format!("k{counter}"), 5_000));
     }
@@ -122,7 +223,7 @@ fn a_primary_asks_for_each_part_and_adopts_what_it_lacks() {
     host.connect_all();
     let link = host.out(B);
     host.sent();
-    let state = |records: Vec<cluster::Record>, is_last| {
+    let state = |records: Vec<Record>, is_last| {
         let (commit, held, is_empty) = (Lsn(0), Lsn(0), false);
         SlotMessage::State(cluster::State { commit, held, is_empty, records, is_last })
     };

@@ -195,16 +195,6 @@ fn writes_wait_for_eviction_in_the_first_ten_seconds_of_each_full_disk_r93() {
 }
 
 #[test]
-fn a_cluster_with_older_servers_takes_no_drains_r65() {
-    assert_caught(&["a drain below its format level"], || {
-        let (mut host, link) = unleased();
-        host.echo(link);
-        fill(&mut host);
-        execute(&mut host, "k", DRAIN) == Err(Refusal::Full)
-    });
-}
-
-#[test]
 fn only_a_step_that_writes_can_carry_the_mark_of_a_drain() {
     let name = Name { run: 1, number: 1 };
     let commit = Commit { name, request: None, others: vec![], edits: vec![], reply: None };

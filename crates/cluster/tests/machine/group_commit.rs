@@ -2,16 +2,16 @@
 
 use cluster::Durability;
 use cluster::router::{
-    Access, Action, Candidates, Command, Event, Grouped, Grouping, Outcome, Rest, Router, Settings,
-    View,
+    Access, Candidates, Grouped, Grouping, Rest, Route, Router, RouterAction, RouterEvent,
+    RouterView, Settings, TryOutcome,
 };
 use cluster::txn::Plan;
 use cluster::ways::batch::{
     BatchMember, BatchTime, ConnectionMembers, Footprint, Group, MEMBER_COUNT_MAX, Progress,
     Registry,
 };
-use cluster::ways::{Allowance, Budget, CallHistory, CallKind, Exit};
-use cluster::{Current, Entry, Level, NewState, Records, Refusal, Reply, SlotId, Time};
+use cluster::ways::{Allowance, Budget, CallHistory, CallKind, Exit, Way};
+use cluster::{Current, Entry, NewState, Records, Refusal, Reply, SlotId, Time};
 use hashring::Ring;
 
 use crate::heard::assert_caught;
@@ -255,7 +255,8 @@ fn a_batch_remembers_whether_the_last_call_would_have_fitted_into_a_short_write_
     assert_caught(&["an exit that is not remembered"], || {
         let host = Host::new(Vec::new());
         let mut history = CallHistory::default();
-        let done = Outcome::Replied(Reply::Updated { reply: Vec::new().into(), has_written: true });
+        let done =
+            TryOutcome::Replied(Reply::Updated { reply: Vec::new().into(), has_written: true });
         [Some(Exit::Subscribers), None].into_iter().all(|asks| {
             let mut group = ran(vec![party("q", Writer { asks, ..SMALL })]);
             group.take_outcome(Time(0), &done, &[], host.machine.map().ring(), &mut history);
@@ -270,7 +271,7 @@ fn ended_by(reply: Reply) -> (Progress, Group<&'static str>) {
     let host = Host::new(Vec::new());
     let ring: &Ring = host.machine.map().ring();
     let failed = [ring.slot_of(names::token_of(b"a"))];
-    let outcome = Outcome::Replied(reply);
+    let outcome = TryOutcome::Replied(reply);
     (group.take_outcome(Time(0), &outcome, &failed, ring, &mut CallHistory::default()), group)
 }
 
@@ -309,19 +310,18 @@ struct Offering {
 
 impl Offering {
     /// Submits commands such as `"SET a, PUSH b"`. Keys with an even letter are in slot 0.
-    fn new(pipeline: &str, level: Level) -> Self {
-        Self::with_durability(pipeline, level, Durability::Synced)
+    fn new(pipeline: &str) -> Self {
+        Self::with_durability(pipeline, Durability::Synced)
     }
 
-    fn with_durability(pipeline: &str, level: Level, durability: Durability) -> Self {
+    fn with_durability(pipeline: &str, durability: Durability) -> Self {
         let slots = vec![(slot(0), held(1, B, &[ME], None)), (slot(1), held(1, B, &[], None))];
-        let mut host = Host::new(slots);
-        host.raise_level_to(level);
+        let host = Host::new(slots);
         let settings = Settings { own: ME, is_standalone: false };
         let mut it = Self { host, router: Router::new(settings, (7, 0)), now: Time(0) };
         for (name, key) in pipeline.split(", ").filter_map(|command| command.split_once(' ')) {
-            it.step(Event::Enqueue(
-                Command {
+            it.step(RouterEvent::Enqueue(
+                Route {
                     slot: slot(u16::from(key.as_bytes()[0] % 2)),
                     key: Some(key.as_bytes()[0].into()),
                     shape: name.as_bytes()[0].into(),
@@ -330,10 +330,10 @@ impl Offering {
                     } else {
                         Access::Write
                     },
-                    is_script: matches!(name, "PUSH" | "MULTI"),
-                    is_spanning: name == "MULTI",
-                }
-                .into(),
+                    may_run_long: matches!(name, "PUSH" | "MULTI"),
+                    way: if name == "MULTI" { Way::Batch } else { Way::ShortWrite },
+                    exit: None,
+                },
                 match name {
                     "TTL" => Grouping::Peek,
                     "APPEND" => Grouping::Edit,
@@ -346,9 +346,9 @@ impl Offering {
     }
 
     /// Steps the router, and returns its first action.
-    fn step(&mut self, event: Event) -> Option<Action> {
+    fn step(&mut self, event: RouterEvent) -> Option<RouterAction> {
         let mut actions = Vec::new();
-        let view = View { map: self.host.machine.map(), well_at: Time(0) };
+        let view = RouterView { map: self.host.machine.map(), well_at: Time(0) };
         self.router.step(self.now, event, view, &mut actions);
         self.now = self.now + Router::RETRY_PAUSE;
         actions.into_iter().next()
@@ -379,13 +379,11 @@ fn commands_are_offered_where_a_group_saves_syncs_or_pages_r68() {
         ),
         (&("SET a, SET b, SET c, ".to_owned() + &"GET b, GET a, ".repeat(11)), None),
     ] {
-        for (level, expected) in [(Level::BACKLOGS, expected), (Level::ZONES, None)] {
-            let offer = match Offering::new(pipeline, level).step(Event::Tick) {
-                Some(Action::Group(offer)) => Some((offer.indexes.len(), offer.is_group)),
-                _ => None,
-            };
-            assert_eq!(offer, expected, "{pipeline} at {level:?}");
-        }
+        let offer = match Offering::new(pipeline).step(RouterEvent::Tick) {
+            Some(RouterAction::Group(offer)) => Some((offer.indexes.len(), offer.is_group)),
+            _ => None,
+        };
+        assert_eq!(offer, expected, "{pipeline}");
     }
 }
 
@@ -399,9 +397,9 @@ fn relaxed_writes_share_no_commit_that_needs_votes_r68() {
         // These wait for votes anyway.
         ("SET a, MULTI b, MULTI c", Some(3)),
     ] {
-        let mut it = Offering::with_durability(pipeline, Level::OWN, Durability::Relaxed(0));
-        let count = match it.step(Event::Tick) {
-            Some(Action::Group(offer)) => Some(offer.indexes.len()),
+        let mut it = Offering::with_durability(pipeline, Durability::Relaxed(0));
+        let count = match it.step(RouterEvent::Tick) {
+            Some(RouterAction::Group(offer)) => Some(offer.indexes.len()),
             _ => None,
         };
         assert_eq!(count, expected, "{pipeline}");
@@ -419,8 +417,8 @@ fn reads_are_a_snapshot_if_that_saves_round_trips_r151() {
         ("TTL a, GET a, GET b, GET c, GET d, TTL e, GET e", Some(7)),
         ("TTL a, TTL b, TTL c, TTL d, TTL e", None),
     ] {
-        let count = match Offering::new(pipeline, Level::OWN).step(Event::Tick) {
-            Some(Action::Group(offer)) if offer.is_snapshot => Some(offer.indexes.len()),
+        let count = match Offering::new(pipeline).step(RouterEvent::Tick) {
+            Some(RouterAction::Group(offer)) if offer.is_snapshot => Some(offer.indexes.len()),
             _ => None,
         };
         assert_eq!(count, expected, "{pipeline}");
@@ -430,26 +428,26 @@ fn reads_are_a_snapshot_if_that_saves_round_trips_r151() {
 #[test]
 fn a_lost_write_goes_back_to_its_primary_r68() {
     assert_caught(&["a lost write in a group"], || {
-        let mut it = Offering::new("PUSH b", Level::OWN);
-        it.step(Event::Tick);
-        let alone = Event::Grouped(Grouped { replies: Vec::new(), rest: Rest::Ungrouped });
-        let Some(Action::Try(first)) = it.step(alone) else { panic!("it is not tried") };
-        it.step(Event::Tried(first.id, Outcome::Replied(Reply::Unknown)));
-        matches!(it.step(Event::Tick), Some(Action::Try(again)) if again.request == first.request)
+        let mut it = Offering::new("PUSH b");
+        it.step(RouterEvent::Tick);
+        let alone = RouterEvent::Grouped(Grouped { replies: Vec::new(), rest: Rest::Ungrouped });
+        let Some(RouterAction::Try(first)) = it.step(alone) else { panic!("it is not tried") };
+        it.step(RouterEvent::Tried(first.id, TryOutcome::Replied(Reply::Unknown)));
+        matches!(it.step(RouterEvent::Tick), Some(RouterAction::Try(again)) if again.request == first.request)
     });
 }
 
 #[test]
 fn a_pipeline_may_be_repeated_only_if_no_member_has_written_r67() {
     let may_repeat = |has_written| {
-        let mut it = Offering::new("MULTI a, MULTI b", Level::OWN);
-        it.step(Event::Tick);
+        let mut it = Offering::new("MULTI a, MULTI b");
+        it.step(RouterEvent::Tick);
         let rest = Rest::Refused(Refusal::Stopped);
         let replies = vec![Reply::Updated { reply: Vec::new().into(), has_written }];
-        it.step(Event::Grouped(Grouped { replies, rest }));
+        it.step(RouterEvent::Grouped(Grouped { replies, rest }));
         it.now = it.now + Router::RETRY_MAX;
-        match it.step(Event::Grouped(Grouped { replies: Vec::new(), rest })) {
-            Some(Action::Reply { reply: Reply::Refused(_), may_repeat }) => may_repeat,
+        match it.step(RouterEvent::Grouped(Grouped { replies: Vec::new(), rest })) {
+            Some(RouterAction::Reply { reply: Reply::Refused(_), may_repeat }) => may_repeat,
             other => panic!("{other:?}"),
         }
     };
@@ -461,16 +459,18 @@ fn a_pipeline_may_be_repeated_only_if_no_member_has_written_r67() {
 #[test]
 fn a_pipeline_must_not_be_repeated_once_a_group_has_executed_a_write_of_it_r31() {
     assert_caught(&["TRYAGAIN after a group has written"], || {
-        let mut it = Offering::new("MULTI a, MULTI b", Level::OWN);
-        it.step(Event::Tick);
+        let mut it = Offering::new("MULTI a, MULTI b");
+        it.step(RouterEvent::Tick);
         let replies = vec![Reply::Updated { reply: Vec::new().into(), has_written: true }];
-        it.step(Event::Grouped(Grouped { replies, rest: Rest::NextGroup }));
+        it.step(RouterEvent::Grouped(Grouped { replies, rest: Rest::NextGroup }));
         loop {
             let refused = Grouped { replies: Vec::new(), rest: Rest::Refused(Refusal::Stopped) };
-            if let Some(Action::Reply { may_repeat, .. }) = it.step(Event::Grouped(refused)) {
+            if let Some(RouterAction::Reply { may_repeat, .. }) =
+                it.step(RouterEvent::Grouped(refused))
+            {
                 return !may_repeat;
             }
-            it.step(Event::Tick);
+            it.step(RouterEvent::Tick);
         }
     });
 }

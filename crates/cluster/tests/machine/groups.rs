@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use cluster::{
-    Ask, Compute, Current, Event, Link, Lsn, Message, NewState, Planted, Record, Refusal, Reply,
-    SlotMessage, State, Storage as _, Update, Updated, Version,
+    Ask, Compute, Event, Link, Lsn, NewState, Planted, Record, Records, Reply, SlotId, SlotMessage,
+    State, Storage as _, Update,
 };
 
 use crate::host::{B, C, Host, held, record, slot};
-
-/// What an acceptor pulls first if it knows groups.
-const KNOWS_GROUPS: Message = Message::Pull { version: Version(u64::MAX) };
+use crate::votes::replicated;
 
 /// Appends a letter to the values of all keys.
 #[derive(Debug)]
@@ -24,24 +22,18 @@ impl Compute for AppendToAll {
         8
     }
 
-    fn compute(&self, _: Option<Current<'_>>) -> Updated {
-        unreachable!("it is for several keys")
-    }
-
-    fn keys(&self) -> Vec<&[u8]> {
-        self.keys.iter().map(Vec::as_slice).collect()
-    }
-
-    fn compute_several(&self, current: &[Option<Current<'_>>]) -> (Vec<NewState>, Vec<u8>) {
-        let longer = |current: &Option<Current<'_>>| match self.letter {
-            "" => NewState::Same,
-            letter => {
-                let mut value = current.map_or_else(Vec::new, |current| current.value.to_vec());
-                value.extend_from_slice(letter.as_bytes());
-                NewState::Value { value, expires_at_ms: None }
+    fn run(&self, slot: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        for key in &self.keys {
+            let mut value = Vec::new();
+            let read = records.read(slot, key, &mut |found| {
+                value = found.map_or_else(Vec::new, |found| found.value.to_vec());
+            });
+            if read.is_ok() && !self.letter.is_empty() {
+                value.extend_from_slice(self.letter.as_bytes());
+                records.write(slot, key, NewState::Value { value, expires_at_ms: None });
             }
-        };
-        (current.iter().map(longer).collect(), b"done".to_vec())
+        }
+        b"done".to_vec()
     }
 }
 
@@ -52,16 +44,6 @@ fn append(letter: &'static str) -> Ask {
 
 fn updated(has_written: bool) -> Option<Reply> {
     Some(Reply::Updated { reply: b"done"[..].into(), has_written })
-}
-
-/// Returns a primary with one backup that holds nothing yet, and has said whether it knows groups.
-fn primary(knows_groups: bool) -> Host {
-    let (mut host, link) = crate::reads::unleased();
-    host.echo(link);
-    if knows_groups {
-        host.step(Event::Received(host.out(B), KNOWS_GROUPS));
-    }
-    host
 }
 
 fn values(host: &Host) -> [Option<String>; 2] {
@@ -87,7 +69,7 @@ fn sent_groups(host: &mut Host) -> Vec<Vec<String>> {
 
 #[test]
 fn several_keys_change_together_when_every_member_has_them_r25() {
-    let mut host = primary(true);
+    let mut host = replicated();
     assert_eq!(host.ask("a", append("x")), None);
     assert_eq!(host.ask("a", append("y")), None, "it builds on what is pending");
     assert_eq!(values(&host), [None, None], "nobody sees them before they are committed");
@@ -106,21 +88,11 @@ fn several_keys_change_together_when_every_member_has_them_r25() {
 
 #[test]
 fn a_report_on_several_keys_waits_for_the_last_that_is_pending_r11() {
-    let mut host = primary(true);
+    let mut host = replicated();
     host.ask("b", crate::host::put(b"7"));
     assert_eq!(host.ask("a", append("")), None, "a failover may undo the 7");
     host.ack(host.out(B));
     assert_eq!(host.last_reply(), updated(false));
-}
-
-#[test]
-fn a_group_is_refused_while_a_member_does_not_know_groups_and_one_key_is_not() {
-    let mut host = primary(false);
-    assert_eq!(host.ask("a", append("x")), Some(Reply::Refused(Refusal::Stopped)));
-    assert_eq!(host.machine.slot_status(host.now, slot(0)).pending, []);
-    assert_eq!(host.ask("a", crate::host::put(b"x")), None);
-    host.ack(host.out(B));
-    assert!(matches!(host.last_reply(), Some(Reply::Stored(_))), "{:?}", host.last_reply());
 }
 
 /// A backup, with the link on which its primary speaks.
@@ -135,10 +107,8 @@ fn group() -> Vec<Record> {
 }
 
 #[test]
-fn a_backup_says_that_it_knows_groups_and_keeps_all_of_one_or_nothing_r25() {
+fn a_backup_keeps_all_of_a_group_or_nothing_r25() {
     let (mut host, link) = backup();
-    let says_so = |action: &cluster::Action| matches!(action, cluster::Action::Send(to, message) if *to == link && *message == KNOWS_GROUPS);
-    assert!(host.actions.iter().any(says_so));
     host.storage.room = 1;
     host.tell(link, 3, SlotMessage::Group { commit: None, records: group() });
     let pending = |host: &Host| host.machine.slot_status(host.now, slot(0)).pending.len();
@@ -159,7 +129,6 @@ fn a_new_primary_adopts_a_group_and_passes_it_on_as_a_whole_r25() {
     let mut host = Host::new(vec![(slot(0), held(4, crate::host::ME, &members, None))]);
     host.connect_all();
     let links = members.map(|id| host.out(id));
-    links.iter().for_each(|link| host.step(Event::Received(*link, KNOWS_GROUPS)));
     host.storage.room = 1;
     for (link, records) in links.into_iter().zip([group(), Vec::new()]) {
         let state = State { commit: Lsn(0), held: Lsn(0), is_empty: false, records, is_last: true };
@@ -180,7 +149,7 @@ fn nobody_reads_by_a_permit_while_a_group_is_published_r25() {
         permits.confirm(read, host.now)
     };
     let permitted = || {
-        let mut host = primary(true);
+        let mut host = replicated();
         host.ask("c", Ask::Get);
         let ticket = host.actions.iter().rev().find_map(|action| match action {
             cluster::Action::Read { ticket, .. } => Some(ticket.clone()),
@@ -196,7 +165,7 @@ fn nobody_reads_by_a_permit_while_a_group_is_published_r25() {
 
 #[test]
 fn a_storage_that_cannot_commit_a_group_atomically_refuses_it() {
-    let mut storage = primary(true).storage;
+    let mut storage = replicated().storage;
     let write = cluster::Write {
         key: b"a",
         value: Some(b"1"),

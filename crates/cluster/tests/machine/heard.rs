@@ -54,12 +54,7 @@ impl Heard {
     }
 
     fn say(self, host: &mut Host, message: Message) {
-        let terms = Terms {
-            life: 1,
-            lease: self.lease,
-            read_lease: ms(400),
-            capabilities: Default::default(),
-        };
+        let terms = Terms { life: 1, lease: self.lease, read_lease: ms(400) };
         let link = Link::In(self.id, Session::default());
         host.step(Event::Heard { link, terms, arrived_at: host.now, message });
     }

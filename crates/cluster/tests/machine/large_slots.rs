@@ -86,7 +86,19 @@ fn a_learner_starts_anew_with_more_than_10_000_leftovers_r55() {
     for (count, is_fresh) in [(10_000, false), (10_001, true)] {
         let (mut host, link) = with_learner();
         let leftovers = (0..count).map(|key| record(1, 2, &key.to_string(), 1));
-        host.tell(link, 2, state(leftovers.collect()));
+        let report = state(leftovers.collect());
+        host.tell(link, 2, report.clone());
+        // Before an old copy is dropped, the primary reads its own through, and asks again (R80).
+        let own_page = host.actions.iter().find_map(|action| match action {
+            Action::ReadPage(ticket) if ticket.peer == ME => Some(*ticket),
+            _ => None,
+        });
+        if let Some(ticket) = own_page {
+            let page = host.storage.page(ticket.slot, ticket.above, ticket.len_max);
+            host.step(Event::PageDone(ticket, page));
+            host.wait(Duration::from_millis(50));
+            host.tell(link, 2, report);
+        }
         assert_eq!(host.sent().contains(&SlotMessage::Fresh), is_fresh);
     }
 }

@@ -4,14 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use bitcask::reserved::PREFIX;
-use cluster::router::Outcome;
+use cluster::router::TryOutcome;
 use cluster::txn::{
-    Action, Answer, CopyCheck, Edit, Event, Found, Names, Need, Plan, Read, RunHost, Step, Supply,
-    Transaction, View, VotePart,
+    Answer, CopyCheck, Edit, Found, Names, Need, Plan, Read, RunHost, Step, Supply, Transaction,
+    TxnAction, TxnEvent, TxnView, VotePart,
 };
 use cluster::ways::Budget;
 use cluster::{
-    Ask, Bytes, Compute, Level, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _, Time,
+    Ask, Bytes, Compute, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _, Time,
 };
 use names::{Cut, PagesId, Subtree};
 use sim::client::slot_of;
@@ -265,15 +265,6 @@ fn pages_to_which_a_stored_head_leads_are_not_staged_r63() {
 }
 
 #[test]
-fn nothing_is_staged_below_format_level_4_r48() {
-    assert_caught(&["large steps below their level"], || {
-        let mut rounds = Rounds::at(Level::ZONES);
-        rounds.budget.piece_len = 1000;
-        refusal_in(&rounds.execute(write_collection)).is_none() && rounds.staged().is_empty()
-    });
-}
-
-#[test]
 fn a_cut_is_not_staged_because_an_abort_would_leave_it_to_the_sweep_r64() {
     let mut rounds = Rounds::new();
     rounds.budget.piece_len = 100;
@@ -292,7 +283,7 @@ fn a_blocked_client_waits_only_briefly_for_the_locks_of_a_silent_server_r57() {
     for (is_brief, limit_ms) in [(true, 400), (false, 4000)] {
         let map = Rounds::new().host.machine.shared_map();
         let names = Names::new(1);
-        let view = View { map: &map, well_at: Time(0), now_ms: 0, names: &names };
+        let view = TxnView { map: &map, well_at: Time(0), now_ms: 0, names: &names };
         let plan = Plan { keys: vec![key_of(0), key_of(1)], is_write: true, ..Plan::default() };
         let mut transaction = Transaction::new(plan);
         if is_brief {
@@ -300,8 +291,8 @@ fn a_blocked_client_waits_only_briefly_for_the_locks_of_a_silent_server_r57() {
         }
         let ended_ms = (0..9000).step_by(100).find(|time_ms| {
             let mut actions = Vec::new();
-            transaction.step(Time(0) + ms(*time_ms), Event::Tick, view, &mut actions);
-            matches!(actions.last(), Some(Action::End(Outcome::Replied(Reply::Refused(_)))))
+            transaction.step(Time(0) + ms(*time_ms), TxnEvent::Tick, view, &mut actions);
+            matches!(actions.last(), Some(TxnAction::End(TryOutcome::Replied(Reply::Refused(_)))))
         });
         assert_eq!(ended_ms, Some(limit_ms));
     }
@@ -332,13 +323,13 @@ fn a_read_with_the_old_head_gets_no_page_of_a_vote_that_is_half_resolved_r53() {
         // A read without locks gets the head.
         let map = host.machine.shared_map();
         let names = Names::new(2);
-        let view = View { map: &map, well_at: host.now, now_ms: 0, names: &names };
+        let view = TxnView { map: &map, well_at: host.now, now_ms: 0, names: &names };
         let mut read = Transaction::new(Plan { keys: vec![key_of(0)], ..Plan::default() });
         let mut actions = Vec::new();
-        read.step(host.now, Event::Tick, view, &mut actions);
-        let Some(Action::Send(step_id, _, look)) = actions.first().cloned() else { panic!() };
+        read.step(host.now, TxnEvent::Tick, view, &mut actions);
+        let Some(TxnAction::Send(step_id, _, look)) = actions.first().cloned() else { panic!() };
         let reply = host.ask("", Ask::Step(Box::new(look))).unwrap();
-        read.step(host.now, Event::Replied(step_id, reply), view, &mut actions);
+        read.step(host.now, TxnEvent::Replied(step_id, reply), view, &mut actions);
 
         // Another attempt changes the page and the head, and its first part is resolved.
         let part = |key: &[u8], value: Vec<u8>| {

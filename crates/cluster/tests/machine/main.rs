@@ -29,7 +29,6 @@ mod lineage;
 mod lives;
 mod moves;
 mod reads;
-mod renewals;
 mod repairs;
 mod rounds;
 mod routing;

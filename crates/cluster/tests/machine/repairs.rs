@@ -17,7 +17,7 @@ pub fn assert_holds_unless_planted(defect: &'static str, scenario: fn() -> bool)
     assert!(!scenario(), "with {defect:?}");
 }
 
-fn commit(upto: Lsn) -> SlotMessage {
+pub fn commit(upto: Lsn) -> SlotMessage {
     SlotMessage::Commit { commit: upto, floor: Lsn(0), request_floor: Lsn(0), has_reads: true }
 }
 
@@ -35,7 +35,7 @@ pub fn replica(listed: Slot) -> (Host, Link) {
     (host, link)
 }
 
-fn damage(host: &mut Host, record: &Record) {
+pub fn damage(host: &mut Host, record: &Record) {
     let position = host.storage.appended();
     host.storage.inner.synced(position);
     assert!(host.storage.inner.flip(slot(0), record));
@@ -52,7 +52,7 @@ fn sent_repairs(host: &Host) -> Vec<(ServerId, RepairMessage)> {
     sent.collect()
 }
 
-fn fetched(record: &Record) -> SlotMessage {
+pub fn fetched(record: &Record) -> SlotMessage {
     let name = RecordName { lsn: record.lsn, key: record.key.clone() };
     RepairMessage::Fetched { name, records: vec![record.clone()] }.into()
 }

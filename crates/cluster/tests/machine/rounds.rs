@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cluster::router::Outcome;
+use cluster::router::TryOutcome;
 use cluster::txn::{
-    Action, Answer, CopyCheck, Event, Found, Name, Names, Need, Plan, Read, RunHost, Settlement,
-    Step, StepId, Supply, Transaction, View,
+    Answer, CopyCheck, Found, Name, Names, Need, Plan, Read, RunHost, Settlement, Step, StepId,
+    Supply, Transaction, TxnAction, TxnEvent, TxnView,
 };
 use cluster::ways::Budget;
-use cluster::{Ask, Bytes, Compute, Level, NewState, OpId, Records, Refusal, Reply, SlotId};
+use cluster::{Ask, Bytes, Compute, NewState, OpId, Records, Refusal, Reply, SlotId};
 use sim::client::slot_of;
 
 use crate::host::{Host, ME, held, slot};
@@ -74,12 +74,7 @@ pub struct Rounds {
 
 impl Rounds {
     pub fn new() -> Self {
-        Self::at(Level::OWN)
-    }
-
-    pub fn at(level: Level) -> Self {
         let mut host = Host::new((0..4).map(|at| (slot(at), held(1, ME, &[], None))).collect());
-        host.raise_level_to(level);
         host.syncs = false;
         let (clients, steps, settlements, replies, attempts) = Default::default();
         let names = (0..16).map(Names::new).collect();
@@ -122,6 +117,7 @@ impl Rounds {
         self.begin_with(client, plan, Arc::new(script))
     }
 
+    /// Begins a transaction whose update names its keys itself.
     pub fn begin_with(
         &mut self,
         client: usize,
@@ -133,21 +129,21 @@ impl Rounds {
             client,
             (Transaction::with_budget(Plan { request, ..plan }, self.budget), compute),
         );
-        self.step(client, Event::Tick)
+        self.step(client, TxnEvent::Tick)
     }
 
     pub fn mark_blocked(&mut self, client: usize) {
         self.clients.get_mut(&client).unwrap().0.mark_blocked();
     }
 
-    pub fn step(&mut self, client: usize, event: Event) -> Option<Reply> {
+    pub fn step(&mut self, client: usize, event: TxnEvent) -> Option<Reply> {
         let (map, now, mut actions) = (self.host.machine.shared_map(), self.host.now, Vec::new());
         let now_ms = cluster::Storage::now_ms(&self.host.storage);
-        let view = View { map: &map, well_at: now, now_ms, names: &self.names[client] };
+        let view = TxnView { map: &map, well_at: now, now_ms, names: &self.names[client] };
         self.clients.get_mut(&client)?.0.step(now, event, view, &mut actions);
         let mut wave = Vec::new();
         for action in &actions {
-            if let Action::Send(_, _, step) = action {
+            if let TxnAction::Send(_, _, step) = action {
                 wave.push(step.clone());
             }
         }
@@ -156,36 +152,38 @@ impl Rounds {
         }
         for action in actions {
             match action {
-                Action::Send(id, _, Step::Resolve(_, true)) if self.loses_resolutions => {
-                    return self.step(client, Event::Replied(id, Reply::Unknown));
+                TxnAction::Send(id, _, Step::Resolve(_, true)) if self.loses_resolutions => {
+                    return self.step(client, TxnEvent::Replied(id, Reply::Unknown));
                 }
-                Action::Send(id, _, step) => {
+                TxnAction::Send(id, _, step) => {
                     let mishap = self.mishaps.pop_if(|_| matches!(step, Step::Commit(_)));
                     let op = self.send(id.slot, step);
                     if let Some(reply) = mishap {
-                        return self.step(client, Event::Replied(id, reply));
+                        return self.step(client, TxnEvent::Replied(id, reply));
                     }
                     self.steps.insert(op, (client, id));
                 }
-                Action::Tell(slot, step) => _ = self.send(slot, step),
-                Action::Settle(settlement) => self.settle(settlement),
-                Action::Run { .. } => {
+                TxnAction::Tell(slot, step) => _ = self.send(slot, step),
+                TxnAction::Settle(settlement) => self.settle(settlement),
+                TxnAction::Run { .. } => {
                     self.run_count += 1;
                     let (transaction, compute) = self.clients.get_mut(&client).unwrap();
                     let compute = Arc::clone(compute);
                     let runner = transaction.begin_run();
-                    let ran =
-                        runner.run(&*compute, map.ring(), &mut Waiting { rounds: self, client });
-                    return self.step(client, Event::Ran(ran));
+                    let host = &mut Waiting { rounds: self, client };
+                    let ran = runner.run_with(map.ring(), host, &mut |records| {
+                        compute.run(slot(0), b"", records)
+                    });
+                    return self.step(client, TxnEvent::Ran(ran));
                 }
-                Action::Resume(supply) => self.supplies.push(supply),
-                Action::WakeAt(_) => {}
-                Action::Gather => unreachable!("it is no group"),
-                Action::End(Outcome::Replied(reply)) => {
+                TxnAction::Resume(supply) => self.supplies.push(supply),
+                TxnAction::WakeAt(_) => {}
+                TxnAction::Gather => unreachable!("it is no group"),
+                TxnAction::End(TryOutcome::Replied(reply)) => {
                     self.steps.retain(|_, (of, _)| *of != client);
                     return Some(reply);
                 }
-                Action::Claim(_) | Action::End(Outcome::Large(_)) => {
+                TxnAction::Claim(_) | TxnAction::End(TryOutcome::Large(_)) => {
                     unreachable!("memory is claimed")
                 }
             }
@@ -208,7 +206,7 @@ impl Rounds {
                 cluster::Action::Settle(settlement) => self.settle(settlement),
                 cluster::Action::Reply(op, reply) => match self.steps.remove(&op) {
                     Some((client, id)) => {
-                        let reply = self.step(client, Event::Replied(id, reply));
+                        let reply = self.step(client, TxnEvent::Replied(id, reply));
                         ended.extend(reply.map(|reply| (client, reply)));
                     }
                     None => _ = self.replies.insert(op, reply),
@@ -253,7 +251,7 @@ impl RunHost for Waiting<'_> {
     }
 
     fn wait(&mut self, need: Need) -> Option<Supply> {
-        self.rounds.step(self.client, Event::Needs(need));
+        self.rounds.step(self.client, TxnEvent::Needs(need));
         for _ in 0..9 {
             if let Some(supply) = self.rounds.supplies.pop() {
                 return supply;

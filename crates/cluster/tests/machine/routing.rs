@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::router::{
-    Access, Action, Command, Event, Order, Outcome, Place, Router, Settings, Try, View,
+    Access, Grouping, Order, Place, Route, Router, RouterAction, RouterEvent, RouterView, Settings,
+    Try, TryOutcome,
 };
 use cluster::txn::Step;
-use cluster::{Ask, Compute, Records, Refusal, Reply, SlotId, Time, Update};
+use cluster::ways::Way;
+use cluster::{Ask, Compute, Durability, Records, Refusal, Reply, SlotId, Time, Update};
 
 use crate::heard::assert_caught;
 use crate::host::{B, C, Host, ME, held, slot};
@@ -48,27 +50,30 @@ impl Played {
 
     fn submit(&mut self, pipeline: &str) {
         for (name, key) in pipeline.split(", ").filter_map(|command| command.split_once(' ')) {
-            self.step(Event::Submit(Command {
+            let route = Route {
                 slot: slot(u16::from(key.as_bytes()[0] % 2)),
                 key: Some(key.as_bytes()[0].into()),
                 shape: name.as_bytes()[0].into(),
                 access: if name == "GET" { Access::Read } else { Access::Write },
-                is_script: name == "RUN",
-                is_spanning: name == "MSET",
-            }));
+                may_run_long: name == "RUN",
+                way: if name == "MSET" { Way::Batch } else { Way::ShortWrite },
+                exit: None,
+            };
+            self.step(RouterEvent::Enqueue(route, Grouping::Never, Durability::Synced));
         }
-        self.step(Event::Tick);
+        self.step(RouterEvent::Tick);
     }
 
-    fn step(&mut self, event: Event) {
-        let (view, mut actions) = (View { map: self.host.machine.map(), well_at: Time(0) }, vec![]);
+    fn step(&mut self, event: RouterEvent) {
+        let (view, mut actions) =
+            (RouterView { map: self.host.machine.map(), well_at: Time(0) }, vec![]);
         self.router.step(self.now, event, view, &mut actions);
         for action in actions {
             match action {
-                Action::Try(new) => self.tries.push(new),
-                Action::Reply { reply, may_repeat } => self.replies.push((reply, may_repeat)),
-                Action::Claim(_) | Action::WakeAt(_) => {}
-                Action::Group(_) => unreachable!("no command may join a group"),
+                RouterAction::Try(new) => self.tries.push(new),
+                RouterAction::Reply { reply, may_repeat } => self.replies.push((reply, may_repeat)),
+                RouterAction::Claim(_) | RouterAction::WakeAt(_) => {}
+                RouterAction::Group(_) => unreachable!("no command may join a group"),
             }
         }
     }
@@ -77,10 +82,10 @@ impl Played {
     fn round(&mut self, answer: impl Fn(&Try) -> Reply) -> Vec<Try> {
         let tries = std::mem::take(&mut self.tries);
         for one in &tries {
-            self.step(Event::Tried(one.id, Outcome::Replied(answer(one))));
+            self.step(RouterEvent::Tried(one.id, TryOutcome::Replied(answer(one))));
         }
         self.now = self.now + Router::RETRY_PAUSE;
-        self.step(Event::Tick);
+        self.step(RouterEvent::Tick);
         tries
     }
 
@@ -302,9 +307,9 @@ fn a_lost_write_is_not_repeated_after_its_server_has_stood_still_for_110_seconds
                 played.router.shorten_time_limit();
             }
             let tried = played.tries.pop().unwrap();
-            played.step(Event::Tried(tried.id, Outcome::Replied(Reply::Unknown)));
+            played.step(RouterEvent::Tried(tried.id, TryOutcome::Replied(Reply::Unknown)));
             played.now = played.now + Duration::from_secs(seconds);
-            played.step(Event::Tick);
+            played.step(RouterEvent::Tick);
             assert_eq!(played.tries.len(), usize::from(is_repeated), "{is_pop}, {seconds}");
             assert_eq!(played.replies == [(Reply::Unknown, false)], !is_repeated);
         }
@@ -314,12 +319,12 @@ fn a_lost_write_is_not_repeated_after_its_server_has_stood_still_for_110_seconds
 #[test]
 fn a_script_that_asks_for_a_batch_or_for_memory_after_a_long_try_is_not_refused_r31() {
     let mut played = Played::new("RUN a");
-    let needs_batch = Outcome::Replied(Reply::Refused(Refusal::NeedsLocks));
-    for outcome in [needs_batch, Outcome::Large(1 << 20), Outcome::Large(8 << 20)] {
+    let needs_batch = TryOutcome::Replied(Reply::Refused(Refusal::NeedsLocks));
+    for outcome in [needs_batch, TryOutcome::Large(1 << 20), TryOutcome::Large(8 << 20)] {
         played.now = played.now + Router::RETRY_MAX * 2;
         let tried = played.tries.pop().unwrap();
-        played.step(Event::Tried(tried.id, outcome));
-        played.step(Event::Claimed);
+        played.step(RouterEvent::Tried(tried.id, outcome));
+        played.step(RouterEvent::Claimed);
     }
     assert_eq!(played.finish(done), [1]);
     assert!(matches!(played.replies[..], [(Reply::Updated { .. }, _)]));

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use cluster::txn::Step;
-use cluster::{Action, Change, Event, Link, Message, SyncTimes};
+use cluster::{Action, Change, Epoch, Event, Link, Message, SyncTimes};
 
 use crate::heard::{Heard, accused_after, assert_caught, report};
 use crate::host::{B, C, Host, ME, held, put, slot};
 use crate::moves::{follow, state};
 use crate::reads::ms;
+use crate::repairs::commit;
 use crate::votes::{lock, name, take};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -17,10 +18,12 @@ fn hung(peer: Heard) -> Heard {
     Heard { syncs: SyncTimes { running: ms(3000), slowest: ms(1) }, ..peer }
 }
 
-/// Returns a backup of B that has heard it for two seconds.
+/// Returns a backup that B has accepted, and that has heard B for two seconds.
 fn backup_of(primary: Heard) -> Host {
     let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
     host.connect_all();
+    let link = host.greet(B);
+    host.tell(link, 1, commit(Epoch(1).lsn(0)));
     assert_eq!(accused_after(&mut host, ms(2000), |host| primary.both(host)), None);
     primary.both(&mut host);
     host
@@ -64,8 +67,12 @@ fn a_stalled_primary_gets_no_more_leases_and_is_accused_when_the_last_has_ended_
 #[test]
 fn a_server_that_has_just_started_waits_a_grace_before_it_accuses_a_stalled_primary_r27() {
     assert_caught(&["grants of the life before forgotten"], || {
-        let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
-        let after = accused_after(&mut host, MINUTE, |host| hung(Heard::of(B)).heartbeat(host));
+        // Without a third member it would wait for the rejoin grace (R100).
+        let mut host = Host::new(vec![(slot(0), held(1, B, &[ME, C], None))]);
+        let after = accused_after(&mut host, MINUTE, |host| {
+            hung(Heard::of(B)).heartbeat(host);
+            Heard::of(C).both(host);
+        });
         after >= Some(ms(1000))
     });
 }

@@ -2,58 +2,38 @@
 
 use std::sync::Arc;
 
-use cluster::txn::{CHANGES_LEN_MAX, Edit, Event, KEY_COUNT_MAX, Plan, Step};
-use cluster::{Ask, Level, Refusal, Reply, Update};
+use cluster::txn::{CHANGES_LEN_MAX, Edit, Plan, Step, TxnEvent};
+use cluster::ways::Exit;
+use cluster::{Ask, Refusal, Reply, Update};
 
 use crate::heard::assert_caught;
 use crate::host::{put, slot};
 use crate::reads::ms;
 use crate::rounds::{Rounds, Script, key_of, keys_of, refusal_in};
 
-/// Runs a script as a transaction, and returns why it is refused, if it is.
-fn refusal_of(level: Level, script: Script) -> Option<Refusal> {
-    let mut rounds = Rounds::at(level);
-    let early = rounds.begin(0, script);
-    refusal_in(&early.or_else(|| (0..9).find_map(|_| Some(rounds.play().pop()?.1))).unwrap())
-}
-
 #[test]
-fn below_format_level_4_a_transaction_has_1024_keys_and_not_one_more() {
-    for (more, refusal) in [(0, None), (1, Some(Refusal::TooManyKeys))] {
-        for write_count in [0, KEY_COUNT_MAX] {
-            let keys = keys_of(0).take(KEY_COUNT_MAX / 2 + more);
-            let keys = keys.chain(keys_of(1).take(KEY_COUNT_MAX / 2)).collect();
-            assert_eq!(refusal_of(Level::ZONES, Script(keys, vec![1; write_count])), refusal);
-        }
-    }
-}
-
-#[test]
-fn below_format_level_4_changes_of_several_keys_have_15_mib_and_not_one_byte_more() {
+fn a_short_write_of_several_keys_changes_15_mib_and_leaves_with_one_byte_more_r87() {
     let empty = Edit { key: key_of(0), value: None, expires_at_ms: None };
     let len = CHANGES_LEN_MAX / 2 - empty.byte_len();
-    for (more, refusal) in [(0, None), (1, Some(Refusal::TooManyBytes))] {
-        let lens = vec![len, len + more];
-        assert_eq!(
-            refusal_of(Level::ZONES, Script(vec![key_of(0), key_of(1)], lens.clone())),
-            refusal
-        );
-        let (mut host, script) =
-            (Rounds::at(Level::ZONES).host, Script(keys_of(0).take(2).collect(), lens));
-        let ask = Ask::Update { update: Update(Arc::new(script)), request: None };
+    for (more, refusal) in [(0, None), (1, Some(Refusal::Left(Exit::Size)))] {
+        let mut host = Rounds::new().host;
         host.syncs = true;
+        let script = Script(keys_of(0).take(2).collect(), vec![len, len + more]);
+        let ask = Ask::Update { update: Update(Arc::new(script)), request: None };
         let op = host.send(slot(0), &key_of(0), ask);
-        assert_eq!(refusal_in(&host.reply(op).unwrap()), refusal, "in one slot");
+        assert_eq!(refusal_in(&host.reply(op).unwrap()), refusal);
     }
 }
 
 #[test]
-fn below_format_level_7_each_slot_changes_15_mib_and_not_one_byte_more_r62() {
+fn a_change_beside_others_has_half_of_the_longest_value_and_not_one_byte_more_r110() {
     let empty = Edit { key: key_of(0), value: None, expires_at_ms: None };
-    let len = CHANGES_LEN_MAX - empty.byte_len();
+    let len = bitcask::Config::VALUE_LEN_CEILING / 2 - empty.byte_len();
     for (more, refusal) in [(0, None), (1, Some(Refusal::SlotOverflow))] {
-        let script = Script(vec![key_of(0), key_of(1)], vec![len, len + more]);
-        assert_eq!(refusal_of(Level::REPAIRS, script), refusal);
+        let mut rounds = Rounds::new();
+        rounds.begin(0, Script(vec![key_of(0), key_of(1)], vec![1, len + more]));
+        let (_, reply) = (0..20).find_map(|_| rounds.play().pop()).unwrap();
+        assert_eq!(refusal_in(&reply), refusal);
     }
 }
 
@@ -113,7 +93,8 @@ fn a_commit_whose_reply_is_lost_is_sent_until_it_is_answered_and_counts_once_r41
         let mut rounds = Rounds::new();
         rounds.mishaps = vec![Reply::Refused(Refusal::Stopped), Reply::Unknown];
         rounds.begin(0, Script(vec![key_of(0), key_of(1)], vec![1, 1]));
-        let play = |_| rounds.play().pop().map(|it| it.1).or_else(|| rounds.step(0, Event::Tick));
+        let play =
+            |_| rounds.play().pop().map(|it| it.1).or_else(|| rounds.step(0, TxnEvent::Tick));
         let reply = (0..9).find_map(play).unwrap();
         let counts = rounds.host.machine.transaction_counts(rounds.host.now);
         refusal_in(&reply).is_none() && counts.commit_count == 1
@@ -135,7 +116,7 @@ fn the_commit_of_a_blocked_client_is_sent_for_110_seconds_r57() {
         let play = |_| {
             let reply = rounds.play().pop().map(|it| it.1);
             rounds.host.now = rounds.host.now + ms(1000);
-            reply.or_else(|| rounds.step(0, Event::Tick))
+            reply.or_else(|| rounds.step(0, TxnEvent::Tick))
         };
         let reply = (0..600).find_map(play).unwrap();
         assert_eq!(reply != Reply::Unknown, is_known, "{is_blocked}, {lost_count}: {reply:?}");
@@ -157,7 +138,7 @@ fn a_lost_commit_is_not_repeated_after_its_server_has_stood_still_for_110_second
             }
             rounds.host.now = rounds.host.now + ms(seconds * 1000);
             let expected = if is_repeated { None } else { Some(Reply::Unknown) };
-            assert_eq!(rounds.step(0, Event::Tick), expected, "{is_blocked}, {seconds}");
+            assert_eq!(rounds.step(0, TxnEvent::Tick), expected, "{is_blocked}, {seconds}");
         }
     }
 }

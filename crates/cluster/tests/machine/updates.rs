@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster::{Ask, Compute, Current, NewState, Reply, SlotId, Storage as _, Update, Updated};
+use cluster::{Ask, Compute, NewState, Records, Reply, SlotId, Storage as _, Update};
 
 use crate::heard::assert_caught;
 use crate::host::{B, Host, put, slot};
@@ -16,12 +16,17 @@ impl Compute for Add {
         8
     }
 
-    fn compute(&self, current: Option<Current<'_>>) -> Updated {
-        let old = current.map_or("0", |current| std::str::from_utf8(current.value).unwrap());
-        let sum = old.parse::<u64>().unwrap() + self.0;
+    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let mut sum = self.0;
+        let read = records.read(slot, key, &mut |found| {
+            let old = found.map_or("0", |found| str::from_utf8(found.value).unwrap());
+            sum += old.parse::<u64>().unwrap();
+        });
         let value = sum.to_string().into_bytes();
-        let state = NewState::Value { value: value.clone(), expires_at_ms: None };
-        Updated { state: if self.0 == 0 { NewState::Same } else { state }, reply: value }
+        if read.is_ok() && self.0 > 0 {
+            records.write(slot, key, NewState::Value { value: value.clone(), expires_at_ms: None });
+        }
+        value
     }
 }
 
@@ -87,9 +92,12 @@ impl Compute for Lock {
         1
     }
 
-    fn compute(&self, current: Option<Current<'_>>) -> Updated {
-        let taken = NewState::Value { value: b"1".to_vec(), expires_at_ms: None };
-        Updated { state: if current.is_some() { NewState::Same } else { taken }, reply: Vec::new() }
+    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let mut is_free = false;
+        if records.read(slot, key, &mut |found| is_free = found.is_none()).is_ok() && is_free {
+            records.write(slot, key, NewState::Value { value: b"1".to_vec(), expires_at_ms: None });
+        }
+        Vec::new()
     }
 
     fn is_retry(&self) -> bool {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cluster::txn::{Answer, Commit, Edit, Found, Lock, Name, Read, Settlement, Step, Wire};
+use cluster::ways::Exit;
 use cluster::{
     Action, Ask, Bytes, Compute, Config, Epoch, Event, Forms, Lsn, Records, Refusal, Reply, Slot,
     SlotId, SlotMessage, Standing, State, Storage as _, ToEcs, Update,
@@ -18,8 +19,7 @@ const NO: Option<Answer> = Some(Answer::No);
 
 /// Returns the only member of slot 0.
 pub fn alone() -> Host {
-    let mut host = Host::new(vec![(slot(0), held(1, ME, &[], None))]);
-    host
+    Host::new(vec![(slot(0), held(1, ME, &[], None))])
 }
 
 /// Returns a primary with leases, whose replica acknowledges only when it is told to.
@@ -371,7 +371,7 @@ impl Compute for Script {
     }
 
     fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
-        if !(self.0 && records.leave()) {
+        if !(self.0 && records.exit(Exit::Time)) {
             records.write(
                 slot,
                 key,
@@ -385,7 +385,7 @@ impl Compute for Script {
         Some(u64::MAX)
     }
 
-    fn is_script(&self) -> bool {
+    fn may_run_long(&self) -> bool {
         true
     }
 
@@ -423,7 +423,7 @@ fn writes_of_its_round_do_not_overtake_an_update_that_was_sent_away_r46() {
     assert_caught(&["an update that was sent away overtaken"], || {
         let scripts = [128, 129, 255, 256].map(|number| (Script(number == 128, false), number));
         let stopped = Some(Refusal::Stopped);
-        refusals(scripts) == [Some(Refusal::NeedsLocks), stopped, stopped, None]
+        refusals(scripts) == [Some(Refusal::Left(Exit::Time)), stopped, stopped, None]
     });
 }
 
@@ -436,7 +436,7 @@ fn a_put_does_not_overtake_a_script_that_was_sent_away_in_a_slow_step_r46() {
             Host::with(config, Standing::Serving, vec![(slot(0), held(1, ME, &[], None))]);
         let update = Update(Arc::new(Script(true, false)));
         let reply = host.ask("k", Ask::Update { update, request: Some((7, 128)) });
-        assert_eq!(reply, Some(Reply::Refused(Refusal::NeedsLocks)));
+        assert_eq!(reply, Some(Reply::Refused(Refusal::Left(Exit::Time))));
         host.now = host.now + ms(1500);
         host.wait(ms(800));
 

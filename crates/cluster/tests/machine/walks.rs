@@ -109,7 +109,9 @@ fn no_beacon_is_sent_while_the_disk_keeps_neither_record_nor_map_r16() {
                 host.tell(link, 1, SlotMessage::Prepare { commit: None, record });
             }
         }
-        host.wait(Config::default().sync_max - Duration::from_millis(20));
+        host.wait(Config::default().stall - Duration::from_millis(300));
+        host.actions.clear();
+        host.wait(Duration::from_millis(280));
         assert!(beacons(&mut host) >= 2, "a slow disk is no dead one");
         host.wait(Duration::from_millis(500));
         assert!(beacons(&mut host) <= 1, "map: {is_map}");

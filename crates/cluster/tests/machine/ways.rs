@@ -4,45 +4,31 @@ use cluster::router::Settings;
 use cluster::txn::{Answer, Grant, Step, Wire as _};
 use cluster::ways::read::{Copies, Reader, Unanswered};
 use cluster::ways::{Budget, ClientWait, Exit, Nature, Profile, WaitReporter, Way, choose};
-use cluster::{Bytes, Current, Entry, Event, Level, Lsn, Purpose, SlotId, Time};
+use cluster::{Bytes, Current, Entry, Event, Lsn, Purpose, SlotId, Time};
 use sim::disk::Disk as _;
 
 use crate::heard::assert_caught;
-use crate::host::{B, Host, ME, held, slot};
+use crate::host::{Host, ME, slot};
 use crate::reads::ms;
 use crate::rounds::{Rounds, Script, key_of};
-use crate::votes::{ask, lock, name, take, vote};
+use crate::votes::{alone, ask, lock, name, take, vote};
 
 #[test]
-fn the_way_follows_from_the_request_its_last_call_and_the_map_r87() {
-    let own = Profile {
-        nature: Nature::Write,
-        slot: slot(0),
-        needs_batch: false,
-        has_script: true,
-        expected_exit: None,
-    };
-    let foreign = Profile { slot: slot(1), ..own };
-    let read = Profile { nature: Nature::Read, ..own };
+fn the_way_follows_from_the_request_and_its_last_call_r87() {
+    let write = Profile { nature: Nature::Write, needs_batch: false, expected_exit: None };
+    let read = Profile { nature: Nature::Read, ..write };
     let after = |exit, profile| Profile { expected_exit: Some(exit), ..profile };
-    for (profile, level, way) in [
-        (foreign, Level::OWN, Way::ShortWrite),
-        (foreign, Level::EVENTS, Way::Batch),
-        (own, Level::EVENTS, Way::Batch),
-        (Profile { needs_batch: true, ..own }, Level::OWN, Way::Batch),
-        (Profile { needs_batch: true, ..read }, Level::OWN, Way::Read),
-        (after(Exit::UndeclaredKey, own), Level::OWN, Way::ShortWrite),
-        (after(Exit::UndeclaredKey, foreign), Level::OWN, Way::ShortWrite),
-        (after(Exit::UndeclaredKey, foreign), Level::REPAIRS, Way::Batch),
-        (after(Exit::Time, own), Level::OWN, Way::Batch),
-        (after(Exit::Listing, read), Level::OWN, Way::Batch),
+    for (profile, way) in [
+        (write, Way::ShortWrite),
+        (Profile { needs_batch: true, ..write }, Way::Batch),
+        (Profile { needs_batch: true, ..read }, Way::Read),
+        (after(Exit::UndeclaredKey, write), Way::ShortWrite),
+        (after(Exit::OtherSlot, write), Way::Batch),
+        (after(Exit::Time, write), Way::Batch),
+        (after(Exit::Listing, read), Way::Batch),
     ] {
-        let mut host =
-            Host::new(vec![(slot(0), held(1, ME, &[], None)), (slot(1), held(1, B, &[], None))]);
-        host.raise_level_to(level);
         let settings = Settings { own: ME, is_standalone: false };
-        let choice = choose(profile, || host.machine.map(), settings, &Budget::USUAL);
-        assert_eq!(choice.way, way, "{profile:?} at {level}");
+        assert_eq!(choose(profile, settings, &Budget::USUAL).way, way, "{profile:?}");
     }
 }
 
@@ -98,12 +84,6 @@ fn a_read_of_two_keys_counts_only_if_neither_has_changed_r87() {
     });
 }
 
-fn primary() -> Host {
-    let mut host = Host::new(vec![(slot(0), held(1, ME, &[], None))]);
-    host.raise_level_to(Level::OWN);
-    host
-}
-
 /// Locks a key for a moment, and returns what has come with the lock.
 fn grant_of(host: &mut Host, key: &str) -> Grant {
     let answer = ask(host, lock(9, key)).unwrap();
@@ -118,7 +98,7 @@ fn grant_of(host: &mut Host, key: &str) -> Grant {
 fn a_grant_has_the_time_of_an_open_vote_unless_that_is_over_two_seconds_ahead_r89() {
     assert_caught(&["a grant without the time"], || {
         let granted = [12_000_999, 12_001_000].map(|shown_us| {
-            let mut host = primary();
+            let mut host = alone();
             host.storage.inner.set_clock(10_000);
             let timed = Step::Timed(shown_us, Purpose::Any, Box::new(vote(1, "k")));
             take(&mut host, [lock(1, "k"), Step::from_bytes(&timed.to_bytes()).unwrap()]);
@@ -145,7 +125,7 @@ fn conditions_after(host: &mut Host, steps: Vec<(SlotId, Step)>) -> Vec<Bytes> {
 #[test]
 fn a_primary_knows_a_wait_until_its_last_client_leaves_or_its_server_falls_silent_r90() {
     assert_caught(&["a grant without the waits"], || {
-        let host = &mut primary();
+        let host = &mut alone();
         let mut reporter = WaitReporter::new(1);
         let waits = &mut wait_for("k", "l");
         let mut counts = Vec::new();
@@ -173,7 +153,7 @@ fn waits_are_kept_up_to_their_limits_and_not_one_past_r90() {
     let mut steps = WaitReporter::new(1).begin(&mut waits);
     assert_eq!((steps.len(), waits.len()), (16_384, 16_384));
     steps.truncate(257);
-    assert_eq!(conditions_after(&mut primary(), steps).len(), 256);
+    assert_eq!(conditions_after(&mut alone(), steps).len(), 256);
 }
 
 #[test]

@@ -40,7 +40,7 @@ pub(crate) struct Bench {
     pub(crate) answers: BTreeMap<Ticket, Outcome>,
     /// What was done with servers' connections.
     pub(crate) to_servers: Vec<Action>,
-    /// Machines whose hellos name no format level, as before version 0.1.5.
+    /// Machines whose hellos name the format level of the last release.
     pub(crate) old: BTreeSet<usize>,
     count: u64,
 }
@@ -154,8 +154,13 @@ impl Bench {
 
     /// A new process of a server registers at a machine.
     pub(crate) fn register(&mut self, at: usize, server: u128) {
+        self.register_with(at, server, Level::OWN);
+    }
+
+    /// The same for a server that states this format level.
+    pub(crate) fn register_with(&mut self, at: usize, server: u128, level: Level) {
         let connection = self.connect(at);
-        self.step(at, Event::Coordinator(coordinator::Event::Level(connection, Level::OWN)));
+        self.step(at, Event::Coordinator(coordinator::Event::Level(connection, level)));
         let message = ToEcs::Register {
             server: ServerId(server),
             address: format!("s{server}:1"),

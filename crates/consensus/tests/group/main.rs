@@ -11,3 +11,4 @@ mod founding;
 mod leading;
 mod nodes;
 mod nonsense;
+mod outdated;

@@ -1,7 +1,7 @@
 //! Nodes join, vote, are replaced and leave.
 
 use cluster::coordinator::{Answer, NodeRole};
-use consensus::{Action, Event, Outcome, Stop, Stored};
+use consensus::{Outcome, Stop, Stored};
 
 use crate::bench::{Bench, SECOND, assert_needs};
 
@@ -130,22 +130,6 @@ fn a_node_that_moves_with_its_folder_is_found_at_its_new_address() {
     bench.start(5);
     bench.wait(SECOND);
     assert_eq!(bench.voters(1), ["n0", "n1", "n5"]);
-}
-
-#[test]
-fn a_single_node_does_not_grow_while_it_has_older_servers_and_refuses_them_afterwards() {
-    let mut bench = Bench::of(1);
-    let old = bench.connect(0, true);
-    (1..3).for_each(|at| bench.start(at));
-    bench.wait(5 * SECOND);
-    assert!(bench.voters(0).len() == 1 && hints(&bench).contains("upgrade"));
-    bench.step(0, Event::Closed(old));
-    bench.wait(SECOND);
-    assert_eq!(bench.voters(0).len(), 1, "it may only be reconnecting");
-    bench.wait(SECOND);
-    assert_eq!((bench.voters(0).len(), hints(&bench).as_str()), (3, ""));
-    bench.connect(0, true);
-    assert!(matches!(bench.to_servers.last(), Some(Action::Refuse(..))));
 }
 
 #[test]

@@ -87,6 +87,7 @@ impl Arbiter {
     pub fn register(&mut self, at: usize, is_standby: bool) {
         self.servers.insert(at, Played { number: 0, is_up: true });
         self.step(Event::Connected(connection(at)));
+        self.step(Event::Level(connection(at), cluster::Level::OWN));
         let said = ToEcs::Register {
             server: id(at),
             address: format!("10.0.0.1:{}", 1024 + at),

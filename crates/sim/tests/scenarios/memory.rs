@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use bitcask::MemoryPressure;
 use cluster::{
-    Ask, Bytes, Compute, Current, MEMORY_MUTANTS, NewState, Planted, Records, Refusal, Reply,
-    SlotId, Update, Updated,
+    Ask, Bytes, Compute, MEMORY_MUTANTS, NewState, Planted, Records, Refusal, Reply, SlotId, Update,
 };
 use sim::hosts::asks::Owner;
 use sim::hosts::disk::Crash;
@@ -31,10 +30,6 @@ struct AddingDrain;
 impl Compute for AddingDrain {
     fn byte_len(&self) -> usize {
         0
-    }
-
-    fn compute(&self, _: Option<Current<'_>>) -> Updated {
-        unreachable!("it runs on records")
     }
 
     fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {

@@ -153,10 +153,7 @@ fn a_standalone_server_refuses_the_chain_of_another_incarnation_r133() {
 }
 
 #[test]
-fn a_low_level_and_a_second_recorder_are_refused_r132() {
-    let mut old = Host::new(vec![(slot(0), held(1, ME, &[], None))]);
-    assert_eq!(ask(&mut old, Request::Pause(TAKE)), Reply::Refused(Refusal::LowLevel));
-
+fn a_second_recorder_is_refused_r132() {
     let mut host = alone(Config::default());
     host.machine.limit_history(Limits { silence_max: ms(100), ..Limits::default() });
     assert_eq!(ask(&mut host, stored(2, Lsn(0))), Reply::Done);

@@ -1,7 +1,7 @@
 //! A copy that loses against another history is set aside before it goes, and no other copy is (R103).
 
 use cluster::{
-    Action, CopyState, Epoch, Event, Lsn, Mark, Marks, Slot, SlotMessage, Storage as _, Wait,
+    Action, CopyState, Epoch, Event, Level, Lsn, Mark, Marks, Slot, SlotMessage, Storage as _, Wait,
 };
 use hashring::Ring;
 
@@ -61,6 +61,16 @@ fn a_replaced_copy_is_dropped_as_surplus_only_after_it_was_set_aside_r103() {
     host.step(Event::SetAside(true));
     wait_with_ecs(&mut host, 3);
     assert!(host.storage.newest(slot(0), b"a").is_none());
+}
+
+#[test]
+fn a_copy_that_was_replaced_before_an_upgrade_is_set_aside_after_it_r103() {
+    let (mut host, _) = replica(held(1, B, &[ME], None));
+    host.change(vec![], vec![(slot(0), replaced(held(3, C, &[], None)))]);
+    host.restart_after_upgrade(Level(7), vec![]);
+    wait_with_ecs(&mut host, 1);
+    assert_eq!(folder_count(&host), 1);
+    assert!(host.storage.newest(slot(0), b"a").is_some());
 }
 
 #[test]

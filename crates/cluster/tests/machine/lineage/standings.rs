@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use cluster::{
-    Change, CopyReport, CopyState, Epoch, Event, FromEcs, Lsn, Mark, RepairMessage, Slot,
-    SlotMessage, Standing, Wait,
+    Change, CopyReport, CopyState, Epoch, Event, FromEcs, Level, Lsn, Mark, RepairMessage, Slot,
+    SlotMessage, Standing, Storage as _, Wait,
 };
+use sim::hosts::disk::{Crash, Disk as _};
 
 use super::{
     catching_up, checked, has_deposed, is_serving, lose_power, restarted_replica, wait_with_ecs,
@@ -74,6 +75,24 @@ fn an_image_of_a_catch_up_with_the_same_primary_waits_for_the_whole_copy_r101() 
         wait_with_ecs(&mut host, 30);
         !is_serving(&host) && wait_of(&host) == Some(Wait::WholeCopy)
     });
+}
+
+/// Releases below level 8 stored nothing by which a finished copy differs from an unfinished one.
+#[test]
+fn a_learners_copy_needs_the_proof_of_its_log_only_in_a_folder_of_level_8_or_later_r101() {
+    // The pending record counts as part of the log only if the copy passes for finished.
+    for (level, log_end, wait) in [
+        (Level(7), Epoch(3).lsn(1), None),
+        (Level::VERDICTS, Epoch(1).lsn(2), Some(Wait::WholeCopy)),
+    ] {
+        let (mut host, _) = replica(held(1, B, &[ME], None));
+        learn(&mut host, None);
+        host.storage.inner.synced(host.storage.appended());
+        host.storage.inner.crash(Crash::Kill);
+        host.restart_after_upgrade(level, vec![(slot(0), alone(log_end))]);
+        wait_with_ecs(&mut host, 30);
+        assert_eq!((wait_of(&host), is_serving(&host)), (wait, wait.is_none()), "{level}");
+    }
 }
 
 #[test]

@@ -1,12 +1,13 @@
 //! Lives of servers: who is leaving, who is new, who is not known, and what they report to the ECS.
 
 mod leaving;
+mod upgrades;
 
 use std::time::Duration;
 
 use cluster::{
-    Action, Epoch, Event, FromEcs, Incarnation, Level, Link, Message, ServerId, Session, SlotId,
-    SlotLoad, Standing, StopReason, ToEcs, Version, Wait,
+    Action, Epoch, Event, FromEcs, Incarnation, Link, Message, ServerId, Session, SlotId, SlotLoad,
+    Standing, StopReason, ToEcs, Version, Wait,
 };
 
 use crate::host::{B, C, Host, ME, held, info, put, slot};
@@ -209,18 +210,12 @@ fn take_reports(host: &mut Host) -> Vec<Vec<Wait>> {
     std::mem::take(&mut host.actions).into_iter().filter_map(report).collect()
 }
 
-/// Returns a replica that has restarted in a cluster of this level, and does not hear its primary.
-fn restarted_at(level: Level) -> Host {
-    let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
-    host.raise_level_to(level);
-    host.restart();
-    host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_secs(600))));
-    host
-}
-
 #[test]
 fn a_wait_is_reported_once_on_each_connection_and_its_end_too_r114() {
-    let mut host = restarted_at(Level::VERDICTS);
+    // The restarted replica does not hear its primary.
+    let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
+    host.restart();
+    host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_secs(600))));
     wait_with_ecs(&mut host, 10);
     assert_eq!(take_reports(&mut host), [[Wait::RejoinGrace]]);
 
@@ -237,12 +232,4 @@ fn a_wait_is_reported_once_on_each_connection_and_its_end_too_r114() {
     host.change(vec![], vec![(slot(0), held(2, B, &[C], None))]);
     wait_with_ecs(&mut host, 10);
     assert_eq!(take_reports(&mut host), [[]]);
-}
-
-#[test]
-fn no_wait_is_reported_below_format_level_8_r114() {
-    let mut host = restarted_at(Level::COPY_MARKS);
-    wait_with_ecs(&mut host, 10);
-    assert_eq!(host.machine.copy_waits().len(), 1);
-    assert_eq!(take_reports(&mut host).len(), 0);
 }
