@@ -49,7 +49,9 @@ impl Coordinator {
 
     /// Brings the names and the zones of the map up to date, as far as that moves no data.
     pub(super) fn follow_zones(&mut self, now: Time, actions: &mut Vec<Action>) {
-        if self.zones_compared_at == Some(self.map.version()) {
+        // A new cluster's first decision is a registration, which also sets its format level.
+        if self.map.known_servers().is_empty() || self.zones_compared_at == Some(self.map.version())
+        {
             return;
         }
         let mut draft = Draft::new(&self.map);
