@@ -4,7 +4,7 @@ use resp::Arg;
 
 use crate::base::failure::Outcome;
 use crate::call::{Call, CallContext};
-use crate::run_state::request::{EXEC, Multi, MultiStep, Request, Scope};
+use crate::run_state::request::{EXEC, Multi, MultiStep, Request};
 use crate::shared::Shared;
 
 pub use crate::script::skip_turns;
@@ -37,11 +37,11 @@ pub fn request_of<'a>(
         calls.push(call);
     }
     Ok(match <[Call<'_>; 1]>::try_from(calls) {
-        Ok([call]) => Request::new(call, None, Scope::Any(None)),
+        Ok([call]) => Request::new(call, None, None),
         Err(calls) => {
             let steps = calls.into_iter().map(MultiStep::Call).collect();
             let multi = Box::new(Multi { watched: Vec::new(), steps });
-            Request::new(Call::of(&EXEC, [], cx), Some(multi), Scope::Any(None))
+            Request::new(Call::of(&EXEC, [], cx), Some(multi), None)
         }
     })
 }

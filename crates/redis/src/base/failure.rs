@@ -19,9 +19,6 @@ pub const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
 /// The error for a number that names no database.
 pub(crate) const NO_SUCH_DATABASE: Failure = Failure(Cow::Borrowed("ERR DB index is out of range"));
 
-/// Clients repeat a command after some other errors by themselves, but not after a plain `ERR`.
-pub(crate) const NOT_ONE_SLOT: Failure = Failure(Cow::Borrowed(CROSS_SLOT));
-
 /// The error for a write to a database that is at its limit (R93).
 pub(crate) const OVER_LIMIT: Failure =
     Failure(Cow::Borrowed("OOM command not allowed when used memory > 'maxmemory'."));

@@ -69,7 +69,6 @@ impl Reach {
     }
 
     /// Returns the name and the arguments of a request to the other servers that has this reach.
-    /// A server that is too old to know it answers nothing.
     pub(crate) fn request<'a>(
         &self,
         name: &'a [u8],

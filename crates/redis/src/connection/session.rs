@@ -18,7 +18,7 @@ use crate::connection::stats::Meter;
 use crate::functions::CheckedCatalog;
 use crate::host::{Connection, Servers, Status};
 use crate::pubsub::subscriptions::{Kind, Subscriptions};
-use crate::run_state::request::{Multi, Request, Scope};
+use crate::run_state::request::{Multi, Request};
 use crate::sentinel::address::HostPort;
 use crate::shared::Shared;
 use crate::tracking::session::Tracking;
@@ -246,7 +246,7 @@ impl Session {
         transaction: Option<Box<Multi<'a>>>,
     ) -> Request<'a> {
         let login = self.login.has_users().then(|| Box::new(self.login.clone()));
-        Request::new(call, transaction, Scope::Any(login))
+        Request::new(call, transaction, login)
     }
 }
 

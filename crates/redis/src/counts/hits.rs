@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! >2  : misses × 2^32 + hits                           the reply
-//! >3  : misses × 2^32 + hits   : commands of scripts   the reply     from format level 8 on
+//! >3  : misses × 2^32 + hits   : commands of scripts   the reply
 //! ```
 //!
 //! The client's server takes that off the final reply, and counts it. Each thread has its own

@@ -78,7 +78,7 @@ impl Commands for ScriptCalls<'_, '_> {
 
     fn is_allowed(&mut self, args: Vec<Arg<'_>>) -> Outcome<bool> {
         let cx = CallContext { database: self.database, is_in_script: true, ..*self.cx };
-        self.keyspace.guard.is_allowed(&Call::parse(args, cx)?)
+        Ok(self.keyspace.guard.is_allowed(&Call::parse(args, cx)?))
     }
 
     fn reserve(&mut self, len: usize) -> Outcome<()> {

@@ -1,4 +1,4 @@
-//! What a server asks all others through the [`Exchange`], besides pub/sub. All need format level 5.
+//! What a server asks all others through the [`Exchange`], besides pub/sub.
 //!
 //! | request | answer: an array of |
 //! |---|---|
@@ -8,9 +8,9 @@
 //! | `subscriptions` | the kind, the name and the number of subscribers, for each name |
 //! | `client-list <filter> …` | one text with the lines of its clients |
 //! | `client-kill <filter> …`, `client-unblock <id> [reason]`, `script-kill` | how many it has ended |
-//! | `addresses` | from format level 8 on: one text with where clients reach the server |
-//! | `password-counts <digest> …` | from format level 8 on: how many connections each password has |
-//! | `within <reach> <request>` | from format level 8 on: the answer about the clients within that [`Reach`](crate::connection::reach::Reach) |
+//! | `addresses` | one text with where clients reach the server |
+//! | `password-counts <digest> …` | how many connections each password has |
+//! | `within <reach> <request>` | the answer about the clients within that [`Reach`](crate::connection::reach::Reach) |
 
 use resp::{Arg, Reply};
 

@@ -5,7 +5,7 @@
 //! application share their channels, and its connections subscribe in its database 0 (R122).
 //!
 //! Servers send a space as one word: the kind's prefix, and `@` with the bits of the databases unless
-//! these are all. So the word is that of older servers until a database has its own channels.
+//! these are all.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! A request as the arguments that one server sends to another. Version 0.1.1 has the same form.
+//! A request as the arguments that one server sends to another.
 //!
 //! A command for one key travels as itself. All others, and a read that must keep its place among
 //! writes, travel as one command:
@@ -11,18 +11,19 @@
 //! version is empty if the key is not watched. A script travels with its source. The keys before the commands
 //! are [names], and the name of a command for another database than 0 is followed by `@` and its number.
 //!
-//! From format level 6 on, two more marks may follow that number: `,l` and the number of a client
-//! that tracks keys with `NOLOOP`, and `,t` for `CLIENT NO-TOUCH`. `FCALL` has the source of its
-//! library as a further, last argument.
+//! More marks may follow that number:
 //!
-//! From level 7 on, the mark `,p` has the bits of the pinned databases by which the sender has named
-//! and routed the request (R106). If a script may use undeclared keys (R107), its form ends in `+`,
-//! or in `=` and the rights of its user. With the mark `,h`, a script or a library has its SHA-1 in
-//! the place of its source.
+//! | mark | what it has |
+//! |---|---|
+//! | `,l` | the number of a client that tracks keys with `NOLOOP` |
+//! | `,t` | nothing. It stands for `CLIENT NO-TOUCH` |
+//! | `,p` | the bits of the pinned databases by which the sender has named and routed the request (R106) |
+//! | `,n` | the stored databases of an application's connection, with dots between them. Its scripts and commands translate their numbers by that (R121) |
+//! | `,r` | the revision of the settings that gave them, so that a request which arrives late is refused (R126) |
+//! | `,h` | nothing. A script or a library has its SHA-1 in the place of its source |
 //!
-//! From level 8 on, the mark `,n` has the stored databases of an application's connection, with dots
-//! between them. Its scripts and commands translate their numbers by that (R121). The mark `,r` has
-//! the revision of the settings that gave them, so that a request which arrives late is refused (R126).
+//! `FCALL` has the source of its library as a further, last argument. If a script may use undeclared
+//! keys (R107), its form ends in `+`, or in `=` and the rights of its user.
 
 use std::borrow::Cow;
 use std::sync::atomic::Ordering::Relaxed;
@@ -39,7 +40,7 @@ use crate::call::{Call, CallContext};
 use crate::commands::members::field_expiry::REMOVE_EXPIRED;
 use crate::requests::run::CLEAR;
 use crate::requests::watch::{DELETE_EXPIRED, VERSION};
-use crate::run_state::request::{EXEC, KEY_COUNT_MAX, Multi, MultiStep, Request, Scope};
+use crate::run_state::request::{EXEC, KEY_COUNT_MAX, Multi, MultiStep, Request};
 use crate::script::owner::Owner;
 use crate::shared::Shared;
 use crate::system_keys::{EXCHANGE, PEEK};
@@ -220,15 +221,14 @@ fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext, shared: &Shared) -> Ou
     Ok(call)
 }
 
-/// Returns the keys that a forwarded request may use, by the end of its form.
-fn read_scope(text: &[u8]) -> Outcome<Scope> {
+/// Returns the user whose rights limit a forwarded request's scripts, by the end of its form.
+fn read_login(text: &[u8]) -> Outcome<Option<Box<Login>>> {
     match text {
-        [] => Ok(Scope::Declared),
-        [b'+'] => Ok(Scope::Any(None)),
+        [] | [b'+'] => Ok(None),
         [b'=', rights @ ..] => {
             let rights = str::from_utf8(rights).or(Err(Failure::SYNTAX))?;
             let login = Login::with_forwarded_rights(rights).or(Err(UNKNOWN))?;
-            Ok(Scope::Any(Some(Box::new(login))))
+            Ok(Some(Box::new(login)))
         }
         _ => Err(Failure::SYNTAX),
     }
@@ -238,9 +238,10 @@ impl<'a> Request<'a> {
     /// Returns the form of its reply, and behind that the keys that its scripts may use.
     fn forwarded_form(&self) -> Arg<'static> {
         let form: &[u8] = if self.transaction.is_some() { b"*" } else { b"1" };
-        let may_use_any = self.calls().any(|call| call.command.is(Flag::AnyKeys));
-        let (Scope::Any(login), true) = (&self.scope, may_use_any) else { return form.into() };
-        match login.as_deref().and_then(Login::rights_to_forward) {
+        if !self.calls().any(|call| call.command.is(Flag::AnyKeys)) {
+            return form.into();
+        }
+        match self.login.as_deref().and_then(Login::rights_to_forward) {
             Some(rights) => [form, b"=", rights.as_bytes()].concat().into(),
             None => [form, b"+"].concat().into(),
         }
@@ -314,7 +315,7 @@ impl<'a> Request<'a> {
         };
         let form = next()?;
         let is_array = form.starts_with(b"*");
-        let scope = read_scope(form.get(1..).unwrap_or_default())?;
+        let login = read_login(form.get(1..).unwrap_or_default())?;
         let mut transaction = Multi::default();
         for _ in 0..count(next()?)?.min(KEY_COUNT_MAX) {
             let (key, version) = (next()?, next()?);
@@ -343,10 +344,10 @@ impl<'a> Request<'a> {
             });
             let cx = CallContext { numbering: numbering.unwrap_or_default(), ..cx };
             let (call, transaction) = (Call::of(&EXEC, [], cx), Some(Box::new(transaction)));
-            return Ok((Self::new(call, transaction, scope), true));
+            return Ok((Self::new(call, transaction, login), true));
         }
         match transaction.steps.pop() {
-            Some(MultiStep::Call(call)) => Ok((Self::new(call, None, scope), true)),
+            Some(MultiStep::Call(call)) => Ok((Self::new(call, None, login), true)),
             _ => Err(Failure::SYNTAX),
         }
     }

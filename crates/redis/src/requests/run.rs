@@ -11,7 +11,7 @@ use records::{Extent, Records};
 use resp::Writer;
 
 use crate::base::change::Change;
-use crate::base::failure::{Failure, NOT_ONE_SLOT, OVER_LIMIT, Outcome};
+use crate::base::failure::{Failure, OVER_LIMIT, Outcome};
 use crate::base::flag::{Flag, Origin};
 use crate::base::run_time::{RunTime, write_time};
 use crate::blocking::holds;
@@ -21,7 +21,6 @@ use crate::pubsub::envelope::Notices;
 use crate::queries::Asker;
 use crate::requests::abort_on_error::check_replies;
 use crate::run_state::dispatch::execute;
-use crate::run_state::guard::Scope;
 use crate::run_state::keyspace::{Keyspace, MemoryUse};
 use crate::run_state::read_cache::ReadCache;
 use crate::run_state::request::{MultiStep, Request};
@@ -148,13 +147,7 @@ impl Request<'_> {
         notices: &mut Notices,
     ) -> Outcome<()> {
         let mut keyspace = self.keyspace_on(records.reborrow());
-        match &self.scope {
-            Scope::Any(login) => keyspace.guard.login = login.as_deref(),
-            Scope::Declared if self.calls().any(|call| call.command.is(Flag::AnyKeys)) => {
-                keyspace.guard.declared = Some(self.distinct_keys());
-            }
-            Scope::Declared => {}
-        }
+        keyspace.guard.login = self.login.as_deref();
         keyspace.asker = Some(Asker { login: keyspace.guard.login, answers: &self.answers });
         let reply_start = out.len();
         self.execute_calls(&mut keyspace, out);
@@ -204,10 +197,6 @@ impl Request<'_> {
         let reply_len = reply.len() + keyspace.messages_len();
         let Keyspace { source, guard, changes, now_ms, .. } = keyspace;
         let records = &mut source.records;
-        if guard.has_strayed {
-            let has_left = records.stored.exit(Exit::UndeclaredKey);
-            return if has_left { Ok(true) } else { Err(NOT_ONE_SLOT) };
-        }
         if self.wants_more_time() && records.stored.exit(Exit::Time) {
             return Ok(true);
         }

@@ -8,8 +8,7 @@
 //!
 //! An expiry changes no record, and a sweep does so later. Neither moment may be taken for the
 //! other. So `WATCH` first removes what has expired and is still stored, which the primary shows by
-//! a `!` at the end. Then no sweep writes the key unless something else has expired. The `@` and
-//! the `!` need format level 6.
+//! a `!` at the end. Then no sweep writes the key unless something else has expired.
 
 use collections::collection::{Database, Kind};
 use resp::{Arg, Reply, Writer, read_reply};

@@ -1,75 +1,19 @@
 //! `WATCH` at chosen times, with and without a sweep before `EXEC`.
 
-use std::collections::BTreeMap;
-
-use bitcask::Lsn;
-use collections::{PresentValue, Written};
 use hashring::SlotId;
-use names::{Deadlines, FieldExpiry};
-use records::{Current, Entry, Look, NewState, Records, Refusal};
+use records::{Entry, Records as _};
 use resp::{Reply, read_reply};
 
 use super::watch::{DELETE_EXPIRED, FIELD_COUNT_MAX, versions_of};
-use crate::call::{Call, CallContext};
+use crate::call::Call;
 use crate::run_state::request::Request;
-use crate::run_state::run_records::{RunSettings, Version};
-
-/// Records in memory, each with its version, and the time by which they expire.
-#[derive(Default)]
-struct Store {
-    records: BTreeMap<Vec<u8>, (u64, Written)>,
-    lsn: u64,
-    now_ms: u64,
-}
-
-impl Records for Store {
-    fn slot_of(&self, _: &[u8]) -> SlotId {
-        SlotId::FIRST
-    }
-
-    fn read(&mut self, _: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
-        let live = self.stored(key).filter(|it| it.expires_at_ms.is_none_or(|ms| ms > self.now_ms));
-        look(live.map(|PresentValue { value, expires_at_ms }| Current {
-            value,
-            expires_at_ms,
-            version: Lsn(0),
-        }));
-        Ok(())
-    }
-
-    fn newest(&mut self, slot: SlotId, key: &[u8], _: u64) -> Result<Option<Entry>, Refusal> {
-        let mut is_live = false;
-        self.read(slot, key, &mut |current| is_live = current.is_some())?;
-        Ok(self.records.get(key).map(|(lsn, _)| Entry { lsn: Lsn(*lsn), is_live }))
-    }
-
-    fn write(&mut self, _: SlotId, key: &[u8], state: NewState) {
-        self.lsn += 1;
-        self.records.insert(key.to_vec(), (self.lsn, state.into_value()));
-    }
-
-    fn deadlines(&mut self, _: SlotId, key: &[u8]) -> Result<Deadlines, Refusal> {
-        let of =
-            |it: PresentValue<'_>| Deadlines::new(it.expires_at_ms, FieldExpiry::in_head(it.value));
-        Ok(self.stored(key).map(of).unwrap_or_default())
-    }
-}
+use crate::run_state::run_records::Version;
+use crate::run_state::testing::Store;
 
 impl Store {
-    fn stored(&self, key: &[u8]) -> Option<PresentValue<'_>> {
-        let (value, expires_at_ms) = self.records.get(key)?.1.as_ref()?;
-        Some(PresentValue { value, expires_at_ms: *expires_at_ms })
-    }
-
-    fn cx(&self) -> CallContext {
-        let limits = protocol::Limits { key_len_max: 99, value_len_max: 1 << 20 };
-        CallContext { now_ms: self.now_ms, ..CallContext::new(limits) }
-    }
-
+    /// Runs a request that must not fail.
     fn execute(&mut self, request: &Request<'_>) -> Vec<u8> {
-        let mut reply = Vec::new();
-        let settings = RunSettings::at_ms(self.now_ms);
-        request.run_on(self, &settings, &mut reply);
+        let reply = self.run(request);
         assert_ne!(reply[0], b'-', "{}", reply.escape_ascii());
         reply
     }

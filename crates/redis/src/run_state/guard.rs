@@ -2,35 +2,19 @@
 
 use access::Login;
 
-use crate::base::failure::{NOT_ONE_SLOT, Outcome};
+use crate::base::failure::Outcome;
 use crate::base::flag::Flag;
 use crate::call::Call;
 use crate::connection::permissions::{self, check_key, check_restrictions};
 use crate::run_state::drains::DrainCheck;
 use crate::script;
 
-const NO_KEYS: &str = "ERR in a cluster, a script can only use a key that it declares";
-
-/// The keys that a request may use.
-#[derive(Clone, Debug)]
-pub(crate) enum Scope {
-    /// Those that it names, for which its permissions have been checked. Below format level 7 only
-    /// the client's own server knows its user, so a forwarded script that uses others is sent back there.
-    Declared,
-    /// Any, as far as this user may; `None` if there are no users.
-    Any(Option<Box<Login>>),
-}
-
 /// The checks of one run.
 #[derive(Default)]
 pub(crate) struct Guard<'r> {
-    /// The request's keys, sorted, if it may use only these.
-    pub(crate) declared: Option<Vec<&'r [u8]>>,
-    /// The user, if the request may use any keys and there are users.
+    /// The request's user, if there are users.
     pub(crate) login: Option<&'r Login>,
     pub(crate) active: ActiveChecks<'r>,
-    /// Whether a script has met a check that only its client's own server can make.
-    pub(crate) has_strayed: bool,
     pub(crate) drains: DrainCheck,
 }
 
@@ -59,52 +43,28 @@ impl<'r> Guard<'r> {
 
     /// Checks that the running command may use the record of this name.
     #[inline]
-    pub(super) fn check_key(&mut self, name: &[u8]) -> Outcome<()> {
+    pub(super) fn check_key(&self, name: &[u8]) -> Outcome<()> {
         if self.active.is_timed {
             script::check_time()?;
         }
-        let Some(call) = self.active.call else { return Ok(()) };
-        let checked = match (&self.declared, self.login) {
-            // Pages are reached only through their key.
-            (Some(_), _) if names::is_page(name) => Ok(()),
-            (Some(keys), _) if keys.is_empty() => Err(NO_KEYS.into()),
-            (Some(keys), _) => keys.binary_search(&name).map(drop).or(Err(NOT_ONE_SLOT)),
-            (None, Some(login)) => {
-                names::key_in(name).map_or(Ok(()), |(_, key)| check_key(login, call, 0, key))
-            }
-            (None, None) => Ok(()),
-        };
-        self.note(checked)
+        let (Some(call), Some(login)) = (self.active.call, self.login) else { return Ok(()) };
+        names::key_in(name).map_or(Ok(()), |(_, key)| check_key(login, call, 0, key))
     }
 
     /// Checks that the running script may give a command.
     pub(crate) fn admit(&mut self, given: &Call<'_>) -> Outcome<()> {
-        let Some(script) = self.active.call else { return Ok(()) };
+        if self.active.call.is_none() {
+            return Ok(());
+        }
         self.drains.note_script_call(given);
-        // Only the client's own server knows whether its user may use another database.
-        let has_other_database = || given.named_databases().any(|it| it != script.cx.database);
-        let checked = match self.login {
-            Some(login) => check_restrictions(login, given),
-            None if self.declared.is_some() && has_other_database() => Err(NOT_ONE_SLOT),
-            None => Ok(()),
-        };
-        self.note(checked)
+        self.login.map_or(Ok(()), |login| check_restrictions(login, given))
     }
 
     /// Returns whether the running script's user may have it give a command.
-    pub(crate) fn is_allowed(&mut self, given: &Call<'_>) -> Outcome<bool> {
-        if self.declared.is_some() {
-            self.note(Err(NOT_ONE_SLOT))?;
-        }
+    pub(crate) fn is_allowed(&self, given: &Call<'_>) -> bool {
         // A forwarded script does not say whether its user is an administrator.
         let is_for_scripts =
             !given.command.is_any(&[Flag::NoScript, Flag::Admin, Flag::NeedsAdmin]);
-        Ok(is_for_scripts && self.login.is_none_or(|it| permissions::check(it, given).is_ok()))
-    }
-
-    #[inline]
-    fn note(&mut self, checked: Outcome<()>) -> Outcome<()> {
-        self.has_strayed |= checked.is_err() && self.declared.is_some();
-        checked
+        is_for_scripts && self.login.is_none_or(|it| permissions::check(it, given).is_ok())
     }
 }

@@ -29,4 +29,6 @@ pub(crate) mod request;
 pub(crate) mod run_records;
 pub(crate) mod strings;
 #[cfg(test)]
-pub(crate) mod tests;
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 
+use access::Login;
 use collections::PresentValue;
 use foldhash::quality::FixedState;
 use names::{PagedString, Pinned};
@@ -17,8 +18,6 @@ use crate::call::{Call, CallContext};
 use crate::command::{Command, Merge, Run, command};
 use crate::counts::hits;
 use crate::queries::CachedAnswers;
-
-pub(crate) use crate::run_state::guard::Scope;
 
 /// Most keys of a request in a cluster.
 pub(crate) const KEY_COUNT_MAX: usize = 1024;
@@ -43,7 +42,8 @@ pub struct Request<'a> {
     /// The command; for a transaction, its `EXEC`.
     pub(crate) call: Call<'a>,
     pub(crate) transaction: Option<Box<Multi<'a>>>,
-    pub(crate) scope: Scope,
+    /// The user whose permissions limit the keys and commands of its scripts, if there are users.
+    pub(crate) login: Option<Box<Login>>,
     /// The [names] of its keys, if any is not in a spread database 0. Otherwise they are the keys themselves.
     names: Box<[Vec<u8>]>,
     /// As [`Call::only_key_index`].
@@ -88,18 +88,22 @@ fn row_of(call: &Call<'_>) -> u64 {
 impl<'a> Request<'a> {
     /// Returns a command whose keys are all among its arguments.
     pub(crate) fn of(call: Call<'a>) -> Self {
-        Self::new(call, None, Scope::Declared)
+        Self::new(call, None, None)
     }
 
     #[inline]
-    pub(crate) fn new(call: Call<'a>, transaction: Option<Box<Multi<'a>>>, scope: Scope) -> Self {
+    pub(crate) fn new(
+        call: Call<'a>,
+        transaction: Option<Box<Multi<'a>>>,
+        login: Option<Box<Login>>,
+    ) -> Self {
         let only_key_index = call.only_key_index();
         let names = Box::default();
         let answers = CachedAnswers::default();
         let mut request = Self {
             call,
             transaction,
-            scope,
+            login,
             names,
             only_key_index,
             must_be_synced: false,
@@ -135,7 +139,7 @@ impl<'a> Request<'a> {
     pub fn parse(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Self> {
         let call = Call::parse(args, cx).map_err(Failure::from)?;
         let call = Some(call).filter(|call| call.command.needs_keys()).ok_or(Failure::SYNTAX)?;
-        call.check_lengths().map(|()| Self::new(call, None, Scope::Any(None)))
+        call.check_lengths().map(|()| Self::new(call, None, None))
     }
 
     /// Returns the command; for a transaction, its `EXEC`.
@@ -391,11 +395,11 @@ impl<'a> Request<'a> {
         let transaction = self.transaction.as_deref().map(|Multi { watched, steps }| {
             Box::new(Multi { watched: watched.clone(), steps: steps.iter().map(own).collect() })
         });
-        let (scope, names) = (self.scope.clone(), self.names.clone());
+        let (login, names) = (self.login.clone(), self.names.clone());
         Request {
             call: self.call.to_owned(),
             transaction,
-            scope,
+            login,
             must_be_synced: self.must_be_synced,
             names,
             only_key_index: self.only_key_index,

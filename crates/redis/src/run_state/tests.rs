@@ -7,7 +7,8 @@ use std::sync::{LazyLock, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use collections::{PresentValue, Written};
+use collections::PresentValue;
+use collections::string::PLAIN_LEN_MAX;
 use resp::Writer;
 
 use crate::base::change::Change;
@@ -17,12 +18,10 @@ use crate::base::flag::Origin;
 use crate::base::memory_limits::REPLY_LEN_MAX;
 use crate::call::{Call, CallContext};
 use crate::command::{Command, Run, command};
-use crate::compat::records::keyspace_on;
-use crate::connection::queue::Queue;
 use crate::run_state::dispatch::execute;
-use crate::run_state::request::{Multi, MultiStep, Request, Scope};
+use crate::run_state::request::Request;
+use crate::run_state::testing::Store;
 use crate::table::Table;
-use crate::{Records, Version};
 
 const VALUE_LEN: usize = 1 << 20;
 
@@ -70,7 +69,6 @@ fn call_of<'a>(words: impl IntoIterator<Item = &'a str>) -> Call<'static> {
     let cx = CallContext {
         now_ms: 1,
         table: &TABLE,
-        has_paged_strings: false,
         ..CallContext::new(protocol::Limits { key_len_max, value_len_max })
     };
     let args: Vec<resp::Arg<'_>> =
@@ -85,26 +83,6 @@ fn script_of(commands: &[&str]) -> Call<'static> {
     call_of(["eval", &calls.collect::<String>(), "0"])
 }
 
-/// The key `k` with a value, and how many bytes were read.
-struct Stored<'a>(&'a [u8], &'a Cell<usize>);
-
-impl Records for Stored<'_> {
-    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
-        let current = PresentValue { value: self.0, expires_at_ms: None };
-        self.1.set(self.1.get() + if key == b"k" { self.0.len() } else { 0 });
-        look((key == b"k").then_some(current));
-        Ok(())
-    }
-
-    fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
-        Ok(Version { number: 1, is_live: key == b"k" })
-    }
-
-    fn write(&mut self, key: &[u8], _: Written) {
-        panic!("{} was changed", key.escape_ascii());
-    }
-}
-
 #[test]
 fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
     let mut round: Vec<_> = EDITS.iter().flat_map(|edit| [*edit, "probe k"]).collect();
@@ -116,76 +94,53 @@ fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
         ("script", vec![script_of(&all)]),
         ("transaction of scripts", vec![script_of(without_renames); ROUND_COUNT]),
     ];
-    let value = vec![b'v'; VALUE_LEN];
+    // The value grows to the longest that stays one record.
+    let new_len = usize::from(PLAIN_LEN_MAX);
+    let value = vec![b'v'; new_len - ROUND_COUNT * "tail".len()];
     for (form, calls) in forms {
         SEEN.set((std::ptr::null(), 0));
-        let read_len = Cell::new(0);
-        let mut stored = Stored(&value, &read_len);
-        let mut overlay = keyspace_on(&mut stored, usize::MAX);
-        calls.iter().for_each(|call| execute(call, &mut overlay, &mut Vec::new()));
-        let new = overlay.changes.remove(&b"k"[..]).flatten().unwrap().0;
-        assert_eq!(new.len(), VALUE_LEN + ROUND_COUNT * "tail".len(), "{form}");
+        let (new, _) = Store::with_value(&value).on_keyspace(usize::MAX, |overlay| {
+            calls.iter().for_each(|call| execute(call, overlay, &mut Vec::new()));
+            overlay.changes.remove(&b"k"[..]).flatten().unwrap()
+        });
+        assert_eq!(new.len(), new_len, "{form}");
         assert!(new.starts_with(b"vvvvvvvpatchv") && new.ends_with(b"tailtail"), "{form}");
         // It is copied at the first edit, and may move when it grows.
-        assert!(SEEN.get().1 < 3 * VALUE_LEN, "{form}: {:?}", SEEN.get());
-    }
-}
-
-/// No keys, and whether a request can run again elsewhere.
-struct Empty {
-    may_leave: bool,
-}
-
-impl Records for Empty {
-    fn read(&mut self, _: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
-        look(None);
-        Ok(())
-    }
-
-    fn version(&mut self, _: &[u8], _: u64) -> Outcome<Version> {
-        Ok(Version::default())
-    }
-
-    fn write(&mut self, key: &[u8], _: Written) {
-        panic!("{} was changed", key.escape_ascii());
-    }
-
-    fn leave(&mut self) -> bool {
-        self.may_leave
+        assert!(SEEN.get().1 < 3 * value.len(), "{form}: {:?}", SEEN.get());
     }
 }
 
 #[test]
 fn a_script_with_large_changes_leaves_its_servers_lock_at_once_r69() {
+    let value = "v".repeat(VALUE_LEN + 1);
     for (may_leave, count, done_count) in [(true, 16, 16), (true, 17, 16), (false, 17, 17)] {
-        let mut empty = Empty { may_leave };
-        let mut overlay = keyspace_on(&mut empty, usize::MAX);
-        overlay.set_savepoint();
-        for key in 0..count {
-            let command = format!("setrange {key} {VALUE_LEN} v");
-            execute(&call_of(command.split(' ')), &mut overlay, &mut Vec::new());
-        }
-        assert_eq!(overlay.changes.len(), done_count);
-        assert_eq!(overlay.refusal.is_some(), done_count < count);
+        Store { may_leave, ..Store::default() }.on_keyspace(usize::MAX, |overlay| {
+            overlay.set_savepoint();
+            for key in 0..count {
+                execute(&call_of(["set", &key.to_string(), &value]), overlay, &mut Vec::new());
+            }
+            assert_eq!(overlay.changes.len(), done_count);
+            assert_eq!(overlay.refusal.is_some(), done_count < count);
+        });
     }
 }
 
 #[test]
 fn a_large_value_that_is_looked_at_many_times_is_read_twice() {
-    let (value, read_len) = (vec![b'v'; VALUE_LEN], Cell::new(0));
-    let mut stored = Stored(&value, &read_len);
-    let mut overlay = keyspace_on(&mut stored, usize::MAX);
+    let mut store = Store::with_value(&vec![b'v'; VALUE_LEN]);
     let looks = ["strlen k", "getrange k 0 1", "ttl k", "persist k", "exists k", "setnx k v"];
     let mut replies = Vec::new();
-    for _ in 0..ROUND_COUNT {
-        looks
-            .iter()
-            .for_each(|words| execute(&call_of(words.split(' ')), &mut overlay, &mut replies));
-        execute(&script_of(&looks), &mut overlay, &mut replies);
-    }
+    store.on_keyspace(usize::MAX, |overlay| {
+        for _ in 0..ROUND_COUNT {
+            looks
+                .iter()
+                .for_each(|words| execute(&call_of(words.split(' ')), overlay, &mut replies));
+            execute(&script_of(&looks), overlay, &mut replies);
+        }
+    });
     let expected = format!(":{VALUE_LEN}\r\n$2\r\nvv\r\n:-1\r\n:0\r\n:1\r\n:0\r\n$-1\r\n");
     assert_eq!(String::from_utf8(replies).unwrap(), expected.repeat(ROUND_COUNT));
-    assert_eq!(read_len.get(), 2 * VALUE_LEN);
+    assert_eq!(store.costs.read_len, 2 * VALUE_LEN);
 }
 
 #[test]
@@ -217,20 +172,21 @@ fn what_follows_a_savepoint_is_undone_without_a_trace_or_kept_whole() {
         });
         let is_undone = random.bool();
         let run = |has_savepoint: bool| -> (BTreeMap<_, _>, _) {
-            let (read_len, mut replies) = (Cell::new(0), Vec::new());
+            let mut replies = Vec::new();
             // Some of the commands do not fit.
-            let mut stored = Stored(b"stored", &read_len);
-            let mut overlay = keyspace_on(&mut stored, 400);
-            before.iter().for_each(|call| execute(call, &mut overlay, &mut replies));
-            if has_savepoint {
-                overlay.set_savepoint();
-            }
-            if has_savepoint || !is_undone {
-                inside.iter().for_each(|call| execute(call, &mut overlay, &mut Vec::new()));
-            }
-            overlay.end_savepoint(is_undone);
-            after.iter().for_each(|call| execute(call, &mut overlay, &mut replies));
-            (overlay.changes, replies)
+            let changes = Store::with_value(b"stored").on_keyspace(400, |overlay| {
+                before.iter().for_each(|call| execute(call, overlay, &mut replies));
+                if has_savepoint {
+                    overlay.set_savepoint();
+                }
+                if has_savepoint || !is_undone {
+                    inside.iter().for_each(|call| execute(call, overlay, &mut Vec::new()));
+                }
+                overlay.end_savepoint(is_undone);
+                after.iter().for_each(|call| execute(call, overlay, &mut replies));
+                std::mem::take(&mut overlay.changes)
+            });
+            (changes, replies)
         };
         assert_eq!(run(true), run(false), "seed {seed}");
     }
@@ -247,22 +203,23 @@ fn a_script_whose_reply_would_pass_the_limit_is_undone() {
         ("error('abcd', 0)", false),
     ] {
         // The replies before it in a transaction. Pages of zeros take no memory.
-        let (read_len, mut out) = (Cell::new(0), vec![0; REPLY_LEN_MAX + 100]);
+        let mut out = vec![0; REPLY_LEN_MAX + 100];
         out.truncate(REPLY_LEN_MAX - 3);
-        let mut stored = Stored(b"", &read_len);
-        let mut overlay = keyspace_on(&mut stored, usize::MAX);
         let source = format!("redis.call('del', 'k') {end}");
-        execute(&call_of(["eval", &source, "0"]), &mut overlay, &mut out);
+        let is_undone = Store::with_value(b"").on_keyspace(usize::MAX, |overlay| {
+            execute(&call_of(["eval", &source, "0"]), overlay, &mut out);
+            overlay.changes.is_empty()
+        });
         let is_refused = out[REPLY_LEN_MAX - 3..].starts_with(b"-ERR a reply has at most");
-        assert_eq!((is_refused, overlay.changes.is_empty()), (!fits, !fits), "{end}");
+        assert_eq!((is_refused, is_undone), (!fits, !fits), "{end}");
     }
 }
 
 fn reply_of(source: &str) -> String {
-    let (read_len, mut reply) = (Cell::new(0), Vec::new());
-    let mut stored = Stored(b"", &read_len);
-    let mut overlay = keyspace_on(&mut stored, usize::MAX);
-    execute(&call_of(["eval", source, "0"]), &mut overlay, &mut reply);
+    let mut reply = Vec::new();
+    Store::default().on_keyspace(usize::MAX, |overlay| {
+        execute(&call_of(["eval", source, "0"]), overlay, &mut reply);
+    });
     String::from_utf8(reply).unwrap()
 }
 
@@ -336,12 +293,12 @@ fn a_command_that_reaches_the_limit_of_changes_halfway_changes_nothing() {
     let value = "v".repeat(2 * VALUE_LEN);
     let keys: Vec<_> = (0..(512 << 20) / value.len()).map(|key| key.to_string()).collect();
     let call = call_of(["mset"].into_iter().chain(keys.iter().flat_map(|key| [&**key, &value])));
-    let mut reply = Vec::new();
-    Request::of(call).run(&mut Stored(b"", &Cell::new(0)), &mut reply);
+    let mut store = Store::default();
     assert_eq!(
-        reply,
+        store.run(&Request::of(call)),
         b"-ERR too many bytes change together: at most 512 MiB; split the request\r\n"
     );
+    assert!(store.records.is_empty());
 }
 
 #[test]
@@ -371,41 +328,4 @@ fn a_scripts_seed_decides_only_its_own_calls_of_math_random() {
     assert_eq!(first.0, second.0);
     assert_ne!(first.1, second.1, "the position that SRANDMEMBER draws");
     assert_ne!(first.2, second.2, "the next script");
-}
-
-#[test]
-fn a_missing_format_level_refuses_a_transaction_or_a_script_whole_r48() {
-    for command in ["rpush k2 x", "move k 1", "publish k x", "select 1"] {
-        let mut script = script_of(&["set k 1", command]);
-        script.cx.has_collections = false;
-        let cx = script.cx;
-        let step = |words: &str| MultiStep::Call(Call { cx, ..call_of(words.split(' ')) });
-        let steps = vec![step("set k 1"), step(command)];
-        let transaction = Some(Box::new(Multi { steps, watched: Vec::new() }));
-        let mut requests = vec![Request::new(script, None, Scope::Any(None))];
-        if command == "select 1" {
-            let select = Call { cx, ..call_of(command.split(' ')) };
-            assert!(
-                Queue::default()
-                    .push(&select, &Default::default())
-                    .is_err_and(|error| error.contains("0.1.6"))
-            );
-        } else {
-            requests.push(Request::new(call_of(["exec"]), transaction, Scope::Any(None)));
-        }
-        for request in requests {
-            let mut reply = Vec::new();
-            request.run(&mut Stored(b"", &Cell::new(0)), &mut reply);
-            assert!(reply.starts_with(b"-") && reply.ends_with(b"on all servers\r\n"), "{command}");
-        }
-    }
-}
-
-#[test]
-fn a_forwarded_script_that_needs_a_transaction_and_cannot_have_one_changes_nothing_r48() {
-    let source = "redis.call('set', 'k', 1) redis.pcall('get', 'other')";
-    let mut reply = Vec::new();
-    Request::of(call_of(["eval", source, "1", "k"]))
-        .run(&mut Stored(b"", &Cell::new(0)), &mut reply);
-    assert!(reply.starts_with(b"-CROSSSLOT"));
 }

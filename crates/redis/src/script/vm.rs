@@ -402,7 +402,8 @@ mod tests {
             vm = vm.recovered().unwrap().tidied().unwrap();
             assert_eq!(vm.compiled(b"return 7", None, Origin::Script).unwrap().0, kept);
             assert_eq!(kept.call::<i64>(()).unwrap(), 7);
-            assert!(vm.redis.raw_get::<Value>("register_function").unwrap().is_nil());
+            let check = b"return redis.register_function == nil";
+            assert!(vm.compiled(check, None, Origin::Script).unwrap().0.call::<bool>(()).unwrap());
         }
     }
 

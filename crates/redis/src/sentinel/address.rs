@@ -41,12 +41,6 @@ impl From<SocketAddr> for HostPort {
     }
 }
 
-impl From<SocketAddr> for SentinelAddresses {
-    fn from(ip_address: SocketAddr) -> Self {
-        Self { ip_address, server: ip_address.into(), sentinel: ip_address.into() }
-    }
-}
-
 impl fmt::Display for HostPort {
     /// Redis puts no brackets around an address of IPv6.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -40,7 +40,7 @@ impl Homes {
         format!("{} {} {} {}", led.0, crowded.0, of_plain.0, in_common_names.0)
     }
 
-    /// Reads those words. A server without applications may send none.
+    /// Reads those words. A missing word is an empty set.
     pub(crate) fn parse<'t>(mut words: impl Iterator<Item = &'t str>) -> Self {
         let mut next = || Databases(words.next().and_then(|word| word.parse().ok()).unwrap_or(0));
         Self {

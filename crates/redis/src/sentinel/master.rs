@@ -27,8 +27,7 @@ pub(crate) struct Candidate {
 
 impl Candidate {
     /// Returns `<run id> <IP address> <ready since, or -> <server> <sentinel> <room, or full>`, and
-    /// then its [`Homes`] and [`Choice`]s. Older servers write and read only the first three words,
-    /// six or ten.
+    /// then its [`Homes`] and [`Choice`]s.
     pub(crate) fn to_text(&self) -> String {
         let SentinelAddresses { ip_address, server, sentinel } = &self.addresses;
         let since = self.ready_since_ms.map_or("-".to_owned(), |ms| ms.to_string());
@@ -47,11 +46,9 @@ impl Candidate {
         let run_id = words.next()?.parse().ok()?;
         let ip_address = words.next()?.parse().ok()?;
         let ready_since_ms = words.next()?.parse().ok();
-        let mut next_address = || words.next().and_then(HostPort::parse);
-        let addresses = match (next_address(), next_address()) {
-            (Some(server), Some(sentinel)) => SentinelAddresses { ip_address, server, sentinel },
-            _ => ip_address.into(),
-        };
+        let server = HostPort::parse(words.next()?)?;
+        let sentinel = HostPort::parse(words.next()?)?;
+        let addresses = SentinelAddresses { ip_address, server, sentinel };
         let has_room = words.next() != Some("full");
         let homes = Homes::parse(&mut words);
         let choices = words.filter_map(Choice::parse).collect();
@@ -147,9 +144,11 @@ mod tests {
                     _ => {}
                 }
                 let ready_since_ms = server.since_ms(now);
+                let ip_address = address(id);
+                let [server, sentinel] = [ip_address; 2].map(HostPort::from);
                 let own = Candidate {
                     run_id: id.into(),
-                    addresses: address(id).into(),
+                    addresses: SentinelAddresses { ip_address, server, sentinel },
                     ready_since_ms,
                     has_room: id > 0,
                     homes: Homes::default(),
@@ -169,8 +168,6 @@ mod tests {
 
     #[test]
     fn a_new_client_gets_the_oldest_server_with_room_r72() {
-        let old = Candidate::parse("1 [::1]:1 20").unwrap();
-        assert_eq!((&old.addresses, old.has_room), (&address(1).into(), true));
         for (rooms, chosen) in [(["room"; 2], 1), (["full", "room"], 2), (["full"; 2], 1)] {
             let texts = [0, 1].map(|it| format!("{} [::1]:1 {it} a:1 b:2 {}", it + 1, rooms[it]));
             let all = texts.map(|text| Candidate::parse(&text).unwrap());

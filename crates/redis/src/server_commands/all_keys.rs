@@ -38,8 +38,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("scan", -2, &[ReadOnly], (0, 0, 0), Session(scan), Group::Generic.since("2.8.0"), "Returns the keys in parts").with_all(&[Flag::AllKeys, Flag::NeedsRead]).query(|view, call, keyspace, out| view.scan(call, keyspace, out)),
 ];
 
-/// A flush deletes up to this many keys of database 0 one by one. That leaves the folders in a format
-/// that earlier versions read.
+/// A flush deletes up to this many keys of database 0 one by one, and clears the slots for more.
 const DELETED_COUNT_MAX: usize = 50_000;
 
 /// The same for other databases, whose keys cost more. A clearing of each slot takes about as long.

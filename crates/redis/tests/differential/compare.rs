@@ -7,11 +7,9 @@ use super::remote::Value;
 
 /// Errors that only Ringcask has, each with an argument of the commands that may get it. Redis is not
 /// given such a command.
-const REFUSALS: [(&str, &str); 4] = [
-    // Below format level 6.
-    ("", "ERR a key has at least one byte"),
-    // These overflow in Redis.
-    ("9223372036854775807", "ERR timeout is out of range"),
+const REFUSALS: [(&str, &str); 3] = [
+    // Redis's `LSET` cuts its index to 32 bits, and so replaces the last element.
+    ("9223372036854775807", "ERR index out of range"),
     // A field's latest deadline is that of Redis, and Valkey has none.
     ("9223372036854775807", "ERR invalid expire time in 'h"),
     ("RANK", "ERR value is out of range, value must between -9223372036854775807"),

@@ -42,7 +42,6 @@ fn every_command_sees_an_expired_field_as_deleted_r73() {
         let mut local = stopped(64);
         let mut model = stopped(1024);
         let mut deadlines = BTreeMap::new();
-        local.cx.slot_len_max = 1500;
         for step in 0..1000 {
             let field = format!("f{}", random.u8(..field_count));
             let line = match random.u8(..20) {
@@ -204,55 +203,8 @@ fn a_piece_gives_each_field_the_deadline_of_its_last_row() {
 }
 
 #[test]
-fn below_format_level_5_a_script_with_a_newer_command_is_refused_whole() {
-    let mut local = stopped(1024);
-    assert!(local.eval("return redis.REDIS_VERSION").contains("7.4."));
-    local.cx.has_redis_74_commands = false;
-    assert!(local.eval("return redis.REDIS_VERSION").contains("7.0.15"));
-    for line in [
-        "HEXPIRE h 9 FIELDS 1 a",
-        "HTTL h FIELDS 1 a",
-        "HPERSIST h FIELDS 1 a",
-        "HSCAN h 0 NOVALUES",
-        "PFADD p a",
-        "PFCOUNT p",
-        "PFMERGE p",
-        "ZRANK z a WITHSCORE",
-        "XREAD STREAMS x +",
-    ] {
-        let words = line.replace(' ', "','");
-        let reply = local.eval(&format!("redis.call('HSET','h','a',1) redis.pcall('{words}')"));
-        assert!(reply.starts_with("-ERR this command needs Ringcask 0.1.11"), "{line}: {reply}");
-        assert!(local.records.is_empty());
-    }
-}
-
-#[test]
-fn below_format_level_6_a_script_with_a_newer_command_is_refused_whole() {
-    let mut local = stopped(1024);
-    local.cx.has_newer_commands = false;
-    for line in ["GEOADD g 1 2 a", "GEOPOS g a", "HGETDEL h FIELDS 1 a", "MSETEX 1 k v"] {
-        let words = line.replace(' ', "','");
-        let reply = local.eval(&format!("redis.call('HSET','h','a',1) redis.pcall('{words}')"));
-        assert!(reply.starts_with("-ERR this command needs Ringcask 0.1.13"), "{line}: {reply}");
-        assert!(local.records.is_empty());
-    }
-    assert_eq!(local.ask("SET k v IFEQ v"), "-ERR syntax error");
-}
-
-#[test]
-fn below_format_level_7_nothing_is_deleted_on_a_condition() {
-    let mut local = stopped(1024);
-    local.cx.has_conditions = false;
-    for line in ["DELEX k", "DELIFEQ k v", "DIGEST k", "XDELEX s IDS 1 1", "XACKDEL s g IDS 1 1"] {
-        let words = line.replace(' ', "','");
-        let reply = local.eval(&format!("redis.call('HSET','h','a',1) redis.pcall('{words}')"));
-        assert!(reply.starts_with("-ERR this command needs Ringcask 0.1.14"), "{line}: {reply}");
-        assert!(local.records.is_empty());
-    }
-    for line in ["SET k v IFNE w", "XTRIM s MAXLEN 0 ACKED"] {
-        assert_eq!(local.ask(line), "-ERR syntax error");
-    }
+fn a_script_sees_the_version_of_redis_whose_fields_expire() {
+    assert!(stopped(1024).eval("return redis.REDIS_VERSION").contains("7.4."));
 }
 
 #[test]

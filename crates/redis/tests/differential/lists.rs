@@ -56,8 +56,8 @@ fn a_list_with_buffers_gives_the_replies_of_one_without_r97() {
     for seed in super::seeds(8) {
         let rng = &mut Rng::with_seed(seed);
         let mut buffered = Local::new(rng.choice([32, 64, 256]).unwrap());
-        let mut plain = buffered.clone();
-        plain.cx.has_list_buffers = false;
+        // A list that fits into one leaf has no pages, and so no buffers.
+        let mut plain = Local::new(1 << 20);
         let mut buffered_count = 0;
         for step in 0..2000 {
             // The lists grow to some levels, and run empty again.
@@ -66,7 +66,7 @@ fn a_list_with_buffers_gives_the_replies_of_one_without_r97() {
                 assert_eq!(say(&mut buffered, line), say(&mut plain, line), "seed {seed}: {line}");
             }
             buffered_count += usize::from(has_buffers(&buffered, "a"));
-            assert!(!has_buffers(&plain, "a"), "the format level is too low (R48)");
+            assert!(!has_buffers(&plain, "a"), "seed {seed}");
             if step % 50 == 0 {
                 assert_eq!(buffered.check_pages(), Ok(()), "seed {seed}");
             }

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bitcask::Lsn;
 use bitcask::reserved::PREFIX;
-use budget::Exit;
+use budget::{Allowance, Exit};
 use hashring::SlotId;
 use names::{Cut, PagesId};
 use records::{Announcement, Classes, Entry, Look, NewState, Records, Refusal};
@@ -30,6 +30,8 @@ pub(crate) struct Local {
     pub(crate) is_clock_stopped: bool,
     /// Most memory that a request gets.
     pub(crate) memory_len_max: usize,
+    /// What a run may spend before it is ended. With `None` no run is ended.
+    pub(crate) allowance: Option<Allowance>,
     /// What requests have announced, if notifications are on.
     pub(crate) heard: Option<Heard>,
 }
@@ -66,6 +68,7 @@ impl Local {
             is_counting_waits: false,
             is_clock_stopped: false,
             memory_len_max: usize::MAX,
+            allowance: None,
             heard: None,
         }
     }
@@ -235,17 +238,17 @@ impl Records for Local {
         if len > self.memory_len_max { Err(Refusal::NoMemory) } else { Ok(()) }
     }
 
-    /// Only tags let keys share a slot here, so that a tiny limit refuses no `MOVE`. Events keep
-    /// their order only within a slot.
+    fn allowance(&self) -> &Allowance {
+        self.allowance.as_ref().unwrap_or(&Allowance::NOT_LONG)
+    }
+
+    fn exit(&mut self, _: Exit) -> bool {
+        self.allowance.is_some()
+    }
+
+    /// Events keep their order only within a slot.
     fn slot_of(&self, key: &[u8]) -> SlotId {
-        let has_tag = key.contains(&b'{');
-        if self.heard.is_some() {
-            SlotId::FIRST
-        } else if has_tag || names::is_page(key) {
-            names::token_of(key).slot()
-        } else {
-            SlotId::of_key(key)
-        }
+        if self.heard.is_some() { SlotId::FIRST } else { names::token_of(key).slot() }
     }
 
     fn announce(&mut self, _: SlotId, announcement: Announcement) {

@@ -47,8 +47,6 @@ fn a_value_that_no_command_could_make_is_refused() {
         let reply = restore(&mut local, body);
         assert!(reply.contains(said), "{}: {reply}", body.escape_ascii());
     }
-    local.cx.has_redis_74_commands = false;
-    assert!(restore(&mut local, b"\0\x01a").contains("on all servers"));
 }
 
 #[test]

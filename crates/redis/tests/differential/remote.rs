@@ -1,10 +1,10 @@
 //! A side behind a socket, its replies, and the `redis-server` of a test.
 
-use std::io::{BufRead, BufReader, ErrorKind, Write as _, stderr};
+use std::fmt;
+use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::{env, fmt};
 
 use harness::resp::Resp;
 
@@ -83,38 +83,30 @@ pub(crate) struct Reference {
 impl Reference {
     /// Starts Redis 7.4.
     pub(crate) fn start() -> Option<Self> {
-        Self::of(&harness::peer("redis74")?)
+        Some(Self::of(&harness::peer("redis74")?))
     }
 
     /// Starts Valkey 9.
     pub(crate) fn start_valkey() -> Option<Self> {
-        Self::of(&harness::peer("valkey9")?)
+        Some(Self::of(&harness::peer("valkey9")?))
     }
 
     /// Starts Redis 8.
     pub(crate) fn start_redis_8() -> Option<Self> {
-        Self::of(&harness::peer("redis8")?)
+        Some(Self::of(&harness::peer("redis8")?))
     }
 
-    fn of(program: &Path) -> Option<Self> {
-        let is_ci = env::var("CI").is_ok_and(|ci| ci == "true");
+    fn of(program: &Path) -> Self {
         for _ in 0..5 {
             let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|it| it.local_addr());
             let (address, mut command) = (free.unwrap(), Command::new(program));
             command.args(["--port", &address.port().to_string(), "--bind", "127.0.0.1"]);
             command.env("LC_ALL", "C").args(["--save", "", "--dir", env!("CARGO_TARGET_TMPDIR")]);
-            let mut process = match command.stdout(Stdio::piped()).spawn() {
-                Err(error) if error.kind() == ErrorKind::NotFound && !is_ci => {
-                    let text = b"SKIPPED: the reference is Debian's package redis-server\n";
-                    stderr().write_all(text).unwrap();
-                    return None;
-                }
-                spawned => spawned.expect("redis-server starts"),
-            };
+            let mut process = command.stdout(Stdio::piped()).spawn().expect("redis-server starts");
             // If another process has taken the port meanwhile, the log ends without this line.
             let mut log = BufReader::new(process.stdout.as_mut().unwrap()).lines();
             if log.any(|line| line.unwrap().contains("Ready to accept connections")) {
-                return Some(Self { remote: Resp::connect(address), address, process });
+                return Self { remote: Resp::connect(address), address, process };
             }
             process.wait().unwrap();
         }

@@ -1,6 +1,7 @@
 //! What large requests read, write and reserve, and their limits.
 
-use names::{Cut, PagesId};
+use budget::Allowance;
+use names::Cut;
 use redis::Request;
 use redis::memory_limits::NO_MEMORY;
 
@@ -89,10 +90,6 @@ impl Local {
             }
         };
         assert!(!reply.lines().any(|line| line.starts_with('-')), "{line}: {reply:.200}");
-    }
-
-    fn id_of(&self, key: &str) -> Option<PagesId> {
-        PagesId::in_head(&self.records[key.as_bytes()].0)
     }
 
     fn has_cut(&self) -> bool {
@@ -263,40 +260,13 @@ fn a_large_trim_cuts_pages_off_and_they_go_whatever_becomes_of_the_collection_r6
 }
 
 #[test]
-fn a_trim_stays_in_place_below_its_threshold_and_below_its_format_level_r64() {
-    for (count, has_large_requests, is_cut) in
-        [(9, true, false), (10, true, true), (10, false, false)]
-    {
+fn a_trim_stays_in_place_below_its_threshold_r64() {
+    for (count, is_cut) in [(9, false), (10, true)] {
         let mut local = filled(20);
         local.cx.cut_count_min = 10;
-        local.cx.has_large_requests = has_large_requests;
         local.ask(&format!("ltrim l {count} -1"));
         assert_eq!(local.has_cut(), is_cut);
         local.check_pages().unwrap();
-    }
-}
-
-#[test]
-fn changes_beyond_a_slots_limit_become_cuts_or_rebuild_their_collection_once_r64() {
-    let mut filled = filled(300);
-    filled.ask("pexpireat l 99999999999999");
-    for (key, count, line, is_rebuilt) in
-        [("l", 200, "lpop l", false), ("l", 200, "rpush l @", true), ("h", 200, "hset h @ #", true)]
-    {
-        let [mut old, mut new] = [false, true].map(|has_large_requests| {
-            let mut local = filled.clone();
-            local.cx.slot_len_max = 10_000;
-            local.cx.has_large_requests = has_large_requests;
-            local.repeat(Form::Script, count, line);
-            local
-        });
-        assert!(old.id_of(key) == filled.id_of(key) && !old.has_cut(), "{line}");
-        assert_eq!((new.id_of(key) != old.id_of(key), new.has_cut()), (is_rebuilt, !is_rebuilt));
-        assert!(new.costs.write_count < if is_rebuilt { 600 } else { 10 }, "{line}");
-        new.check_pages().unwrap();
-        for read in ["lrange l 0 -1", "hgetall h", "pexpiretime l"] {
-            assert!(new.ask(read) == old.ask(read), "{line}: {read}");
-        }
     }
 }
 
@@ -314,32 +284,18 @@ fn the_pages_of_a_collection_that_ends_with_its_request_are_not_written() {
 }
 
 #[test]
-fn a_script_is_refused_whole_as_soon_as_one_slot_has_too_many_changes() {
-    let mut local = Local::new(1024);
-    local.cx.database = 1;
-    local.cx.slot_len_max = 10 * (64 + names::of_key(1, b"{t}10").len() + 1);
-    let source = |prefix, last| {
-        format!("for i = 10, {last} do pcall(redis.pcall, 'incr', '{prefix}' .. i) end")
-    };
-    assert_eq!(local.eval(&source("{t}", "19")), "$-1\r\n");
-    assert_eq!(local.eval(&source("apart", "99")), "$-1\r\n");
-    assert!(local.eval(&source("{t}", "1/0")).contains("at most 15 MiB in one slot; split"));
-    assert_eq!((local.costs.read_count, local.costs.write_count), (11, 0));
-}
-
-#[test]
 fn a_refused_script_goes_on_neither_after_a_garbage_collection_nor_in_another_coroutine() {
     let mut local = Local::new(1024);
-    local.cx.database = 1;
-    local.cx.slot_len_max = 64 + names::of_key(1, b"{t}10").len() + 1;
+    // The script's second change ends its run.
+    local.allowance = Some(Allowance { changes_len: 0, ..Allowance::NOT_LONG });
     // In some of so many runs, a collection ends while the refusal is being raised.
     for (call, run_count) in [
-        ("pcall(redis.pcall, 'incr', '{t}' .. i)", 5000),
-        ("coroutine.resume(coroutine.create(function() redis.call('incr', '{t}' .. i) end))", 1),
+        ("pcall(redis.pcall, 'incr', i)", 5000),
+        ("coroutine.resume(coroutine.create(function() redis.call('incr', i) end))", 1),
     ] {
         for run in 0..run_count {
             let reply = local.eval(&format!("for i = 10, 99 do {call} end"));
-            assert!(reply.contains("at most 15 MiB in one slot; split"), "{call}: {reply}");
+            assert!(reply.contains("too many bytes change together"), "{call}: {reply}");
             let costs = (local.costs.read_count, local.costs.write_count);
             assert_eq!(costs, (2, 0), "{call}, run {run}");
         }

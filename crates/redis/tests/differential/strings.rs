@@ -59,7 +59,6 @@ fn strings_in_tiny_pages_get_the_replies_of_redis_r91() {
         let mut local = Local::new([16, 64][turn / 6 % 2]);
         local.cx.chunk_len = [1, 3, 20][turn % 3];
         local.cx.plain_len_max = 4 * local.cx.chunk_len;
-        local.cx.has_redis_74_replies = false;
         let compared = compare_sequence(&steps, &mut local, &mut reference.remote);
         assert_eq!(compared.and_then(|()| local.check_pages()), Ok(()), "seed {seed}");
         paged_count += local.check_paged_strings();
@@ -68,21 +67,19 @@ fn strings_in_tiny_pages_get_the_replies_of_redis_r91() {
 }
 
 #[test]
-fn a_string_moves_into_pages_when_an_edit_leaves_it_long_and_the_level_allows_r91() {
-    for (len, has_level, edit, is_paged) in [
-        (PLAIN_LEN_MAX - 1, true, "APPEND k x", false),
-        (PLAIN_LEN_MAX, true, "APPEND k x", true),
-        (PLAIN_LEN_MAX, true, "SETBIT k 0 1", false),
-        (PLAIN_LEN_MAX + 1, true, "SETBIT k 0 1", true),
-        (1, true, "SETRANGE k 100000 x", true),
-        (1, true, "BITFIELD k SET u8 800000 1", true),
-        (100_000, true, "SETBIT k 0 0", false),
-        (100_000, true, "BITFIELD k GET u8 0", false),
-        (100_000, true, "EXPIRE k 100", false),
-        (100_000, false, "APPEND k x", false),
+fn a_string_moves_into_pages_when_an_edit_leaves_it_long_r91() {
+    for (len, edit, is_paged) in [
+        (PLAIN_LEN_MAX - 1, "APPEND k x", false),
+        (PLAIN_LEN_MAX, "APPEND k x", true),
+        (PLAIN_LEN_MAX, "SETBIT k 0 1", false),
+        (PLAIN_LEN_MAX + 1, "SETBIT k 0 1", true),
+        (1, "SETRANGE k 100000 x", true),
+        (1, "BITFIELD k SET u8 800000 1", true),
+        (100_000, "SETBIT k 0 0", false),
+        (100_000, "BITFIELD k GET u8 0", false),
+        (100_000, "EXPIRE k 100", false),
     ] {
         let mut local = Local::new(1024);
-        local.cx.has_paged_strings = has_level;
         local.set_long("k", len);
         local.raw("PEXPIREAT k 5000000000000");
         local.raw(edit);
@@ -180,16 +177,17 @@ fn a_string_with_a_missing_page_is_an_error_and_can_be_replaced_r52() {
 
 #[test]
 fn commands_for_whole_strings_reply_the_same_for_pages() {
-    let mut sides = [false, true].map(|has_level| {
+    let mut sides = [false, true].map(|has_pages| {
         let mut local = Local { is_clock_stopped: true, ..Local::new(64) };
-        local.cx.has_paged_strings = has_level;
-        local.cx.chunk_len = 1;
-        local.cx.plain_len_max = 4 * local.cx.chunk_len;
+        if has_pages {
+            local.cx.chunk_len = 1;
+            local.cx.plain_len_max = 4 * local.cx.chunk_len;
+        }
         for line in ["APPEND w1 00012", "APPEND w2 00003", "RPUSH l 1 2", "PFADD h a b c"] {
             local.raw(line);
         }
         local.raw("SETRANGE h 0 H");
-        assert_eq!([local.is_paged("w1"), local.is_paged("h")], [has_level; 2]);
+        assert_eq!([local.is_paged("w1"), local.is_paged("h")], [has_pages; 2]);
         local
     });
     for line in [

@@ -1,58 +1,15 @@
 //! What a comparison with Redis cannot show: the stored bytes, the limits, and the pages that are read.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use collections::collection::Head;
 use collections::members::{COMPACT_LEN_MAX, hashed};
-use collections::{PresentValue, Written};
 
 use super::random::REPEATED_COUNT_MAX;
-use crate::base::failure::Outcome;
 use crate::base::memory_limits::REPLY_LEN_MAX;
-use crate::call::CallContext;
-use crate::run_state::request::Request;
-use crate::{Records, Version};
-
-/// Records in memory.
-#[derive(Default)]
-struct Store {
-    values: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// Records that the last command has read and written.
-    read_count: usize,
-    write_count: usize,
-}
-
-impl Records for Store {
-    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
-        self.read_count += 1;
-        look(self.values.get(key).map(|value| PresentValue { value, expires_at_ms: None }));
-        Ok(())
-    }
-
-    fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
-        Ok(Version { number: 1, is_live: self.values.contains_key(key) })
-    }
-
-    fn write(&mut self, key: &[u8], written: Written) {
-        self.write_count += 1;
-        match written {
-            Some((value, _)) => self.values.insert(key.to_vec(), value),
-            None => self.values.remove(key),
-        };
-    }
-}
+use crate::run_state::testing::Store;
 
 impl Store {
-    /// Runs a command, and returns its reply with spaces for line ends.
-    fn ask(&mut self, line: &str) -> String {
-        let cx = CallContext::new(protocol::Limits { key_len_max: 99, value_len_max: 1 << 20 });
-        let (args, mut out) =
-            (line.split(' ').map(|it| it.as_bytes().into()).collect(), Vec::new());
-        (self.read_count, self.write_count) = (0, 0);
-        Request::parse(args, cx).unwrap().run(self, &mut out);
-        String::from_utf8(out).unwrap().trim_end().replace("\r\n", " ")
-    }
-
     /// Returns the strings in the reply to a command.
     fn strings(&mut self, line: &str) -> Vec<String> {
         self.ask(line).split(' ').filter(|it| !it.starts_with(['*', '$'])).map(Into::into).collect()
@@ -65,7 +22,7 @@ impl Store {
     }
 
     fn encoding(&self) -> &'static str {
-        Head::parse(&self.values[&b"k"[..]]).unwrap().names().1
+        Head::parse(self.stored(b"k").unwrap().value).unwrap().names().1
     }
 }
 
@@ -94,7 +51,7 @@ fn the_stored_bytes_stay_as_they_are() {
     for (line, meta_and_roots) in cases {
         let mut store = Store::default();
         store.ask(line);
-        assert_eq!(&store.values[&b"k"[..]][31..], meta_and_roots, "{line}");
+        assert_eq!(&store.stored(b"k").unwrap().value[31..], meta_and_roots, "{line}");
     }
 }
 
@@ -221,7 +178,7 @@ fn commands_use_few_pages_of_a_large_collection() {
         "zremrangebyrank z 0 -1",
     ] {
         assert!(!store.ask(line).starts_with('-'), "{line}");
-        let counts = (store.read_count, store.write_count);
+        let counts = (store.costs.read_count, store.costs.write_count);
         assert!(counts.0 <= 14 && counts.1 <= 10, "{line}: {counts:?}");
     }
 }
@@ -230,7 +187,7 @@ fn commands_use_few_pages_of_a_large_collection() {
 fn a_command_that_misses_pages_fails_and_changes_nothing() {
     let mut store = large();
     store.fill("hset compact", 400, |it| format!("{it} v"));
-    store.values.retain(|name, _| !names::is_page(name));
+    store.records.retain(|name, _| !names::is_page(name));
     for line in [
         "hset compact new v",
         &format!("hset compact 1 {:065}", 0),
@@ -247,6 +204,6 @@ fn a_command_that_misses_pages_fails_and_changes_nothing() {
         "zremrangebyscore z 0 9",
     ] {
         assert!(store.ask(line).starts_with("-ERR a page of this key is missing"), "{line}");
-        assert_eq!(store.write_count, 0, "{line}");
+        assert_eq!(store.costs.write_count, 0, "{line}");
     }
 }

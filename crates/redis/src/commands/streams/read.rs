@@ -111,6 +111,9 @@ fn wait_in_ms(call: &Call<'_>, index: usize) -> Outcome<Wait> {
         Err(_) => Err("ERR timeout is not an integer or out of range".into()),
         Ok(Err(_)) => Err("ERR timeout is negative".into()),
         Ok(Ok(0)) => Ok(Wait::Forever),
+        Ok(Ok(ms)) if i64::try_from(ms + call.cx.now_ms).is_err() => {
+            Err("ERR timeout is out of range".into())
+        }
         Ok(Ok(ms)) => Ok(Wait::For(Duration::from_millis(ms))),
     }
 }

@@ -1,59 +1,14 @@
 //! What the differential test cannot compare: bytes, writes, time and Ringcask's own limits.
 
-use std::collections::BTreeMap;
-
 use collections::collection::Database;
 use collections::collection::Kind::Stream;
 use collections::stream::group::NAME_LEN_MAX;
 use collections::tree::Tree;
-use collections::{PresentValue, Written};
 
-use crate::base::failure::Outcome;
-use crate::call::CallContext;
-use crate::compat::records::keyspace_on;
-use crate::run_state::request::Request;
-use crate::{Records, Version};
-
-#[derive(Default)]
-struct Store {
-    records: BTreeMap<Vec<u8>, Vec<u8>>,
-    write_count: usize,
-    now_ms: u64,
-}
-
-impl Records for Store {
-    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
-        look(self.records.get(key).map(|value| PresentValue { value, expires_at_ms: None }));
-        Ok(())
-    }
-
-    fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
-        Ok(Version { number: 1, is_live: self.records.contains_key(key) })
-    }
-
-    fn write(&mut self, key: &[u8], written: Written) {
-        self.write_count += 1;
-        self.records.remove(key);
-        self.records.extend(written.map(|(value, _)| (key.to_vec(), value)));
-    }
-}
-
-impl Store {
-    fn cx(&self) -> CallContext {
-        let limits = protocol::Limits { key_len_max: 9, value_len_max: 2000 };
-        CallContext { now_ms: self.now_ms, ..CallContext::new(limits) }
-    }
-
-    /// Returns a command's reply, with spaces between its lines.
-    fn ask(&mut self, words: &str) -> String {
-        let (args, mut out) = (words.split(' ').map(|it| it.as_bytes().into()), Vec::new());
-        Request::parse(args.collect(), self.cx()).unwrap().run(self, &mut out);
-        String::from_utf8(out).unwrap().trim_end().replace("\r\n", " ")
-    }
-}
+use crate::run_state::testing::Store;
 
 fn with_a_pending_entry() -> Store {
-    let mut store = Store { now_ms: 9, ..Store::default() };
+    let mut store = Store { now_ms: 9, value_len_max: 2000, ..Store::default() };
     store.ask("xgroup create x grp 0 mkstream");
     store.ask("xadd x 1-2 f value");
     store.ask("xreadgroup group grp me streams x >");
@@ -69,19 +24,20 @@ fn a_stream_keeps_its_bytes() {
     let mut store = with_a_pending_entry();
     let (cx, id) = (store.cx(), &b"\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02"[..]);
     let entry = |key: &[&[u8]], value: &[&[u8]]| (key.concat(), value.concat());
-    let mut overlay = keyspace_on(&mut store, usize::MAX);
-    let checked = Database::with(cx.for_collections(), &mut overlay, |db| {
-        let stream = db.open(b"x", Stream)?;
-        assert_eq!(*stream.meta, [id, &[0; 16], &[1, 0]].concat());
-        assert_eq!(entries_of(&stream.main), [entry(&[id], &[b"\x01f\x05value"])]);
-        let expected = [
-            entry(&[b"c\x03grpme"], &[b"\x09"]),
-            entry(&[b"ggrp"], &[id, b"\x01"]),
-            entry(&[b"o\x03grp\x02me", id], &[]),
-            entry(&[b"p\x03grp", id], &[b"\x09\x01me"]),
-        ];
-        assert_eq!(entries_of(&stream.second), expected);
-        Ok(())
+    let checked = store.on_keyspace(usize::MAX, |keyspace| {
+        Database::with(cx.for_collections(), keyspace, |db| {
+            let stream = db.open(b"x", Stream)?;
+            assert_eq!(*stream.meta, [id, &[0; 16], &[1, 0]].concat());
+            assert_eq!(entries_of(&stream.main), [entry(&[id], &[b"\x01f\x05value"])]);
+            let expected = [
+                entry(&[b"c\x03grpme"], &[b"\x09"]),
+                entry(&[b"ggrp"], &[id, b"\x01"]),
+                entry(&[b"o\x03grp\x02me", id], &[]),
+                entry(&[b"p\x03grp", id], &[b"\x09\x01me"]),
+            ];
+            assert_eq!(entries_of(&stream.second), expected);
+            Ok(())
+        })
     });
     checked.unwrap();
 }
@@ -89,11 +45,14 @@ fn a_stream_keeps_its_bytes() {
 #[test]
 fn a_consumer_that_polls_in_vain_writes_nothing() {
     let mut store = with_a_pending_entry();
-    (store.now_ms, store.write_count) = (50, 0);
-    assert_eq!(store.ask("xreadgroup group grp me streams x >"), "*-1");
-    assert_eq!(store.ask("xreadgroup group grp me streams x 5"), "*1 *2 $1 x *0");
-    assert_eq!(store.ask("xautoclaim x grp me 42 0"), "*3 $3 0-0 *0 *0");
-    assert_eq!(store.write_count, 0);
+    store.now_ms = 50;
+    for (line, reply) in [
+        ("xreadgroup group grp me streams x >", "*-1"),
+        ("xreadgroup group grp me streams x 5", "*1 *2 $1 x *0"),
+        ("xautoclaim x grp me 42 0", "*3 $3 0-0 *0 *0"),
+    ] {
+        assert_eq!((&*store.ask(line), store.costs.write_count), (reply, 0), "{line}");
+    }
     assert_eq!(store.ask("xautoclaim x grp me 41 0 justid"), "*3 $3 0-0 *1 $3 1-2 *0");
 }
 
@@ -103,6 +62,14 @@ fn ids_follow_the_clock_and_rise_when_it_goes_back() {
     for (now_ms, id) in [(5, "5-0"), (5, "5-1"), (3, "5-2"), (6, "6-0")] {
         store.now_ms = now_ms;
         assert_eq!(store.ask("xadd x * f v"), format!("$3 {id}"));
+    }
+}
+
+#[test]
+fn a_wait_must_end_at_a_time_that_has_63_bits() {
+    let mut store = Store { now_ms: 9, ..Store::default() };
+    for (ms, reply) in [(i64::MAX - 9, "*-1"), (i64::MAX - 8, "-ERR timeout is out of range")] {
+        assert_eq!(store.ask(&format!("xread block {ms} streams x 0")), reply);
     }
 }
 
