@@ -56,8 +56,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`get`](Self::get). [`Error::Rejected`] if the keys are too many or their values too large,
-    /// or if a server is older than version 0.1.5.
+    /// As [`get`](Self::get). [`Error::Rejected`] if the keys are too many or their values too large.
     pub fn snapshot<K: AsRef<[u8]>>(
         &mut self,
         keys: impl IntoIterator<Item = K>,
@@ -113,9 +112,8 @@ impl Transaction<'_> {
     /// Makes all changes, if all conditions hold. Each call is a transaction of its own.
     ///
     /// If a condition does not hold, it is refused with [`Error::Conflict`], and
-    /// [`failed_key`](Self::failed_key) says which. It is refused with [`Error::Rejected`] beyond a limit,
-    /// or if a server is older than version 0.1.5. If its outcome is unknown, either all changes take
-    /// effect or none.
+    /// [`failed_key`](Self::failed_key) says which. It is refused with [`Error::Rejected`] beyond a limit.
+    /// If its outcome is unknown, either all changes take effect or none.
     pub fn commit(&mut self) -> Outcome<()> {
         self.failed_key = None;
         match self.send() {

@@ -26,8 +26,8 @@ struct ColdKey {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColdKeys(BTreeMap<u64, Vec<ColdKey>>);
 
-/// Returns the number by which servers name a pool: the bits of its plain databases, which are all
-/// that version 0.1.14 knows. A pool without any has those of its other databases.
+/// Returns the number by which servers name a pool: the bits of its plain databases. A pool without
+/// any has those of its other databases.
 fn name_of(pool: Pool) -> u64 {
     match pool.databases.0 & Databases::PLAIN.0 {
         0 => pool.databases.0,

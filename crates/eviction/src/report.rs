@@ -9,7 +9,7 @@
 //! ```
 
 use bitcask::Usage;
-use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
+use names::STORED_DATABASE_COUNT;
 use serde::{Deserialize, Serialize};
 
 use crate::coldest::ColdKeys;
@@ -46,12 +46,10 @@ pub struct Amount {
     pub expiring_memory_len: u64,
 }
 
-/// Keys that expire count as average ones.
+/// The sizes of the expiring keys travel apart, in [`Report::expiring_lens`].
 impl From<[u64; 4]> for Amount {
     fn from([key_count, expiring_count, len, memory_len]: [u64; 4]) -> Self {
-        let [expiring_len, expiring_memory_len] =
-            [len, memory_len].map(|len| share(len, expiring_count, key_count));
-        Self { key_count, expiring_count, len, memory_len, expiring_len, expiring_memory_len }
+        Self { key_count, expiring_count, len, memory_len, ..Self::default() }
     }
 }
 
@@ -142,11 +140,10 @@ impl Amounts {
         Self(std::array::from_fn(|index| databases.get(index).copied().unwrap_or_default().into()))
     }
 
-    /// Returns the amounts up to the highest database with data, but at least those of the plain
-    /// databases. Version 0.1.14 reads exactly these, and a cluster with such a server has no others.
+    /// Returns the amounts up to the highest database with data.
     pub(crate) fn listed(&self) -> impl Iterator<Item = &Amount> {
         let last = self.0.iter().rposition(|amount| *amount != Amount::default());
-        self.0.iter().take(last.map_or(0, |last| last + 1).max(DATABASE_COUNT.into()))
+        self.0.iter().take(last.map_or(0, |last| last + 1))
     }
 
     /// Returns what some databases take together.
@@ -248,9 +245,9 @@ pub struct Report {
     pub crowded_memory_len: u64,
     /// The keys that it has evicted since its start.
     pub evicted_count: u64,
-    /// The [digest](digest_of) of the slots in `primary`. Version 0.1.13 sends none of the last three.
+    /// The [digest](digest_of) of the slots in `primary`, if the planner is to check them.
     pub slots_digest: Option<u64>,
-    /// The coldest keys that its last round has left.
+    /// The coldest keys that its last round has left. `None` while the server is silent.
     pub coldest: Option<ColdKeys>,
     /// The last two fields of each [`Amount`] in `primary`, for which its released form has no place.
     pub expiring_lens: Vec<[u64; 2]>,

@@ -84,7 +84,7 @@ pub struct Settings {
     pub databases: BTreeMap<u8, Rule>,
     /// Nothing is evicted from databases 0 to 15 before this time, in milliseconds since 1970.
     pub paused_until_ms: u64,
-    /// Such times for single stored databases. They need format level 8.
+    /// Such times for single stored databases.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub pauses: BTreeMap<u8, u64>,
     /// Whether a change has protected keys, and nobody has waited out the [`LEASE`] since.
@@ -93,11 +93,10 @@ pub struct Settings {
     /// The databases whose clients' messages reach only each other (R104).
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub own_channels: BTreeSet<u8>,
-    /// The databases of no application whose writes are answered before their syncs (R137). They
-    /// need format level 8.
+    /// The databases of no application whose writes are answered before their syncs (R137).
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub relaxed: BTreeSet<u8>,
-    /// The applications by their names (R116). They need format level 8.
+    /// The applications by their names (R116).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub applications: BTreeMap<String, Application>,
     /// The stored database at which the search for a new application's databases begins.

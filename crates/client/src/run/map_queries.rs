@@ -181,6 +181,6 @@ impl Run<'_, '_> {
 }
 
 /// Returns whether a complaint means that the server does not know the request. It may know others.
-pub(super) fn is_unknown_request(what: &str) -> bool {
+fn is_unknown_request(what: &str) -> bool {
     what.starts_with("unknown request") || what.starts_with(NOT_IN_DIALECT)
 }

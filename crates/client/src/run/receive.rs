@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use protocol::{Dialect, NEEDS_CLUSTER, Reply};
 use rustix::event::{PollFlags, Timespec, poll};
 
-use super::map_queries::is_unknown_request;
 use super::{Run, WAIT_MAX};
 use crate::Error;
 use crate::connection::Line;
@@ -172,8 +171,8 @@ impl Run<'_, '_> {
     }
 }
 
-/// Returns whether a complaint means that the server accepts no request ids: it belongs to no cluster, is an old version, or speaks
-/// a dialect without them.
+/// Returns whether a complaint means that the server accepts no request ids: it belongs to no
+/// cluster, or speaks a dialect without them.
 fn is_refusal_of_ids(dialect: Dialect, what: &str) -> bool {
-    !dialect.has_escapes() || what.ends_with(NEEDS_CLUSTER) || is_unknown_request(what)
+    !dialect.has_escapes() || what.ends_with(NEEDS_CLUSTER)
 }

@@ -1,4 +1,4 @@
-//! Transactions against servers that fail, refuse, or are old.
+//! Transactions against servers that fail or refuse.
 
 use client::{Client, Error, Outcome};
 
@@ -50,16 +50,6 @@ fn a_standalone_server_gets_no_id_and_no_repetition() {
         peer.answer("txn if a 7 put b 1\\s2", "txn_unknown the disk failed");
     });
     assert!(matches!(commit(&mut client), Outcome::Unknown(Error::Doubt { .. })));
-}
-
-#[test]
-fn an_older_server_refuses_the_whole_transaction() {
-    let mut client = client_of(|mut peer| {
-        peer.answer("txn if a 7 put b 1\\s2", "error unknown request at column 1");
-        peer.answer("snapshot a b", "error unknown request at column 1");
-    });
-    assert!(matches!(commit(&mut client), Outcome::Refused(Error::Rejected { .. })));
-    assert!(matches!(client.snapshot(["a", "b"]), Err(Error::Rejected { .. })));
 }
 
 #[test]

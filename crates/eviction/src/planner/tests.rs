@@ -126,16 +126,9 @@ fn expiring_keys_count_with_their_own_size_and_writes_stop_if_the_others_are_too
 }
 
 #[test]
-fn the_report_of_version_0_1_13_is_read_r93() {
-    let amounts = ["[4,1,400,80]"; 16].join(",");
-    let old = Report::from_bytes(format!(r#"{{"server":2,"primary":[{amounts}]}}"#).as_bytes());
-    assert_eq!(old.map(|it| (it.primary.0[0].expiring_len, it.slots_digest)), Some((100, None)));
-}
-
-#[test]
-fn a_report_has_the_form_of_version_0_1_14_until_a_database_above_15_has_data_r120() {
+fn a_report_lists_the_databases_up_to_the_highest_with_data_r120() {
     let settings = settings(150, Policy::AllkeysLru);
-    for (database, listed_count) in [(1, 16), (15, 16), (16, 17), (63, 64)] {
+    for (database, listed_count) in [(1, 2), (15, 16), (16, 17), (63, 64)] {
         let mut primary = Amounts::default();
         primary.0[database] = [4, 1, 400, 80].into();
         let own = Report::new(1, &settings, &Holdings { primary, ..Holdings::default() });

@@ -1,4 +1,4 @@
-//! Asks all servers about applications, and puts their answers together. It needs format level 8.
+//! Asks all servers about applications, and puts their answers together.
 //!
 //! | words | the answer, as one string |
 //! |---|---|

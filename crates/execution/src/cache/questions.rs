@@ -1,11 +1,11 @@
-//! What a server asks all others about eviction and clients' caches. All need format level 6.
+//! What a server asks all others about eviction and clients' caches.
 //!
 //! | words | the answer, as one string |
 //! |---|---|
 //! | `eviction-report` | the server's report, or nothing while it makes no rounds. It then begins |
 //! | `eviction-changed` | nothing. The server reads the settings now |
-//! | `eviction-paused <time 8> <databases 8>` | nothing. The server evicts no key of these before that time, in milliseconds. Both are one word. Older servers send only the time, for databases 0 to 15, and read no more |
-//! | `settings-confirmed` | from format level 8 on: the server's id 16, and the revision 8 that it confirms (R117) |
+//! | `eviction-paused <time 8> <databases 8>` | nothing. The server evicts no key of these before that time, in milliseconds. Both are one word |
+//! | `settings-confirmed` | the server's id 16, and the revision 8 that it confirms (R117) |
 //! | `coldness { <slot 2> <length 2> <name> } …` | four bytes for each: its coldness there, or all ones |
 //! | `hot-key` | nothing, or the share 1, the length of the server's address 1, that, and a name |
 //! | `tracking-used` | `1` if a client has lately tracked keys there |
@@ -81,8 +81,8 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
 
 /// Begins the pause that another server announces, unless its word is malformed.
 fn note_pause(context: &ServerContext, word: &[u8]) -> Option<()> {
-    let (time, rest) = word.split_first_chunk()?;
-    let mask = rest.first_chunk().map_or(Databases::PLAIN.0, |it| u64::from_be_bytes(*it));
+    let (time, mask) = word.split_first_chunk()?;
+    let mask = u64::from_be_bytes(*mask.first_chunk()?);
     context.rounds.pause(Databases(mask), u64::from_be_bytes(*time));
     Some(())
 }

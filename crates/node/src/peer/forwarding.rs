@@ -44,8 +44,8 @@ pub(crate) enum Lane {
 /// Pause after a connection has ended, in which commands for that server fail at once.
 const REDIAL_PAUSE: Duration = Duration::from_millis(50);
 
-/// The pause after a server has refused the link. The usual cause is that the server has an older
-/// version, which will not change soon.
+/// The pause after a server has refused the link. The usual cause is a wrong secret, or another
+/// program at its address, which will not change soon.
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 
 /// The way that requests take to another server.
@@ -306,8 +306,8 @@ struct LinkSession {
     link: Arc<Link>,
     /// Whether the greeting may come that a server of the dialect `tum` sends on every connection.
     may_get_greeting: bool,
-    /// The link gets this sender only when the other server has accepted the connection. An older
-    /// server that does not know these links would mistake lines in clients' values for requests.
+    /// The link gets this sender only when the other server has accepted the connection. Another
+    /// program at that address could mistake lines in clients' values for requests.
     withheld_sender: Option<Sender>,
 }
 

@@ -29,7 +29,6 @@ pub struct VerifyReport {
     /// The records that cannot be read now.
     pub damaged_records: usize,
     /// Whether damage may have destroyed records whose keys are unknown.
-    #[serde(default)]
     pub has_unnamed_damage: bool,
     /// The damaged files that were found since the server's start.
     pub damage_found: u64,

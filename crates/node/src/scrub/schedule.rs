@@ -2,8 +2,7 @@
 //! so that a server which restarts often still finishes its passes.
 //!
 //! The file `scrub` in the data folder has one checksummed line: `RCSCRUB1`, and the [`Schedule`]
-//! as JSON. Older versions ignore it. If the file is missing or damaged, the schedule starts from
-//! scratch.
+//! as JSON. If the file is missing or damaged, the schedule starts from scratch.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -136,7 +136,7 @@ pub(super) struct AboutFile {
     #[serde(rename = "owes")]
     pub(super) has_unreported_loss: bool,
     /// The slots' copies whose transfer was unfinished at the last start. They have holes, which
-    /// the next map would hide (R101). Versions before 0.1.15 drop this.
+    /// the next map would hide (R101).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unfinished: Vec<UnfinishedCopy>,
 }

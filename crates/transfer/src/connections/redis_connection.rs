@@ -94,7 +94,7 @@ impl RedisConnection {
         };
         connection.call(&[b"PING"], |_| Some(())).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => io::Error::other(format!(
-                "this needs Redis's protocol, which {server} does not speak on this port: it has version 0.1.0 or another --dialect"
+                "this needs Redis's protocol, which {server} does not speak on this port: it has another --dialect"
             )),
             _ => error,
         })?;
@@ -115,16 +115,13 @@ impl RedisConnection {
         })?
     }
 
-    /// Returns the sources of the server's libraries of functions. An older server has none.
+    /// Returns the sources of the server's libraries of functions.
     pub fn libraries(&mut self) -> io::Result<Vec<Vec<u8>>> {
         let dumped = self.call(&[b"FUNCTION", b"DUMP"], |reply| match reply {
             Reply::Bulk(payload) => Some(rdb::read_libraries(payload, rdb::STRING_LEN_MAX)),
             _ => None,
         });
-        match dumped {
-            Err(error) if error.to_string().starts_with("ERR unknown command") => Ok(Vec::new()),
-            dumped => Ok(dumped??),
-        }
+        Ok(dumped??)
     }
 
     /// Sends a command for each key of a database, and returns what `take` makes of the replies,

@@ -72,7 +72,7 @@ impl Info {
         is_same_process && !self.is_replica() && self.earlier_history().is_none()
     }
 
-    /// Returns the id of a Ringcask cluster or standalone server, from version 0.1.14 on.
+    /// Returns the id of a Ringcask cluster or standalone server.
     pub(crate) fn ringcask_id(&self) -> Option<&str> {
         self.field("ringcask_id")
     }

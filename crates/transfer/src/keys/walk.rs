@@ -26,8 +26,8 @@ const COUNT_GROWTH_MAX: usize = 10;
 /// The errors for a key or a group that was deleted or replaced meanwhile.
 const GONE: [&str; 3] = ["WRONGTYPE", "NOGROUP", "ERR no such key"];
 
-/// The errors of servers whose fields cannot expire: Redis before 7.4, and Ringcask below level 5.
-const NO_DEADLINES: [&str; 2] = ["ERR unknown command", "ERR this command needs Ringcask"];
+/// The error of a server whose fields cannot expire, such as Redis before 7.4.
+const NO_DEADLINES: &str = "ERR unknown command";
 
 /// The most bytes of several fields in one request. A server with short values takes only 16 KiB.
 const FIELDS_LEN_MAX: usize = 8 * 1024;
@@ -164,7 +164,7 @@ impl Walk {
         }
         let scanned = self.scanned.take();
         let needs_deadlines = self.has_deadlines && scanned.is_none();
-        let is_too_old = |why: &String| NO_DEADLINES.iter().any(|start| why.starts_with(start));
+        let is_too_old = |why: &String| why.starts_with(NO_DEADLINES);
         let found = match scanned {
             None => rows_of(&step, reply, now),
             Some(Scanned { rows, cursor, known }) if why.as_ref().is_some_and(is_too_old) => {
@@ -367,7 +367,6 @@ mod tests {
         for (deadlines, expected) in [
             (Reply::Array([-1, -2, 77].map(Reply::Integer).into()), Some("a1c377")),
             (Reply::Error(b"ERR unknown command 'HPEXPIRETIME'"), Some("a1b2c3")),
-            (Reply::Error(b"ERR this command needs Ringcask 0.1.11"), Some("a1b2c3")),
             (Reply::Error(b"NOPERM not for this user"), None),
             (Reply::Array(vec![Reply::Integer(-1)]), None),
         ] {

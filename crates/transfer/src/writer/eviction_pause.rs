@@ -11,7 +11,7 @@ use client::Config;
 use names::DATABASE_COUNT;
 
 use super::link::Link;
-use crate::connections::redis_connection::{RedisConnection, is_transient};
+use crate::connections::redis_connection::RedisConnection;
 use crate::connections::routes::Routes;
 use terminal::exit_status::complain;
 
@@ -34,7 +34,7 @@ pub(crate) struct EvictionPause {
 struct Spared {
     /// Their stored numbers as words. An empty list means all plain databases.
     words: Vec<String>,
-    /// Whether all are plain, so that a server that takes no list spares them too.
+    /// Whether none belongs to an application.
     are_plain: bool,
 }
 
@@ -52,15 +52,10 @@ impl Spared {
         let command: [&[u8]; 3] = [b"CACHE", b"PAUSE", time_ms];
         let words: Vec<&[u8]> =
             command.into_iter().chain(self.words.iter().map(String::as_bytes)).collect();
-        match connection.call(&words, |_| Some(())) {
-            Err(error) if self.are_plain && !self.words.is_empty() && !is_transient(&error) => {
-                connection.call(&command, |_| Some(()))
-            }
-            paused => paused,
-        }
+        connection.call(&words, |_| Some(()))
     }
 
-    /// Begins a pause, and returns whether the cluster has taken it. An older one refuses.
+    /// Begins a pause, and returns whether the cluster has taken it.
     fn pause_or_warn(&self, link: &Link, time_ms: &[u8]) -> bool {
         let Err(error) = self.pause(link.server(), &link.config, time_ms) else { return true };
         if !self.are_plain || may_evict(link) {
@@ -83,8 +78,7 @@ fn may_evict(link: &Link) -> bool {
 }
 
 impl EvictionPause {
-    /// Returns once nothing is evicted where `routes` lead. It only warns if the cluster refuses, as
-    /// an older one does.
+    /// Returns once nothing is evicted where `routes` lead. It only warns if the cluster refuses.
     pub(crate) fn begin(link: &Link, routes: &Routes) -> Self {
         let (stop, stopped) = channel();
         let spared = Spared::of(routes);

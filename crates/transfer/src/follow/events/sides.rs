@@ -22,16 +22,8 @@ pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Resu
             return Err(format!("cannot copy {}", primary.survey.left_out.join("; nor ")).into());
         }
         let shared = shared_databases(redis, &scope_of_source(redis, target));
-        is_same_store |= match (primary.info.ringcask_id(), target_info.ringcask_id()) {
-            (Some(source_id), Some(target_id)) => source_id == target_id,
-            _ if !primary.info.is_ringcask() || target.checkpoint.is_some() => false,
-            // An older server has no id. The target's databases must be empty, so only keys in one
-            // of the same number show another store.
-            _ => {
-                let key_count = |database: &u8| primary.survey.key_counts.get(&(*database).into());
-                !shared.is_empty() && shared.iter().all(|it| key_count(it) == Some(&0))
-            }
-        };
+        is_same_store |=
+            primary.info.ringcask_id().is_some_and(|id| target_info.ringcask_id() == Some(id));
         if is_same_store && let Some(database) = shared.first() {
             return Err(format!(
                 "database {database} would be both source and target, because both addresses are of the same Ringcask; --map-db names others, such as 0:1"

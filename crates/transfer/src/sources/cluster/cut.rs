@@ -31,8 +31,8 @@ pub const STEP_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// The first step of a backup that is pulled.
 pub(crate) const PULL: &str = "pull";
 
-/// How a server refuses a step outside a cut. An old standalone one knows no steps at all.
-const NO_CUT: [&str; 2] = ["the first step is prepare", "unknown request"];
+/// How a server refuses a step outside a cut.
+const NO_CUT: &str = "the first step is prepare";
 
 /// A server's part of the backup.
 pub struct Part {
@@ -106,7 +106,7 @@ fn explain_missing(parts: &[Part], missing: &Slots) -> String {
 }
 
 fn is_outside_cut(answer: &str) -> bool {
-    !answer.starts_with("cut_success ") && NO_CUT.iter().any(|text| answer.contains(text))
+    !answer.starts_with("cut_success ") && answer.contains(NO_CUT)
 }
 
 impl Part {

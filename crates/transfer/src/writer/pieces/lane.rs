@@ -75,7 +75,7 @@ impl Lane {
                     writes = rest;
                     continue;
                 }
-                // Single writes tell which key is refused, and work at any format level.
+                // Single writes tell which key is refused.
                 may_use_bulk = false;
             }
             let (flight, rest) = writes.split_at(flight_count(writes));
