@@ -5,6 +5,8 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::lines::{Announcement, read_from_ecs, write_level};
+use cluster::{Delta, FromEcs, Incarnation, Version};
 use consensus::{NodeId, State, Stored};
 use crossbeam_channel::{Receiver, bounded, unbounded};
 use net::{Listener, Server};
@@ -53,10 +55,15 @@ fn start() -> Fixture {
 }
 
 impl Fixture {
-    /// Connects as a server and reads the welcome.
+    /// Connects as a server, reads the welcome and the announcement, and states its format level.
     fn server(&self, name: u128) -> BufReader<TcpStream> {
-        let mut line = self.line(&format!("server 1 {name:032x}\n"));
+        let mut line = self.line(&format!("follow 1 {name:032x}\n"));
         assert!(read(&mut line).starts_with("welcome "));
+        let announcement = Announcement::read(read(&mut line).trim_end().as_bytes());
+        assert!(announcement.unwrap().is_leader);
+        let mut level = Vec::new();
+        write_level(&mut level, cluster::Level::OWN);
+        line.get_mut().write_all(&level).unwrap();
         line
     }
 
@@ -72,6 +79,19 @@ fn read(line: &mut BufReader<TcpStream>) -> String {
     let mut text = String::new();
     line.read_line(&mut text).unwrap();
     text
+}
+
+fn hear(line: &mut BufReader<TcpStream>) -> FromEcs {
+    read_from_ecs(read(line).trim_end().as_bytes()).unwrap()
+}
+
+/// Reads the answer to a server's first registration, and returns its map.
+fn read_registration(line: &mut BufReader<TcpStream>) -> Delta {
+    assert!(matches!(hear(line), FromEcs::RejoinGrace(_)));
+    match hear(line) {
+        FromEcs::Registered { life: 1, incarnation: Incarnation(1), delta, .. } => delta,
+        other => unreachable!("{other:?}"),
+    }
 }
 
 fn register(line: &mut BufReader<TcpStream>, name: u128) {
@@ -116,12 +136,13 @@ fn nobody_is_told_before_it_is_durable_and_those_who_wait_share_a_sync() {
     assert!(together >= 2, "{together} decisions in the second sync");
     assert!(has_nothing(&mut others[0]));
     fixture.tell.send(Ok(false)).unwrap();
-    assert!(read(&mut first).starts_with("registered 1 1 {\"from\":0,\"to\":1,"));
+    let delta = read_registration(&mut first);
+    assert_eq!((delta.from, delta.to), (Version(0), Version(1)));
     // The status may have been queued after that sync, and then need not wait.
     for line in &mut others {
-        assert!(read(line).starts_with("registered 1 1 "));
+        read_registration(line);
     }
-    assert!(read(&mut first).starts_with("push {\"from\":1,"));
+    assert!(matches!(hear(&mut first), FromEcs::Push(delta) if delta.from == Version(1)));
     assert!(read(&mut operator).starts_with("status_success {"));
 }
 

@@ -1,7 +1,4 @@
 //! The leader asks all connected servers for their `info`, in a thread of its own, so that a slow one delays no decision.
-//!
-//! Servers do not report these facts themselves, because an older ECS would refuse the line, and older
-//! servers without authentication would stay unnoticed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -98,10 +95,7 @@ fn ask_facts(
         Err(_) => return None,
     };
     let mut facts = ServerFacts::new(address, &info, old.as_ref());
-    // Servers have had this field as long as they know that request.
-    if info.contains_key("votes_cast") {
-        facts.databases = queries.json(address, "databases").ok();
-    }
+    facts.databases = queries.json(address, "databases").ok();
     if facts.databases.iter().flatten().any(|database| database.application.is_some()) {
         facts.applications = queries.json(address, "applications").unwrap_or_default();
     }

@@ -1,7 +1,7 @@
 //! Helpers for this crate's tests: the first decisions of a cluster, and the writes that a node makes of them.
 
 use cluster::coordinator::{Action, ConnectionId, Coordinator, Entry, Event, Settings};
-use cluster::{ServerId, Time, ToEcs, Version};
+use cluster::{Level, ServerId, Time, ToEcs, Version};
 use consensus::{Node, Stored, Write};
 
 /// Settings of a small cluster.
@@ -29,6 +29,7 @@ pub(crate) fn decided(server_count: u64) -> (Coordinator, Vec<Entry>) {
         let mut actions = Vec::new();
         let connection = ConnectionId(number);
         machine.step(Time(number), Event::Connected(connection), &mut actions);
+        machine.step(Time(number), Event::Level(connection, Level::OWN), &mut actions);
         let message = register(u128::from(number), number);
         machine.step(Time(number), Event::Received(connection, message), &mut actions);
         entries.extend(actions.into_iter().filter_map(|action| match action {
@@ -62,8 +63,9 @@ pub(crate) fn writes_of(stored: Stored) -> (Vec<Write>, Node) {
     let (mut node, mut writes) = (node(Time(0), stored), Vec::new());
     let registrations = (1..=3).flat_map(|number| {
         let connection = ConnectionId(number);
+        let level = consensus::Event::Coordinator(Event::Level(connection, Level::OWN));
         let received = consensus::Event::Received(connection, register(number.into(), number));
-        [consensus::Event::Connected(connection), received]
+        [consensus::Event::Connected(connection), level, received]
     });
     for event in [consensus::Event::Tick].into_iter().chain(registrations) {
         let mut actions = Vec::new();

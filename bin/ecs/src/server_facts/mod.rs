@@ -32,7 +32,7 @@ pub(crate) struct ServerFacts {
     pub(crate) program: Option<String>,
     pub(crate) free_len: Option<u64>,
     pub(crate) has_full_disk: bool,
-    /// `None` from a server before version 0.1.13.
+    /// `None` until the server has answered.
     pub(crate) memory: Option<ServerMemory>,
     /// Gets, puts and deletes that clients sent it each second since the answer before.
     pub(crate) request_rate: u64,
@@ -48,7 +48,7 @@ pub(crate) struct ServerFacts {
     pub(crate) history: Option<HistoryStatus>,
     /// The keys of each database in the slots that it leads, if it was asked for them.
     pub(crate) key_counts: Option<Vec<u64>>,
-    /// Its share of the databases. `None` from a server before version 0.1.14.
+    /// Its share of the databases, if it has answered that request.
     pub(crate) databases: Option<Vec<DatabaseStatus>>,
     /// Its part of the applications.
     pub(crate) applications: Vec<ApplicationStatus>,
@@ -121,7 +121,7 @@ fn memory(info: &Info) -> Option<ServerMemory> {
     })
 }
 
-/// Returns the folders in which a server has set files aside. One before version 0.1.15 names none.
+/// Returns the folders in which a server has set files aside.
 fn aside_folders(info: &Info) -> Vec<AsideFolder> {
     let folder = |item: &str| {
         let (name, bytes) = item.split_once(':')?;
@@ -133,10 +133,8 @@ fn aside_folders(info: &Info) -> Vec<AsideFolder> {
 
 fn program(info: &Info) -> Option<String> {
     let commit = info.get("commit").filter(|commit| *commit != "unknown");
-    Some(match (info.get("version")?.as_str(), commit) {
-        (version, Some(commit)) => format!("{version} ({commit})"),
-        (version, None) => version.to_owned(),
-    })
+    let version = info.get("version")?;
+    Some(commit.map_or_else(|| version.clone(), |commit| format!("{version} ({commit})")))
 }
 
 /// Returns the warnings about a server's disk, memory, damage, clock, certificate, votes and folders aside.

@@ -73,10 +73,10 @@ fn nonsense_of_any_bytes_ends_at_most_its_own_connection() {
     };
     let begins: [&[u8]; 8] = [
         b"",
-        b"server 1 00000000000000000000000000000009\n",
-        b"server 1 00000000000000000000000000000009\nregister ",
-        b"server 1 00000000000000000000000000000009\nrequest 00000000000000000000000000000009 ",
-        b"server ",
+        b"follow 1 00000000000000000000000000000009\n",
+        b"follow 1 00000000000000000000000000000009\nregister ",
+        b"follow 1 00000000000000000000000000000009\nrequest 00000000000000000000000000000009 ",
+        b"follow ",
         b"join ",
         b"plan ",
         b"status\n",

@@ -96,7 +96,7 @@ impl Played {
 
     /// Waits for the next message and takes what it tells of the map.
     pub(crate) fn hear(&mut self) -> FromEcs {
-        let line = self.line.line();
+        let line = self.line.message();
         let message = read_from_ecs(line.as_bytes()).unwrap_or_else(|e| panic!("{e}: {line}"));
         match &message {
             FromEcs::Registered { delta, .. }
@@ -109,7 +109,7 @@ impl Played {
 
     /// Reads what is left when the connection is over.
     pub(crate) fn rest(&mut self) -> String {
-        self.line.rest()
+        self.line.last_messages()
     }
 
     fn take(&mut self, delta: &Delta) {
@@ -164,13 +164,30 @@ impl Played {
     }
 }
 
+/// A node repeats its announcement after each change of its group, and its own address is one.
+fn is_announcement(line: &str) -> bool {
+    Announcement::read(line.trim_end().as_bytes()).is_some()
+}
+
+impl Line {
+    /// Reads the next line that is no announcement.
+    pub(crate) fn message(&mut self) -> String {
+        std::iter::repeat_with(|| self.line()).find(|line| !is_announcement(line)).unwrap()
+    }
+
+    /// Reads to the end of the stream, and returns the lines that are no announcements.
+    pub(crate) fn last_messages(&mut self) -> String {
+        self.rest().split_inclusive('\n').filter(|line| !is_announcement(line)).collect()
+    }
+}
+
 /// Returns where a played server says that it listens.
 pub(crate) fn address(id: ServerId) -> String {
     // The ECS asks its servers questions, and nobody can listen on port 0.
     format!("127.0.{}.{}:0", id.0 / 256, id.0 % 256)
 }
 
-/// Opens a server's connection.
+/// Opens a server's connection, waits until the node leads, and states the server's format level.
 pub(crate) fn open(ecs: &Ecs, name: u128, secret: Option<&str>) -> (Line, Welcome) {
     let mut line = ecs.connect();
     let secret = secret.map(|secret| Secret::new(secret.as_bytes()).unwrap());

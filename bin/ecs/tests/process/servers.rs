@@ -45,8 +45,16 @@ fn an_ecs_on_an_old_folder_refuses_servers_that_know_more_and_says_so() {
     assert!(told.hints[0].contains("ecs rebuild"), "{:?}", told.hints);
     let (mut line, _) = open(&ecs, 2, None);
     line.send("error the server belongs to another cluster");
-    assert_eq!(line.rest(), "");
+    assert_eq!(line.last_messages(), "");
     assert_eq!(status(&ecs).strangers, 2);
+}
+
+#[test]
+fn an_ecs_decides_nothing_before_its_first_server_and_says_that_it_has_none() {
+    let folder = tempfile::tempdir().unwrap();
+    let told = status(&start(folder.path()));
+    assert_eq!(told.version, Version(0));
+    assert_eq!(told.hints, ["no server has registered yet"]);
 }
 
 #[test]
@@ -59,11 +67,11 @@ fn a_secret_is_demanded_of_servers_and_of_nobody_else() {
     let ecs = Ecs::start(&dir, &arguments);
     let port = ecs.address.rsplit_once(':').unwrap().1;
     let mut right = crate::common::Line::to(&format!("127.0.0.1:{port}"));
-    right.send("server 1 00000000000000000000000000000001 open\\ssesame");
+    right.send("follow 1 00000000000000000000000000000001 open\\ssesame");
     assert!(right.line().starts_with("welcome "));
     for wrong in ["", " open", " open\\ssesame!", " OPEN\\sSESAME"] {
         let mut line = crate::common::Line::to(&format!("127.0.0.1:{port}"));
-        line.send(&format!("server 1 00000000000000000000000000000001{wrong}"));
+        line.send(&format!("follow 1 00000000000000000000000000000001{wrong}"));
         assert_eq!(line.rest(), "error wrong secret\n", "{wrong:?}");
     }
     let mut operator = crate::common::Line::to(&format!("127.0.0.1:{port}"));
@@ -76,9 +84,9 @@ fn what_no_server_says_is_refused_and_the_connection_closes() {
     let folder = tempfile::tempdir().unwrap();
     let ecs = start(folder.path());
     for (first, answer) in [
-        ("server 2 00000000000000000000000000000001", "error version 2 of the protocol not spoken"),
-        ("server 1 1", "error server not 32 hexadecimal digits"),
-        ("server", "error version of the protocol missing"),
+        ("follow 2 00000000000000000000000000000001", "error version 2 of the protocol not spoken"),
+        ("follow 1 1", "error server not 32 hexadecimal digits"),
+        ("follow", "error version of the protocol missing"),
         (
             "peer 1 00000000000000000000000000000001 00000000000000000000000000000002",
             "error this is the ECS, not a server",
@@ -91,14 +99,14 @@ fn what_no_server_says_is_refused_and_the_connection_closes() {
     }
     let (mut line, _) = open(&ecs, 1, None);
     line.send("register nonsense");
-    assert!(line.line().starts_with("error server not 32"));
-    assert_eq!(line.line(), "");
+    assert!(line.message().starts_with("error server not 32"));
+    assert_eq!(line.message(), "");
     // Who speaks for another server is nobody.
     let other = Played::welcomed(&ecs, 2).registration();
     let mut said = Vec::new();
     write_to_ecs(&mut said, &other);
     let (mut line, _) = open(&ecs, 1, None);
     line.write(&said);
-    assert_eq!(line.rest(), "error you opened this connection as another server\n");
+    assert_eq!(line.last_messages(), "error you opened this connection as another server\n");
     assert_eq!(status(&ecs).servers.len(), 0);
 }
