@@ -120,7 +120,7 @@ fn read_report(connection: &mut RedisConnection) -> io::Result<Report> {
     })
 }
 
-/// Returns the numbers of the relaxed databases, with commas between them. An older server has none.
+/// Returns the numbers of the relaxed databases, with commas between them.
 fn read_relaxed(connection: &mut RedisConnection) -> io::Result<String> {
     connection.call(&[b"CONFIG", b"GET", b"relaxed-databases"], |reply| match reply {
         Reply::Array(pair) => match &pair[..] {
@@ -233,6 +233,6 @@ pub(super) fn hot_key_lines(status: &Status, config: &Config) -> Vec<String> {
             _ => None,
         })
     });
-    // The status is of use without them, and an older server knows none.
+    // The status is of use without them.
     lines.unwrap_or_default()
 }

@@ -150,6 +150,9 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs, application: Option<&s
     if let Some(why) = misuse(args, form) {
         return Exported::failed(Status::Usage, why.to_owned());
     }
+    if let Err(why) = server_info::fetch(client) {
+        return Exported::failed(Status::Refused, format!("{why}; nothing was exported"));
+    }
     let is_stdout = path == Path::new("-");
     let name = if is_stdout { "standard output".into() } else { path.display().to_string() };
     let written = foresee(client, form).and_then(|foreseen| {
@@ -371,7 +374,7 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
         return export_dump::to_pipe(client, output, form);
     }
     // The server's number of keys is good enough for the length of the progress bar.
-    let info = server_info::fetch(client).map_err(io::Error::other)?;
+    let info = client.info().map_err(io::Error::other)?;
     // The limits may have been lowered since a key was stored.
     client.set_limits(server_info::CEILINGS);
     let mut moves = Unfinished::find(client, form.scope);

@@ -4,11 +4,17 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::process::Stdio;
 
-use crate::support::fake::{FakeServer, nobody};
+use crate::support::fake::{FakeServer, VERSION, nobody};
+use crate::support::standalone::Standalone;
 use crate::support::{Ran, exit_code, kvclient, run, run_with_input};
 
 /// Runs one command on `server` and returns what it wrote.
 fn on(server: &FakeServer, args: &[&str]) -> Ran {
+    run(&[&["-s", &server.address], args].concat())
+}
+
+/// Runs one command on a real server.
+fn on_real(server: &Standalone, args: &[&str]) -> Ran {
     run(&[&["-s", &server.address], args].concat())
 }
 
@@ -148,7 +154,7 @@ fn ranges_and_figures_are_shown() {
     assert_eq!(on(&server, &["keyrange_read"]).stdout, line);
     assert_eq!(
         on(&server, &["info"]).stdout,
-        "version        0\nkeys           0\nkeys_expiring  0\n"
+        format!("version        {VERSION}\nkeys           0\nkeys_expiring  0\n")
     );
 }
 
@@ -159,7 +165,7 @@ fn a_pipe_has_one_answer_a_line_and_no_prompt() {
     let ran = piped(&server, input);
     let ring = format!("{},{},{};", "0".repeat(32), "f".repeat(32), server.address);
     let expected = format!(
-        "stored k\n a b \nstored \"x y\"\n\"1\\n2\"\ndeleted k\n{ring}\nversion 0 keys 1 keys_expiring 0\n"
+        "stored k\n a b \nstored \"x y\"\n\"1\\n2\"\ndeleted k\n{ring}\nversion {VERSION} keys 1 keys_expiring 0\n"
     );
     assert_eq!((ran.code, ran.stdout, ran.stderr.as_str()), (0, expected, ""));
 }
@@ -243,7 +249,7 @@ fn any_bytes_in_a_pipe_are_answered_without_a_panic() {
 
 #[test]
 fn export_and_import_carry_every_record_over() {
-    let (old, new) = (FakeServer::start(), FakeServer::start());
+    let (old, new) = (Standalone::start(), Standalone::start());
     for number in 0..5_000_u32 {
         let value = [&number.to_be_bytes()[..], b"\r\n\\ \xff"].concat();
         old.insert(format!("key {number}\n").as_bytes(), &value);
@@ -251,12 +257,12 @@ fn export_and_import_carry_every_record_over() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("all.txt");
     let file = path.to_str().unwrap();
-    let ran = on(&old, &["export", file]);
+    let ran = on_real(&old, &["export", file]);
     assert_eq!((ran.code, ran.stdout.as_str()), (0, ""));
     assert_eq!(ran.stderr, format!("exported 5,000 records to {file}\n"));
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "no temporary file is left");
-    assert_eq!(on(&old, &["export", "/dev/null"]).code, 0, "a device is written to");
-    let ran = on(&new, &["import", file]);
+    assert_eq!(on_real(&old, &["export", "/dev/null"]).code, 0, "a device is written to");
+    let ran = on_real(&new, &["import", file]);
     assert_eq!((ran.code, ran.stdout.as_str()), (0, "stored 5,000 records\n"), "{ran:?}");
     let again = kvclient().args(["-s", &new.address, "export", "-"]).output().unwrap().stdout;
     assert!(again == fs::read(&path).unwrap(), "what came back differs");
@@ -265,20 +271,21 @@ fn export_and_import_carry_every_record_over() {
 
 #[test]
 fn import_names_bad_lines_and_stops_or_goes_on() {
+    let real = Standalone::start();
     let text = "put a 1\n\nput b \\q\nget a\nput full x\nput c 3\r\n";
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("records");
     fs::write(&path, text).unwrap();
     let file = path.to_str().unwrap();
 
-    let server = FakeServer::start();
+    let server = FakeServer::in_front_of(&real, VERSION);
     let ran = on(&server, &["import", file]);
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.starts_with("kvclient: line 3: bad escape at column 7\n"), "{ran:?}");
     assert!(ran.stderr.ends_with("the rest was not imported\n"), "{ran:?}");
     assert_eq!(server.count(), 1);
 
-    let server = FakeServer::start();
+    let server = FakeServer::in_front_of(&real, VERSION);
     let ran = on(&server, &["import", "--keep-going", file]);
     assert_eq!(ran.code, 1);
     for line in [
@@ -294,7 +301,8 @@ fn import_names_bad_lines_and_stops_or_goes_on() {
 
 #[test]
 fn import_ends_with_3_when_the_connection_breaks() {
-    let server = FakeServer::start();
+    let real = Standalone::start();
+    let server = FakeServer::in_front_of(&real, VERSION);
     let input = b"put a 1\nput breaks 2\nput c 3\n";
     let ran = run_with_input(&["-s", &server.address, "import", "--keep-going", "-"], input);
     assert_eq!(ran.code, 3, "{ran:?}");
@@ -303,8 +311,42 @@ fn import_ends_with_3_when_the_connection_breaks() {
 }
 
 #[test]
+fn data_is_moved_neither_to_nor_from_a_server_before_the_last_release() {
+    let real = Standalone::start();
+    let folder = tempfile::tempdir().unwrap();
+    let [records, backup, text, dump, copies] =
+        ["records", "backup", "all.txt", "all.rdb", "copies"]
+            .map(|name| folder.path().join(name).to_str().unwrap().to_owned());
+    fs::write(&records, "put a 1\n").unwrap();
+    assert_eq!(on_real(&real, &["backup", "--to", &backup]).code, 0);
+
+    let old = FakeServer::in_front_of(&real, "0.1.14");
+    let refusal = format!("{} runs version 0.1.14, and this needs 0.1.15 or later", old.address);
+    for args in [
+        &["import", &records][..],
+        &["export", "-"],
+        &["export", &text],
+        &["export", &dump],
+        &["backup", "--to", &copies],
+        &["backup", "--cluster", &copies],
+        &["restore", "--cluster", &backup],
+    ] {
+        let ran = on(&old, args);
+        assert_eq!((ran.code, ran.stdout.as_str()), (1, ""), "{args:?}: {ran:?}");
+        assert!(ran.stderr.contains(&refusal), "{args:?}: {ran:?}");
+    }
+    assert_eq!((old.count(), real.count()), (0, 0));
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2, "nothing is left behind");
+
+    for version in ["0.1.15", "0.1.100", "0.2.0"] {
+        let server = FakeServer::in_front_of(&real, version);
+        assert_eq!(on(&server, &["import", &records]).stdout, "stored 1 record\n", "{version}");
+    }
+}
+
+#[test]
 fn files_that_cannot_be_used_are_named() {
-    let server = FakeServer::start();
+    let server = Standalone::start();
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().to_str().unwrap();
     let missing = format!("{path}/no/such/file");
@@ -318,7 +360,7 @@ fn files_that_cannot_be_used_are_named() {
         (&["restore", path, missing.as_str()], "no manifest here"),
         (&["restore", missing.as_str(), "/"], "not empty"),
     ] {
-        let ran = on(&server, args);
+        let ran = on_real(&server, args);
         assert_eq!(ran.code, 1, "{args:?}: {ran:?}");
         assert!(ran.stderr.contains(text), "{args:?}: {ran:?}");
     }
@@ -327,7 +369,7 @@ fn files_that_cannot_be_used_are_named() {
 
 #[test]
 fn a_closed_pipe_ends_an_export_quietly() {
-    let server = FakeServer::start();
+    let server = Standalone::start();
     for number in 0..20_000 {
         server.insert(format!("k{number}").as_bytes(), &[b'v'; 100]);
     }
@@ -348,7 +390,8 @@ fn a_closed_pipe_ends_an_export_quietly() {
 
 #[test]
 fn the_exit_code_survives_when_nobody_reads() {
-    let server = FakeServer::start();
+    let real = Standalone::start();
+    let server = FakeServer::in_front_of(&real, VERSION);
     for (args, input, code) in [
         (&["put", "doubtful", "v"][..], "", 3),
         (&["get", "nothing"], "", 1),

@@ -14,7 +14,7 @@ pub(crate) fn status(complete: u16) -> String {
          \"replica_count\":3,\"servers\":[{{\"id\":\"{ID}\",\"address\":\"10.0.0.1:5153\",\"standing\":\"serving\",\
          \"is_seen\":true,\"silent_ms\":1,\"has_failed\":false,\"incarnation\":1,\"owned\":4096,\"primary\":4096,\
          \"backup\":0,\"learner\":0,\"bytes\":0}}],\"slots\":{{\"complete\":{complete},\"without_primary\":{},\
-         \"with_learner\":0,\"short\":0,\"moving\":0,\"without_backup\":0,\"short_of_copies\":0}},\"moves\":[],\
+         \"with_learner\":0,\"short\":0,\"moving\":0,\"without_backup\":0,\"short_of_copies\":{complete}}},\"moves\":[],\
          \"is_stopped\":false,\"hints\":[]}}",
         4096 - complete
     )
@@ -115,7 +115,10 @@ fn health_is_the_worst_that_the_status_tells() {
         (&[][..], 0, "all 4,096 slots have their 2 copies\n"),
         (&[(r#""complete":4096"#, r#""complete":4000"#)], 0, "; 96 are on their way"),
         (
-            &[(r#""replica_count":2"#, r#""replica_count":3"#)],
+            &[
+                (r#""replica_count":2"#, r#""replica_count":3"#),
+                (r#""short_of_copies":0"#, r#""short_of_copies":4096"#),
+            ],
             1,
             "should have 3 copies: start more",
         ),
@@ -144,7 +147,7 @@ fn health_is_the_worst_that_the_status_tells() {
 }
 
 #[test]
-fn health_is_not_0_while_slots_depend_on_a_zone_that_may_go_or_an_older_ecs_copies_between_zones() {
+fn health_is_not_0_while_slots_depend_on_a_zone_that_may_go() {
     let ecs = FakeEcs::start(&[]);
     let copying = format!(
         r#""moves":[{{"to":"{ID}","done":1,"to_do":9,"bytes_to_do":0,"hand_overs":0,"from":[]}}"#
@@ -152,8 +155,6 @@ fn health_is_not_0_while_slots_depend_on_a_zone_that_may_go_or_an_older_ecs_copi
     for (not_ready, moves, code, said) in [
         (r#","slots_not_ready":0"#, copying.as_str(), 0, "have their 2 copies\n"),
         (r#","slots_not_ready":7"#, r#""moves":["#, 1, "zone b would stop writes to 7 slots"),
-        ("", copying.as_str(), 1, "have their 2 copies"),
-        ("", r#""moves":["#, 0, "have their 2 copies\n"),
     ] {
         let figures =
             r#""server_count":1,"voter_count":0,"slots_at_risk":0,"is_ecs_at_risk":false"#;
@@ -167,25 +168,18 @@ fn health_is_not_0_while_slots_depend_on_a_zone_that_may_go_or_an_older_ecs_copi
 }
 
 #[test]
-fn the_status_names_what_the_next_format_level_brings() {
+fn the_status_says_what_waits_for_a_higher_format_level() {
     let ecs = FakeEcs::start(&[]);
-    let features = [
-        "transactions over",
-        "collections",
-        "zones",
-        "large trans",
-        "keyspace",
-        "repairs",
-        "checks",
-        "reports",
-        "new",
-    ];
-    for (level, waiting) in features.into_iter().enumerate() {
+    for (level, waiting_count, head) in [
+        (7, 4096, "the cluster serves nothing until its format level is raised:"),
+        (8, 0, "new features wait for a higher format level:"),
+    ] {
         let held_back = format!(r#""level":{level},"level_obstacles":["upgrade it"]"#);
-        ecs.set("status", &two_servers(&[(r#""later":1"#, &held_back)]));
+        let waiting = format!(r#""waiting":{waiting_count},"moving":0"#);
+        let changes = [(r#""later":1"#, &*held_back), (r#""moving":0"#, &waiting)];
+        ecs.set("status", &two_servers(&changes));
         let shown = run(&["cluster", "--ecs", &ecs.address, "status"]).stdout;
-        let head = shown.lines().find(|line| line.ends_with("a higher format level:"));
-        assert!(head.is_some_and(|head| head.starts_with(waiting)), "{shown}");
+        assert!(shown.contains(&format!("{head}\n  upgrade it\n")), "{shown}");
     }
 }
 
@@ -235,13 +229,13 @@ fn what_would_be_lost_is_shown_before_it_is() {
     }
 }
 
-/// Returns the status of two servers at level 7, with `count` times the second differing from the first.
+/// Returns the status of two servers, with `count` times the second differing from the first.
 fn differing(count: usize) -> String {
     let difference = format!(
         r#"{{"server":"22{}","address":"10.0.0.2:5153","primary":"{ID}","primary_address":"10.0.0.1:5153","slot_count":5}}"#,
         &ID[2..]
     );
-    let fields = format!(r#""level":7,"differences":[{}]"#, vec![difference; count].join(","));
+    let fields = format!(r#""differences":[{}]"#, vec![difference; count].join(","));
     two_servers(&[(r#""later":1"#, &fields)])
 }
 
@@ -266,20 +260,17 @@ fn health_is_1_while_copies_differ_and_names_up_to_three_pairs() {
 }
 
 #[test]
-fn a_discard_shows_who_differs_and_needs_consent_a_known_server_and_level_7() {
+fn a_discard_shows_who_differs_and_needs_consent_and_a_known_server() {
     let ecs = FakeEcs::start(&[
         (&format!("discard {ID} lose_data"), &format!("discard_success {ID}")),
         (&format!("discard 22{} lose_data", &ID[2..]), "discard_error 22 it is not seen"),
     ]);
-    let held = two_servers(&[(r#""later":1"#, r#""level":6"#)]);
     for (status, words, code, parts) in [
         (differing(1), "111d", 1, &[DIFFERENCE, "takes over", "nothing was done; --yes"][..]),
         (differing(1), "--yes 10.0.0.1:5153", 0, &[DIFFERENCE, "10.0.0.1:5153 drops", "done: "]),
         (differing(1), "--yes 22", 1, &["refused: 22: it is not seen"]),
         (differing(1), "--yes 33", 1, &["33: no such server"]),
         (differing(0), "--yes 22", 0, &["nothing to discard: no copy of 10.0.0.2:5153"]),
-        (held, "--yes 111d", 1, &["needs format level 7"]),
-        (two_servers(&[]), "--yes 111d", 1, &["needs format level 7"]),
     ] {
         ecs.set("status", &status);
         let words: Vec<_> = words.split(' ').collect();

@@ -1,11 +1,12 @@
 //! CSV, TSV and JSON Lines as people, spreadsheets and programs save them: each is stored as it is meant, or refused with line and cause.
 
 use crate::import::utf_16;
-use crate::support::fake::FakeServer;
+use crate::support::fake::{FakeServer, VERSION};
+use crate::support::standalone::Standalone;
 use crate::support::{Ran, run, run_with_input};
 
 /// Imports text of a format from standard input.
-fn import(server: &FakeServer, format: &str, options: &[&str], text: &[u8]) -> Ran {
+fn import(server: &Standalone, format: &str, options: &[&str], text: &[u8]) -> Ran {
     let fixed = ["-s", &server.address, "import", "-", "--format", format];
     run_with_input(&[&fixed, options].concat(), text)
 }
@@ -21,7 +22,7 @@ fn table(above: &str, separator: char, end: &str) -> String {
     format!("{above}key{separator}value{end}{}", rows.concat())
 }
 
-fn assert_meant(server: &FakeServer, ran: &Ran, name: &str) {
+fn assert_meant(server: &Standalone, ran: &Ran, name: &str) {
     assert_eq!(ran.code, 0, "{name}: {ran:?}");
     assert!(ran.stdout.starts_with("stored 3 records"), "{name}: {ran:?}");
     for (key, value) in MEANT {
@@ -31,22 +32,22 @@ fn assert_meant(server: &FakeServer, ran: &Ran, name: &str) {
 }
 
 #[test]
-fn a_server_without_collections_gets_the_strings_and_the_other_keys_are_counted() {
-    let server = FakeServer::start();
+fn json_lines_may_have_pieces_and_databases_and_a_dry_run_names_them() {
+    let server = Standalone::start();
     let lines = br#"{"key":"q","list":["x"],"more":true}
 {"key":"q","piece":2.0,"list":["y"],"value":null,"set":null,"more":null}
 {"database":"1","key":"b","string":"2"}
 {"key":"a","value":"1"}"#;
     let ran = import(&server, "jsonl", &[], lines);
-    let parts = ["1 key of type list", "(the first is b in database 1)", "stored 1 record"];
-    assert!(ran.code == 1 && parts.iter().all(|part| ran.stderr.contains(part)), "{ran:?}");
-    assert_eq!(server.count(), 1);
+    assert_eq!((ran.code, ran.stdout.as_str()), (0, "stored 3 records\n"), "{ran:?}");
+    assert_eq!((server.count(), server.number("LLEN q")), (2, 2));
     let shown = import(&server, "jsonl", &["--dry-run"], lines).stdout;
     assert!(shown.starts_with("q: a list\nb in database 1: a string\na = 1\n"), "{shown}");
 }
 
 #[test]
 fn a_table_means_the_same_in_every_form_in_which_it_is_saved() {
+    let server = Standalone::start();
     let plain = table("", ',', "\n");
     let json =
         MEANT.map(|(key, value)| serde_json::json!({ "key": key, "value": value }).to_string());
@@ -81,7 +82,7 @@ fn a_table_means_the_same_in_every_form_in_which_it_is_saved() {
         ("JSON in UTF-16", "jsonl", &[], utf_16(&marked(&json), u16::to_le_bytes)),
         ("JSON, other names", "jsonl", &["--key", "id"], json.replace("\"key\"", "\"id\"").into()),
     ] {
-        let server = FakeServer::start();
+        server.clear();
         let ran = import(&server, format, options, &bytes);
         assert_meant(&server, &ran, name);
     }
@@ -89,9 +90,11 @@ fn a_table_means_the_same_in_every_form_in_which_it_is_saved() {
 
 #[test]
 fn files_of_put_lines_are_imported_whatever_their_names() {
+    let server = Standalone::start();
     let folder = tempfile::tempdir().unwrap();
     for name in ["old.csv", "old.tsv", "old.json"] {
-        let (server, path) = (FakeServer::start(), folder.path().join(name));
+        server.clear();
+        let path = folder.path().join(name);
         std::fs::write(&path, "put a 1\nput b two, three\n").unwrap();
         let ran = run(&["-s", &server.address, "import", path.to_str().unwrap()]);
         assert_eq!(ran.code, 0, "{name}: {ran:?}");
@@ -101,6 +104,7 @@ fn files_of_put_lines_are_imported_whatever_their_names() {
 
 #[test]
 fn what_could_be_stored_wrong_is_refused_with_line_and_cause() {
+    let server = Standalone::start();
     for (format, text, line, cause) in [
         ("csv", &b"a,1\nb,2\n"[..], 0, "no row in the first 20 names the columns key and value"),
         ("csv", b"put a 1\n", 0, "add --format put"),
@@ -158,7 +162,7 @@ fn what_could_be_stored_wrong_is_refused_with_line_and_cause() {
             "neither a string nor",
         ),
     ] {
-        let server = FakeServer::start();
+        server.clear();
         let ran = import(&server, format, &[], text);
         let shown = text.escape_ascii();
         assert_eq!((ran.code, ran.stdout.as_str()), (1, ""), "{shown}: {ran:?}");
@@ -172,13 +176,14 @@ fn what_could_be_stored_wrong_is_refused_with_line_and_cause() {
 
 #[test]
 fn utf_16_that_is_cut_off_or_damaged_ends_the_import_before_its_line() {
+    let server = Standalone::start();
     let text = utf_16("\u{feff}key,value\na,1\nb,two\n", u16::to_le_bytes);
     let mut damaged = text.clone();
     // A half of a surrogate pair, in the third line.
     let at = text.len() - 4;
     damaged[at..at + 2].copy_from_slice(&0xd800_u16.to_le_bytes());
     for bytes in [&text[..text.len() - 5], &damaged] {
-        let server = FakeServer::start();
+        server.clear();
         let ran = import(&server, "csv", &[], bytes);
         assert_eq!(ran.code, 1, "{ran:?}");
         assert!(ran.stderr.contains("line 3 has bytes that are not UTF-16LE"), "{ran:?}");
@@ -188,7 +193,8 @@ fn utf_16_that_is_cut_off_or_damaged_ends_the_import_before_its_line() {
 
 #[test]
 fn what_export_writes_is_read_back_exactly_in_every_format() {
-    let old = FakeServer::start();
+    let old = Standalone::start();
+    let new = Standalone::start();
     for (key, value) in [
         (&b"plain"[..], &b"text"[..]),
         (b"empty", b""),
@@ -226,7 +232,7 @@ fn what_export_writes_is_read_back_exactly_in_every_format() {
         let file = path.to_str().unwrap();
         let ran = run(&["-s", &old.address, "export", file, "--format", format]);
         assert_eq!(ran.code, 0, "{name}: {ran:?}");
-        let new = FakeServer::start();
+        new.clear();
         let ran = run(&["-s", &new.address, "import", file]);
         assert_eq!(ran.code, 0, "{name}: {ran:?}");
         assert_eq!(new.records(), old.records(), "{name}");
@@ -243,7 +249,7 @@ fn what_export_writes_is_read_back_exactly_in_every_format() {
 
 #[test]
 fn an_export_without_a_format_goes_by_its_name() {
-    let server = FakeServer::start();
+    let server = Standalone::start();
     server.insert(b"a", b"1");
     let folder = tempfile::tempdir().unwrap();
     for (name, text) in
@@ -277,11 +283,13 @@ fn a_dry_run_shows_entries_and_every_bad_line_and_needs_no_server() {
 #[test]
 fn an_import_that_ended_early_continues_where_it_says() {
     let text = "key,value\na,1\n\"b\n\",2\nfull,3\nc,4\n";
-    let server = FakeServer::start();
-    let ran = import(&server, "csv", &[], text.as_bytes());
+    let real = Standalone::start();
+    let server = FakeServer::in_front_of(&real, VERSION);
+    let words = ["-s", &server.address, "import", "-", "--format", "csv"];
+    let ran = run_with_input(&words, text.as_bytes());
     assert!(ran.stderr.contains("; --from-line 5 continues there; the rest was not"), "{ran:?}");
-    let ran =
-        import(&server, "csv", &["--from-line", "5"], text.replace("full", "free").as_bytes());
+    let words = [&words[..], &["--from-line", "5"]].concat();
+    let ran = run_with_input(&words, text.replace("full", "free").as_bytes());
     assert_eq!((ran.code, ran.stdout.as_str()), (0, "stored 2 records\n"), "{ran:?}");
     assert_eq!(server.count(), 4);
 }
@@ -290,13 +298,13 @@ fn an_import_that_ended_early_continues_where_it_says() {
 fn a_time_to_live_goes_with_its_value_unless_it_is_over() {
     let text =
         "key,value,expires_at\na,1,2999-01-01T00:00:00Z\nb,2,2001-01-01T00:00:00+01:00\nc,3,\n";
-    let server = FakeServer::start();
+    let server = Standalone::start();
     let ran = import(&server, "csv", &[], text.as_bytes());
     assert_eq!(ran.code, 0, "{ran:?}");
     assert!(
         ran.stdout.contains("stored 2 records, left out 1 record whose time to live was over"),
         "{ran:?}"
     );
-    assert!(server.record(b"ttl of a").is_some() && server.record(b"ttl of c").is_none());
+    assert!(server.number("TTL a") > 0 && server.number("TTL c") == -1);
     assert_eq!(server.record(b"b"), None);
 }

@@ -4,10 +4,11 @@ use std::io::Write as _;
 use std::process::Stdio;
 use std::time::Instant;
 
-use crate::support::fake::FakeServer;
+use crate::support::fake::{FakeServer, VERSION};
+use crate::support::standalone::Standalone;
 use crate::support::{PATIENCE, Ran, exit_code, kvclient, run_with_input};
 
-fn import(server: &FakeServer, text: &[u8]) -> Ran {
+fn import(server: &Standalone, text: &[u8]) -> Ran {
     run_with_input(&["-s", &server.address, "import", "-"], text)
 }
 
@@ -18,7 +19,7 @@ pub(crate) fn utf_16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 
 #[test]
 fn any_bytes_that_were_exported_are_imported_exactly() {
-    let (old, new) = (FakeServer::start(), FakeServer::start());
+    let (old, new) = (Standalone::start(), Standalone::start());
     let any = |len: usize| -> Vec<u8> {
         let special = b"\\\r\n\0 \"'#nrsx0\xef\xbb\xbf";
         let byte = || {
@@ -44,6 +45,7 @@ fn any_bytes_that_were_exported_are_imported_exactly() {
 
 #[test]
 fn a_file_means_the_same_however_its_lines_end() {
+    let server = Standalone::start();
     for text in [
         "put a 1\nput b Zürich\n",
         "put a 1\nput b Zürich",
@@ -52,7 +54,7 @@ fn a_file_means_the_same_however_its_lines_end() {
         "\u{feff}put a 1\r\n\r\nput b Zürich",
         "\u{feff}# two records\n\nput a 1\n\u{feff}put b Zürich\n  \n",
     ] {
-        let server = FakeServer::start();
+        server.clear();
         let ran = import(&server, text.as_bytes());
         assert_eq!((ran.code, ran.stderr.as_str()), (0, ""), "{text:?}");
         assert!(ran.stdout.starts_with("stored 2 records"), "{text:?}: {ran:?}");
@@ -63,6 +65,7 @@ fn a_file_means_the_same_however_its_lines_end() {
 
 #[test]
 fn text_that_would_be_stored_wrong_is_refused_with_the_cause() {
+    let server = Standalone::start();
     let text = "put a 1\nput b 2\n";
     for (bytes, line, cause) in [
         (text.replace('\n', "\r").into_bytes(), 1, "carriage returns alone"),
@@ -74,7 +77,7 @@ fn text_that_would_be_stored_wrong_is_refused_with_the_cause() {
         (b"\"put k v\"\n".to_vec(), 1, r#"the line begins with "\"put""#),
         ("put\u{a0}k v\n".into(), 1, r#"the line begins with "put\xc2\xa0k""#),
     ] {
-        let server = FakeServer::start();
+        server.clear();
         let ran = import(&server, &bytes);
         assert_eq!((ran.code, ran.stdout.as_str()), (1, ""), "{ran:?}");
         assert!(ran.stderr.starts_with(&format!("kvclient: line {line}: ")), "{ran:?}");
@@ -88,8 +91,10 @@ fn text_that_would_be_stored_wrong_is_refused_with_the_cause() {
 
 #[test]
 fn lines_under_way_that_are_refused_for_the_same_reason_are_told_once() {
-    let server = FakeServer::start();
-    let ran = import(&server, "put full x\n".repeat(100).as_bytes());
+    let real = Standalone::start();
+    let server = FakeServer::in_front_of(&real, VERSION);
+    let text = "put full x\n".repeat(100);
+    let ran = run_with_input(&["-s", &server.address, "import", "-"], text.as_bytes());
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.starts_with("kvclient: line 1: "), "{ran:?}");
     assert!(ran.stderr.contains("stored 0 records, 100 lines bad or refused"), "{ran:?}");
@@ -98,7 +103,7 @@ fn lines_under_way_that_are_refused_for_the_same_reason_are_told_once() {
 
 #[test]
 fn what_may_have_been_meant_otherwise_is_stored_as_export_writes_it_and_told_once() {
-    let server = FakeServer::start();
+    let server = Standalone::start();
     let text = [
         &br"put path D:\new\readme.txt"[..],
         br"put share D:\new",
@@ -130,7 +135,7 @@ fn what_may_have_been_meant_otherwise_is_stored_as_export_writes_it_and_told_onc
 
 #[test]
 fn what_a_slow_program_writes_is_stored_as_it_comes() {
-    let server = FakeServer::start();
+    let server = Standalone::start();
     let mut child = kvclient()
         .args(["-s", &server.address, "import", "-"])
         .stdin(Stdio::piped())

@@ -3,18 +3,20 @@
 use std::io::Write as _;
 
 use crate::import::utf_16;
-use crate::support::fake::FakeServer;
+use crate::support::standalone::Standalone;
 use crate::support::{Ran, run};
 
-/// Imports a file. `words` are its name and the options. Returns also the stored entries as `key=value`, without times to live.
-fn import(words: &str, bytes: &[u8]) -> (Ran, String) {
-    let (server, folder) = (FakeServer::start(), tempfile::tempdir().unwrap());
+/// Empties the server, and imports a file. `words` are its name and the options. Returns also the
+/// stored entries as `key=value`.
+fn import(server: &Standalone, words: &str, bytes: &[u8]) -> (Ran, String) {
+    server.clear();
+    let folder = tempfile::tempdir().unwrap();
     let mut words = words.split(' ');
     let path = folder.path().join(words.next().unwrap());
     std::fs::write(&path, bytes).unwrap();
     let fixed = ["-s", &server.address, "import", path.to_str().unwrap()];
     let ran = run(&fixed.into_iter().chain(words).collect::<Vec<_>>());
-    let entries = server.records().into_iter().filter(|(key, _)| !key.starts_with(b"ttl of"));
+    let entries = server.records().into_iter();
     let entries = entries.map(|(key, value)| String::from_utf8([key, value].join(&b'=')).unwrap());
     (ran, entries.collect::<Vec<_>>().join(" "))
 }
@@ -26,14 +28,14 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Checks a file as it is, in UTF-16, and compressed.
-fn check(words: &str, text: &str, code: i32, stored: &str, said: &str) {
+fn check(server: &Standalone, words: &str, text: &str, code: i32, stored: &str, said: &str) {
     let (name, options) = words.split_at(words.find(' ').unwrap_or(words.len()));
     for (words, bytes) in [
         (words.to_owned(), text.as_bytes().to_vec()),
         (words.to_owned(), utf_16(&format!("\u{feff}{text}"), u16::to_le_bytes)),
         (format!("{name}.gz{options}"), gzip(text.as_bytes())),
     ] {
-        let (ran, found) = import(&words, &bytes);
+        let (ran, found) = import(server, &words, &bytes);
         assert_eq!((ran.code, found.as_str()), (code, stored), "{words}: {text:?}: {ran:?}");
         assert!(
             ran.stderr.contains(said) && ran.stderr.is_empty() == said.is_empty(),
@@ -44,6 +46,7 @@ fn check(words: &str, text: &str, code: i32, stored: &str, said: &str) {
 
 #[test]
 fn a_file_with_one_meaning_is_stored_without_a_word() {
+    let server = Standalone::start();
     for (words, text, stored) in [
         ("x.csv", "put a 1\nput cols id,key,value\nput z 1,2,3\n", "a=1 cols=id,key,value z=1,2,3"),
         ("x.csv", "put cols id,key,value\nput z 1,2,3\n", "cols=id,key,value z=1,2,3"),
@@ -58,12 +61,13 @@ fn a_file_with_one_meaning_is_stored_without_a_word() {
         ("x.tsv --no-quotes", "key\tvalue\na\t\"\nb\tx\nc\t\"\n", "a=\" b=x c=\""),
         ("x.csv --no-header --delimiter :", "key:value\n", "key=value"),
     ] {
-        check(words, text, 0, stored, "");
+        check(&server, words, text, 0, stored, "");
     }
 }
 
 #[test]
 fn what_was_assumed_is_told_with_the_option_for_the_other_meaning() {
+    let server = Standalone::start();
     let own = "id,name,expires_at\n1,Ann,2020-01-01T00:00:00Z\n2,Bob,2099-01-01\n";
     for (words, text, stored, said) in [
         ("x.tsv", "key\tvalue\na\t\"\nb\tx\nc\t\"\n", "a=\nb\tx\nc\t", "--no-quotes"),
@@ -107,12 +111,13 @@ fn what_was_assumed_is_told_with_the_option_for_the_other_meaning() {
             "not stored: expires_at",
         ),
     ] {
-        check(words, text, 0, stored, said);
+        check(&server, words, text, 0, stored, said);
     }
 }
 
 #[test]
 fn what_cannot_be_read_is_refused_with_a_way_out() {
+    let server = Standalone::start();
     for (words, text, stored, said) in [
         ("x.csv", "key,color,value,size\na,1,2\n", "", "line 2: the row has 3 cells"),
         (
@@ -131,7 +136,7 @@ fn what_cannot_be_read_is_refused_with_a_way_out() {
         ("x.json", "{\n \"a\": \"1\",\n \"b\": \"2\"\n}\n", "", "jq -c 'to_entries[]'"),
         ("x.json", "{\"a\":\"1\"}", "", "jq -c 'to_entries[]'"),
     ] {
-        check(words, text, 1, stored, said);
+        check(&server, words, text, 1, stored, said);
     }
     let whole = gzip(b"put a 1\nput b 2");
     for (bytes, said) in [
@@ -140,7 +145,7 @@ fn what_cannot_be_read_is_refused_with_a_way_out() {
         (b"PK\x03\x04", "save it as CSV"),
         (&whole[..whole.len() - 4], "the gzip data is cut off"),
     ] {
-        let (ran, stored) = import("dump", bytes);
+        let (ran, stored) = import(&server, "dump", bytes);
         assert!(ran.code == 1 && ran.stderr.contains(said) && !stored.contains('b'), "{ran:?}");
     }
 }

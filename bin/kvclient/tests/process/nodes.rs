@@ -24,6 +24,12 @@ fn status_with(group: &str) -> String {
     status(4096).replace("\"hints\":[]", &format!("\"hints\":[],\"group\":{group}"))
 }
 
+/// Returns the status of a cluster whose slots have the one copy that they should have.
+fn status_with_one_copy(group: &str) -> String {
+    let status = status_with(group).replace(r#""replica_count":3"#, r#""replica_count":1"#);
+    status.replace(r#""short_of_copies":4096"#, r#""short_of_copies":0"#)
+}
+
 #[test]
 fn the_status_comes_from_the_leader_and_shows_the_nodes_if_there_are_several() {
     let (dead, leader) = (nobody(), FakeEcs::start(&[("status", &status(4096))]));
@@ -31,9 +37,9 @@ fn the_status_comes_from_the_leader_and_shows_the_nodes_if_there_are_several() {
     let follower = FakeEcs::start(&[("status", &redirect)]);
     let list = format!("{},{}", dead.address, follower.address);
     let shown = || run(&["cluster", "--ecs", &list, "status"]).stdout;
-    let of_old_ecs = shown();
+    let without_group = shown();
     leader.set("status", &status_with(&group("\"h:1\"", 1)));
-    assert_eq!(shown(), of_old_ecs);
+    assert_eq!(shown(), without_group);
 
     leader.set("status", &status_with(&group("\"h:1\"", 3)));
     let (shown, expected) = (
@@ -46,8 +52,8 @@ cccccccc  h:3      follower      -  -        7 s ago
 h:1 leads 3 voters; one more loss stops decisions
 ",
     );
-    assert_eq!(shown.replace(expected, ""), of_old_ecs, "{shown}");
-    assert_ne!(shown, of_old_ecs);
+    assert_eq!(shown.replace(expected, ""), without_group, "{shown}");
+    assert_ne!(shown, without_group);
     assert_eq!(run(&["cluster", "--ecs", "h:1,h", "status"]).code, 2);
 }
 
@@ -58,7 +64,7 @@ fn health_misses_a_voter_of_the_ecs_and_no_learner() {
     let learner_away =
         voter_away.replace(r#"follower","is_seen":false"#, r#"learner","is_seen":false"#);
     for (group, code) in [(group("\"h:1\"", 1), 0), (learner_away, 0), (voter_away, 1)] {
-        ecs.set("status", &status_with(&group).replace("replica_count\":3", "replica_count\":1"));
+        ecs.set("status", &status_with_one_copy(&group));
         let ran = run(&["cluster", "--ecs", &ecs.address, "health"]);
         assert_eq!(ran.code, code, "{ran:?}");
         assert_eq!(ran.stderr.contains("node at h:3 is away"), code == 1, "{ran:?}");
@@ -70,7 +76,7 @@ fn health_waits_for_new_nodes_whose_votes_let_the_ecs_lose_one() {
     let ecs = FakeEcs::start(&[]);
     let voting = group("\"h:1\"", 3).replace(r#"false,"silent_ms":7100"#, "true");
     for (group, code) in [(voting.replace("follower", "learner"), 1), (voting, 0)] {
-        ecs.set("status", &status_with(&group).replace("replica_count\":3", "replica_count\":1"));
+        ecs.set("status", &status_with_one_copy(&group));
         let ran = run(&["cluster", "--ecs", &ecs.address, "health"]);
         assert_eq!(ran.code, code, "{ran:?}");
         assert_eq!(ran.stderr.contains("do not vote yet"), code == 1, "{ran:?}");

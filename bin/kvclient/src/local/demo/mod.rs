@@ -16,16 +16,12 @@ use std::time::{Duration, Instant};
 
 use super::caller::{quoted, shown};
 use super::command_line::{DemoKind, Wish};
-use super::folder::{Name, cannot, make, remove, write};
+use super::folder::{Name, SERVER_COUNT_MAX, cannot, make, remove, write};
 use super::{Local, Result, binaries, cluster_state, picture, process, refused, say, up, verbs};
 use load::{client, put, read_back, while_writing};
 
-/// The contents of a demonstration's folder, except the folders of servers. The last ones are from earlier versions.
-const ENTRIES: [&str; 11] =
-    ["ecs", "bin", "port", "flags", "turn", "stored", "live", "stop", "poured", "told", "demo"];
-
-/// The highest number of a server that earlier versions could start.
-const NUMBER_MAX: u8 = 99;
+/// The contents of a demonstration's folder, except the folders of servers.
+const ENTRIES: [&str; 6] = ["ecs", "bin", "port", "flags", "turn", "demo"];
 
 /// How many keys are written first.
 const KEY_COUNT: usize = 1000;
@@ -79,7 +75,7 @@ fn take_folder(local: &Local) -> Result<()> {
 fn clear(local: &Local) -> Result<()> {
     verbs::stop(local)?;
     let root = &local.folder.root;
-    let servers = (1..=NUMBER_MAX).map(|number| number.to_string());
+    let servers = (1..=SERVER_COUNT_MAX).map(|number| number.to_string());
     for entry in ENTRIES.into_iter().map(str::to_owned).chain(servers) {
         let path = root.join(entry);
         if path.is_dir() {

@@ -1,8 +1,9 @@
-//! A server in a thread that keeps what it is given in memory.
+//! A server of the line protocol in a thread. It keeps what it is given in memory, and some keys
+//! make it fail.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
@@ -11,12 +12,16 @@ use std::time::Instant;
 
 use rustix::net::{AddressFamily, SocketType};
 
-use protocol::{Dialect, Limits, Reply, Request, With};
+use protocol::{Dialect, Limits, Reply, Request};
 
 use super::PATIENCE;
+use super::standalone::Standalone;
 
 /// The whole ring.
 const RING: &str = "00000000000000000000000000000000,ffffffffffffffffffffffffffffffff";
+
+/// The version in a server's `info`, unless a test chooses another.
+pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// A key whose put is refused with a reason.
 pub(crate) const FULL: &[u8] = b"full";
@@ -30,71 +35,84 @@ pub(crate) const SILENT: &[u8] = b"silent";
 /// A key whose put makes the server close the connection without an answer.
 pub(crate) const BREAKS: &[u8] = b"breaks";
 
-type Records = Arc<Mutex<BTreeMap<Vec<u8>, Vec<u8>>>>;
-
-/// Where the server says that its coordinator is, if it has one.
-type Ecs = Arc<Mutex<Option<String>>>;
+/// What the connections of a server share.
+#[derive(Default)]
+struct Shared {
+    address: String,
+    version: &'static str,
+    /// The server that gets the connections in Redis's protocol, if there is one.
+    redis_address: Option<String>,
+    records: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
+    /// Where the server says that its coordinator is, if it has one.
+    ecs: Mutex<Option<String>>,
+    /// Requests that were not answered, because they were about [`SILENT`].
+    asked: AtomicUsize,
+}
 
 /// A server that lives until the test process ends.
 pub(crate) struct FakeServer {
     pub(crate) address: String,
-    records: Records,
-    ecs: Ecs,
-    /// Requests that were not answered, because they were about [`SILENT`].
-    asked: Arc<AtomicUsize>,
+    shared: Arc<Shared>,
 }
 
 impl FakeServer {
     /// Starts a server on a free port.
     pub(crate) fn start() -> Self {
+        Self::start_with(VERSION, None)
+    }
+
+    /// Starts a server that names this version, and relays Redis's protocol to `real`. So an import
+    /// makes its checks there, and then meets this server's faults with its strings.
+    pub(crate) fn in_front_of(real: &Standalone, version: &'static str) -> Self {
+        Self::start_with(version, Some(real.address.clone()))
+    }
+
+    fn start_with(version: &'static str, redis_address: Option<String>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let (records, ecs) = (Records::default(), Ecs::default());
-        let (served, own, known) = (Arc::clone(&records), address.clone(), Arc::clone(&ecs));
-        let asked = Arc::new(AtomicUsize::new(0));
-        let counted = Arc::clone(&asked);
+        let shared = Arc::new(Shared {
+            address: address.clone(),
+            version,
+            redis_address,
+            ..Shared::default()
+        });
+        let server = Self { address, shared: Arc::clone(&shared) };
         std::thread::spawn(move || {
             for stream in listener.incoming() {
-                let (records, own) = (Arc::clone(&served), own.clone());
-                let (ecs, asked) = (Arc::clone(&known), Arc::clone(&counted));
-                std::thread::spawn(move || serve(&stream.unwrap(), &records, &own, &ecs, &asked));
+                let shared = Arc::clone(&shared);
+                std::thread::spawn(move || accept(&stream.unwrap(), &shared));
             }
         });
-        Self { address, records, ecs, asked }
+        server
     }
 
     /// Lets the server know of a coordinator.
     pub(crate) fn set_ecs(&self, address: &str) {
-        *self.ecs.lock().unwrap() = Some(address.to_owned());
+        *self.shared.ecs.lock().unwrap() = Some(address.to_owned());
     }
 
     /// Returns the value of `key`.
     pub(crate) fn record(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.records.lock().unwrap().get(key).cloned()
+        self.shared.records.lock().unwrap().get(key).cloned()
     }
 
     /// Stores a record without being asked to.
     pub(crate) fn insert(&self, key: &[u8], value: &[u8]) {
-        self.records.lock().unwrap().insert(key.into(), value.into());
+        self.shared.records.lock().unwrap().insert(key.into(), value.into());
     }
 
     /// Waits until a number of requests were not answered.
     pub(crate) fn wait_until_asked(&self, count: usize) {
         let started_at = Instant::now();
-        while self.asked.load(SeqCst) < count {
+        while self.shared.asked.load(SeqCst) < count {
             assert!(started_at.elapsed() < PATIENCE, "nothing was asked");
             std::thread::yield_now();
         }
     }
 
-    /// Returns all records.
-    pub(crate) fn records(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
-        self.records.lock().unwrap().clone()
-    }
-
     /// Returns how many records there are.
     pub(crate) fn count(&self) -> usize {
-        self.records.lock().unwrap().len()
+        self.shared.records.lock().unwrap().len()
     }
 }
 
@@ -112,8 +130,31 @@ pub(crate) fn nobody() -> Nobody {
     Nobody { address: address.to_string(), _socket: socket }
 }
 
+/// Serves or relays a connection, by the protocol of its first byte.
+fn accept(stream: &TcpStream, shared: &Shared) {
+    let mut first = [0];
+    match (stream.peek(&mut first), &shared.redis_address) {
+        (Ok(1), Some(address)) if first == *b"*" => {
+            relay(stream, &TcpStream::connect(address).unwrap())
+        }
+        _ => serve(stream, shared),
+    }
+}
+
+/// Copies bytes in both directions, until one side has ended.
+fn relay(client: &TcpStream, server: &TcpStream) {
+    let copy = |mut from: &TcpStream, mut to: &TcpStream| {
+        drop(to.set_nodelay(true).and_then(|()| io::copy(&mut from, &mut to)));
+        drop(to.shutdown(Shutdown::Both));
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| copy(client, server));
+        copy(server, client);
+    });
+}
+
 /// Answers the lines of one connection; as many together as arrived together.
-fn serve(stream: &TcpStream, records: &Records, own: &str, ecs: &Ecs, asked: &AtomicUsize) {
+fn serve(stream: &TcpStream, shared: &Shared) {
     let mut reader = BufReader::new(stream);
     let mut writer = stream;
     let (mut line, mut replies) = (Vec::new(), Vec::new());
@@ -123,11 +164,11 @@ fn serve(stream: &TcpStream, records: &Records, own: &str, ecs: &Ecs, asked: &At
         let is_broken = match request {
             Ok(Request::Put { key, .. }) if *key == *BREAKS => true,
             Ok(Request::Put { key, .. } | Request::Get { key }) if *key == *SILENT => {
-                asked.fetch_add(1, SeqCst);
+                shared.asked.fetch_add(1, SeqCst);
                 false
             }
             Ok(Request::Ecs) => {
-                let reply = match ecs.lock().unwrap().clone() {
+                let reply = match shared.ecs.lock().unwrap().clone() {
                     Some(address) => Reply::EcsSuccess { address: address.into() },
                     None => Reply::EcsError { reason: "no cluster".into() },
                 };
@@ -135,7 +176,7 @@ fn serve(stream: &TcpStream, records: &Records, own: &str, ecs: &Ecs, asked: &At
                 false
             }
             Ok(request) => {
-                reply(&request, &mut records.lock().unwrap(), own, &mut replies);
+                reply(&request, shared, &mut replies);
                 false
             }
             Err(error) => {
@@ -154,12 +195,9 @@ fn serve(stream: &TcpStream, records: &Records, own: &str, ecs: &Ecs, asked: &At
     }
 }
 
-fn reply(
-    request: &Request<'_>,
-    records: &mut BTreeMap<Vec<u8>, Vec<u8>>,
-    own: &str,
-    out: &mut Vec<u8>,
-) {
+fn reply(request: &Request<'_>, shared: &Shared, out: &mut Vec<u8>) {
+    let mut records = shared.records.lock().unwrap();
+    let own = &shared.address;
     let none = || (&[][..]).into();
     let reply = match request {
         Request::Put { key, .. } if **key == *FULL => {
@@ -184,11 +222,12 @@ fn reply(
         Request::KeyrangeRead => Reply::KeyrangeRead { ranges: format!("{RING},{own};").into() },
         Request::Info => {
             let keys = records.len().to_string();
-            let pairs = [("version", "0".into()), ("keys", keys), ("keys_expiring", "0".into())];
+            let pairs =
+                [("version", shared.version.into()), ("keys", keys), ("keys_expiring", "0".into())];
             Reply::Info { pairs: pairs.map(|(name, value)| (name.into(), value.into())).into() }
         }
         Request::Scan { cursor, count } => {
-            scan(records, *cursor, usize::try_from(*count).unwrap(), out);
+            scan(&records, *cursor, usize::try_from(*count).unwrap(), out);
             return;
         }
         Request::Backup { path } => {
@@ -198,12 +237,6 @@ fn reply(
             None => Reply::ReadNotFound { key: key.clone() },
             Some(value) => Reply::ReadSuccess { key: key.clone(), version: 1, value: value.into() },
         },
-        // The time to live is kept as a record of its own, for tests to see.
-        Request::With(With { id: None, ttl_ms: Some(ms), key, value: Some(value), .. }) => {
-            records.insert([b"ttl of ", &**key].concat(), ms.to_string().into());
-            records.insert(key.to_vec(), value.to_vec());
-            Reply::PutSuccess { key: key.clone(), value: none() }
-        }
         Request::With(_) | Request::Forget { .. } => {
             Reply::Error { what: format!("{} {}", request.verb(), protocol::NEEDS_CLUSTER).into() }
         }

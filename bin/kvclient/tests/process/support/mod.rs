@@ -1,7 +1,8 @@
-//! Helpers of these tests: a small server in a thread, the client as a process, and a terminal.
+//! Helpers of these tests: a small server in a thread, a real one, the client as a process, and a terminal.
 
 pub(crate) mod ecs;
 pub(crate) mod fake;
+pub(crate) mod standalone;
 pub(crate) mod terminal;
 
 use std::io::Write as _;
