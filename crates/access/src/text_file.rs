@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use encoding_rs::{Encoding, UTF_8};
+
 use crate::error::Error;
 
 /// Longest file: some 30,000 users.
@@ -23,16 +25,10 @@ pub(crate) fn decode(input: impl Read) -> io::Result<String> {
     if input.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_LEN_MAX {
         return Err(io::Error::other(format!("it has more than {FILE_LEN_MAX} bytes")));
     }
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks();
-        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
-    };
-    let text = match bytes.as_slice() {
-        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
-        _ => String::from_utf8(bytes).ok().filter(|text| !text.contains('\0')),
-    };
+    let encoding = Encoding::for_bom(&bytes).map_or(UTF_8, |(encoding, _)| encoding);
+    let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes);
+    // UTF-16 without a mark, and UTF-32, can decode without an error, but then have NULs.
+    let text = text.filter(|text| !text.contains('\0'));
     let text = text.ok_or(io::Error::other("its encoding is unknown; save it as UTF-8"))?;
     Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"))
 }
@@ -50,7 +46,16 @@ mod tests {
             b"\xfe\xff\0\xe4\0\n",
         ];
         forms.iter().for_each(|form| assert_eq!(decode(*form).unwrap(), "ä\n"));
-        assert!(decode(&b"\xe4\n"[..]).is_err() && decode(&b"a\0\n\0"[..]).is_err());
+        for (what, bytes) in [
+            ("Latin-1", &b"\xe4\n"[..]),
+            ("UTF-16 without a mark", b"a\0\n\0"),
+            ("half a unit", b"\xff\xfea\0\n"),
+            ("half a surrogate pair", b"\xff\xfe\0\xd8a\0"),
+            ("UTF-32", b"\xff\xfe\0\0a\0\0\0"),
+        ] {
+            let error = decode(bytes).unwrap_err();
+            assert!(error.to_string().ends_with("save it as UTF-8"), "{what}");
+        }
         assert!(decode(io::repeat(b'a').take(FILE_LEN_MAX)).is_ok());
         assert!(decode(io::repeat(b'a').take(FILE_LEN_MAX + 1)).is_err());
     }
