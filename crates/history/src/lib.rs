@@ -14,7 +14,7 @@
 //! |---|---|
 //! | `recorder/` | the state machine that takes moments, writes increments and bases, and deletes old files |
 //! | `reading/` | which moments a folder has, and their records |
-//! | `files/` | the files' names and bytes |
+//! | `files/` | the files' names and bytes; a backup in one file has the same [`frames`] |
 
 #[macro_use]
 extern crate mutant;
@@ -23,6 +23,6 @@ mod files;
 mod reading;
 mod recorder;
 
-pub use files::{Draft, End, FileName, Flaw, Folder, Head, Kind, Link, MemoryFolder};
+pub use files::{Draft, End, FileName, Flaw, Folder, Head, Kind, Link, MemoryFolder, frames};
 pub use reading::{Audit, Catalog, Fault, Moment, Plan, Replay, Search, Span, live_records};
 pub use recorder::{Action, Config, Event, Notice, Recorder, Ticket, Trouble};

@@ -12,14 +12,15 @@
 //!
 //! Numbers are LEB128.
 
-use std::io;
+use std::io::{self, Read};
 
 use cluster::history::Position;
 use cluster::{Epoch, Forms, Level, Lsn, Record, SlotId};
 use serde::{Deserialize, Serialize};
 
+use super::flaw::Flaw;
 use super::folder::{Draft, Folder};
-use super::frames::{Flaw, Framer, Frames};
+use super::frames::{Framer, Frames};
 use super::name::FileName;
 
 const MAGIC: &[u8] = b"RINGCASK HISTORY\n";
@@ -169,7 +170,7 @@ pub(crate) enum Body {
 /// Reads a file, and checks that it has the right name.
 pub(crate) struct FileReader<'f> {
     name: FileName,
-    frames: Frames<'f>,
+    frames: Frames<Box<dyn Read + 'f>>,
     pub(crate) head: Head,
 }
 
@@ -177,7 +178,7 @@ impl<'f> FileReader<'f> {
     pub(crate) fn open(folder: &'f dyn Folder, name: FileName) -> Result<Self, Flaw> {
         let mut frames = Frames::open(folder.open(name)?, MAGIC)?;
         let malformed = || Flaw::Damaged { offset: MAGIC.len() as u64 };
-        let first = serde_json::from_slice::<Versioned<serde_json::Value>>(frames.next()?);
+        let first = serde_json::from_slice::<Versioned<serde_json::Value>>(frames.next_body()?);
         let first = first.ok().ok_or_else(malformed)?;
         let level = first.head.get("level").and_then(serde_json::Value::as_u64);
         if first.format != FORMAT || level > Some(Level::OWN.0.into()) {
@@ -193,9 +194,9 @@ impl<'f> FileReader<'f> {
     /// Returns the next frame. Those of slots that are not wanted are checked and skipped.
     pub(crate) fn next(&mut self, is_wanted: &dyn Fn(SlotId) -> bool) -> Result<Body, Flaw> {
         loop {
-            let offset = self.frames.offset;
+            let offset = self.frames.offset();
             let malformed = || Flaw::Damaged { offset };
-            let (&tag, mut body) = self.frames.next()?.split_first().ok_or_else(malformed)?;
+            let (&tag, mut body) = self.frames.next_body()?.split_first().ok_or_else(malformed)?;
             if tag == END {
                 let (name, positions) = take_end(body).ok_or_else(malformed)?;
                 return self.end(name, positions).map(Body::End);
@@ -220,8 +221,8 @@ impl<'f> FileReader<'f> {
         if name != self.name {
             return Err(Flaw::Foreign);
         }
-        if !self.frames.read_up_to(1)?.is_empty() {
-            return Err(Flaw::Damaged { offset: self.frames.offset });
+        if self.frames.has_trailing_bytes()? {
+            return Err(Flaw::Damaged { offset: self.frames.offset() });
         }
         Ok(End { link: Link { name, checksum: self.frames.checksum() }, positions })
     }

@@ -1,138 +1,159 @@
-//! The frames of a file, which are those of a backup in one file.
+//! The frames of a history's files, and of a backup in one file.
 //!
 //! ```text
+//! file:   magic  frame …
 //! frame:  length 4 │ body │ checksum 4                  little-endian
 //! ```
 //!
 //! A checksum is the CRC-32 of the lengths and bodies of all frames so far. So it also shows a frame
 //! that is missing or out of order, and the last one is the checksum of the whole file.
 
-use std::fmt;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 
 use crc32fast::Hasher;
 
-use super::name::FileName;
+/// The longest body. A backup's piece may have a field and a value of 128 MiB each.
+pub const BODY_LEN_MAX: u32 = 512 << 20;
 
-/// The longest body. A record's value has up to 128 MiB.
-const BODY_LEN_MAX: u32 = 512 << 20;
+/// The bytes of a frame beside its body: the length and the checksum.
+pub const OVERHEAD_LEN: u64 = 8;
 
-/// What is wrong with a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Flaw {
-    /// The disk's error.
-    Unreadable(String),
-    /// It is cut off, or has wrong bytes.
-    Damaged {
-        /// Where the first bad frame begins.
+/// Why a frame cannot be read. Each format words this for its users.
+#[derive(Debug)]
+pub enum FrameError {
+    /// The input has failed.
+    Io(io::Error),
+    /// The file does not begin with the format's magic bytes.
+    WrongMagic,
+    /// The input ends before the frame does. A damaged length can look the same.
+    CutOff {
+        /// Where the frame begins.
         offset: u64,
     },
-    /// It does not begin like a file of a history.
-    NoHistory,
-    /// It was written under another name, or for another chain.
-    Foreign,
-    /// Its format or its source's format level is newer than this program's.
-    TooNew,
-    /// It is not in the folder.
-    Missing {
-        /// The file that names it.
-        needed_by: FileName,
-        /// How many increments right before it are missing too.
-        earlier_count: u64,
+    /// The frame has a wrong checksum or an impossible length.
+    Damaged {
+        /// Where the frame begins.
+        offset: u64,
     },
 }
 
-impl From<io::Error> for Flaw {
+impl From<io::Error> for FrameError {
     fn from(error: io::Error) -> Self {
-        Self::Unreadable(error.to_string())
+        Self::Io(error)
     }
 }
 
-impl fmt::Display for Flaw {
-    /// Writes the rest of a sentence that begins with the file's name.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreadable(why) => write!(f, "cannot be read: {why}"),
-            Self::Damaged { offset } => write!(f, "is damaged or cut off after byte {offset}"),
-            Self::NoHistory => write!(f, "is damaged or foreign: it is no file of a history"),
-            Self::Foreign => write!(f, "is foreign: it belongs to another history, or was renamed"),
-            Self::TooNew => write!(f, "was written by a later version, and needs a newer kvclient"),
-            Self::Missing { needed_by, earlier_count: 0 } => {
-                write!(f, "is missing; {needed_by} follows it")
-            }
-            Self::Missing { needed_by, earlier_count } => {
-                write!(f, "is missing, with {earlier_count} before it; {needed_by} follows it")
-            }
-        }
-    }
-}
-
-/// Puts bodies into frames.
+/// Puts the bodies of one file into frames.
 #[derive(Debug, Default)]
-pub(super) struct Framer(Hasher);
+pub struct Framer(Hasher);
 
 impl Framer {
-    /// Appends the frame of `body` to `out`, and returns its checksum.
-    pub(super) fn frame(&mut self, body: &[u8], out: &mut Vec<u8>) -> io::Result<u32> {
+    /// Writes the frame of `body` to `out`, and returns its checksum.
+    ///
+    /// # Errors
+    /// The body is longer than [`BODY_LEN_MAX`], or `out` fails.
+    pub fn frame(&mut self, body: &[u8], out: &mut impl Write) -> io::Result<u32> {
         let len = u32::try_from(body.len()).ok().filter(|len| *len <= BODY_LEN_MAX);
-        let len = len.ok_or_else(|| io::Error::other("a record is too long"))?.to_le_bytes();
-        self.0.update(&len);
+        let len = len.ok_or_else(|| io::Error::other("a record or an element is too long"))?;
+        let len_bytes = len.to_le_bytes();
+        self.0.update(&len_bytes);
         self.0.update(body);
         let checksum = self.0.clone().finalize();
-        for bytes in [&len, body, &checksum.to_le_bytes()] {
-            out.extend_from_slice(bytes);
+        for bytes in [&len_bytes, body, &checksum.to_le_bytes()] {
+            out.write_all(bytes)?;
         }
         Ok(checksum)
     }
 }
 
-/// Reads frames. It returns nothing of a frame before it has checked it.
-pub(super) struct Frames<'f> {
-    input: Box<dyn Read + 'f>,
+/// Reads the frames of one file. It returns nothing of a frame before it has checked it.
+#[derive(Debug)]
+pub struct Frames<R> {
+    input: R,
     bytes: Vec<u8>,
     hasher: Hasher,
-    /// Where the next frame begins.
-    pub(super) offset: u64,
+    offset: u64,
 }
 
-impl<'f> Frames<'f> {
+impl<R: Read> Frames<R> {
     /// Begins to read a file, whose frames follow `magic`.
-    pub(super) fn open(input: Box<dyn Read + 'f>, magic: &[u8]) -> Result<Self, Flaw> {
+    ///
+    /// # Errors
+    /// The input fails, or begins with other bytes.
+    pub fn open(input: R, magic: &[u8]) -> Result<Self, FrameError> {
         let offset = magic.len() as u64;
         let mut frames = Self { input, bytes: Vec::new(), hasher: Hasher::new(), offset };
-        if frames.read_up_to(offset)? == magic { Ok(frames) } else { Err(Flaw::NoHistory) }
+        if frames.read_up_to(offset)? == magic { Ok(frames) } else { Err(FrameError::WrongMagic) }
+    }
+
+    /// Reads and checks the next frame, and returns its body.
+    ///
+    /// # Errors
+    /// The input fails, or the frame is cut off or damaged.
+    pub fn next_body(&mut self) -> Result<&[u8], FrameError> {
+        let offset = self.offset;
+        let len_bytes = *self.read_up_to(4)?.first_chunk().ok_or(FrameError::CutOff { offset })?;
+        let len = u32::from_le_bytes(len_bytes);
+        if len > BODY_LEN_MAX {
+            return Err(FrameError::Damaged { offset });
+        }
+        self.read_up_to(u64::from(len) + 4)?;
+        let frame = self.bytes.split_last_chunk().filter(|(body, _)| body.len() == len as usize);
+        let (body, checksum) = frame.ok_or(FrameError::CutOff { offset })?;
+        self.hasher.update(&len_bytes);
+        self.hasher.update(body);
+        if self.checksum() != u32::from_le_bytes(*checksum) {
+            return Err(FrameError::Damaged { offset });
+        }
+        self.offset += u64::from(len) + OVERHEAD_LEN;
+        Ok(body)
+    }
+
+    /// Returns whether bytes follow the frame that was read last. No frame can be read afterwards.
+    ///
+    /// # Errors
+    /// The input fails.
+    pub fn has_trailing_bytes(&mut self) -> io::Result<bool> {
+        Ok(!self.read_up_to(1)?.is_empty())
+    }
+
+    /// Returns where the next frame begins.
+    #[must_use]
+    pub fn offset(&self) -> u64 {
+        self.offset
+    }
+
+    /// Returns the checksum of the frames so far.
+    #[must_use]
+    pub fn checksum(&self) -> u32 {
+        self.hasher.clone().finalize()
     }
 
     /// Reads `len` bytes, or all that are left. Memory grows only with the bytes that are there.
-    pub(super) fn read_up_to(&mut self, len: u64) -> io::Result<&[u8]> {
+    fn read_up_to(&mut self, len: u64) -> io::Result<&[u8]> {
         self.bytes.clear();
         self.input.by_ref().take(len).read_to_end(&mut self.bytes)?;
         Ok(&self.bytes)
     }
+}
 
-    /// Returns the next body.
-    pub(super) fn next(&mut self) -> Result<&[u8], Flaw> {
-        let offset = self.offset;
-        let damaged = || Flaw::Damaged { offset };
-        let len_bytes = *self.read_up_to(4)?.first_chunk().ok_or_else(damaged)?;
-        let len = u32::from_le_bytes(len_bytes);
-        if len > BODY_LEN_MAX {
-            return Err(damaged());
-        }
-        self.read_up_to(u64::from(len) + 4)?;
-        let frame = self.bytes.split_last_chunk().filter(|(body, _)| body.len() == len as usize);
-        let (body, checksum) = frame.ok_or_else(damaged)?;
-        self.hasher.update(&len_bytes);
-        self.hasher.update(body);
-        if self.hasher.clone().finalize() != u32::from_le_bytes(*checksum) {
-            return Err(damaged());
-        }
-        self.offset += u64::from(len) + 8;
-        Ok(body)
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    /// Returns the checksum of the frames so far.
-    pub(super) fn checksum(&self) -> u32 {
-        self.hasher.clone().finalize()
+    #[test]
+    fn frames_keep_their_stored_bytes() {
+        let stored = b"M\x02\0\0\0ab\x3a\x5a\x50\x23\0\0\0\0\x99\x40\x25\xc7";
+        let bodies = [&b"ab"[..], b""];
+        let mut written = b"M".to_vec();
+        let mut framer = Framer::default();
+        let mut frames = Frames::open(&stored[..], b"M").unwrap();
+        for body in bodies {
+            let checksum = framer.frame(body, &mut written).unwrap();
+            assert_eq!(frames.next_body().unwrap(), body);
+            assert_eq!((frames.checksum(), frames.offset()), (checksum, written.len() as u64));
+        }
+        assert_eq!(written, stored);
+        assert!(!frames.has_trailing_bytes().unwrap());
     }
 }

@@ -4,13 +4,14 @@
 //!
 //! **May call** no other folder.
 
+mod flaw;
 mod folder;
 mod format;
-mod frames;
+pub mod frames;
 mod name;
 
+pub use flaw::Flaw;
 pub use folder::{Draft, Folder, MemoryFolder};
 pub(crate) use format::{Body, FileReader, FileWriter};
 pub use format::{End, Head, Link};
-pub use frames::Flaw;
 pub use name::{FileName, Kind};

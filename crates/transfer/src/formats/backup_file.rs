@@ -2,11 +2,9 @@
 //!
 //! ```text
 //! file:   "RINGCASK BACKUP\n"  head  application …  library …  piece …  end      all five are frames
-//! frame:  length 4 │ body │ checksum 4                  little-endian
 //! ```
 //!
-//! A checksum is the CRC-32 of the lengths and bodies of all frames so far. So it also shows a frame
-//! that is missing or out of order. A body is a sequence of MessagePack values:
+//! [`history::frames`] has the bytes of a frame. A body is a sequence of MessagePack values:
 //!
 //! | frame | body |
 //! |---|---|
@@ -20,7 +18,7 @@
 
 use std::io::{self, Read, Write};
 
-use crc32fast::Hasher;
+use history::frames::{FrameError, Framer, Frames, OVERHEAD_LEN};
 use names::STORED_DATABASE_COUNT;
 use redis::piece_body::{PieceBody, PieceHead};
 use rmp::{decode, encode};
@@ -40,13 +38,10 @@ const VERSION_WITH_APPLICATIONS: u64 = 3;
 /// How the body of a library begins. No part has this name.
 const LIBRARY: &[u8] = b"library";
 
-/// The longest body. A piece may have a field and a value of 128 MiB each.
-const BODY_LEN_MAX: u32 = 512 << 20;
-
 /// Writes a backup.
 pub struct BackupWriter<W> {
     output: W,
-    checksum: Hasher,
+    framer: Framer,
     len: u64,
 }
 
@@ -58,7 +53,7 @@ impl<W: Write> BackupWriter<W> {
         libraries: &[Vec<u8>],
     ) -> io::Result<Self> {
         output.write_all(MAGIC)?;
-        let mut writer = Self { output, checksum: Hasher::new(), len: MAGIC.len() as u64 };
+        let mut writer = Self { output, framer: Framer::default(), len: MAGIC.len() as u64 };
         let version = match (contents.applications.is_empty(), libraries.is_empty()) {
             (false, _) => VERSION_WITH_APPLICATIONS,
             (true, false) => VERSION_WITH_LIBRARIES,
@@ -99,14 +94,8 @@ impl<W: Write> BackupWriter<W> {
 
     /// Writes a frame around a body that is encoded already.
     pub(crate) fn write_frame(&mut self, body: &[u8]) -> io::Result<()> {
-        let len = u32::try_from(body.len()).ok().filter(|len| *len <= BODY_LEN_MAX);
-        let len = len.ok_or_else(|| io::Error::other("an element is too long"))?.to_le_bytes();
-        self.checksum.update(&len);
-        self.checksum.update(body);
-        for bytes in [&len, body, &self.checksum.clone().finalize().to_le_bytes()] {
-            self.output.write_all(bytes)?;
-            self.len += bytes.len() as u64;
-        }
+        self.framer.frame(body, &mut self.output)?;
+        self.len += body.len() as u64 + OVERHEAD_LEN;
         Ok(())
     }
 
@@ -125,11 +114,7 @@ impl<W: Write> BackupWriter<W> {
 
 /// Reads a backup. It returns nothing of a frame before it has checked it. Each key is a part.
 pub struct BackupReader<R> {
-    input: R,
-    body: Vec<u8>,
-    checksum: Hasher,
-    /// Where the next frame begins.
-    offset: u64,
+    frames: Frames<R>,
     libraries: Vec<Vec<u8>>,
     pub cut_at: End,
     pub contents: Contents,
@@ -143,10 +128,7 @@ pub struct BackupReader<R> {
 impl<R: Read> BackupReader<R> {
     pub fn open(input: R) -> io::Result<Self> {
         let mut reader = Self {
-            input,
-            body: Vec::new(),
-            checksum: Hasher::new(),
-            offset: MAGIC.len() as u64,
+            frames: Frames::open(input, MAGIC).map_err(unreadable)?,
             libraries: Vec::new(),
             cut_at: End(0),
             contents: Contents::default(),
@@ -154,9 +136,6 @@ impl<R: Read> BackupReader<R> {
             key_counts: [0; _],
             key_count: 0,
         };
-        if reader.read_up_to(reader.offset)? != MAGIC {
-            return Err(invalid("it is no file of `backup --to`; `import` reads exports".into()));
-        }
         let head = reader.read_frame()?.to_vec();
         let mut head = head.as_slice();
         let numbers = (decode::read_int(&mut head), decode::read_int(&mut head));
@@ -185,33 +164,9 @@ impl<R: Read> BackupReader<R> {
         if contents.is_valid() { Ok(contents) } else { Err(malformed()) }
     }
 
-    /// Reads `len` bytes, or all that are left. Memory grows only with the bytes that are there.
-    fn read_up_to(&mut self, len: u64) -> io::Result<&[u8]> {
-        self.body.clear();
-        self.input.by_ref().take(len).read_to_end(&mut self.body)?;
-        Ok(&self.body)
-    }
-
     /// Reads and checks a frame, and returns its body.
     fn read_frame(&mut self) -> io::Result<&[u8]> {
-        let offset = self.offset;
-        let cut_off = || invalid(format!("it is cut off or damaged after byte {offset}"));
-        let damaged = || invalid(format!("it is damaged after byte {offset}"));
-        let len_bytes = *self.read_up_to(4)?.first_chunk().ok_or_else(cut_off)?;
-        let len = u32::from_le_bytes(len_bytes);
-        if len > BODY_LEN_MAX {
-            return Err(damaged());
-        }
-        self.read_up_to(u64::from(len) + 4)?;
-        let frame = self.body.split_last_chunk().filter(|(body, _)| body.len() == len as usize);
-        let (body, checksum) = frame.ok_or_else(cut_off)?;
-        self.checksum.update(&len_bytes);
-        self.checksum.update(body);
-        if self.checksum.clone().finalize() != u32::from_le_bytes(*checksum) {
-            return Err(damaged());
-        }
-        self.offset += u64::from(len) + 8;
-        Ok(body)
+        self.frames.next_body().map_err(unreadable)
     }
 
     /// Checks the next frame as [`Source::next`] does. Returns `false` after the last.
@@ -220,11 +175,15 @@ impl<R: Read> BackupReader<R> {
     }
 
     fn read_next(&mut self, rows: Rows) -> io::Result<Found> {
-        let offset = self.offset;
+        let offset = self.frames.offset();
         let malformed = || invalid(format!("it is malformed after byte {offset}"));
         let body = self.read_frame()?;
         if body.is_empty() {
-            return if self.read_up_to(1)?.is_empty() { Ok(Found::End) } else { Err(malformed()) };
+            return if self.frames.has_trailing_bytes()? {
+                Err(malformed())
+            } else {
+                Ok(Found::End)
+            };
         }
         let mut rest = body;
         if take_bytes(&mut rest) == Some(LIBRARY) {
@@ -257,7 +216,7 @@ impl<R: Read> Source for BackupReader<R> {
     }
 
     fn position(&self) -> u64 {
-        self.offset
+        self.frames.offset()
     }
 }
 
@@ -311,12 +270,23 @@ fn take_bytes<'b>(body: &mut &'b [u8]) -> Option<&'b [u8]> {
     body.split_off(..len as usize)
 }
 
+fn unreadable(error: FrameError) -> io::Error {
+    invalid(match error {
+        FrameError::Io(error) => return error,
+        FrameError::WrongMagic => "it is no file of `backup --to`; `import` reads exports".into(),
+        FrameError::CutOff { offset } => format!("it is cut off or damaged after byte {offset}"),
+        FrameError::Damaged { offset } => format!("it is damaged after byte {offset}"),
+    })
+}
+
 fn invalid(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
 #[cfg(test)]
 mod tests {
+    use history::frames::BODY_LEN_MAX;
+
     use super::*;
 
     fn pieces() -> Vec<Piece> {
