@@ -1,5 +1,6 @@
 //! Converts between stored values and the elements of Redis's payloads.
 
+use names::varint::{put_bytes, take_bytes};
 use rdb::{Counters, Element, PayloadWriter};
 
 use super::collection::{Collection, Database, Kind};
@@ -8,7 +9,7 @@ use super::scores;
 use super::stream::entries::Stream;
 use super::stream::group::{Consumer, Group, Pending};
 use super::stream::id::Id;
-use super::tree::{Order, put_bytes, take_bytes};
+use super::tree::Order;
 use crate::failure::{Failure, Outcome};
 
 /// The error for a payload that contradicts itself.

@@ -6,12 +6,12 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
+use names::varint::put_number;
 use names::{StringLayout, is_head, is_paged_string};
 
 use crate::collection::{Collection, Database, Head, Kind};
 use crate::failure::{Failure, Outcome};
 use crate::source::DAMAGED;
-use crate::tree::put_number;
 use crate::value::PresentValue;
 
 /// The bytes of a chunk, which fill a leaf. Each field of a `BITFIELD` may lie in another chunk, and a

@@ -8,6 +8,7 @@
 //! ```
 
 use crate::PagesId;
+use crate::varint::{take_len, take_number};
 
 /// A page with all pages below it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,16 +63,11 @@ impl Subtree {
         let mut rest = page.strip_prefix(&[self.level])?;
         let mut children = Vec::new();
         while !rest.is_empty() {
-            let key_len = take_number(&mut rest)?.try_into().ok()?;
-            let value_len = take_number(&mut rest)?.try_into().ok()?;
+            let key_len = take_len(&mut rest)?;
+            let value_len = take_len(&mut rest)?;
             rest.split_off(..key_len)?;
             children.push(Self { level, page: take_number(&mut rest.split_off(..value_len)?)? });
         }
         Some(children)
     }
-}
-
-pub(crate) fn take_number(bytes: &mut &[u8]) -> Option<u64> {
-    let digits = bytes.split_off(..=bytes.iter().position(|byte| *byte < 0x80)?)?;
-    Some(digits.iter().rfold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)))
 }

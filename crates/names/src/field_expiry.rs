@@ -11,7 +11,7 @@
 use bitcask::reserved::{EXPIRING_HASH, PREFIX};
 
 use crate::PagesId;
-use crate::cut::take_number;
+use crate::varint::{take_bytes, take_number};
 
 /// What the head of a hash says about its expiring fields. Times are Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,9 +83,4 @@ impl FieldExpiry {
     pub fn ends_with_last_field(self) -> bool {
         self.record_ms() != self.key_ms
     }
-}
-
-fn take_bytes<'b>(bytes: &mut &'b [u8]) -> Option<&'b [u8]> {
-    let len = take_number(bytes)?.try_into().ok()?;
-    bytes.split_off(..len)
 }

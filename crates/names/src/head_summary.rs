@@ -4,7 +4,7 @@
 use bitcask::HeadSummary;
 use bitcask::reserved::PREFIX;
 
-use crate::cut::take_number;
+use crate::varint::take_number;
 use crate::{FieldExpiry, PagesId};
 
 /// Returns the summary of a value, if that is the head of a collection with an anchor.

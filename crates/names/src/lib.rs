@@ -22,6 +22,7 @@ mod head_summary;
 mod numbering;
 mod paged_string;
 mod token_cache;
+pub mod varint;
 
 use std::borrow::Cow;
 use std::ops::Deref;

@@ -13,7 +13,7 @@ use bitcask::Config;
 use bitcask::reserved::{PAGED_STRING, PREFIX};
 
 use crate::PagesId;
-use crate::cut::take_number;
+use crate::varint::{take_bytes, take_len, take_number};
 
 /// Returns the first of these pages, if it can be read. The others will be wanted next.
 pub type ReadPage<'r> = &'r mut dyn FnMut(PagesId, &[u64]) -> Option<Vec<u8>>;
@@ -34,15 +34,6 @@ pub struct PagedString<'h> {
     pub layout: StringLayout,
     id: Option<PagesId>,
     root: &'h [u8],
-}
-
-fn take_len(bytes: &mut &[u8]) -> Option<usize> {
-    take_number(bytes)?.try_into().ok()
-}
-
-fn take_bytes<'b>(bytes: &mut &'b [u8]) -> Option<&'b [u8]> {
-    let len = take_len(bytes)?;
-    bytes.split_off(..len)
 }
 
 impl StringLayout {

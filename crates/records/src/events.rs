@@ -1,7 +1,7 @@
 //! Events, their classes and their bytes: the class's letter, then the event's name and the key's
 //! [name](names), each behind its length.
 
-use crate::varint::{put_slice, take_slice};
+use names::varint::{put_bytes, take_bytes};
 
 /// A set of classes of events. Each is named by its letter in Redis's `notify-keyspace-events`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -134,8 +134,8 @@ impl Events {
         }
         self.bytes.reserve(event.what.len() + event.name.len() + size_of::<u32>());
         self.bytes.push(event.class);
-        put_slice(event.what, &mut self.bytes);
-        put_slice(event.name, &mut self.bytes);
+        put_bytes(event.what, &mut self.bytes);
+        put_bytes(event.name, &mut self.bytes);
         if self.bytes.len() > Self::LEN_MAX {
             self.lose();
         }
@@ -170,7 +170,7 @@ impl Events {
         let mut rest = &self.bytes[..];
         std::iter::from_fn(move || {
             let class = *rest.split_off_first()?;
-            Some(KeyEvent { class, what: take_slice(&mut rest)?, name: take_slice(&mut rest)? })
+            Some(KeyEvent { class, what: take_bytes(&mut rest)?, name: take_bytes(&mut rest)? })
         })
     }
 }

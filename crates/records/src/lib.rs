@@ -16,7 +16,6 @@
 //! | `record` | records, and the states of a key |
 //! | `refusal` | why a request is refused |
 //! | `events`, `announcement` | keyspace events, and those of one run |
-//! | `varint` | the binary form of their lengths |
 //! | `held_time` | the time by which a thread's reads find values expired |
 
 #[macro_use]
@@ -28,7 +27,6 @@ mod events;
 pub mod held_time;
 mod record;
 mod refusal;
-pub mod varint;
 
 pub use access::{Extent, Look, Records};
 pub use announcement::{Announcement, Announcer};

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bitcask::reserved::PREFIX;
 
-use records::varint::{put_slice, take_slice};
+use names::varint::{put_bytes, take_bytes};
 use records::{Announcement, Classes, Events};
 
 use crate::txn::codec::{Wire, wire};
@@ -28,12 +28,12 @@ impl Wire for Classes {
 
 impl Wire for Events {
     fn put(&self, out: &mut Vec<u8>) {
-        put_slice(&self.bytes, out);
+        put_bytes(&self.bytes, out);
         self.has_gap.put(out);
     }
 
     fn take(input: &mut &[u8]) -> Option<Self> {
-        Some(Self { bytes: take_slice(input)?.to_vec(), has_gap: bool::take(input)? })
+        Some(Self { bytes: take_bytes(input)?.to_vec(), has_gap: bool::take(input)? })
     }
 }
 

@@ -76,11 +76,11 @@ pub(crate) use wire;
 
 impl Wire for u64 {
     fn put(&self, out: &mut Vec<u8>) {
-        records::varint::put(*self, out);
+        names::varint::put_number(*self, out);
     }
 
     fn take(input: &mut &[u8]) -> Option<Self> {
-        records::varint::take(input)
+        names::varint::take_number(input)
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::ops::{Range, RangeInclusive};
 
+use names::varint::{put_number, take_bytes, take_number};
 use resp::Writer;
 
 use super::group::Group;
 use super::id::Id;
 use crate::collection::{Collection, Database, Kind};
 use crate::failure::{Failure, Outcome};
-use crate::tree::{Order, Tree, put_number, take_bytes, take_number};
+use crate::tree::{Order, Tree};
 
 /// A stream.
 pub struct Stream<'d> {

@@ -2,10 +2,12 @@
 
 use std::ops::{ControlFlow, Range, RangeInclusive};
 
+use names::varint::{put_bytes, put_number, take_number};
+
 use super::id::Id;
 use crate::failure::Outcome;
 use crate::stream::entries::{Stream, between};
-use crate::tree::{Order, put_bytes, put_number, take_number};
+use crate::tree::Order;
 
 /// Longest name of a group or a consumer. Each pending entry has both.
 pub const NAME_LEN_MAX: usize = 1024;

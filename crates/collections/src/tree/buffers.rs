@@ -5,7 +5,7 @@
 //! buffer: { length | element } …        the outermost element first
 //! ```
 
-use super::node::{put_bytes, take_bytes};
+use names::varint::{put_bytes, take_bytes};
 
 /// The elements at one end of a list.
 #[derive(Debug, Default)]

@@ -11,11 +11,12 @@
 use std::sync::Arc;
 
 use bitcask::reserved::{BUFFERED_LIST, EXPIRING_HASH, PAGED_STRING, PREFIX};
+use names::varint::{put_bytes, put_number, take_bytes, take_number};
 use names::{FieldExpiry, PagesId};
 use smallvec::SmallVec;
 
 use super::buffers::Buffers;
-use super::node::{Node, put_bytes, put_number, take_bytes, take_number};
+use super::node::Node;
 use super::node_cache::{NodeCache, ROOT_NUMBERS};
 
 /// The type of a collection.

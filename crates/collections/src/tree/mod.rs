@@ -43,8 +43,7 @@ use smallvec::SmallVec;
 
 pub(crate) use buffers::{Buffer, Buffers};
 pub use head::{Head, Kind, Meta};
-pub use node::put_bytes;
-pub(crate) use node::{Node, put_number, take_bytes, take_number};
+pub(crate) use node::Node;
 pub(crate) use node_cache::{NodeCache, ROOT_NUMBERS};
 pub(crate) use pages::{Pages, Source};
 pub(crate) use scan::RESULT_LEN_MAX;

@@ -4,7 +4,7 @@
 //! level 1 | { key length | value length | key | value } …
 //! ```
 //!
-//! Numbers take 7 bits of each byte, the lowest first. A leaf has level 0 and the tree's entries. An
+//! Numbers are LEB128 (see [`names::varint`]). A leaf has level 0 and the tree's entries. An
 //! inner node has one entry for each child, whose value is the child's page and its number of elements.
 //! The key is above all keys of the child before, and not above any of its own. That of a first child
 //! means nothing. The sweep reads inner nodes too (`names/cut.rs`).
@@ -16,6 +16,8 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
+
+use names::varint::{number_len, overwrite_number, put_number, take_len, take_number};
 
 /// An inner node has room for so many children, however long their keys are.
 const CHILD_COUNT_MIN: usize = 4;
@@ -74,73 +76,6 @@ pub(super) struct Entry<'n> {
 pub(super) struct Child {
     pub(super) page: u64,
     pub(super) count: usize,
-}
-
-/// Appends a number.
-#[inline]
-pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
-    while number >= 0x80 {
-        out.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    out.push(number.to_le_bytes()[0]);
-}
-
-/// Overwrites `place` with a number that has just so many bytes.
-#[inline]
-fn overwrite_number(number: usize, place: &mut [u8]) {
-    let last = place.len().saturating_sub(1);
-    for (index, digit) in place.iter_mut().enumerate() {
-        *digit = (number >> (7 * index)).to_le_bytes()[0] & 0x7f | u8::from(index < last) << 7;
-    }
-}
-
-/// Returns how many bytes [`put_number`] appends.
-fn number_len(number: u64) -> usize {
-    (number | 1).ilog2() as usize / 7 + 1
-}
-
-/// Takes a number from the front of `bytes`.
-#[inline(always)]
-pub(crate) fn take_number(bytes: &mut &[u8]) -> Option<u64> {
-    let (number, rest) = match **bytes {
-        [low @ ..0x80, ref rest @ ..] => (low.into(), rest),
-        [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
-        _ => long_number(bytes)?,
-    };
-    *bytes = rest;
-    Some(number)
-}
-
-/// Returns the number at the front of `bytes`, and the rest.
-fn long_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let mut number = 0;
-    for (index, byte) in bytes.iter().enumerate().take(u64::BITS.div_ceil(7) as usize) {
-        number |= u64::from(byte & 0x7f) << (7 * index);
-        if *byte < 0x80 {
-            return Some((number, bytes.split_at(index + 1).1));
-        }
-    }
-    None
-}
-
-/// Appends bytes behind their length.
-#[inline]
-pub fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
-    put_number(bytes.len() as u64, out);
-    out.extend_from_slice(bytes);
-}
-
-/// Takes what [`put_bytes`] has written from the front of `bytes`.
-#[inline]
-pub(crate) fn take_bytes<'b>(bytes: &mut &'b [u8]) -> Option<&'b [u8]> {
-    let len = take_len(bytes)?;
-    bytes.split_off(..len)
-}
-
-#[inline(always)]
-fn take_len(bytes: &mut &[u8]) -> Option<usize> {
-    take_number(bytes)?.try_into().ok()
 }
 
 /// Takes an entry from the front of `bytes`.

@@ -16,6 +16,7 @@ use std::io::{self, Read};
 
 use cluster::history::Position;
 use cluster::{Epoch, Forms, Level, Lsn, Record, SlotId};
+use names::varint::{put_bytes, put_number, take_bytes, take_len, take_number};
 use serde::{Deserialize, Serialize};
 
 use super::flaw::Flaw;
@@ -119,7 +120,7 @@ impl FileWriter {
         let mut records = records.iter().peekable();
         while records.peek().is_some() {
             let mut body = vec![tag];
-            put_number(&mut body, slot.index().into());
+            put_number(slot.index().into(), &mut body);
             while let Some(record) = records.next_if(|_| body.len() < FRAME_LEN) {
                 put_record(&mut body, record);
             }
@@ -145,11 +146,10 @@ impl FileWriter {
     ) -> io::Result<Link> {
         let mut body = vec![END];
         let text = name.to_string();
-        put_number(&mut body, text.len() as u64);
-        body.extend(text.bytes());
+        put_bytes(text.as_bytes(), &mut body);
         for Position { epoch, lsn } in positions {
             for number in [epoch.0.into(), lsn.epoch().into(), lsn.counter()] {
-                put_number(&mut body, number);
+                put_number(number, &mut body);
             }
         }
         let checksum = self.framer.frame(&body, &mut self.unwritten)?;
@@ -237,50 +237,24 @@ impl<'f> FileReader<'f> {
     }
 }
 
-fn put_number(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    out.push(number.to_le_bytes()[0]);
-}
-
-fn take_number(body: &mut &[u8]) -> Option<u64> {
-    let mut number = 0;
-    for shift in (0..u64::BITS).step_by(7) {
-        let byte = *body.split_off_first()?;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(number);
-        }
-    }
-    None
-}
-
-fn take_bytes<'b>(body: &mut &'b [u8], len: u64) -> Option<&'b [u8]> {
-    body.split_off(..usize::try_from(len).ok()?)
-}
-
 fn take_slot(body: &mut &[u8]) -> Option<SlotId> {
     SlotId::new(u16::try_from(take_number(body)?).ok()?)
 }
 
 fn put_record(out: &mut Vec<u8>, record: &Record) {
-    put_number(out, record.lsn.0);
-    put_number(out, record.expires_at_ms.map_or(0, |at_ms| at_ms.saturating_add(1)));
-    put_number(out, record.key.len() as u64);
-    out.extend_from_slice(&record.key);
-    put_number(out, record.value.as_ref().map_or(0, |value| value.len() as u64 + 1));
+    put_number(record.lsn.0, out);
+    put_number(record.expires_at_ms.map_or(0, |at_ms| at_ms.saturating_add(1)), out);
+    put_bytes(&record.key, out);
+    put_number(record.value.as_ref().map_or(0, |value| value.len() as u64 + 1), out);
     out.extend_from_slice(record.value.as_deref().unwrap_or_default());
 }
 
 fn take_record(body: &mut &[u8]) -> Option<Record> {
     let lsn = Lsn(take_number(body)?);
     let expires_at_ms = take_number(body)?.checked_sub(1);
-    let key_len = take_number(body)?;
-    let key = take_bytes(body, key_len)?.into();
-    let value = match take_number(body)?.checked_sub(1) {
-        Some(len) => Some(take_bytes(body, len)?.into()),
+    let key = take_bytes(body)?.into();
+    let value = match take_len(body)?.checked_sub(1) {
+        Some(len) => Some(body.split_off(..len)?.into()),
         None => None,
     };
     Some(Record { lsn, key, value, expires_at_ms, request: None })
@@ -288,8 +262,7 @@ fn take_record(body: &mut &[u8]) -> Option<Record> {
 
 fn take_end(mut body: &[u8]) -> Option<(FileName, Vec<Position>)> {
     let body = &mut body;
-    let name_len = take_number(body)?;
-    let name = FileName::parse(str::from_utf8(take_bytes(body, name_len)?).ok()?)?;
+    let name = FileName::parse(str::from_utf8(take_bytes(body)?).ok()?)?;
     let mut positions = Vec::new();
     let take_epoch = |body: &mut &[u8]| {
         u32::try_from(take_number(body)?).ok().filter(|epoch| *epoch <= Lsn::EPOCH_MAX)

@@ -3,7 +3,8 @@
 use collections::collection::Database;
 use collections::stream::entries::{Stream, between, first};
 use collections::stream::id::Id;
-use collections::tree::{Order, put_bytes};
+use collections::tree::Order;
+use names::varint::put_bytes;
 use resp::{Arg, Writer};
 
 use super::limit;
