@@ -6,10 +6,11 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 33] = [
+const FLOORS: [(&str, i8); 34] = [
     ("mutant", -1),
     ("budget", 0),
     ("spare", 0),
+    ("units", 0),
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),

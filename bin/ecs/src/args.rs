@@ -13,7 +13,8 @@ use cluster::coordinator::elastic::{By, Elastic, Limits, Mode};
 use cluster::coordinator::spawn::{self, SPAWN_COUNT_MAX};
 use cluster::lines::{REPLICA_COUNT_MAX, is_address};
 use log::LevelFilter;
-use process::flags::{long_form, parse_count, parse_level, parse_size};
+use process::flags::{long_form, parse_count, parse_level};
+use units::{Bare, DurationError, SizeError, parse_duration_within, parse_size_within};
 
 use crate::spawn::template::Template;
 
@@ -31,7 +32,7 @@ pub(crate) const REPLICAS: usize = 3;
     version = process::VERSION,
     args_conflicts_with_subcommands = true,
     args_override_self = true,
-    after_help = "Also: -ll LEVEL for --log-level. Sizes: 4096, 64KiB, 16MiB, 60GiB. Of a flag that is given twice the last one counts.\n\
+    after_help = "Also: -ll LEVEL for --log-level. Sizes: 4096, 64KiB, 16MiB, 60GiB. Times may have a unit: 500ms, 30s, 10m, 2h, 7d. Of a flag that is given twice the last one counts.\n\
         Each flag can come from a variable, such as RINGCASK_ECS_LOG_LEVEL=debug or RINGCASK_ECS_INSECURE=true. The command line takes precedence."
 )]
 pub struct Args {
@@ -137,11 +138,11 @@ pub struct Serve {
     pub tokens: u16,
 
     /// How long a server may be away before its slots go to other servers, in milliseconds
-    #[arg(long, value_name = "MS", default_value = "10000", value_parser = parse_millis)]
+    #[arg(long, value_name = "MS", default_value = "10000", value_parser = parse_grace)]
     pub rejoin_grace_ms: Duration,
 
     /// The --grace-ms of the servers, in milliseconds; for this long after its start the ECS declares no server absent
-    #[arg(long, value_name = "MS", default_value = "1000", value_parser = parse_millis)]
+    #[arg(long, value_name = "MS", default_value = "1000", value_parser = parse_grace)]
     pub grace_ms: Duration,
 
     /// What to do when servers are too full, too empty or unevenly loaded: nothing (off), suggest changes (suggest), or let
@@ -163,7 +164,7 @@ pub struct Serve {
     pub level_by: By,
 
     /// Seconds to wait after the start, and after each change of the ring, before the next automatic change
-    #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = parse_seconds)]
+    #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = parse_wait)]
     pub cool_down_s: Duration,
 
     /// The --move-rate of the servers, in bytes a second; the ECS uses it to estimate how long a move takes
@@ -183,7 +184,7 @@ pub struct Serve {
     pub spawn_max: u16,
 
     /// Seconds after which a started server that has not registered is stopped
-    #[arg(long, value_name = "SECONDS", default_value = "60", requires = "spawn_command", value_parser = parse_seconds)]
+    #[arg(long, value_name = "SECONDS", default_value = "60", requires = "spawn_command", value_parser = parse_wait)]
     pub spawn_timeout_s: Duration,
 
     /// File whose first line is the secret that servers and ECS share, 1 to 256 bytes
@@ -272,7 +273,7 @@ impl Serve {
             ("--scale-up-bytes", number(self.scale_up_bytes)),
             ("--scale-down-bytes", number(self.scale_down_bytes)),
             ("--level-by", Some(format!("{:?}", self.level_by))),
-            ("--cool-down-s", Some(self.cool_down_s.as_secs().to_string())),
+            ("--cool-down-s", Some(self.cool_down_s.as_secs_f64().to_string())),
             ("--move-rate", Some(self.move_rate.to_string())),
             // The command itself may well differ from machine to machine.
             ("--spawn-command", self.spawn_command.as_ref().map(|_| String::new())),
@@ -329,17 +330,15 @@ fn parse_slots(text: &str) -> Result<u16, String> {
     }
 }
 
-/// Longest time in milliseconds, a week. A longer one is a mistake.
-const MILLIS_MAX: u64 = 7 * 24 * 3600 * 1000;
+/// Longest time of a flag, a week. A longer one is a mistake.
+const TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// Longest time in seconds, a week.
-const SECONDS_MAX: u64 = MILLIS_MAX / 1000;
+fn parse_grace(text: &str) -> Result<Duration, DurationError> {
+    parse_duration_within(text, Bare::Milliseconds, Duration::from_millis(1)..=TIME_MAX)
+}
 
-fn parse_millis(text: &str) -> Result<Duration, String> {
-    match text.parse() {
-        Ok(millis @ 1..=MILLIS_MAX) => Ok(Duration::from_millis(millis)),
-        _ => Err("expected a number of milliseconds from 1, at most a week".into()),
-    }
+fn parse_wait(text: &str) -> Result<Duration, DurationError> {
+    parse_duration_within(text, Bare::Seconds, Duration::from_secs(1)..=TIME_MAX)
 }
 
 fn parse_mode(text: &str) -> Result<Mode, &'static str> {
@@ -359,16 +358,8 @@ fn parse_by(text: &str) -> Result<By, &'static str> {
     }
 }
 
-fn parse_bytes(text: &str) -> Result<u64, &'static str> {
-    let bytes = parse_size(text).ok().filter(|bytes| *bytes > 0);
-    bytes.ok_or("expected a number of bytes from 1, or one with KiB, MiB or GiB")
-}
-
-fn parse_seconds(text: &str) -> Result<Duration, String> {
-    match text.parse() {
-        Ok(seconds @ 1..=SECONDS_MAX) => Ok(Duration::from_secs(seconds)),
-        _ => Err("expected a number of seconds from 1, at most a week".into()),
-    }
+fn parse_bytes(text: &str) -> Result<u64, SizeError> {
+    parse_size_within(text, 1..=u64::MAX)
 }
 
 #[cfg(test)]
@@ -421,7 +412,9 @@ mod tests {
             ("--cool-down-s 1", "--cool-down-s 0"),
             ("--cool-down-s 604800", "--cool-down-s 604801"),
             ("--scale-up-bytes 2", "--scale-up-bytes 1"),
-            ("--scale-up-bytes 60GiB", "--scale-up-bytes 60GB"),
+            ("--cool-down-s 7d", "--cool-down-s 999ms"),
+            ("--rejoin-grace-ms 7d", "--rejoin-grace-ms 7d1ms"),
+            ("--scale-up-bytes 60GB", "--scale-up-bytes 60XB"),
             ("--move-rate 1k", "--move-rate 0k"),
             (
                 "--scale-up-bytes 10 --scale-down-bytes 8",

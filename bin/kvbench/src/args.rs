@@ -25,8 +25,10 @@ Mixes:
   f           YCSB F: 50 % gets, 50 % read-modify-writes (a get, then a set; they count as two requests)
   Mixes a to f choose keys by a Zipf distribution, and the others uniformly. --dist overrides this.
 
-Counts may end in k, m, g (powers of 1,000) or ki, mi, gi (powers of 1,024). Durations are in seconds; 500ms and 2m
-work too. Latency is measured from the moment the batch is written. With --rate it is measured from the moment the
+Counts may end in k, m, g (powers of 1,000) or ki, mi, gi (powers of 1,024). In sizes, k and KiB are both 1,024.
+Durations are in seconds; 500ms and 2m work too.
+
+Latency is measured from the moment the batch is written. With --rate it is measured from the moment the
 request was due, so that it includes the time that requests wait while the server stalls.
 
 Examples:
@@ -84,7 +86,7 @@ pub(crate) struct Args {
     pub(crate) keys: u64,
 
     /// Length of a key in bytes
-    #[arg(long, value_name = "BYTES", default_value = "16", value_parser = number::count)]
+    #[arg(long, value_name = "BYTES", default_value = "16", value_parser = units::parse_size)]
     pub(crate) key_bytes: u64,
 
     /// Length of a value in bytes: a number, or a range FROM-TO

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use indicatif::HumanCount;
+use units::{Bare, DurationError, parse_duration, parse_size};
 
 /// Parses a count: digits, optional `_` between them, and optionally `k`, `m`, `g` (thousands) or `ki`, `mi`, `gi` (1,024s).
 ///
@@ -28,14 +29,16 @@ pub(crate) fn count(text: &str) -> Result<u64, String> {
     number.checked_mul(factor).ok_or_else(|| "number too large".into())
 }
 
-/// Parses one count, or two with `-` between them.
+/// Parses one size, or two with `-` between them.
 ///
 /// # Errors
 /// Says what is wrong with `text`.
 pub(crate) fn range(text: &str) -> Result<RangeInclusive<usize>, String> {
     let (from, to) = text.split_once('-').unwrap_or((text, text));
-    let size =
-        |text| count(text).and_then(|n| usize::try_from(n).map_err(|error| format!("{error}")));
+    let size = |text| {
+        let size = parse_size(text).map_err(|error| error.to_string())?;
+        usize::try_from(size).map_err(|error| error.to_string())
+    };
     let (from, to) = (size(from)?, size(to)?);
     if from > to {
         return Err(format!("the first of {from}-{to} is the larger"));
@@ -43,20 +46,12 @@ pub(crate) fn range(text: &str) -> Result<RangeInclusive<usize>, String> {
     Ok(from..=to)
 }
 
-/// Parses a duration: seconds, or a number followed by `ms`, `s` or `m`.
+/// Parses a time. A bare number is seconds.
 ///
 /// # Errors
 /// Says what is wrong with `text`.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let seconds: f64 = digits.parse().ok().ok_or("expected seconds, as in 5, 0.5, 500ms or 2m")?;
-    let factor = match text.get(digits.len()..) {
-        Some("" | "s") => 1.0,
-        Some("ms") => 0.001,
-        Some("m") => 60.0,
-        _ => return Err("expected seconds, as in 5, 0.5, 500ms or 2m".into()),
-    };
-    Duration::try_from_secs_f64(seconds * factor).map_err(|error| error.to_string())
+pub(crate) fn duration(text: &str) -> Result<Duration, DurationError> {
+    parse_duration(text, Bare::Seconds)
 }
 
 /// Returns `n` with commas between thousands.
@@ -105,9 +100,10 @@ mod tests {
     }
 
     #[test]
-    fn ranges_are_one_count_or_two_in_order() {
+    fn ranges_are_one_size_or_two_in_order() {
         assert_eq!(range("100"), Ok(100..=100));
         assert_eq!(range("64-1ki"), Ok(64..=1024));
+        assert_eq!(range("1k-2KB"), Ok(1024..=2048));
         for text in ["", "-", "5-", "-5", "9-8", "1-2-3"] {
             assert!(range(text).is_err(), "{text}");
         }
@@ -120,7 +116,7 @@ mod tests {
         {
             assert_eq!(duration(text), Ok(Duration::from_millis(millis)), "{text}");
         }
-        for text in ["", "s", "-1", "5h", "nan", "1e30"] {
+        for text in ["", "s", "-1", "5x", "nan", "1e30"] {
             assert!(duration(text).is_err(), "{text}");
         }
     }

@@ -18,6 +18,7 @@ use crate::inside::entry::is_address;
 use crate::keys::parse_database;
 use terminal::server_address::{join, parse_server};
 use transfer::connections::redis_address::RedisOptions;
+use units::{Bare, DurationError, parse_duration_within};
 
 /// The longest time limit of an operation: a day. A longer one is probably a mistake.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -305,12 +306,8 @@ fn parse_server_or_address(text: &str) -> Result<String, String> {
     if is_address(text) { Ok(text.to_owned()) } else { parse_server(text) }
 }
 
-fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let seconds = text.parse::<f64>().map_err(|error| error.to_string())?;
-    match Duration::try_from_secs_f64(seconds) {
-        Ok(timeout) if !timeout.is_zero() && timeout <= TIMEOUT_MAX => Ok(timeout),
-        _ => Err(format!("expected more than 0 and at most {} seconds", TIMEOUT_MAX.as_secs())),
-    }
+fn parse_timeout(text: &str) -> Result<Duration, DurationError> {
+    parse_duration_within(text, Bare::Seconds, Duration::from_millis(1)..=TIMEOUT_MAX)
 }
 
 #[cfg(test)]

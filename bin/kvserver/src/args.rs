@@ -4,7 +4,6 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::Duration;
 
 use bitcask::SyncPolicy;
@@ -15,8 +14,12 @@ use cluster::Endpoint;
 use execution::BudgetName;
 use log::LevelFilter;
 use node::EcsAddress;
-use process::flags::{long_form, parse_count, parse_level, parse_size};
+use process::flags::{long_form, parse_count, parse_level};
 use protocol::Dialect;
+use units::{
+    Bare, DurationError, SizeError, YEAR, parse_duration, parse_duration_within, parse_size,
+    parse_size_within,
+};
 
 /// A Ringcask server: keeps keys and values on disk and answers requests, one line each.
 ///
@@ -27,7 +30,7 @@ use protocol::Dialect;
     name = "kvserver",
     version = process::VERSION,
     args_override_self = true,
-    after_help = "Also: -ll LEVEL for --log-level. Sizes: 4096, 64KiB, 16MiB, 2GiB. Of a flag that is given twice the last one counts.\n\
+    after_help = "Also: -ll LEVEL for --log-level. Sizes: 4096, 64KiB, 16MiB, 2GiB. Times may have a unit: 500ms, 30s, 10m, 2h, 7d. Of a flag that is given twice the last one counts.\n\
         Each flag can come from a variable, such as RINGCASK_SERVER_LOG_LEVEL=debug or RINGCASK_SERVER_STAY=true. The command line takes precedence."
 )]
 pub struct Args {
@@ -68,8 +71,8 @@ pub struct Args {
     pub ordered_pipelines: bool,
 
     /// Most processor time of a Lua script, in milliseconds. Beyond 10 ms it holds up only the writes to its own keys
-    #[arg(long, value_name = "MS", default_value_t = 15_000, value_parser = clap::value_parser!(u64).range(100..=60_000))]
-    pub max_script_ms: u64,
+    #[arg(long, value_name = "MS", default_value = "15000", value_parser = parse_script_time)]
+    pub max_script_ms: Duration,
 
     /// Forces a way of execution, for tests
     #[arg(long, hide = true, value_enum, default_value_t = BudgetName::Usual)]
@@ -115,7 +118,7 @@ pub struct Args {
     pub stay: bool,
 
     /// Longest time for leaving the ring, in seconds; after it the server stops and remains a member
-    #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = parse_some_seconds)]
+    #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = parse_timeout)]
     pub leave_timeout_s: Duration,
 
     /// After `kvclient cluster leave`, wait for a signal instead of exiting. For supervisors that would start it again, so that it joins
@@ -127,29 +130,29 @@ pub struct Args {
     pub secret_file: Option<PathBuf>,
 
     /// Time between two heartbeats or lease renewals to each other server, in milliseconds
-    #[arg(long, value_name = "MS", default_value = "100", value_parser = parse_millis)]
+    #[arg(long, value_name = "MS", default_value = "100", value_parser = parse_failure_timeout)]
     pub beacon_ms: Duration,
 
     /// How long a primary may serve reads after a heartbeat from each replica, in milliseconds
-    #[arg(long, value_name = "MS", default_value = "400", value_parser = parse_millis)]
+    #[arg(long, value_name = "MS", default_value = "400", value_parser = parse_failure_timeout)]
     pub lease_ms: Duration,
 
     /// How long a replica may serve reads after a heartbeat from its primary, in milliseconds
-    #[arg(long, value_name = "MS", default_value = "400", value_parser = parse_millis)]
+    #[arg(long, value_name = "MS", default_value = "400", value_parser = parse_failure_timeout)]
     pub read_lease_ms: Duration,
 
     /// Silence after which a replica asks for its primary to be replaced, in milliseconds. It must be longer than both leases,
     /// and the same for all servers and the ECS
-    #[arg(long, value_name = "MS", default_value = "1000", value_parser = parse_millis)]
+    #[arg(long, value_name = "MS", default_value = "1000", value_parser = parse_failure_timeout)]
     pub grace_ms: Duration,
 
     /// Silence after which a primary asks for a replica to be removed, in milliseconds
-    #[arg(long, value_name = "MS", default_value = "600", value_parser = parse_millis)]
+    #[arg(long, value_name = "MS", default_value = "600", value_parser = parse_failure_timeout)]
     pub silence_ms: Duration,
 
     /// How long a server that sends heartbeats may make no progress before it is replaced, in milliseconds: the longest sync
     /// that counts as slow and not as hung
-    #[arg(long, value_name = "MS", default_value = "3000", value_parser = parse_millis)]
+    #[arg(long, value_name = "MS", default_value = "3000", value_parser = parse_failure_timeout)]
     pub stall_ms: Duration,
 
     /// Rate at which this server copies data to other servers, in bytes a second
@@ -209,16 +212,16 @@ pub struct Args {
     pub buffer_bytes: Option<u64>,
 
     /// Seconds without a request after which a connection is closed; 0 for never [default: 300, and never for Redis clients]
-    #[arg(long, value_name = "SECONDS", value_parser = parse_seconds)]
+    #[arg(long, value_name = "SECONDS", value_parser = parse_idle_timeout)]
     pub idle_timeout_s: Option<Duration>,
 
     /// Longest time for receiving one request, in seconds
-    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_some_seconds)]
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_timeout)]
     pub request_timeout_s: Duration,
 
     /// Seconds after which a client that does not read its replies is disconnected [default: after 10, but only if
     /// others wait for its memory or its pipeline is too long]
-    #[arg(long, value_name = "SECONDS", value_parser = parse_some_seconds)]
+    #[arg(long, value_name = "SECONDS", value_parser = parse_timeout)]
     pub write_timeout_s: Option<Duration>,
 
     /// Size at which a data file is closed and a new one started, in bytes (64KiB to 2GiB)
@@ -245,8 +248,8 @@ pub struct Args {
     pub merge_rate: u64,
 
     /// Read all files once in so many seconds, to find and repair damage; 0: only for `kvclient cluster verify`
-    #[arg(long, value_name = "SECONDS", default_value_t = 7 * 24 * 60 * 60)]
-    pub scrub_interval_s: u64,
+    #[arg(long, value_name = "SECONDS", default_value = "604800", value_parser = parse_scrub_interval)]
+    pub scrub_interval_s: Duration,
 
     /// Rate at which the scrub reads files, in bytes a second
     #[arg(long, value_name = "BYTES", default_value = "16MiB", value_parser = parse_rate)]
@@ -284,9 +287,8 @@ impl Args {
     /// Returns the settings of the scrub.
     #[must_use]
     pub fn scrub_settings(&self) -> node::ScrubSettings {
-        let interval = Duration::from_secs(self.scrub_interval_s);
         node::ScrubSettings {
-            interval: Some(interval).filter(|it| !it.is_zero()),
+            interval: Some(self.scrub_interval_s).filter(|it| !it.is_zero()),
             rate: self.scrub_rate,
         }
     }
@@ -319,11 +321,16 @@ impl Args {
 }
 
 fn parse_sync(text: &str) -> Result<SyncPolicy, String> {
-    match (text, text.strip_prefix("interval=").map(u64::from_str)) {
+    let interval =
+        text.strip_prefix("interval=").map(|time| parse_duration(time, Bare::Milliseconds));
+    match (text, interval) {
         ("always", _) => Ok(SyncPolicy::Always),
         ("never", _) => Ok(SyncPolicy::Never),
-        (_, Some(Ok(millis @ 1..))) => Ok(SyncPolicy::Interval(Duration::from_millis(millis))),
-        _ => Err("expected always, never or interval=MS (a number of milliseconds from 1)".into()),
+        (_, Some(Ok(interval))) if !interval.is_zero() => Ok(SyncPolicy::Interval(interval)),
+        _ => {
+            Err("expected always, never or interval=MS (milliseconds from 1, or a time such as 2s)"
+                .into())
+        }
     }
 }
 
@@ -344,63 +351,57 @@ fn parse_dialect(text: &str) -> Result<Dialect, String> {
     text.parse().or(Err("expected native, toronto or tum".into()))
 }
 
-fn parse_size_within(text: &str, min: u64, max: u64) -> Result<u64, String> {
-    match parse_size(text)? {
-        size if (min..=max).contains(&size) => Ok(size),
-        _ => Err(format!("expected {min} to {max} bytes")),
-    }
+fn parse_key_len(text: &str) -> Result<usize, SizeError> {
+    let len = parse_size_within(text, 1..=bitcask::Config::KEY_LEN_CEILING as u64)?;
+    usize::try_from(len).or(Err(SizeError::TooLarge(usize::MAX as u64)))
 }
 
-fn parse_key_len(text: &str) -> Result<usize, String> {
-    let len = parse_size_within(text, 1, bitcask::Config::KEY_LEN_CEILING as u64)?;
-    usize::try_from(len).map_err(|error| error.to_string())
+fn parse_value_len(text: &str) -> Result<usize, SizeError> {
+    let len = parse_size_within(text, 0..=bitcask::Config::VALUE_LEN_CEILING as u64)?;
+    usize::try_from(len).or(Err(SizeError::TooLarge(usize::MAX as u64)))
 }
 
-fn parse_value_len(text: &str) -> Result<usize, String> {
-    let len = parse_size_within(text, 0, bitcask::Config::VALUE_LEN_CEILING as u64)?;
-    usize::try_from(len).map_err(|error| error.to_string())
-}
-
-fn parse_file_len(text: &str) -> Result<u64, String> {
-    parse_size_within(text, 64 << 10, bitcask::Config::FILE_LEN_CEILING)
+fn parse_file_len(text: &str) -> Result<u64, SizeError> {
+    parse_size_within(text, 64 << 10..=bitcask::Config::FILE_LEN_CEILING)
 }
 
 /// Half of the least limit is what the program itself needs.
-fn parse_memory_len(text: &str) -> Result<u64, String> {
-    parse_size_within(text, 64 << 20, 1 << 50)
+fn parse_memory_len(text: &str) -> Result<u64, SizeError> {
+    parse_size_within(text, 64 << 20..=1 << 50)
 }
 
-fn parse_rate(text: &str) -> Result<u64, String> {
-    parse_size_within(text, 64 << 10, u64::MAX)
+fn parse_rate(text: &str) -> Result<u64, SizeError> {
+    parse_size_within(text, 64 << 10..=u64::MAX)
 }
 
-/// Longest time-out in seconds, a year. Longer ones are mistakes and could overflow clocks.
-const SECONDS_MAX: f64 = 366.0 * 24.0 * 3600.0;
+/// Shortest lease or time-out.
+const TIME_MIN: Duration = Duration::from_millis(1);
 
-/// Longest lease or failure timeout in milliseconds: nobody wants more than ten minutes without writes.
-const MILLIS_MAX: u64 = 600_000;
+/// Longest lease or failure timeout: nobody wants more than ten minutes without writes.
+const FAILURE_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
-fn parse_millis(text: &str) -> Result<Duration, String> {
-    match text.parse() {
-        Ok(millis @ 1..=MILLIS_MAX) => Ok(Duration::from_millis(millis)),
-        _ => Err(format!("expected 1 to {MILLIS_MAX} milliseconds")),
-    }
+/// Longest time-out of a connection or a leave. A longer one is a mistake.
+const TIMEOUT_MAX: Duration = YEAR;
+
+fn parse_failure_timeout(text: &str) -> Result<Duration, DurationError> {
+    parse_duration_within(text, Bare::Milliseconds, TIME_MIN..=FAILURE_TIMEOUT_MAX)
 }
 
-fn parse_seconds(text: &str) -> Result<Duration, String> {
-    match text.parse::<f64>() {
-        Ok(seconds) if (0.0..=SECONDS_MAX).contains(&seconds) => {
-            Ok(Duration::from_secs_f64(seconds))
-        }
-        _ => Err("expected a number of seconds, at most a year".into()),
-    }
+fn parse_timeout(text: &str) -> Result<Duration, DurationError> {
+    parse_duration_within(text, Bare::Seconds, TIME_MIN..=TIMEOUT_MAX)
 }
 
-fn parse_some_seconds(text: &str) -> Result<Duration, String> {
-    match parse_seconds(text)? {
-        Duration::ZERO => Err("expected more than 0 seconds".into()),
-        seconds => Ok(seconds),
-    }
+fn parse_idle_timeout(text: &str) -> Result<Duration, DurationError> {
+    parse_duration_within(text, Bare::Seconds, Duration::ZERO..=TIMEOUT_MAX)
+}
+
+fn parse_script_time(text: &str) -> Result<Duration, DurationError> {
+    let range = Duration::from_millis(100)..=Duration::from_secs(60);
+    parse_duration_within(text, Bare::Milliseconds, range)
+}
+
+fn parse_scrub_interval(text: &str) -> Result<Duration, DurationError> {
+    parse_duration(text, Bare::Seconds)
 }
 
 #[cfg(test)]
@@ -450,6 +451,12 @@ mod tests {
             ("--file-bytes 64KiB", "--file-bytes 65535"),
             ("--max-memory 64MiB", "--max-memory 67108863"),
             ("--sync interval=1", "--sync interval=0"),
+            ("--sync interval=2s", "--sync interval=2x"),
+            ("--max-script-ms 100", "--max-script-ms 99"),
+            ("--max-script-ms 1m", "--max-script-ms 60001"),
+            ("--stall-ms 10m", "--stall-ms 600001"),
+            ("--leave-timeout-s 1y", "--leave-timeout-s 1y1s"),
+            ("--scrub-interval-s 0", "--scrub-interval-s never"),
             ("--sync never", "--sync sometimes"),
             ("--max-connections 1", "--max-connections 0"),
             ("--idle-timeout-s 0", "--idle-timeout-s -1"),
@@ -467,6 +474,17 @@ mod tests {
             let error = parse(&format!("kvserver {bad}")).unwrap_err();
             assert_eq!(error.exit_code(), 2, "{bad}");
         }
+    }
+
+    #[test]
+    fn a_bare_number_has_the_unit_in_the_name_of_its_flag() {
+        let bare = "kvserver --max-memory 2147483648 --grace-ms 2000 --idle-timeout-s 120 \
+                    --max-script-ms 1000 --scrub-interval-s 86400 --sync interval=1000";
+        let with_units = "kvserver --max-memory 2GB --grace-ms 2s --idle-timeout-s 2m \
+                          --max-script-ms 1s --scrub-interval-s 1d --sync interval=1s";
+        let [bare, with_units] =
+            [bare, with_units].map(|line| format!("{:?}", parse(line).unwrap()));
+        assert_eq!(bare, with_units);
     }
 
     #[test]

@@ -388,7 +388,7 @@ fn start_node(
         zone: args.zone.clone(),
         names: context.facts.names.clone(),
         is_standby: args.standby,
-        long_run_max: Duration::from_millis(args.max_script_ms),
+        long_run_max: args.max_script_ms,
         connections: listener.counters(),
         run_id: fastrand::u64(1..),
         scrub: args.scrub_settings(),
@@ -513,7 +513,7 @@ fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
     let mut cx = redis::CallContext::new(Limits { key_len_max, ..limits });
     // The map says whether its format level allows them.
     cx.has_short_cursors = false;
-    cx.may_run_long = Duration::from_millis(args.max_script_ms) > redis::SHORT_RUN_MAX;
+    cx.may_run_long = args.max_script_ms > redis::SHORT_RUN_MAX;
     cx
 }
 

@@ -23,21 +23,6 @@ pub fn parse_level(text: &str) -> Result<LevelFilter, String> {
     }
 }
 
-/// Parses a size in bytes: a number and optionally a unit.
-pub fn parse_size(text: &str) -> Result<u64, String> {
-    let digits_len = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (digits, unit) = text.split_at(digits_len);
-    let shift = match unit.to_ascii_lowercase().as_str() {
-        "" | "b" => 0,
-        "k" | "kib" => 10,
-        "m" | "mib" => 20,
-        "g" | "gib" => 30,
-        _ => return Err("expected a number of bytes, or one with KiB, MiB or GiB".into()),
-    };
-    let number = digits.parse::<u64>().or(Err("expected a number of bytes"))?;
-    number.checked_mul(1 << shift).ok_or_else(|| "too many bytes".into())
-}
-
 /// Parses a number from 1.
 pub fn parse_count(text: &str) -> Result<usize, String> {
     match text.parse() {

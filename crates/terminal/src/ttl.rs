@@ -2,23 +2,17 @@
 
 use std::time::Duration;
 
+use units::{Bare, DurationError, YEAR, parse_duration_within};
+
 /// The option.
 const OPTION: &[u8] = b"--ttl";
 
-/// The longest time to live in seconds, a hundred years. A longer one is a mistake.
-const SECONDS_MAX: f64 = 100.0 * 366.0 * 24.0 * 3600.0;
+/// The longest time to live. A longer one is a mistake.
+const TTL_MAX: Duration = YEAR.saturating_mul(100);
 
-/// Parses a number of seconds, or one with a unit.
-pub fn parse(text: &str) -> Result<Duration, String> {
-    let units = [("ms", 0.001), ("s", 1.0), ("m", 60.0), ("h", 3600.0), ("d", 86_400.0), ("", 1.0)];
-    let seconds = units
-        .into_iter()
-        .find_map(|(unit, seconds)| Some(text.strip_suffix(unit)?.parse::<f64>().ok()? * seconds));
-    let seconds = seconds.filter(|seconds| (0.001..=SECONDS_MAX).contains(seconds));
-    seconds.map(Duration::from_secs_f64).ok_or_else(|| {
-        "expected seconds, or a time such as 500ms, 10m, 2h or 7d; from 1 ms to 100 years"
-            .to_owned()
-    })
+/// Parses a time to live. A bare number is seconds.
+pub fn parse(text: &str) -> Result<Duration, DurationError> {
+    parse_duration_within(text, Bare::Seconds, Duration::from_millis(1)..=TTL_MAX)
 }
 
 /// Splits the option from the beginning of a typed text. Returns its value, and the text behind a space after it.
@@ -51,7 +45,7 @@ mod tests {
         {
             assert_eq!(parse(text), Ok(Duration::from_millis(ms)), "{text}");
         }
-        for text in ["", "0", "-1", "0.1ms", "inf", "NaN", "1w", "40000d"] {
+        for text in ["", "0", "-1", "0.1ms", "inf", "NaN", "1x", "100y1ms"] {
             assert!(parse(text).is_err(), "{text}");
         }
     }

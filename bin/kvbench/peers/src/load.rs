@@ -88,7 +88,8 @@ async fn put_on(mut connection: Connection, load: Load, measured_at: Instant) ->
         match load.transaction_keys {
             0 => connection.put(key, value.collect()).await?,
             count => {
-                let keys = (0..count).map(|index| [&key[..], format!("+{index}").as_bytes()].concat());
+                let keys =
+                    (0..count).map(|index| [&key[..], format!("+{index}").as_bytes()].concat());
                 connection.put_all(keys.collect(), value.collect()).await?;
             }
         }

@@ -70,9 +70,8 @@ struct Args {
     spread: bool,
 }
 
-fn seconds(text: &str) -> std::result::Result<Duration, String> {
-    let seconds: f64 = text.parse().map_err(|error| format!("{error}"))?;
-    Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())
+fn seconds(text: &str) -> std::result::Result<Duration, units::DurationError> {
+    units::parse_duration(text, units::Bare::Seconds)
 }
 
 async fn measure(args: &Args) -> Result<Value> {

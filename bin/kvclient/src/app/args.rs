@@ -10,7 +10,7 @@ use clap::{Arg, ArgGroup, Args, Command, Subcommand};
 use eviction::{Durability, Policy};
 use names::DATABASE_COUNT;
 
-use crate::cluster::cache::{parse_durability, parse_limit, parse_policy};
+use crate::cluster::cache::{parse_durability, parse_policy};
 use crate::keys::parse_database;
 
 /// The arguments of `app`.
@@ -94,7 +94,7 @@ pub(super) struct Settings {
     #[arg(long)]
     cache: bool,
     /// The most live bytes of one copy of its data, such as 4GiB; 0 for no limit [default: 1GiB, for a new application].
-    #[arg(long, value_name = "BYTES", value_parser = parse_limit)]
+    #[arg(long, value_name = "BYTES", value_parser = units::parse_size)]
     maxmemory: Option<u64>,
     /// Which keys go at that limit: noeviction, allkeys-lru, or another policy of `kvclient cache`.
     #[arg(long, value_name = "POLICY", value_parser = parse_policy)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use client::{Client, Config, Tls};
 use cluster::coordinator::Status;
-use eviction::{Durability, Policy, Rule, parse_len};
+use eviction::{Durability, Policy, Rule};
 use resp::Reply;
 
 use super::table::{add_part, bytes, table};
@@ -27,7 +27,7 @@ pub(crate) struct CacheArgs {
     #[arg(long, value_name = "NUMBER", value_parser = parse_database)]
     database: Option<u8>,
     /// The most live bytes of one copy of the data, such as 500MiB; 0 for no limit.
-    #[arg(long, value_name = "BYTES", value_parser = parse_limit)]
+    #[arg(long, value_name = "BYTES", value_parser = units::parse_size)]
     maxmemory: Option<u64>,
     /// Which keys go: noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random or volatile-ttl.
     #[arg(long, value_name = "POLICY", value_parser = parse_policy)]
@@ -38,11 +38,6 @@ pub(crate) struct CacheArgs {
     /// Let the database have the cluster's limit and policy again, and be synced.
     #[arg(long, requires = "database", conflicts_with_all = ["maxmemory", "policy", "durability"])]
     reset: bool,
-}
-
-pub(crate) fn parse_limit(text: &str) -> Result<u64, &'static str> {
-    parse_len(text.as_bytes())
-        .ok_or("expected a whole number of bytes, or one with KiB, MiB, GiB or TiB")
 }
 
 pub(crate) fn parse_policy(text: &str) -> Result<Policy, String> {

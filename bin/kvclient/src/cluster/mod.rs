@@ -36,6 +36,7 @@ use terminal::advice::is_turned_away;
 use terminal::exit_status::Status;
 use terminal::server_address::parse_list;
 use transfer::connections::server_info::figure;
+use units::{Bare, DurationError, parse_duration};
 
 pub(crate) use watch::run as watch;
 
@@ -63,8 +64,8 @@ pub(crate) enum Verb {
     /// Report in one line whether all is well. Exit code: 0 yes, and the next server or zone may go; 1 copies differ, copies or voters of the ECS are missing, or a zone may not go yet; 2 some slots are not served.
     Health {
         /// Wait for up to this many seconds until all is well.
-        #[arg(long, value_name = "SECONDS", default_value = "0")]
-        wait: u32,
+        #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_wait)]
+        wait: Duration,
         /// Also exit with 1 while slots move after a join, a leave or a rebalance.
         #[arg(long)]
         settled: bool,
@@ -127,8 +128,8 @@ pub(crate) enum Verb {
         /// How many servers stay: those with the numbers below this.
         count: u32,
         /// Wait for up to this many seconds until they have handed over their slots.
-        #[arg(long, value_name = "SECONDS", default_value = "3600")]
-        wait: u32,
+        #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = parse_wait)]
+        wait: Duration,
     },
     /// Level the shares of all servers.
     Rebalance {
@@ -183,6 +184,10 @@ struct Typed {
     args: ClusterArgs,
 }
 
+fn parse_wait(text: &str) -> Result<Duration, DurationError> {
+    parse_duration(text, Bare::Seconds)
+}
+
 /// Parses the words after `cluster` at the prompt. Returns `None` if they are not a command.
 pub(crate) fn parse(words: &[String]) -> Option<ClusterArgs> {
     Typed::try_parse_from(words).ok().map(|typed| typed.args)
@@ -197,9 +202,7 @@ pub(crate) fn answer(args: &ClusterArgs, session: &mut Session) -> Answer {
 fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer> {
     match &args.verb {
         Verb::Members { json } => members(*json, session),
-        Verb::Health { wait, settled } => {
-            Ok(health::answer(args, Duration::from_secs(u64::from(*wait)), *settled, session))
-        }
+        Verb::Health { wait, settled } => Ok(health::answer(args, *wait, *settled, session)),
         // `watch` has no single answer: see `watch`.
         Verb::Status { json: false } | Verb::Watch => {
             let mut ecs = find(args, session)?;
@@ -231,8 +234,7 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
         Verb::Shrink { prefix, count, wait } => {
             let interrupt = session.config().interrupt.clone().unwrap_or_default();
             let kept = shrink::Kept { prefix, count: *count };
-            let wait = Duration::from_secs(u64::from(*wait));
-            shrink::run(&mut find(args, session)?, &kept, wait, &interrupt)
+            shrink::run(&mut find(args, session)?, &kept, *wait, &interrupt)
         }
         Verb::Spread => {
             let done = "copies are placed by zones; `cluster watch` shows what is still moving";

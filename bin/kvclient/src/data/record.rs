@@ -16,6 +16,7 @@ use transfer::histories::disk_folder::DiskFolder;
 use transfer::histories::ending::end_history;
 use transfer::histories::recording::{Caches, Recording};
 use transfer::histories::times::Now;
+use units::{Bare, DurationError, YEAR, parse_duration_within};
 
 /// The range of `--every`. Beyond it, servers could not keep a moment's records (R130) or its
 /// age would raise the alert.
@@ -23,6 +24,9 @@ const EVERY_MIN: Duration = Duration::from_secs(1);
 const EVERY_MAX: Duration = Duration::from_secs(10);
 
 const KEEP_USUAL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+
+/// The longest `--keep`. A longer one is a mistake.
+const KEEP_MAX: Duration = YEAR.saturating_mul(100);
 
 /// How often a trouble that lasts is repeated in the log.
 const REPEAT_EVERY: Duration = Duration::from_secs(60);
@@ -48,16 +52,13 @@ pub(crate) struct RecordArgs {
     with_caches: bool,
 }
 
-fn parse_every(text: &str) -> Result<Duration, &'static str> {
-    let every = terminal::ttl::parse(text).ok();
-    every.filter(|it| (EVERY_MIN..=EVERY_MAX).contains(it)).ok_or("expected a time from 1s to 10s")
+fn parse_every(text: &str) -> Result<Duration, DurationError> {
+    parse_duration_within(text, Bare::Seconds, EVERY_MIN..=EVERY_MAX)
 }
 
 /// A number without a unit is refused, because `7` would delete a week after seven seconds.
-fn parse_keep(text: &str) -> Result<Duration, &'static str> {
-    let keep = terminal::ttl::parse(text).ok().filter(|_| text.ends_with(char::is_alphabetic));
-    keep.filter(|keep| *keep >= EVERY_MIN)
-        .ok_or("expected a time with its unit, such as 30m, 12h or 7d; at least 1s")
+fn parse_keep(text: &str) -> Result<Duration, DurationError> {
+    parse_duration_within(text, Bare::Refused, EVERY_MIN..=KEEP_MAX)
 }
 
 /// Keeps a history in `path` until a signal comes.

@@ -9,7 +9,8 @@
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
-use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
+use jiff::{SignedDuration, Timestamp};
+use units::{Bare, parse_duration};
 
 /// A time of day without a date can be yesterday's only if that is so recent. Otherwise it is more
 /// likely a mistake, or meant in another zone.
@@ -70,9 +71,9 @@ impl Now {
                 "is ambiguous: it is a whole day. Add the time, as in '{text} 14:02'"
             ));
         }
-        let age =
-            text.parse::<Span>().and_then(|it| it.to_duration(SpanRelativeTo::days_are_24_hours()));
-        age.and_then(|age| self.time.checked_sub(age.abs())).or(Err(EXPECTED.to_owned()))
+        let age = text.strip_suffix(" ago").or(text.strip_prefix('-')).unwrap_or(text);
+        let age = parse_duration(age, Bare::Refused).or(Err(EXPECTED))?;
+        self.time.checked_sub(age).or(Err(EXPECTED.to_owned()))
     }
 
     fn parse_clock(&self, text: &str) -> Result<Timestamp, String> {
@@ -175,6 +176,7 @@ mod tests {
             ("10m", "2027-01-04T14:00:00.000+01:00"),
             ("1h30m ago", "2027-01-04T12:40:00.000+01:00"),
             ("2d", "2027-01-02T14:10:00.000+01:00"),
+            ("-1.5D", "2027-01-03T02:10:00.000+01:00"),
             ("now", "2027-01-04T14:10:00.000+01:00"),
         ] {
             let time_ms = now.parse(typed).unwrap();
