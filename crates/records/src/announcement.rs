@@ -14,6 +14,7 @@ pub struct Announcement {
     pub classes: Classes,
     /// The time of its run. It has taken values for gone that had expired by then.
     pub now_ms: u64,
+    /// The events of the slot's keys.
     pub events: Events,
 }
 

@@ -58,6 +58,7 @@ impl Classes {
         self.0 == 0
     }
 
+    /// Returns whether this set has every class of `other`.
     pub fn covers(self, other: Self) -> bool {
         other.0 & !self.0 == 0
     }
@@ -75,6 +76,7 @@ pub struct KeyEvent<'a> {
 }
 
 impl<'a> KeyEvent<'a> {
+    /// Returns the event of a key that has expired.
     pub fn expired(name: &'a [u8]) -> Self {
         Self { class: Classes::EXPIRED, what: b"expired", name }
     }
@@ -118,6 +120,7 @@ impl<'a> KeyEvent<'a> {
 /// Events in their order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Events {
+    /// The encoded events, one after the other.
     pub bytes: Vec<u8>,
     /// Whether some are missing. The others are then of no use, because subscribers are disconnected.
     pub has_gap: bool,
@@ -141,6 +144,8 @@ impl Events {
         }
     }
 
+    /// Appends `later`. A gap in either, or more than [`Self::LEN_MAX`] bytes in all, leaves only a
+    /// gap.
     pub fn append(&mut self, later: &Self) {
         if self.has_gap || later.has_gap || self.bytes.len() + later.bytes.len() > Self::LEN_MAX {
             self.lose();
@@ -154,6 +159,7 @@ impl Events {
         *self = Self { bytes: Vec::new(), has_gap: true };
     }
 
+    /// Returns whether events are missing.
     pub fn has_gap(&self) -> bool {
         self.has_gap
     }

@@ -71,11 +71,13 @@ pub fn is_ended_by_cr(line: &[u8], is_verb: impl Fn(&[u8]) -> bool) -> bool {
 /// How many lines of a kind there were.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LineCount {
+    /// The number of lines.
     pub count: u64,
     first: u64,
 }
 
 impl LineCount {
+    /// Counts the line with this number. The first line's number is kept for the note.
     pub fn add(&mut self, number: u64) {
         self.first = if self.count == 0 { number } else { self.first };
         self.count = self.count.saturating_add(1);

@@ -92,7 +92,18 @@ pub struct StepId {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Need {
     /// A key, and pages of it at the same moment. Those after the first may be left out.
-    Records { slot: SlotId, key: Bytes, extent: Extent, pages: Vec<Bytes>, held_len: usize },
+    Records {
+        /// The key's slot.
+        slot: SlotId,
+        /// The key's name.
+        key: Bytes,
+        /// How much of a long string the run needs.
+        extent: Extent,
+        /// The names of the pages.
+        pages: Vec<Bytes>,
+        /// The bytes of memory that the run holds while it waits.
+        held_len: usize,
+    },
     /// This many bytes in all.
     Memory(usize),
     /// Its locks for longer, because it has much to do.

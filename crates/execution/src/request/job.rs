@@ -57,11 +57,13 @@ impl fmt::Debug for EndWatch {
 
 /// A request on its way.
 pub struct Job<'a> {
+    /// The client's commands.
     pub request: Request<'a>,
     pub(crate) route: Route,
     is_retry: bool,
     /// Whether a try has gone to another server, which may not have known a script's hash (R107).
     was_forwarded: AtomicBool,
+    /// How the request is executed.
     pub choice: Choice,
     /// The thresholds of its runs.
     budget: &'static Budget,

@@ -14,11 +14,15 @@ pub enum LinkReply<'r> {
     ForClient(&'r [u8]),
     /// Nothing was done. Another try follows only if the key is occupied.
     Refused(Refusal),
+    /// The request has been executed before, and its reply is no longer known.
     ResultGone,
+    /// Nothing was done, for a reason that passes. The request is tried again.
     Again,
     /// The request must run as a batch, for this reason if a run has given one.
     NeedsLocks(Option<Exit>),
+    /// Nothing was done, because the values have this many bytes and no memory is claimed for them.
     Large(usize),
+    /// The primary does not know whether the request has taken effect.
     Lost,
 }
 

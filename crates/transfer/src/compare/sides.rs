@@ -30,6 +30,7 @@ pub struct Sides {
 }
 
 impl Sides {
+    /// Connects to the Redis and to Ringcask, and reads the checkpoint of a move, if there is one.
     pub fn open(client: &mut Client, redis: &Redis) -> io::Result<Self> {
         let mut source = redis.connect()?;
         let mut target = redis.scope().beside(client)?;
@@ -58,6 +59,7 @@ impl Sides {
         self.survey.key_counts.contains_key(&self.source_database)
     }
 
+    /// Returns the page of the Redis's keys at `cursor`, in the selected database.
     pub fn scan_source(&mut self, cursor: &[u8]) -> io::Result<Scanned> {
         self.source.connection().select(self.source_database)?;
         self.source.connection().scan(cursor, b"*")

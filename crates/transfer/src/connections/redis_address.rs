@@ -60,6 +60,7 @@ impl RedisOptions {
 pub struct Redis {
     address: RedisAddress,
     options: RedisOptions,
+    /// The databases that are read, with their numbers in Ringcask.
     pub databases: DatabaseMap,
     /// How long it may take for a reply.
     pub timeout: Duration,

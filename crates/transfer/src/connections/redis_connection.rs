@@ -142,6 +142,7 @@ impl RedisConnection {
         keys.iter().map(read).collect()
     }
 
+    /// Returns the server's reply to `INFO`.
     pub fn info(&mut self) -> io::Result<Info> {
         self.call(&[b"INFO"], |reply| match reply {
             Reply::Bulk(text) => Some(Info(String::from_utf8_lossy(text).into_owned())),

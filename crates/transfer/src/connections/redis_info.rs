@@ -5,10 +5,12 @@
 pub struct Info(pub String);
 
 impl Info {
+    /// Returns the value of the field `name`.
     pub fn field(&self, name: &str) -> Option<&str> {
         self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
     }
 
+    /// Returns the value of the field `name`, if that is a whole number from 0.
     pub fn number(&self, name: &str) -> Option<u64> {
         self.field(name)?.parse().ok()
     }

@@ -10,7 +10,9 @@ use super::scope::Scope;
 /// A database of the target, as a connection within its scope calls it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Route {
+    /// The owner of the database: the plain clients, or an application.
     pub scope: Scope,
+    /// The number with which a connection within the scope selects the database.
     pub database: u8,
 }
 
@@ -25,10 +27,12 @@ impl Routes {
         Self((0..scope.database_count()).map(route).collect())
     }
 
+    /// Sets the route of the source's database `source`.
     pub fn add(&mut self, source: u8, route: Route) {
         self.0.insert(source, route);
     }
 
+    /// Returns the route of the source's database `source`.
     pub fn get(&self, source: u8) -> Option<&Route> {
         self.0.get(&source)
     }

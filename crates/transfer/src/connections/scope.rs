@@ -49,6 +49,7 @@ impl Scope {
         all.filter(|application| application.stage == Stage::Ready).map(Self::from).collect()
     }
 
+    /// Returns the application, or `None` for the plain databases.
     pub fn application(&self) -> Option<&Description> {
         self.0.as_deref()
     }

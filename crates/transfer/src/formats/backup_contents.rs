@@ -13,16 +13,22 @@ use serde::{Deserialize, Serialize};
 /// An application in a backup. A file has it as JSON, followed by its libraries.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedApplication {
+    /// The application's name.
     pub name: String,
+    /// Whether the application is a queue, a store or a cache.
     pub kind: Kind,
     /// The numbers that the keys of its databases 0, 1 and so on have in this backup.
     pub databases: Vec<u8>,
     /// Its limit of data, or 0 for none.
     pub len_max: u64,
+    /// Which keys are evicted at the limit.
     pub policy: Policy,
+    /// Whether the application's clients are told that they talk to a Redis Cluster.
     pub has_cluster_clients: bool,
+    /// Whether the application's writes wait for the disk.
     #[serde(default)]
     pub durability: Durability,
+    /// The application's `notify-keyspace-events`.
     pub event_letters: String,
     /// The digests of its passwords, the oldest first.
     pub digests: Vec<String>,
@@ -69,6 +75,7 @@ impl SavedApplication {
 pub struct Contents {
     /// The databases of plain clients.
     pub plain: Vec<u8>,
+    /// The applications, each with its databases.
     pub applications: Vec<SavedApplication>,
     /// Whether it is the backup of one application, and has nothing else.
     pub is_partial: bool,

@@ -46,6 +46,7 @@ pub struct BackupWriter<W> {
 }
 
 impl<W: Write> BackupWriter<W> {
+    /// Begins a backup: writes its head, its applications and the plain clients' `libraries`.
     pub fn new(
         mut output: W,
         cut_at: End,
@@ -116,7 +117,9 @@ impl<W: Write> BackupWriter<W> {
 pub struct BackupReader<R> {
     frames: Frames<R>,
     libraries: Vec<Vec<u8>>,
+    /// The moment that the backup shows.
     pub cut_at: End,
+    /// The owners of the backup's databases.
     pub contents: Contents,
     /// A bit for each database that may have keys.
     mask: u64,
@@ -126,6 +129,7 @@ pub struct BackupReader<R> {
 }
 
 impl<R: Read> BackupReader<R> {
+    /// Reads the head of the backup, and its applications.
     pub fn open(input: R) -> io::Result<Self> {
         let mut reader = Self {
             frames: Frames::open(input, MAGIC).map_err(unreadable)?,

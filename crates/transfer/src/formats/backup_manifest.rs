@@ -28,21 +28,26 @@ pub type Slots = BTreeSet<u16>;
 /// A backup of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
+    /// The version of the file's format.
     pub form: u32,
-    /// When the first server was asked, and when the last had answered.
+    /// When the first server was asked.
     pub began_at: String,
+    /// When the last server had answered.
     pub ended_at: String,
+    /// The copies that the servers have made.
     pub copies: Vec<ServerCopy>,
 }
 
 /// The copy of a server's data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerCopy {
+    /// The address of the server that made the copy.
     pub server: String,
     /// The folder on the server's machine.
     pub path: String,
     /// Its name beside this file.
     pub name: String,
+    /// The size of the copy, or 0 if that is unknown.
     pub bytes: u64,
     /// How many keys the server had, of all its slots.
     pub keys: u64,
@@ -62,6 +67,7 @@ impl ServerCopy {
 }
 
 impl Manifest {
+    /// Returns a manifest in the current format.
     pub fn new(began_at: String, ended_at: String, copies: Vec<ServerCopy>) -> Self {
         Self { form: FORM, began_at, ended_at, copies }
     }

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 /// The temporary name of a file or folder, which is removed when this is dropped before [`finish`](Self::finish).
 #[derive(Debug)]
 pub struct Part {
+    /// The temporary path, under which the file or folder is written.
     pub path: PathBuf,
     target: PathBuf,
 }

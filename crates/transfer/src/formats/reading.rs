@@ -80,7 +80,9 @@ impl Form {
 /// All that the readers need.
 #[derive(Clone, Debug)]
 pub struct Reading {
+    /// The options for a source that is a file.
     pub form: Form,
+    /// The options for a source that is a Redis.
     pub redis: RedisOptions,
     /// The first line that is imported.
     pub from_line: u64,

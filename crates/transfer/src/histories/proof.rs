@@ -51,6 +51,7 @@ pub fn examine(
 /// The records in which two ways to one moment differ.
 #[derive(Debug, Default)]
 pub struct Differences {
+    /// The number of records that differ.
     pub count: u64,
     /// The first ones.
     pub named: Vec<String>,

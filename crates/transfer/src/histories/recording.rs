@@ -27,7 +27,9 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Whether a history has the keys of applications that are caches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caches {
+    /// The history has the keys of caches.
     Recorded,
+    /// The history leaves the keys of caches out.
     LeftOut,
 }
 

@@ -10,9 +10,13 @@ use super::piece::{Part, Piece, shown_key};
 /// A string of database 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Entry {
+    /// The key.
     pub key: Vec<u8>,
+    /// The string.
     pub value: Vec<u8>,
+    /// When the value expires, if it does.
     pub end: Option<End>,
+    /// The value's version, if it was read with the value.
     pub version: Option<u64>,
 }
 

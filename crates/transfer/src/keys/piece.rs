@@ -23,13 +23,19 @@ pub(crate) const LEN_GOAL: usize = 1024 * 1024;
 /// A piece.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
+    /// The number of the key's database.
     pub database: u8,
+    /// The key.
     pub key: Vec<u8>,
+    /// When the key expires, if it does.
     pub end: Option<End>,
     /// Its place among the pieces of its key, from 1.
     pub number: u64,
+    /// Whether no further piece of the key follows.
     pub is_last: bool,
+    /// What the rows are, such as the elements of a list or the groups of a stream.
     pub part: Part,
+    /// The elements, each as a row of words.
     pub rows: Vec<Row>,
 }
 

@@ -16,7 +16,9 @@ use crate::keys::piece::Piece;
 /// What is written besides keys and values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Extras {
+    /// Whether expiry times are written.
     pub has_ends: bool,
+    /// Whether the versions of values are written.
     pub has_versions: bool,
 }
 

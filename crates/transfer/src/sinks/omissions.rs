@@ -38,6 +38,7 @@ impl Omittable {
 /// Data that is there, and that an export does not hold.
 #[derive(Clone, Debug)]
 pub struct Omission {
+    /// The kind of data, as the user names it to leave it out.
     pub part: Omittable,
     /// What it is, such as `the function library jobs`.
     pub what: String,

@@ -60,6 +60,7 @@ pub struct RdbSink<W: Write> {
 }
 
 impl<W: Write + Seek> RdbSink<W> {
+    /// Begins a dump in `file`, in a form that `loader` can read.
     pub fn new(file: W, loader: Option<Loader>) -> io::Result<Self> {
         let form = match loader {
             None | Some(Loader::Redis6 | Loader::OlderRedis | Loader::OlderValkey) => {

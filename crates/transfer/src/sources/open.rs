@@ -29,6 +29,7 @@ pub struct Origin<'p> {
 }
 
 impl<'p> Origin<'p> {
+    /// Returns the origin at `path`, without opening it.
     pub fn new(path: &'p Path, reading: Reading) -> Self {
         Self { path, reading, kept: None }
     }

@@ -33,6 +33,7 @@ const NO_SUCH_TYPE: &str = "Ringcask has no such type";
 /// What is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wanted {
+    /// All keys, with their values.
     All,
     /// All but the strings of database 0.
     Pieces,

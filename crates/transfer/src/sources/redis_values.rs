@@ -22,12 +22,17 @@ use crate::keys::entry::End;
 /// What a key has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Held {
+    /// The key does not exist, or has expired.
     Nothing,
+    /// A string, and when it expires.
     Text(Vec<u8>, Option<End>),
     /// A value of another type, with about how many bytes it has if they were measured.
     Other {
+        /// The type, as `TYPE` names it.
         type_name: String,
+        /// When the key expires, if it does.
         end: Option<End>,
+        /// The approximate bytes of the value, if they were measured.
         len: usize,
     },
 }

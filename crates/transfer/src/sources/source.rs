@@ -7,8 +7,11 @@ use crate::keys::entry::{Found, Place};
 /// How much there is to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Amount {
+    /// The source has this many bytes.
     Bytes(u64),
+    /// The source has this many keys.
     Keys(u64),
+    /// The size is not known in advance, as for a pipe.
     Unknown,
 }
 

@@ -26,7 +26,9 @@ pub fn load(connection: &mut RedisConnection, source: &[u8], existing: Existing)
 /// The sources of libraries, and the scope that gets them.
 #[derive(Debug)]
 pub struct Libraries {
+    /// The plain clients or the application that gets the libraries.
     pub scope: Scope,
+    /// The source code of each library.
     pub sources: Vec<Vec<u8>>,
 }
 

@@ -54,6 +54,7 @@ use crate::sources::source::Source;
 pub struct Rules {
     /// The scope that gets the source's own libraries.
     pub scope: Scope,
+    /// Where the keys of each of the source's databases go.
     pub routes: Routes,
     /// Libraries that the source does not name, because they belong to its applications.
     pub libraries: Vec<Libraries>,
@@ -61,10 +62,13 @@ pub struct Rules {
     pub moves: Unfinished,
     /// The number of the first place that is not skipped.
     pub from: u64,
+    /// Whether the import continues after an entry that is invalid or refused.
     pub keep_going: bool,
+    /// What happens to keys that the cluster has already.
     pub existing: Existing,
     /// The server's clock, which decides whether a deadline is over.
     pub clock: Clock,
+    /// The forecast that warns when the keys will exceed a limit of the target.
     pub forecast: Forecast,
 }
 

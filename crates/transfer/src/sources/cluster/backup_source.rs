@@ -23,7 +23,9 @@ use crate::formats::backup_manifest::{Slots, label_of, slot_of};
 pub struct Chosen {
     /// Its place among all copies of the backup.
     pub index: usize,
+    /// The folder that has the copy.
     pub folder: PathBuf,
+    /// The slots that are read from the copy.
     pub slots: Slots,
 }
 

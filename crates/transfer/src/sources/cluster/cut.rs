@@ -125,6 +125,7 @@ impl Part {
         Self { link, first_step, slots: Ok(Slots::new()), is_lost: false, led_count, held_count }
     }
 
+    /// Returns the server's address.
     pub fn address(&self) -> &str {
         self.link.address()
     }

@@ -37,19 +37,25 @@ use lane::Lane;
 /// What happens to a key that the store has already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Existing {
+    /// The source's value replaces the key's.
     Replace,
+    /// The key stays as it is.
     Keep,
 }
 
 /// What became of a key, or of a piece that was not stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Written {
+    /// The key is stored.
     Stored {
+        /// Whether the key is known to have had a value before.
         has_replaced: bool,
     },
     /// The key existed, and is unchanged.
     Kept,
+    /// The write was refused, for this reason.
     Refused(String),
+    /// The write may or may not have taken effect, for this reason.
     Unknown(String),
     /// It was not sent, because of a signal or after an unknown outcome.
     Unsent,
@@ -58,9 +64,13 @@ pub enum Written {
 /// A key, and what became of it.
 #[derive(Debug)]
 pub struct Outcome {
+    /// Where the source has the key.
     pub place: Place,
+    /// The number of the key's database.
     pub database: u8,
+    /// The key.
     pub key: Vec<u8>,
+    /// What became of the key.
     pub written: Written,
 }
 
