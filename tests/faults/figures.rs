@@ -8,7 +8,7 @@ use crate::fault::Kind;
 use crate::users::DENIALS;
 use harness::workloads::jobs;
 use harness::workloads::ledger;
-use sim::history::{Operation, Status, Told};
+use sim::check::history::{Operation, Status, Told};
 
 /// Operations that must have been done for each fault, or the history says little about it. This is no speed: a slow machine
 /// does ten times as many.

@@ -36,7 +36,7 @@ use crate::shelter;
 use harness::binaries::scratch;
 use harness::workloads::load::{Load, Plan};
 use sim::check;
-use sim::history::{History, Status};
+use sim::check::history::{History, Status};
 
 /// How long a run is unless it is said, in minutes.
 const MINUTES_DEFAULT: f64 = 2.0;

@@ -72,7 +72,7 @@ fn a_script_that_takes_ever_more_keys_ends_at_its_time_limit_and_frees_them_r61(
 }
 
 fn slot_of(key: &str) -> SlotId {
-    sim::client::slot_of(key.as_bytes(), bitcask::SLOT_COUNT)
+    sim::workloads::client::slot_of(key.as_bytes(), bitcask::SLOT_COUNT)
 }
 
 fn engine_slot_of(key: &str) -> bitcask::SlotId {

@@ -13,7 +13,7 @@
 //! that they find the mistakes of a machine by the simulator's planted defects; here they stand before what real processes say.
 
 use super::plants;
-use sim::{check, history};
+use sim::{check, check::history};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;

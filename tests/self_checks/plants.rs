@@ -1,6 +1,6 @@
 //! Lies that are planted into a true history: each as a function that changes a few operations, if it finds a place for it.
 
-use sim::history::{Kind, Operation, Status, Told};
+use sim::check::history::{Kind, Operation, Status, Told};
 
 /// A lie: returns the history with it; `None`: there is no place for it.
 pub(crate) type Plant = fn(Vec<Operation>) -> Option<Vec<Operation>>;

@@ -320,7 +320,6 @@ impl Host {
             Action::ToServer(to, message) => {
                 effects.extend(core.send(to, |out| write_from_ecs(out, &message)))
             }
-            Action::Refuse(to, why) => effects.extend(core.refuse(to, why)),
             Action::Object(to, server, why @ Objection::OldFolder { .. }) => {
                 effects.push(Effect::OldFolder(server, why.to_string()));
                 effects.extend(core.refuse(to, &format!("{why}; see `ecs rebuild`")));

@@ -84,8 +84,7 @@ pub enum Message {
         /// The position.
         upto: u64,
     },
-    /// From the primary, after relaxed records: answer with [`Written`](Self::Written). It needs
-    /// format level 8.
+    /// From the primary, after relaxed records: answer with [`Written`](Self::Written).
     AskWritten,
     /// From the acceptor: its kernel has everything up to this position of the opener's messages,
     /// except what was refused (R139).
@@ -392,7 +391,7 @@ pub enum ToEcs {
         changes: Vec<Change>,
         /// The loads of slots of which it is primary, if they are due.
         loads: Vec<(SlotId, SlotLoad)>,
-        /// All slots in which it waits, if they have changed. This needs format level 8.
+        /// All slots in which it waits, if they have changed.
         waits: Option<Vec<WaitReport>>,
     },
 }
@@ -457,7 +456,7 @@ pub enum Change {
         member: ServerId,
     },
     /// From a primary that has not served since its start: remove this backup, and remember its copy
-    /// even if the slot has enough others (R101). It needs format level 7.
+    /// even if the slot has enough others (R101).
     Exclude {
         /// The slot.
         slot: SlotId,
@@ -535,7 +534,7 @@ pub enum Change {
     Stop,
 }
 
-/// What a server has found out about its copy of a slot. It needs format level 7.
+/// What a server has found out about its copy of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CopyReport {
@@ -580,10 +579,10 @@ pub enum FromEcs {
     Push(Delta),
     /// The request came from an earlier life of the server. The server must stop or register again.
     Superseded,
-    /// How long absent servers may take to return. It comes before `Registered`, from format level 7 on.
+    /// How long absent servers may take to return. It comes before `Registered`.
     RejoinGrace(Duration),
     /// The server has no room to finish its copies of these slots. It drops each, if the slot still
-    /// has this epoch (R115). This needs format level 8.
+    /// has this epoch (R115).
     DropUnfinished(Vec<(SlotId, Epoch)>),
 }
 
@@ -605,8 +604,7 @@ pub struct RecordName {
     pub key: Bytes,
 }
 
-/// A message by which the holders of a slot repair and compare their copies (R80, R81). It needs
-/// format level 6.
+/// A message by which the holders of a slot repair and compare their copies (R80, R81).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RepairMessage {
     /// To any server that may have a record which the sender cannot read: send it.
@@ -624,7 +622,7 @@ pub enum RepairMessage {
     Listing(Listing),
     /// The answer to `List` from a server that cannot describe its records now.
     Unlisted,
-    /// Between a primary and a replica, from format level 7 on: a record with this lsn is committed.
+    /// Between a primary and a replica: a record with this lsn is committed.
     /// A member whose log ends before it is outdated (R100).
     Committed(Lsn),
 }

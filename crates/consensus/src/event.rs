@@ -74,8 +74,6 @@ pub enum Action {
     Announce(ConnectionId, Announcement),
     /// Send a server a message of the coordinator.
     ToServer(ConnectionId, FromEcs),
-    /// Tell a server why it cannot use this node, and close its connection.
-    Refuse(ConnectionId, &'static str),
     /// The same for a reason of the coordinator.
     Object(ConnectionId, ServerId, Objection),
     /// Close a server's connection.

@@ -93,7 +93,7 @@ pub trait Records {
     }
 
     /// Returns the deadlines of a key's newest value, even if they have passed. Only a primary knows
-    /// them, and it tells them from format level 6 on. It reads no long value.
+    /// them. It reads no long value.
     ///
     /// # Errors
     /// Why the update is refused.
@@ -139,11 +139,6 @@ pub trait Records {
     /// and the request runs again where it has what it lacks.
     fn exit(&mut self, _why: Exit) -> bool {
         false
-    }
-
-    /// The released form of an exit for lack of time. No request of a server calls it.
-    fn leave(&mut self) -> bool {
-        self.exit(Exit::Time)
     }
 
     /// Calls `ask`, which waits for other servers, if the run may wait. Otherwise it leaves (R88).

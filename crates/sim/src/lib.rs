@@ -69,18 +69,3 @@ pub mod trace;
 pub mod words;
 #[cfg(feature = "simulator")]
 pub mod world;
-
-// The paths that these modules have in released versions.
-pub use check::history;
-#[cfg(feature = "simulator")]
-pub use check::invariants;
-#[cfg(feature = "simulator")]
-pub use faults::{ambush, hang, load, operator, strain};
-#[cfg(feature = "simulator")]
-pub use hosts::{
-    asks, connection, disk, ecs, engine, gather, gossip, group, heartbeats, links, network, node,
-    reads, watch,
-};
-pub use workloads::wishes;
-#[cfg(feature = "simulator")]
-pub use workloads::{clearings, client, pairs, pipelines, queues, transactions};

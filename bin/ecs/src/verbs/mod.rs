@@ -56,7 +56,16 @@ pub(crate) fn answer(
     next
 }
 
+/// The verbs that an outdated cluster refuses (R155).
+const NEED_SERVING: [&str; 8] =
+    ["join", "rebalance", "spread", "pin", "unpin", "recover", "force_complete", "discard"];
+
 fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
+    if NEED_SERVING.contains(&verb) && host.look(WAIT_MAX, |_, it, _| it.map().is_outdated())? {
+        return Ok(format!(
+            "{verb}_error the cluster waits until its format level is raised; `kvclient cluster status` says for whom"
+        ));
+    }
     Ok(match (verb, words) {
         ("status", []) => json_reply(verb, &status(host, WAIT_MAX)?),
         ("ring", []) => json_reply(verb, &host.look(WAIT_MAX, |_, it, _| Ring::of(it.map()))?),

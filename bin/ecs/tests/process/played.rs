@@ -196,7 +196,7 @@ pub(crate) fn open(ecs: &Ecs, name: u128, secret: Option<&str>) -> (Line, Welcom
     line.write(&opening);
     let answer = line.line();
     let welcome = read_welcome(answer.as_bytes()).unwrap_or_else(|e| panic!("{e}: {answer}"));
-    while !Announcement::read(line.line().as_bytes()).expect("an announcement").is_leader {}
+    while !Announcement::read(line.line().as_bytes()).unwrap().is_leader {}
     let mut level = Vec::new();
     write_level(&mut level, cluster::Level::OWN);
     line.write(&level);

@@ -17,7 +17,6 @@
 //! | `register`, `request` | registrations of servers, and their requests for changes |
 //! | `command` | operators' commands |
 //! | `founding` | the first members of a new cluster's slots |
-//! | `outdated` | keeps a cluster of an older release waiting until its format level is raised |
 //! | `slot_changes` | the changes that one slot's members can go through |
 //! | `mark_changes`, `differences` | the marks of copies that are absent, ahead or different, and what operators see of them |
 //! | `learners`, `copy_quota` | names learners, gives them up, and takes absent servers off the ring |
@@ -64,7 +63,6 @@ mod learners;
 mod levels;
 mod mark_changes;
 mod memory;
-mod outdated;
 mod outgoing;
 mod peers;
 mod recover;

@@ -7,7 +7,7 @@
 //! <echo>      <incarnation>:<sent_at> of the newest beacon heard, or -
 //! <marks>     those that apply of lease,reads,full, or -: a primary lease, a read lease, a full disk that refuses puts
 //! <leases>    <server>:<version>,… sorted by server, or -
-//! <bytes>     how much of drains a full disk takes, from format level 4 on
+//! <bytes>     how much of drains a full disk takes
 //! ```
 
 use std::collections::BTreeMap;

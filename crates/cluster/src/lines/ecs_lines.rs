@@ -48,7 +48,6 @@ pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
             text::number(out, version.0);
             text::flags(out, [("complete", *is_complete), ("standby", *is_standby)]);
             text::token(out, address.as_bytes());
-            // Version 0.1.0 of the coordinator does not know this word, nor clusters that begin with data.
             if *brings > Epoch(0) {
                 text::number(out, u64::from(brings.0));
             }

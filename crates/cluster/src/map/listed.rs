@@ -27,10 +27,10 @@ pub enum Standing {
 pub struct Server {
     /// Where it listens: `ip:port`.
     pub address: String,
-    /// Its `--zone`, from format level 3 on.
+    /// Its `--zone`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<Zone>,
-    /// Its other addresses, from format level 6 on.
+    /// Its other addresses.
     #[serde(default, skip_serializing_if = "Names::is_empty")]
     pub names: Names,
     /// Its newest incarnation.
@@ -86,7 +86,7 @@ pub struct Slot {
     /// Without a primary: the last holders. With one: the servers that were given up in a recovery.
     #[serde(with = "json_ids::list", default, skip_serializing_if = "Vec::is_empty")]
     pub former: Vec<ServerId>,
-    /// The copies that are absent, ahead or different, from format level 7 on.
+    /// The copies that are absent, ahead or different.
     #[serde(default, skip_serializing_if = "Marks::is_none")]
     pub marks: Marks,
 }

@@ -7,7 +7,7 @@
 //!                              └──equal again          └──files set aside, copy dropped
 //! ```
 //!
-//! A slot is *disputed* while a copy is ahead or differs. Marks need format level 7.
+//! A slot is *disputed* while a copy is ahead or differs.
 
 use serde::{Deserialize, Serialize};
 
@@ -46,7 +46,7 @@ pub struct Mark {
     /// has asked for one.
     #[serde(with = "json_ids::lsn", default, skip_serializing_if = "is_zero")]
     pub log_end: Lsn,
-    /// The term of the primary whose log ended there. Zero below format level 8.
+    /// The term of the primary whose log ended there. Zero in a mark from before format level 8.
     #[serde(rename = "of", default, skip_serializing_if = "is_zero")]
     pub log_term: Epoch,
     /// Whether that log may lack records before its end.

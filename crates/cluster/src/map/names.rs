@@ -23,7 +23,7 @@ pub struct Endpoint {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndpointError;
 
-/// What a server says of itself besides its IP address. Maps have it from format level 6 on.
+/// What a server says of itself besides its IP address.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Names {

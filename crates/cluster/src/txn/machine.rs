@@ -352,6 +352,8 @@ impl Transaction {
         if wave.is_empty() {
             return self.end_round(cx);
         }
+
+        // Each slot of the wave needs a primary.
         let primaries = wave.iter().map(|(slot, _)| map.slot(*slot).primary_id());
         let Some(primaries) = primaries.collect::<Option<Vec<_>>>() else {
             let slots = wave.iter().map(|(slot, _)| *slot);
@@ -361,6 +363,8 @@ impl Transaction {
         if !self.round.queue.is_empty() {
             self.become_long(cx);
         }
+
+        // Send one step to each, and wait for all.
         self.round.wave += 1;
         self.round.sent_at = cx.now;
         let step_count = wave.len();

@@ -40,8 +40,8 @@ pub struct Name {
 pub struct Read {
     /// The keys.
     pub keys: Vec<Bytes>,
-    /// Most bytes of their values; `None` if only their versions are wanted. From format level 6 on,
-    /// 0 asks for short values, and for the outlines of long strings.
+    /// Most bytes of their values; `None` if only their versions are wanted. Zero
+    /// asks for short values, and for the outlines of long strings.
     pub len_max: Option<u64>,
     /// The coordinator's time of day, by which values that are not committed yet expire.
     pub now_ms: u64,
@@ -54,7 +54,7 @@ pub struct Found {
     pub version: Lsn,
     /// Whether it has a value that has not expired.
     pub is_live: bool,
-    /// That value, if it was wanted. From format level 3 on, also one that has expired after
+    /// That value, if it was wanted. Also one that has expired after
     /// [`Read::now_ms`].
     pub value: Option<Bytes>,
     /// When that expires, in milliseconds since 1970-01-01 UTC.
@@ -168,7 +168,7 @@ pub enum Step {
     /// Adds a part to an attempt's vote (R69, R110). The attempt must have its lock in the home slot.
     VotePart(Name, SlotId, VotePart),
     /// A commit without votes whose requests all use this relaxed database (R138). It has what
-    /// [`Timed`](Self::Timed) adds, and needs format level 8.
+    /// [`Timed`](Self::Timed) adds.
     RelaxedCommit(u8, Option<u64>, Purpose, Commit),
 }
 

@@ -448,11 +448,15 @@ impl Server {
             allowance,
             spent: Spent::default(),
         };
+
+        // Run the update, and check that one step can commit its changes.
         run.ran.reply = compute.run(slot, key, &mut run);
         run.check_changes(compute);
         if self.has_notifications() && run.refusal.is_none() {
             run.find_events();
         }
+
+        // A run that has met a lock is no failure: its result names the key to wait for.
         let ShortWriteRun { ran, refusal, .. } = run;
         self.note_shown_time(ran.shown_us, storage);
         match refusal {

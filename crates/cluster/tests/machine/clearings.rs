@@ -5,7 +5,7 @@ use cluster::txn::{Lock, Name, Read, Step};
 use cluster::{
     Ask, Bytes, Epoch, Event, Lsn, OpId, Planted, Record, SlotMessage, State, Storage as _,
 };
-use sim::clearings::clearing;
+use sim::workloads::clearings::clearing;
 
 use crate::host::{B, C, Host, ME, held, record, slot};
 use crate::repairs::commit;

@@ -9,7 +9,7 @@ use cluster::{
     Action, Ask, Bytes, Condition, Event, ListMark, ListState, Lsn, Reply, Storage as _, Update,
 };
 use names::FieldExpiry;
-use sim::disk::Disk as _;
+use sim::hosts::disk::Disk as _;
 
 use crate::deferred::led;
 use crate::heard::assert_caught;

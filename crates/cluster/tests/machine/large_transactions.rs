@@ -14,7 +14,7 @@ use cluster::{
     Ask, Bytes, Compute, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _, Time,
 };
 use names::{Cut, PagesId, Subtree};
-use sim::client::slot_of;
+use sim::workloads::client::slot_of;
 
 use crate::heard::assert_caught;
 use crate::host::{Host, put, slot};

@@ -10,7 +10,7 @@ use cluster::txn::{
 };
 use cluster::ways::Budget;
 use cluster::{Ask, Bytes, Compute, NewState, OpId, Records, Refusal, Reply, SlotId};
-use sim::client::slot_of;
+use sim::workloads::client::slot_of;
 
 use crate::host::{Host, ME, held, slot};
 use crate::reads::ms;

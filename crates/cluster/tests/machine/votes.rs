@@ -8,7 +8,7 @@ use cluster::{
     Action, Ask, Bytes, Compute, Config, Epoch, Event, Forms, Lsn, Records, Refusal, Reply, Slot,
     SlotId, SlotMessage, Standing, State, Storage as _, ToEcs, Update,
 };
-use sim::disk::Disk as _;
+use sim::hosts::disk::Disk as _;
 
 use crate::heard::assert_caught;
 use crate::host::{B, Host, ME, held, put, slot};

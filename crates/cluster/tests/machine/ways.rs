@@ -5,7 +5,7 @@ use cluster::txn::{Answer, Grant, Step, Wire as _};
 use cluster::ways::read::{Copies, Reader, Unanswered};
 use cluster::ways::{Budget, ClientWait, Exit, Nature, Profile, WaitReporter, Way, choose};
 use cluster::{Bytes, Current, Entry, Event, Lsn, Purpose, SlotId, Time};
-use sim::disk::Disk as _;
+use sim::hosts::disk::Disk as _;
 
 use crate::heard::assert_caught;
 use crate::host::{Host, ME, slot};

@@ -194,9 +194,7 @@ fn reason(refusal: Refusal) -> Option<&'static str> {
         Refusal::NoMemory => "the server has too little memory for these keys and values together",
         Refusal::Broken => "the disk failed or cannot be read; the server's log says more",
         Refusal::OldRequest => "a later request of this client was done",
-        Refusal::CrossSlot => {
-            "transactions begin to work when all servers and the ECS are upgraded"
-        }
+        Refusal::CrossSlot => "the keys lie in several slots",
         Refusal::TooManyBytes => "too many bytes change together: in a cluster the limit is 15 MiB",
         Refusal::SlotOverflow => {
             "too many bytes change together: in a cluster the limit is 15 MiB in one slot"

@@ -101,10 +101,8 @@ impl Queue {
         if call.command.is(Flag::NoMulti) || call.command.is(Flag::AllKeys) && !is_query {
             return Err(format!("ERR {} is not supported in a transaction", call.command.name));
         }
-        if call.command.is(Flag::AbortsOnError) {
-            if !calls.is_empty() {
-                return Err(MISPLACED.to_owned());
-            }
+        if call.command.is(Flag::AbortsOnError) && !calls.is_empty() {
+            return Err(MISPLACED.to_owned());
         }
         if self.calls_claim.len() + len > CALLS_LEN_MAX {
             let mebibytes = CALLS_LEN_MAX >> 20;

@@ -40,7 +40,7 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use args::{Args, Command};
-use sim::{check, history, measure, plan, pool, report, run};
+use sim::{check, check::history, measure, plan, pool, report, run};
 
 /// How it ended; an error could not do what was asked.
 pub type Outcome = Result<bool, String>;

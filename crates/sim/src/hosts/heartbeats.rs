@@ -1,7 +1,7 @@
 //! The host of a server's heartbeats, and what they report: syncs, steps and the time of day.
 //!
 //! Heartbeats are sent and received while the server's machine is busy or stuck, but not while its
-//! process stands still. A server of an older version has none, and refuses their connections.
+//! process stands still.
 //!
 //! One server's time of day may be wrong (R29). Then no server's merges may run a minute ahead of the
 //! true time, and a server that has heard two others must go by the true time.

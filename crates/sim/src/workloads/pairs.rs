@@ -3,8 +3,7 @@
 //! Each step adds one to both, as one update that reads both. So two things must hold whatever goes wrong: both have the same number at every
 //! server that may read them, at any time, and at the end that number is between the steps that were acknowledged and those that were begun (R24).
 //!
-//! Only plans with [`has_pairs`](crate::plan::Plan) do this. In all others with faults and without transactions, servers do not learn that their peers know groups, as if these had version
-//! 0.1.0.
+//! Only plans with [`has_pairs`](crate::plan::Plan) do this.
 
 use std::sync::Arc;
 

@@ -15,8 +15,8 @@ use client::{Client, Condition, Error, Outcome, PutOptions, Stored};
 use cluster::{Bytes, Lsn};
 use fastrand::Rng;
 
-use sim::history::{If, Kind, Operation, Status, Told, Version};
-use sim::wishes::count_of;
+use sim::check::history::{If, Kind, Operation, Status, Told, Version};
+use sim::workloads::wishes::count_of;
 
 /// How long puts may still be refused after a full disk has room again.
 const ROOM_TOLD: Duration = Duration::from_secs(2);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use client::{Client, Config};
 
 use crate::workloads::asks::Asker;
-use sim::history::{Operation, Status};
+use sim::check::history::{Operation, Status};
 
 /// How long an operation may take, all retries together.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -64,7 +64,7 @@ impl Activity {
 pub struct ServerUse {
     /// The memory of its process, if the system tells it.
     pub memory_bytes: Option<u64>,
-    /// Its limit of memory. A server before version 0.1.13 has none.
+    /// Its limit of memory.
     pub max_memory_bytes: Option<u64>,
     /// Its open connections.
     pub connections: u64,

@@ -98,25 +98,25 @@ pub struct Status {
     /// The version of the ECS's program. The host fills this in.
     #[serde(default)]
     pub program: Option<String>,
-    /// The nodes of the ECS. The host fills this in, from version 0.1.4 on.
+    /// The nodes of the ECS. The host fills this in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupStatus>,
-    /// The map's format level. An ECS before version 0.1.5 names none.
+    /// The map's format level.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<Level>,
     /// A sentence about each server and node that keeps the level from rising.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub level_obstacles: Vec<String>,
-    /// The zones, by name. An ECS before version 0.1.7 names none.
+    /// The zones, by name.
     #[serde(default)]
     pub zones: Vec<ZoneStatus>,
     /// How many slots get other members when an operator has the copies spread over the zones.
     #[serde(default)]
     pub slots_to_spread: usize,
-    /// The servers whose copies differ from their primaries'. An ECS before version 0.1.14 names none.
+    /// The servers whose copies differ from their primaries'.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<Difference>,
-    /// The servers that report that they wait, from format level 8 on.
+    /// The servers that report that they wait.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits: Vec<WaitStatus>,
     /// The copies that wait for room, by server.
@@ -168,7 +168,7 @@ pub struct ServerStatus {
     /// Its `--advertise`, if that has a host name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Its zone. Empty from an ECS before version 0.1.7.
+    /// Its zone.
     #[serde(default)]
     pub zone: String,
     /// Its state in the cluster.

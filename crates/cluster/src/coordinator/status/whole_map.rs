@@ -19,7 +19,7 @@ pub struct WholeMap {
     /// it a newer map that it has not read yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_ecs: bool,
-    /// The newest generation of the ECS that the server knows. Servers before version 0.1.4 know none.
+    /// The newest generation of the ECS that the server knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
 }

@@ -29,7 +29,7 @@ pub struct ZoneStatus {
     /// Slots whose members are all in this zone, although other zones have servers.
     pub slots_at_risk: usize,
     /// Slots that would take no writes without this zone, although the layout allows it to go. `None`
-    /// in a cluster of one zone, and from an ECS before version 0.1.13.
+    /// in a cluster of one zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots_not_ready: Option<usize>,
     /// Whether it is one of several zones, and the voters of the others are no majority.

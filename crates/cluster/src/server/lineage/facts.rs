@@ -5,7 +5,6 @@ use std::cmp::Ordering;
 
 use super::standing::{CopyStanding, Extent};
 use super::verdict::{Contents, Facts, Marked, Member, Others, Outsider, Position, Primary};
-use crate::map::level::Level;
 use crate::map::listed::Standing;
 use crate::map::marks::{CopyState, LogEnd, Mark};
 use crate::server::replication::LocalSlot;
@@ -173,8 +172,7 @@ impl Server {
             has_pending_beyond: self.has_pending_beyond_log(slot),
             is_log_old: marks.has_two_histories() || is_successors_log || is_disk_old,
             is_log_unproven: mark.is_some_and(|mark| mark.is_log_unproven),
-            is_replaced: self.map.level() >= Level::VERDICTS
-                && commit > Lsn(0)
+            is_replaced: commit > Lsn(0)
                 && commit < marks.replaced_in.lsn(0)
                 && !storage.is_empty(slot),
             is_set_aside: matches!(
@@ -236,7 +234,7 @@ impl LocalSlot {
             // A new write belongs to the term whose primary reported `log_end`, or to a later one.
             rival.log_term.lsn(0).max(rival.log_end)
         } else if self.standing.extent() == Extent::Unfinished {
-            // Below level 8 the map lacks that term. These records came from another primary.
+            // A mark from before level 8 lacks that term. These records came from another primary.
             Lsn(u64::MAX)
         } else {
             // `log_end` may be one too low: see `may_trust_unverified`.

@@ -64,8 +64,7 @@ impl Server {
     }
 
     /// Adds the shown time and the blocked clients' waits to the answer that grants the locks of
-    /// `keys`. Below format level 6 there are neither, so the answer stays the `Found` that older
-    /// servers understand.
+    /// `keys`.
     pub(super) fn complete_grant(
         &self,
         answer: Answer,

@@ -3,7 +3,7 @@
 use cluster::history::{Answer, MomentId, Reply as HistoryReply, Request, Take};
 use cluster::txn::Step;
 use cluster::{Action, Ask, Bytes, Durability, Event, Link, Message, OpId, Reply, Storage as _};
-use sim::disk::Disk as _;
+use sim::hosts::disk::Disk as _;
 
 use crate::heard::{Heard, assert_caught};
 use crate::host::{B, C, Host, put, slot};

@@ -333,10 +333,7 @@ impl World {
                 self.state_grace(to, grace);
             }
             Action::ToServer(to, message) => self.send_to_server(to, Parcel::FromEcs(message)),
-            Action::AskCluster(to)
-            | Action::Refuse(to, _)
-            | Action::Object(to, ..)
-            | Action::Close(to) => {
+            Action::AskCluster(to) | Action::Object(to, ..) | Action::Close(to) => {
                 self.net.close(to.0 as usize, 1, self.now, &mut self.queue);
             }
             Action::Note(note) | Action::Warn(note) => {

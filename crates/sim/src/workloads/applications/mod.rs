@@ -129,7 +129,7 @@ impl World {
         let pause = self.applications.rng.u64(1..TURN_PAUSE_MAX);
         self.queue.push(self.now + pause, What::Applications { node });
         let machine = self.servers[node].machine.as_ref();
-        if !machine.is_some_and(|machine| machine.map().level() >= cluster::Level::OLDEST) {
+        if machine.is_none_or(|machine| machine.map().level() < cluster::Level::OLDEST) {
             return;
         }
         self.read_settings(node);

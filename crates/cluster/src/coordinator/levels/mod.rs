@@ -3,13 +3,17 @@
 //! A server states its level on each connection. That is not logged, so after an election a server
 //! counts as old until it is heard. Only a server that has left and holds no slot does not count.
 //!
-//! An operator may hold the level. The hold is in the ECS's [memory](super::Memory), so the flag of a
+//! An operator may hold the level. The hold is in the ECS's [memory](crate::coordinator::Memory), so the flag of a
 //! later leader does not change it.
+//!
+//! `outdated` keeps a cluster of an older release waiting until its level is raised.
 
-use super::coordinator_machine::Coordinator;
-use super::draft::Draft;
-use super::event::{Action, Answer, ConnectionId};
-use super::register::Objection;
+mod outdated;
+
+use crate::coordinator::coordinator_machine::Coordinator;
+use crate::coordinator::draft::Draft;
+use crate::coordinator::event::{Action, Answer, ConnectionId};
+use crate::coordinator::register::Objection;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Standing};
 use crate::types::{ServerId, Time};
@@ -28,7 +32,7 @@ impl Coordinator {
     }
 
     /// Raises the level in a decision of its own, if it can be raised.
-    pub(super) fn raise_level(&mut self, now: Time, actions: &mut Vec<Action>) {
+    pub(in crate::coordinator) fn raise_level(&mut self, now: Time, actions: &mut Vec<Action>) {
         let mut draft = Draft::new(&self.map);
         self.draft_level(None, &mut draft);
         let entry = draft.finish("all servers are upgraded");
@@ -36,7 +40,11 @@ impl Coordinator {
     }
 
     /// Adds the highest common level to a decision, which may register a `newcomer`.
-    pub(super) fn draft_level(&self, newcomer: Option<ServerId>, draft: &mut Draft<'_>) {
+    pub(in crate::coordinator) fn draft_level(
+        &self,
+        newcomer: Option<ServerId>,
+        draft: &mut Draft<'_>,
+    ) {
         let mut level_max = self.storable_level.min(self.level_max.unwrap_or(Level::OWN));
         if self.map.known_servers().is_empty() {
             // A new cluster waits for no node: it has no old data that one could misread.
@@ -53,7 +61,7 @@ impl Coordinator {
     }
 
     /// Returns a sentence about each server that keeps the map below this version's level.
-    pub(super) fn level_obstacles(&self, now: Time) -> Vec<String> {
+    pub(in crate::coordinator) fn level_obstacles(&self, now: Time) -> Vec<String> {
         let is_old = |id| self.stated_level(id).max(self.map.level()) < Level::OWN;
         let sentence = |(id, Server { address, .. }): (_, &Server)| match self.is_seen(now, id) {
             true => format!("{id} ({address}) runs an older version: upgrade it"),
@@ -71,7 +79,7 @@ impl Coordinator {
     }
 
     /// Moves the hold to this version's level. So the next upgrade is held too.
-    pub(super) fn raise_hold(&mut self) -> Answer {
+    pub(in crate::coordinator) fn raise_hold(&mut self) -> Answer {
         match &mut self.level_max {
             Some(level) if *level < Level::OWN => {
                 *level = Level::OWN;

@@ -7,8 +7,8 @@
 //!
 //! An operator can end the wait for a lost server with `leave`, and a hold with `raise-level`.
 
-use super::coordinator_machine::{Coordinator, PendingReply};
-use super::event::{Action, Answer, Command, ConnectionId, Event};
+use crate::coordinator::coordinator_machine::{Coordinator, PendingReply};
+use crate::coordinator::event::{Action, Answer, Command, ConnectionId, Event};
 use crate::map::level::Level;
 use crate::message::ToEcs;
 use crate::types::{ServerId, Time};
@@ -24,7 +24,12 @@ impl Coordinator {
     }
 
     /// Handles an event while the map [is outdated](crate::Map::is_outdated).
-    pub(super) fn step_outdated(&mut self, now: Time, event: Event, actions: &mut Vec<Action>) {
+    pub(in crate::coordinator) fn step_outdated(
+        &mut self,
+        now: Time,
+        event: Event,
+        actions: &mut Vec<Action>,
+    ) {
         let due = match event {
             Event::Received(connection, ToEcs::Register { server, version, .. })
                 if !mutant!("a registration answered below the oldest level") =>
