@@ -75,7 +75,7 @@ struct Opened {
 }
 
 /// Records subtrees of the pages `id` for the sweep (R64).
-pub fn put_cuts(keyspace: &mut dyn Keys, id: PagesId, subtrees: &[Subtree]) -> Outcome<()> {
+fn put_cuts(keyspace: &mut dyn Keys, id: PagesId, subtrees: &[Subtree]) -> Outcome<()> {
     if mutant!("a trim that records no cut") {
         return Ok(());
     }

@@ -21,7 +21,7 @@ pub enum Stop {
         /// The index that the node had confirmed.
         known: u64,
     },
-    /// This process runs an older program, and the cluster's format level is too low (R155).
+    /// The named server or node runs an older program, and the cluster's format level is too low (R155).
     #[error("{0} runs an older program, and the cluster is below {oldest}: {steps}", oldest = Level::OLDEST, steps = Level::UPGRADE_STEPS)]
     OldPrograms(String),
     /// A committed entry cannot be applied.

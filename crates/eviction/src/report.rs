@@ -140,10 +140,11 @@ impl Amounts {
         Self(std::array::from_fn(|index| databases.get(index).copied().unwrap_or_default().into()))
     }
 
-    /// Returns the amounts up to the highest database with data.
+    /// Returns the amounts up to the highest database with data, and at least one. Version 0.1.15
+    /// refuses no write over a limit while any server lists none.
     pub(crate) fn listed(&self) -> impl Iterator<Item = &Amount> {
         let last = self.0.iter().rposition(|amount| *amount != Amount::default());
-        self.0.iter().take(last.map_or(0, |last| last + 1))
+        self.0.iter().take(last.map_or(1, |last| last + 1))
     }
 
     /// Returns what some databases take together.

@@ -32,8 +32,6 @@ pub enum Refusal {
     NeedsLocks,
     /// The update uses keys of several slots, and its run cannot leave for a batch.
     CrossSlot,
-    /// The update changes more than `CHANGES_LEN_MAX` bytes.
-    TooManyBytes,
     /// Long work that makes progress has a key, or a drain waits for a merge: try again until then.
     Occupied,
     /// The update's keys and the values that it reads have over 1 GiB.

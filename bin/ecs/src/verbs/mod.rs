@@ -57,8 +57,8 @@ pub(crate) fn answer(
 }
 
 /// The verbs that an outdated cluster refuses (R155).
-const NEED_SERVING: [&str; 8] =
-    ["join", "rebalance", "spread", "pin", "unpin", "recover", "force_complete", "discard"];
+const NEED_SERVING: [&str; 7] =
+    ["rebalance", "spread", "pin", "unpin", "recover", "force_complete", "discard"];
 
 fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
     if NEED_SERVING.contains(&verb) && host.look(WAIT_MAX, |_, it, _| it.map().is_outdated())? {

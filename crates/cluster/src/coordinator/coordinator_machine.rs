@@ -55,7 +55,7 @@ pub struct Coordinator {
     pub(super) receivers: BTreeMap<ServerId, Receiver>,
     /// The highest format level that all nodes of the ECS can store.
     pub(super) storable_level: Level,
-    /// The format level at which an operator holds the cluster.
+    /// The hold of the format level that the ECS has stored, or that `raise-level` has set.
     pub(super) level_max: Option<Level>,
     /// The change of form for which a database is closed.
     pub(super) closing: Option<Closing>,
@@ -157,8 +157,6 @@ impl Coordinator {
     }
 
     pub(super) fn with_map(settings: Settings, map: Map) -> Self {
-        // The flag stays in people's units after an upgrade, so a level below the oldest holds that.
-        let level_max = settings.level_max.map(|level| level.max(Level::OLDEST));
         let ring_planner = RingPlanner::new(settings.slot_count, settings.token_count);
         let push_state = PushState { pushed_version: map.version(), next_server: ServerId(0) };
         let lost_copies = full_disks::possibly_lost_copies(&map);
@@ -181,7 +179,7 @@ impl Coordinator {
             lost_copies,
             receivers: BTreeMap::new(),
             storable_level: Level::OWN,
-            level_max,
+            level_max: None,
             closing: None,
             form_refusal: None,
         }

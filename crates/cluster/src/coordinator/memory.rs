@@ -32,7 +32,7 @@ impl Coordinator {
         let mut coordinator =
             Self::with_map(Settings { slot_count, replica_count, ..settings }, map);
         coordinator.removed_when_full.extend(&memory.removed_when_full);
-        coordinator.level_max = memory.level_max.or(coordinator.level_max);
+        coordinator.level_max = memory.level_max;
         let merging = memory.merging.iter().filter_map(|index| SlotId::new(*index));
         coordinator.recovered_at.extend(merging.map(|slot| (slot, now)));
         if mutant!("no failure timeout after an election") {
@@ -48,7 +48,8 @@ impl Coordinator {
         Memory {
             removed_when_full: self.removed_when_full.iter().copied().collect(),
             merging: merging.map(|slot| slot.index()).collect(),
-            level_max: self.level_max,
+            // Older programs may take an outdated cluster back, and must not find a higher hold.
+            level_max: if self.map.is_outdated() { self.level_max } else { self.hold() },
         }
     }
 }

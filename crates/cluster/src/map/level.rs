@@ -40,7 +40,8 @@ impl Level {
 
     /// The ways to upgrade a cluster whose level is below [`OLDEST`](Self::OLDEST).
     pub const UPGRADE_STEPS: &str = "upgrade the cluster to 0.1.15 and run `kvclient cluster raise-level` first, or stop all its servers and \
-                                     nodes and then start the new programs";
+                                     nodes and then start the new programs. If the cluster has reached level 8 while this process was down, start it once \
+                                     with 0.1.15";
 
     pub(crate) fn is_base(&self) -> bool {
         *self == Self::BASE

@@ -73,7 +73,6 @@ fn all_commands_but_leave_and_raise_level_are_refused_r155() {
     let mut play = without_third();
     let stored = play.map().clone();
     let commands = [
-        Command::Join(id(1)),
         Command::Rebalance(By::Bytes),
         Command::Retire(id(3)),
         Command::ForceComplete(id(1)),
@@ -180,6 +179,7 @@ fn a_flag_of_level_7_counts_as_8_r155() {
     let mut play = stopped_at(Level(7), Settings { level_max: Some(Level(7)), ..small() });
     start(&mut play, &[1, 2], 1000);
     assert_eq!(status(&play).level_obstacles.len(), 1, "the hold need not end");
+    assert_eq!(play.machine.memory(play.now).level_max, None, "older programs may come back");
     start(&mut play, &[3], 1000);
     assert_eq!((registered(&play), play.map().level()), (vec![1, 2, 3], Level::OLDEST));
     assert_eq!(play.machine.memory(play.now).level_max, Some(Level::OLDEST));
@@ -236,4 +236,14 @@ fn a_server_below_level_8_founds_no_cluster_r155() {
     play.levels.insert(id(1), Level(7));
     play.start(id(1));
     assert_eq!((play.actor(id(1)).connection, play.log.len()), (None, 0));
+}
+
+#[test]
+fn a_server_that_is_off_the_ring_can_join_while_the_cluster_waits_r155() {
+    let mut play = without_third();
+    assert_eq!(play.command(Command::Leave(id(1))), Answer::Done);
+    assert_eq!(play.command(Command::Leave(id(2))), Answer::NotNow, "a server that runs must stay");
+    assert_eq!(play.command(Command::Join(id(1))), Answer::Done);
+    assert_eq!(play.command(Command::Leave(id(3))), Answer::Done);
+    assert_eq!(play.map().level(), Level::OWN);
 }

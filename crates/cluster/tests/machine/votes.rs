@@ -509,7 +509,7 @@ fn steps_and_replies_survive_their_bytes_and_nonsense_is_no_step() {
         Found { version: Lsn(9), is_live: true, value: value.clone(), expires_at_ms: Some(1) };
     let answers = [Answer::Found(vec![found], 3), Answer::Large(1 << 30), Answer::Repeated(value)];
     let answers = answers.into_iter().chain([Answer::Yes, Answer::No, Answer::Undecided]);
-    let others = [Reply::Refused(Refusal::TooManyBytes), Reply::Unknown];
+    let others = [Reply::Refused(Refusal::SlotOverflow), Reply::Unknown];
     answers.map(|answer| Reply::answered(answer, true)).chain(others).for_each(assert_decoded);
     assert_eq!(u64::from_bytes(&[0x80; 11]), None, "a number without an end");
     assert_eq!(SlotId::from_bytes(&u64::from(hashring::SLOT_COUNT).to_bytes()), None);

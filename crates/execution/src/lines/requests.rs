@@ -270,7 +270,6 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
         Refusal::NeedsLocks
         | Refusal::Left(_)
         | Refusal::CrossSlot
-        | Refusal::TooManyBytes
         | Refusal::TooMuchUsed
         | Refusal::SlotOverflow => {
             unreachable!("it has one key")

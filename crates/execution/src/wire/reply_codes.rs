@@ -147,11 +147,6 @@ mod tests {
             (LinkReply::Refused(Refusal::Broken), "!REFUSED 7", refused(Refusal::Broken)),
             (LinkReply::Refused(Refusal::TooLarge), "!REFUSED 8", refused(Refusal::TooLarge)),
             (LinkReply::Refused(Refusal::CrossSlot), "!REFUSED 12", refused(Refusal::CrossSlot)),
-            (
-                LinkReply::Refused(Refusal::TooManyBytes),
-                "!REFUSED 14",
-                refused(Refusal::TooManyBytes),
-            ),
             (LinkReply::ResultGone, "!GONE", executed_with_error(RESULT_GONE)),
             (LinkReply::Again, "!AGAIN", refused(Refusal::Stopped)),
             (LinkReply::NeedsLocks(None), "!LOCKS", refused(Refusal::NeedsLocks)),

@@ -15,7 +15,7 @@ pub fn note(reply: &Reply) {
     match reply {
         Reply::Unknown => note_unknown(1),
         Reply::Refused(Refusal::NotResponsible | Refusal::TooLarge | Refusal::OldRequest) => {}
-        Reply::Refused(Refusal::CrossSlot | Refusal::TooManyBytes) => {}
+        Reply::Refused(Refusal::CrossSlot) => {}
         Reply::Refused(Refusal::TooMuchUsed | Refusal::SlotOverflow) => {}
         Reply::Refused(_) => note_refused(),
         _ => {}

@@ -195,7 +195,6 @@ fn reason(refusal: Refusal) -> Option<&'static str> {
         Refusal::Broken => "the disk failed or cannot be read; the server's log says more",
         Refusal::OldRequest => "a later request of this client was done",
         Refusal::CrossSlot => "the keys lie in several slots",
-        Refusal::TooManyBytes => "too many bytes change together: in a cluster the limit is 15 MiB",
         Refusal::SlotOverflow => {
             "too many bytes change together: in a cluster the limit is 15 MiB in one slot"
         }

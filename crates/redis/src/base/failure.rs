@@ -10,7 +10,7 @@ pub const RESULT_GONE: &str = "ERR the command was carried out, but its result i
 /// How an error begins after which nothing was done, if the client must not repeat its pipeline.
 pub const NOT_EXECUTED: &str = "ERR the command was not executed";
 
-/// The reply to a request over several slots while not all servers know transactions.
+/// The reply to a request over several slots that cannot run as a transaction.
 pub const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
 
 /// Redis's error at its limit of connections.

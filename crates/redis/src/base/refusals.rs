@@ -19,7 +19,6 @@ pub fn refusal_text(refusal: Refusal) -> &'static str {
 
         // The request is too large for a cluster.
         Refusal::CrossSlot => CROSS_SLOT,
-        Refusal::TooManyBytes => "ERR too many bytes change together: in a cluster at most 15 MiB",
         Refusal::SlotOverflow => {
             "ERR too many bytes change together: in a cluster at most 15 MiB in one slot; split the request, or use fewer keys with one tag"
         }

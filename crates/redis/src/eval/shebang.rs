@@ -24,7 +24,7 @@ impl Shebang {
     /// Returns the declaration of a source, if it has one.
     ///
     /// # Errors
-    /// It is wrong, or not all servers know declarations (R48).
+    /// The declaration is wrong.
     pub(crate) fn of(source: &[u8]) -> Outcome<Option<Self>> {
         let (Some(line), code) = split_shebang(source) else { return Ok(None) };
         if code.is_empty() {

@@ -315,7 +315,8 @@ impl<'a> Request<'a> {
         };
         let form = next()?;
         let is_array = form.starts_with(b"*");
-        let login = read_login(form.get(1..).unwrap_or_default())?;
+        let rights = form.get(1..).unwrap_or_default();
+        let login = read_login(rights)?;
         let mut transaction = Multi::default();
         for _ in 0..count(next()?)?.min(KEY_COUNT_MAX) {
             let (key, version) = (next()?, next()?);
@@ -334,6 +335,12 @@ impl<'a> Request<'a> {
                     shared,
                 )?),
             });
+        }
+
+        // A server whose own map is outdated sends no rights with its scripts, and must be no way around them.
+        let may_use_any = |step: &MultiStep<'_>| matches!(step, MultiStep::Call(call) if call.command.is(Flag::AnyKeys));
+        if rights.is_empty() && transaction.steps.iter().any(may_use_any) {
+            return Err(UNKNOWN);
         }
 
         // Without an array as its reply, it is one command that runs as a transaction.

@@ -16,9 +16,9 @@ use crate::run_state::strings::execute_on_pages;
 /// Executes a command whose lengths have been checked: appends the reply, and changes the keyspace.
 pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) {
     let begin = out.len();
-    // Scripts and transactions can ask for one large value a thousand times.
-    let checked = if begin > REPLY_LEN_MAX { Err(too_long()) } else { Ok(()) };
-    let done = checked.and_then(|()| match call.command.run {
+    let done = match call.command.run {
+        // Scripts and transactions can ask for one large value a thousand times.
+        _ if begin > REPLY_LEN_MAX => Err(too_long()),
         Run::One(_) => execute_one(call, keyspace, out),
         Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),
         Run::Collections(run) => Database::with(call.for_collections(), keyspace, |database| {
@@ -31,7 +31,7 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Ve
         Run::Session(_) => {
             Err(format!("ERR {} is not supported in scripts", call.command.name).into())
         }
-    });
+    };
     if let Some(log) = keyspace.event_log() {
         log.end_command(call);
     }

@@ -45,7 +45,7 @@ impl Coordinator {
         newcomer: Option<ServerId>,
         draft: &mut Draft<'_>,
     ) {
-        let mut level_max = self.storable_level.min(self.level_max.unwrap_or(Level::OWN));
+        let mut level_max = self.storable_level.min(self.hold().unwrap_or(Level::OWN));
         if self.map.known_servers().is_empty() {
             // A new cluster waits for no node: it has no old data that one could misread.
             level_max = level_max.max(Level::OLDEST);
@@ -71,7 +71,7 @@ impl Coordinator {
         };
         // A hold at the oldest level does not keep an outdated cluster from serving (R155).
         let wanted = if self.map.is_outdated() { Level::OLDEST } else { Level::OWN };
-        let hold = self.level_max.filter(|level| self.map.level().max(*level) < wanted);
+        let hold = self.hold().filter(|level| self.map.level().max(*level) < wanted);
         let hold = hold.map(|Level(level)| {
             format!("the cluster is held at level {level}: run `kvclient cluster raise-level` when you will not go back")
         });
@@ -80,13 +80,17 @@ impl Coordinator {
 
     /// Moves the hold to this version's level. So the next upgrade is held too.
     pub(in crate::coordinator) fn raise_hold(&mut self) -> Answer {
-        match &mut self.level_max {
-            Some(level) if *level < Level::OWN => {
-                *level = Level::OWN;
-                Answer::Done
-            }
-            _ => Answer::Already,
+        if self.hold().is_none_or(|level| level >= Level::OWN) {
+            return Answer::Already;
         }
+        self.level_max = Some(Level::OWN);
+        Answer::Done
+    }
+
+    /// Returns the level at which the cluster is held. The flag stays in people's units after an
+    /// upgrade, so it never holds a cluster below the oldest level.
+    pub(in crate::coordinator) fn hold(&self) -> Option<Level> {
+        self.level_max.or(self.settings.level_max.map(|level| level.max(Level::OLDEST)))
     }
 
     fn counted_servers(&self) -> impl Iterator<Item = (ServerId, &Server)> {

@@ -5,7 +5,8 @@
 //! So the ECS answers no registration, and makes no decision of its own, until all servers and nodes
 //! have called with the new programs. The cluster then resumes as after a power cut.
 //!
-//! An operator can end the wait for a lost server with `leave`, and a hold with `raise-level`.
+//! An operator can end the wait for a lost server with `leave`, and a hold with `raise-level`. If
+//! the lost server is the only one on the ring, another must `join` first.
 
 use crate::coordinator::coordinator_machine::{Coordinator, PendingReply};
 use crate::coordinator::event::{Action, Answer, Command, ConnectionId, Event};
@@ -51,7 +52,10 @@ impl Coordinator {
             | Event::Received(_, ToEcs::Register { .. })
             | Event::Command(
                 _,
-                Command::Leave(_) | Command::LeaveWithLoss(_) | Command::RaiseLevel,
+                Command::Join(_)
+                | Command::Leave(_)
+                | Command::LeaveWithLoss(_)
+                | Command::RaiseLevel,
             ) => self.handle(now, event, actions),
             Event::Command(ticket, _) | Event::Spread(ticket, _) | Event::Recover(ticket, ..) => {
                 Some(PendingReply::Command(ticket, Answer::NotNow))

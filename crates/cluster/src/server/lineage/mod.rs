@@ -1,8 +1,7 @@
 //! Keeps a copy with an old or a wrong history from replacing a good one (R100 to R103).
 //!
 //! A disk that was restored from an image looks intact, so its server cannot know by itself that it
-//! lacks acknowledged writes. Only another copy can show that. Nothing here happens below format
-//! level 7.
+//! lacks acknowledged writes. Only another copy can show that.
 //!
 //! ```text
 //! standing, map, storage ──facts──▶ verdict ──▶ requests to the ECS, a wait, or a folder aside

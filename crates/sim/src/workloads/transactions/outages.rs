@@ -34,6 +34,9 @@ pub const LONG: Nanos = 260 * SECOND;
 /// How long a slot remembers a request and its reply at least.
 const REMEMBERED_FOR: Nanos = 120 * SECOND;
 
+/// How long a request waits for a primary at most.
+const BEFORE_FIRST_TRY_MAX: Nanos = 30 * SECOND;
+
 /// The first connections are producers.
 const PRODUCER_COUNT: usize = 2;
 
@@ -234,7 +237,9 @@ impl World {
             ));
         }
         let ran_for = if has_stood_still { waited.saturating_sub(outage.time) } else { waited };
-        if ran_for >= REMEMBERED_FOR {
+        // The slot remembers from the first try on, which `check_repetition` measures. Before that
+        // the pop may have waited for a primary.
+        if ran_for >= BEFORE_FIRST_TRY_MAX + REMEMBERED_FOR {
             self.fail(format!("R24: pop {number} is sought after its slot could forget it"));
         }
     }
