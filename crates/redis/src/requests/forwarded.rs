@@ -340,7 +340,7 @@ impl<'a> Request<'a> {
         // A server whose own map is outdated sends no rights with its scripts, and must be no way around them.
         let may_use_any = |step: &MultiStep<'_>| matches!(step, MultiStep::Call(call) if call.command.is(Flag::AnyKeys));
         if rights.is_empty() && transaction.steps.iter().any(may_use_any) {
-            return Err(UNKNOWN);
+            return Err(UNKNOWN.into());
         }
 
         // Without an array as its reply, it is one command that runs as a transaction.
