@@ -55,7 +55,7 @@ fn no_pop_is_executed_twice_in_a_longer_outage_r24() {
 /// The worker's own server is the replica that stands still. The reply to its only try waits there.
 #[test]
 fn a_worker_gets_its_job_after_its_own_server_has_stood_still_for_two_minutes_r57() {
-    let pops = run([97], 122 * SECOND).unwrap();
+    let pops = run([2], 122 * SECOND).unwrap();
     assert!(pops.served_count >= 1, "{pops:?}");
 }
 

@@ -14,7 +14,7 @@ const FOUND: &[(&str, u64, &str)] = &[
     ("an early reply before the primary's own write", 1, "has written it"),
     ("an early reply without a joiner", 1, "has written it"),
     ("a reply point that passes a synced record", 2, "is answered early"),
-    ("a sweep answered early", 422, "a sweep is answered early"),
+    ("a sweep answered early", 49, "a sweep is answered early"),
     ("a permit kept over an early reply", 1, "a permit hides"),
     ("a permit given over an early reply", 3, "a permit hides"),
     ("a get that ignores the reply point", 4, "R13/R14"),

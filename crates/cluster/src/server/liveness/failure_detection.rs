@@ -155,8 +155,7 @@ impl Server {
     }
 
     /// Returns why a primary must be replaced, or `None` if it must not be accused now. The leases
-    /// that this server has granted to it must have ended first (R27). For a peer without a
-    /// handshake, a silence of the failure timeout is taken as proof of that.
+    /// that this server has granted to it must have ended first (R27).
     fn why_replace(
         &self,
         id: ServerId,
@@ -173,8 +172,7 @@ impl Server {
         let is_lease_over = peer.is_none_or(|peer| peer.lease.is_primary_over(now));
         let silence = self.silence(id, listed_at, now);
         if silence >= accusations::grace(&self.config) + extra_wait {
-            let is_over = is_lease_over || !self.has_terms(id);
-            return is_over.then_some(Cause::Silent(silence));
+            return is_lease_over.then_some(Cause::Silent(silence));
         }
 
         // A primary that refuses connections or is stalled need not be silent for so long.

@@ -23,11 +23,6 @@ impl Server {
         Terms { life: self.identity.life, lease, read_lease }
     }
 
-    /// Returns whether a peer's running process has sent its handshake.
-    pub(super) fn has_terms(&self, id: ServerId) -> bool {
-        self.peers.get(&id).is_some_and(|peer| peer.health.terms.is_some())
-    }
-
     /// Opens missing heartbeat connections, and replaces those on which nothing arrives.
     pub(crate) fn connect_heartbeats(&mut self, cx: &mut Context<'_>) {
         let Some(incarnation) = self.membership.registered_as() else { return };
