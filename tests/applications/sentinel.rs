@@ -128,7 +128,10 @@ fn add_queue(cluster: &Cluster, prefix: &str, is_wanted: impl Fn(usize) -> bool)
         super::pin(cluster, database);
         Queue { name, password, primary: primary_of(cluster, database) }
     };
-    (0..).map(add_one).find(|queue| is_wanted(queue.primary)).unwrap()
+    // A server is no candidate in its first moments, and the first choice of a master lasts.
+    let is_named =
+        |queue: &Queue| agreed_master(cluster, &queue.name, Server::address) == queue.primary;
+    (0..).map(add_one).find(|queue| is_wanted(queue.primary) && is_named(queue)).unwrap()
 }
 
 fn stored_database(server: &Server, name: &str) -> u8 {

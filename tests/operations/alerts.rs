@@ -11,6 +11,8 @@ use std::fs;
 use super::history::watching::{now_ms, report_history};
 use crate::cluster::differing_copies::{SCRUBS, lose_key};
 
+use crate::cluster::cut_files::refused_loss;
+
 const METRICS: [&str; 2] = ["--metrics-port", "0"];
 
 fn setup(count: usize) -> Setup {
@@ -35,7 +37,7 @@ fn copies_are_missing_for_as_long_as_servers_are_and_the_last_loss_is_critical()
     });
     prometheus.expect(&["ProcessDown", "CopiesMissing"]);
     cluster.servers[1].kill();
-    prometheus.expect(&["ProcessDown", "CopiesMissing", "SlotsUnserved!"]);
+    prometheus.expect(&["ProcessDown", "CopiesMissing", "WritesFail!"]);
     // The last server takes writes again.
     cluster.order("leave", cluster.servers[1].address());
     prometheus.expect(&["ProcessDown", "CopiesMissing"]);
@@ -168,7 +170,8 @@ fn a_damaged_file_is_critical() {
             _ => {}
         }
     }
-    server.start_again();
+    let id = refused_loss(Launch::new(&[]), &server);
+    server.start_again_as(Launch::new(&METRICS).with_flags(["--accept-loss".to_owned(), id]));
     // A count that rises between two scrapes would bring a second alert.
     eventually("the file is counted", || server.ask("info").contains(" damage_found 1 "));
     let Some(prometheus) = Prometheus::watch([&server], None) else { return };

@@ -266,7 +266,7 @@ fn thousands_of_small_keys_share_transactions_and_a_refused_one_costs_only_itsel
     let mut connection = Resp::connect(server.address());
     let stats = connection.last_of("AUTH app app-word,INFO commandstats");
     // One for each connection, and one that finds out whether the user may send any.
-    assert!(stats.contains("cmdstat_multi:calls=5,"), "{stats}");
+    assert!(stats.contains("cmdstat_multi:calls=9,"), "{stats}");
     connection.words("DEL k7");
     let ended = import(r#"{"key":"other","list":["a"]}"#);
     assert_refused(

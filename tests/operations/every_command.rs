@@ -114,6 +114,7 @@ fn every_command_of_kvclient_works_with_tls_and_users() {
     let watch = "timeout -s INT 50 \"$@\" | grep -m 1 'have their 3 copies'";
     let (inner, mut shell) = (kvclient("cluster watch"), secrets.command("sh -c"));
     shell.args([watch, "sh"]).arg(inner.get_program()).args(inner.get_args());
+    shell.env("RINGCASK_PASSWORD", "root-word");
     run(shell.env("RINGCASK_SERVERS", &cluster.addresses()[0])).succeeded();
 
     let mut left: BTreeSet<String> =

@@ -8,10 +8,6 @@ use harness::{Cluster, eventually};
 
 const FEW_COPIES: &str = "NOREPLICAS too few servers have a complete copy: run `kvclient cluster leave` for each server that is gone for good, start the others or a new one, or lower `ecs --min-copies`";
 
-/// The same refusal between servers without codes.
-const RELEASED: &str =
-    "-NOREPLICAS fewer servers have a complete copy than --min-copies asks for\r\n";
-
 /// Opens a link to a key's primary, as the other of two servers would.
 fn link_to_primary(cluster: &Cluster, key: &str) -> Resp {
     let id_of = |index: usize| {
@@ -29,7 +25,7 @@ fn link_to_primary(cluster: &Cluster, key: &str) -> Resp {
 }
 
 #[test]
-fn a_refusal_is_a_code_for_a_server_that_reads_codes_and_a_sentence_for_all_others() {
+fn a_refusal_is_a_code_for_a_server_and_a_sentence_for_a_client() {
     let cluster = Setup::steady(2).with_ecs(&["--min-copies", "3"]).start();
     let sentence = format!("-{FEW_COPIES}\r\n");
     for server in &cluster.servers {
@@ -37,13 +33,7 @@ fn a_refusal_is_a_code_for_a_server_that_reads_codes_and_a_sentence_for_all_othe
         eventually("the write is refused", || client.words("INCR k") == sentence);
     }
     let mut link = link_to_primary(&cluster, "k");
-    for (tag, expected) in [
-        ("@2:7:1:1:0", RELEASED),
-        ("@2:7:2:1:0:0", RELEASED),
-        ("@2:7:3:1:0:0:1", "-!REFUSED 4\r\n"),
-    ] {
-        assert_eq!(link.words(&format!("{tag} incr k")), expected, "{tag}");
-    }
+    assert_eq!(link.words("@2:7:1:1:0:0:3:0:0 incr k"), "-!REFUSED 4\r\n");
 }
 
 #[test]
@@ -54,10 +44,7 @@ fn the_error_of_a_script_is_taken_for_neither_a_code_nor_a_refusal() {
         let mut client = Resp::connect(server.address());
         let refused_count = || harness::figure(&server.ask("info"), "requests_refused");
         let before = refused_count();
-        let released = RELEASED[1..].trim_end();
-        for text in
-            [FEW_COPIES, released, "!REFUSED 2", "!REFUSED 4", "!REFUSED 99", "!ERROR ERR x"]
-        {
+        for text in [FEW_COPIES, "!REFUSED 2", "!REFUSED 4", "!REFUSED 99", "!ERROR ERR x"] {
             let reply = client.ask(&["EVAL", SCRIPT, "1", "runs", text]);
             assert_eq!(String::from_utf8(reply).unwrap(), format!("-{text}\r\n"));
             assert_eq!(client.words("GETDEL runs"), "$1\r\n1\r\n", "{text}");

@@ -177,7 +177,7 @@ fn a_link_refuses_the_rest_of_a_round_that_arrives_after_a_refusal_r30() {
         (false, own, ":2\r\n"),
     ];
     for (number, (is_first, key, reply)) in (1..).zip(rows) {
-        let request = format!("@2:7:{number}:1:{}:0 incr {key}", u8::from(!is_first));
+        let request = format!("@2:7:{number}:1:{}:0:3:0:0 incr {key}", u8::from(!is_first));
         assert_eq!(link.words(&request), reply, "{request}");
     }
 }

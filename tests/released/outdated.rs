@@ -71,6 +71,8 @@ fn assert_waits(cluster: &Cluster, obstacle: &str, time: Duration) {
 fn assert_health_fails(cluster: &Cluster) {
     let health = kvclient(&cluster.servers[0], &["cluster", "health"]);
     assert!(health.code() == 2 && health.stderr.contains("format level"), "{health:?}");
+    let verify = kvclient(&cluster.servers[0], &["cluster", "verify"]);
+    assert!(verify.code() == 1 && verify.stderr.contains("format level"), "{verify:?}");
 }
 
 /// Starts the cluster in `folder` without one server, which the operator gives up after `time`.

@@ -34,7 +34,10 @@ impl Node {
             return;
         }
         if self.coordinator().is_some_and(|it| it.is_old_program(connection, message.server())) {
-            return self.stop(Stop::OldPrograms(format!("the server {}", message.server())));
+            let id = message.server();
+            let listed = self.state().and_then(|state| state.map.known_servers().get(&id));
+            let address = listed.map_or("", |server| &server.address);
+            return self.stop(Stop::OldPrograms(format!("the server {id} at {address}")));
         }
         let objection =
             |it: &Coordinator| it.objection(&message).or(it.level_objection(connection));

@@ -41,7 +41,9 @@ fn a_pipeline_of_writes_and_messages_shares_its_syncs_and_keeps_their_order_r56(
         }
         (0..300).for_each(|_| assert_eq!([writer.gist(), writer.gist()], ["+OK", ":1"]));
         let sync_count = metric(&servers[0], "syncs") - before;
-        assert!(sync_count < 60, "{sync_count} syncs");
+        // A relaxed database syncs in the background, as often as the disk allows.
+        let is_relaxed = writer.last_of("CONFIG GET relaxed-databases").ends_with("0,1");
+        assert!(is_relaxed || sync_count < 60, "{sync_count} syncs at {} servers", servers.len());
     });
 }
 

@@ -94,6 +94,10 @@ fn standalone(args: &ClusterArgs, session: &mut Session) -> Result<Option<String
 /// Returns the addresses of the servers that hold slots.
 fn holders(args: &ClusterArgs, session: &mut Session) -> Result<Vec<String>, Answer> {
     let status: coordinator::Status = request_json(&mut find(args, session)?, "status")?;
+    if status.is_outdated() {
+        let why = "copies cannot be compared until the format level is raised; see `kvclient cluster status`";
+        return Err(Answer::failed(Status::Refused, why));
+    }
     let holders = status.servers.into_iter().filter(|server| server.primary + server.backup > 0);
     Ok(holders.map(|server| server.address).collect())
 }

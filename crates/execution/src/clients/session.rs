@@ -35,7 +35,8 @@ const PIPELINE_PART_LEN: usize = 4096;
 const KEPT_TEXT_LEN_MAX: usize = 256;
 
 /// Redis's clients know this word as a reason to try again.
-const NO_MAP: &str = "LOADING the server has no map of its cluster yet";
+const NO_MAP: &str =
+    "LOADING the server has no map of its cluster yet; `kvclient cluster status` says why";
 
 /// What Redis clients can do on a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

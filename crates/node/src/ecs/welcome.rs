@@ -40,9 +40,10 @@ pub(crate) fn send_opening(to: &net::Sender, from: ServerId, secret: Option<Secr
     to.flush();
 }
 
-/// Returns whether a node has refused the handshake because it is older than version 0.1.4.
+/// Returns whether a node is older than version 0.1.4. It takes the handshake for an operator's command.
 pub(crate) fn is_before_groups(error: &LineError) -> bool {
-    matches!(&error.fault, Fault::Refused { what } if what.starts_with("unknown verb follow"))
+    let Fault::Refused { what } = &error.fault else { return false };
+    what.starts_with("unknown verb follow") || what.starts_with(protocol::AUTH_REQUIRED)
 }
 
 /// Returns whether a node has refused because it has no cluster.

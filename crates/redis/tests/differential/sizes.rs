@@ -72,7 +72,7 @@ impl Local {
         let reply: String = match form {
             Form::Alone => commands.map(|words| self.ask_words(&words) + "\n").collect(),
             Form::Multi => {
-                let mut words = words_of("transaction k * 1 l ", 0);
+                let mut words = words_of("transaction k *+ 1 l ", 0);
                 for command in commands {
                     words.push(command.len().to_string());
                     words.extend(command);

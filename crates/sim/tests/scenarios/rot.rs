@@ -21,7 +21,8 @@ fn bits_that_flip_in_several_copies_lose_no_record_r80() {
         excused_count += u64::from(report.excused > 0);
     }
     // Most of these have a slot whose only member starts with unnamed damage, and waits for an operator.
-    assert!(excused_count <= 15, "{excused_count} seeds have an excused slot");
+    // A third of all seeds do, so the limit is three standard deviations above the mean.
+    assert!(excused_count <= 22, "{excused_count} seeds have an excused slot");
 }
 
 #[test]

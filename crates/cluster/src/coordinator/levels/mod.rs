@@ -7,6 +7,10 @@
 //! later leader does not change it.
 //!
 //! `outdated` keeps a cluster of an older release waiting until its level is raised.
+//!
+//! **Owns** no state.
+//!
+//! **May call** `coordinator/` and `map/`.
 
 mod outdated;
 

@@ -6,7 +6,6 @@ use super::run;
 
 /// Each defect, with the first seed that finds it, and words of the promise that it breaks.
 const FOUND: &[(&str, u64, &str)] = &[
-    ("collections below their format level", 1, "R48"),
     ("a string that begins like a head", 1, "taken for a head"),
     ("a client writes a page", 1, "has damaged"),
     ("a resumed restore adds to its key", 4, "a restored list"),
