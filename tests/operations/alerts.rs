@@ -7,11 +7,10 @@ use harness::secrets::Secrets;
 use harness::shim::Shim;
 use harness::{Cluster, Launch, Server, Setup, eventually, figure};
 use std::fs;
+use std::os::unix::fs::FileExt as _;
 
 use super::history::watching::{now_ms, report_history};
 use crate::cluster::differing_copies::{SCRUBS, lose_key};
-
-use crate::cluster::cut_files::refused_loss;
 
 const METRICS: [&str; 2] = ["--metrics-port", "0"];
 
@@ -36,10 +35,11 @@ fn copies_are_missing_for_as_long_as_servers_are_and_the_last_loss_is_critical()
             && status.slots.complete == 16
     });
     prometheus.expect(&["ProcessDown", "CopiesMissing"]);
+    let second = cluster.servers[1].address();
     cluster.servers[1].kill();
     prometheus.expect(&["ProcessDown", "CopiesMissing", "WritesFail!"]);
     // The last server takes writes again.
-    cluster.order("leave", cluster.servers[1].address());
+    cluster.order("leave", second);
     prometheus.expect(&["ProcessDown", "CopiesMissing"]);
     cluster.servers[2].kill();
     prometheus.expect(&["ProcessDown", "CopiesMissing", "SlotsUnserved!"]);
@@ -155,23 +155,19 @@ fn an_old_history_and_an_ended_chain_are_warnings_until_the_history_is_ended() {
 fn a_damaged_file_is_critical() {
     let mut server = Server::start(&METRICS);
     (0..100).for_each(|number| drop(server.ask(&format!("put key{number} value"))));
+    // A server does not start on a damaged file, and repairs a record that it has in its cache.
     server.terminate();
+    server.start_again();
     for file in fs::read_dir(server.dir()).unwrap().map(|entry| entry.unwrap().path()) {
-        let mut bytes = fs::read(&file).unwrap();
-        match (
-            file.extension().and_then(|end| end.to_str()),
-            bytes.windows(5).position(|five| five == b"key50"),
-        ) {
-            (Some("hint"), _) => fs::remove_file(file).unwrap(),
-            (Some("data"), Some(at)) => {
-                bytes[at] ^= 1;
-                fs::write(file, bytes).unwrap();
-            }
-            _ => {}
+        let bytes = fs::read(&file).unwrap();
+        if file.extension().is_some_and(|end| end == "data")
+            && let Some(at) = bytes.windows(5).position(|five| five == b"key50")
+        {
+            let opened = fs::File::options().write(true).open(file).unwrap();
+            opened.write_all_at(b"K", at as u64).unwrap();
         }
     }
-    let id = refused_loss(Launch::new(&[]), &server);
-    server.start_again_as(Launch::new(&METRICS).with_flags(["--accept-loss".to_owned(), id]));
+    assert!(server.ask("get key50").starts_with("get_error"));
     // A count that rises between two scrapes would bring a second alert.
     eventually("the file is counted", || server.ask("info").contains(" damage_found 1 "));
     let Some(prometheus) = Prometheus::watch([&server], None) else { return };

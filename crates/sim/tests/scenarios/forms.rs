@@ -49,8 +49,8 @@ const PINNED_SEEDS: [(&str, u64); 9] = [
     ("a member that leaves without the later ones of its connection", 2),
     ("the reply of another member", 2),
     ("a commit before the last part", 4),
-    ("later parts lost at a failover", 42),
-    ("a request pushed out by other clients", 8),
+    ("later parts lost at a failover", 8),
+    ("a request pushed out by other clients", 7),
     ("a scan that skips the rest of a part", 1),
     ("a copy complete while a chunk is under way", 1),
 ];
