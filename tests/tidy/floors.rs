@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 34] = [
+const FLOORS: [(&str, i8); 35] = [
     ("mutant", -1),
     ("budget", 0),
     ("spare", 0),
@@ -26,21 +26,22 @@ const FLOORS: [(&str, i8); 34] = [
     ("eviction", 2),
     ("records", 2),
     ("collections", 2),
-    ("applications", 3),
+    ("settings", 3),
     ("cluster", 3),
     ("terminal", 3),
     ("consensus", 4),
     ("history", 4),
     ("node", 4),
-    ("redis", 4),
-    ("execution", 5),
-    ("transfer", 5),
-    ("sim", 6),
-    ("kvserver", 6),
-    ("kvclient", 6),
-    ("kvbench", 6),
-    ("ecs", 6),
-    ("harness", 7),
+    ("applications", 4),
+    ("redis", 5),
+    ("execution", 6),
+    ("transfer", 6),
+    ("sim", 7),
+    ("kvserver", 7),
+    ("kvclient", 7),
+    ("kvbench", 7),
+    ("ecs", 7),
+    ("harness", 8),
 ];
 /// The packages that the tests of all others may use.
 const FOR_TESTS: [&str; 2] = ["sim", "harness"];

@@ -27,6 +27,7 @@ use crate::data::follow;
 use crate::data::import;
 use crate::data::pull::{self, Confirming};
 use crate::data::record;
+use crate::data::restore_backup::Request;
 use crate::data::restore_cluster;
 use crate::data::verify_cluster;
 use crate::data::verify_file;
@@ -193,9 +194,8 @@ fn run_with_backups(
             offline::restore(&backup, &folder, &mut io::stdout().lock())
         }
         OneShot::Restore { backup, folder: None, from_part, selection, .. } => {
-            with_client(session, |client| {
-                restore_cluster::run(client, &backup, from_part, application, selection)
-            })
+            let request = Request { path: &backup, from_part, application, selection };
+            with_client(session, |client| restore_cluster::run(client, &request))
         }
         other => unreachable!("{other:?} is run by the caller"),
     }

@@ -36,7 +36,7 @@ pub use error::Error;
 pub use login::{Denial, Login, LoginError};
 pub use new_password::NewPassword;
 pub use restrictions::DENIABLE_COMMANDS;
-pub use rights::Need;
+pub use rights::{ApplicationRights, Need, check_deniable};
 pub use security::Security;
 pub use server_flags::{ServerFlags, TlsFiles, TlsMode};
 pub use text_file::read as read_text_file;

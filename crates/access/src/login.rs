@@ -16,7 +16,7 @@ use crate::application_password;
 use crate::checker::Verdict;
 use crate::description::Description;
 use crate::password::Password;
-use crate::rights::{Need, Rights};
+use crate::rights::{ApplicationRights, Need, Rights};
 use crate::users::Users;
 use crate::users_file::User;
 
@@ -138,15 +138,16 @@ impl Login {
     }
 
     /// Makes it a connection of the application whose password it has shown.
-    pub fn enter_application(&mut self, name: &str, numbering: Numbering) {
+    pub fn enter_application(&mut self, name: &str, rights: ApplicationRights<'_>) {
         self.proven = None;
-        self.use_application(name, numbering);
+        self.use_application(name, rights);
     }
 
     /// Gives it an application's permissions in place of its own. An administrator keeps them only
     /// for as long as it is one.
-    pub fn use_application(&mut self, name: &str, numbering: Numbering) {
-        let rights = Rights::of_application(numbering);
+    pub fn use_application(&mut self, name: &str, rights: ApplicationRights<'_>) {
+        let numbering = rights.numbering;
+        let rights = Rights::of_application(rights);
         let user = Arc::new(User { name: name.to_owned(), password: None, rights });
         self.application = Some(Arc::new(Entered { user, numbering }));
         self.is_locked_out = false;

@@ -25,6 +25,31 @@ pub enum Need<'a> {
     Database(u8),
 }
 
+/// What a connection of an application may do.
+#[derive(Clone, Copy, Debug)]
+pub struct ApplicationRights<'a> {
+    /// The application's databases.
+    pub numbering: names::Numbering,
+    /// Whether the connection only reads.
+    pub is_read_only: bool,
+    /// The commands that it may not give.
+    pub denied: &'a [String],
+}
+
+/// Checks that a command can be denied under this name.
+///
+/// # Errors
+/// Why it cannot.
+pub fn check_deniable(name: &str) -> Result<(), String> {
+    if name.contains(',') || Restrictions::default().deny(name).is_err() {
+        let name = name.escape_debug();
+        return Err(format!(
+            "`{name}` is no command that can be denied: expected names such as flushall or client|kill"
+        ));
+    }
+    Ok(())
+}
+
 /// The rights of a user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rights {
@@ -49,11 +74,16 @@ impl Rights {
         Self::parse_within(text.split_whitespace(), names::STORED_DATABASE_COUNT)
     }
 
-    /// Returns the rights of an application: all keys of its databases, and no others.
-    pub(crate) fn of_application(numbering: names::Numbering) -> Self {
-        let databases: Vec<_> = numbering.iter().map(|database| database.to_string()).collect();
-        // A numbering has only databases that exist. Without rights nothing would be allowed.
-        Self::parse_stored(&format!("read write db={}", databases.join(","))).unwrap_or_default()
+    /// Returns the rights of an application's client: all keys of its databases, and no others.
+    pub(crate) fn of_application(rights: ApplicationRights<'_>) -> Self {
+        let databases: Vec<_> = rights.numbering.iter().map(|it| it.to_string()).collect();
+        let keys = if rights.is_read_only { "read" } else { "read write" };
+        let mut text = format!("{keys} db={}", databases.join(","));
+        if !rights.denied.is_empty() {
+            text += &format!(" deny={}", rights.denied.join(","));
+        }
+        // Servers store only databases and commands that exist. Without rights nothing is allowed.
+        Self::parse_stored(&text).unwrap_or_default()
     }
 
     fn parse_within<'a>(

@@ -4,11 +4,12 @@
 //! sets their form, and [`set_passwords`] lets clients in. After an error the settings may be half
 //! changed, so the caller must not store them.
 
-use eviction::{Application, Durability, Kind, Rule, Settings, Stage};
+use eviction::Rule;
 use names::{DATABASE_COUNT, Pinned, STORED_DATABASE_COUNT};
+use settings::{Application, Durability, Kind, Milestone, Settings, Stage, Task, Work};
 
 use crate::error::Error;
-use crate::options::{LEN_MAX_DEFAULT, Options, check_name};
+use crate::options::{LEN_MAX_DEFAULT, Options, Restored, check_name};
 
 /// Most passwords of an application: the old and the new one, while clients switch.
 pub const PASSWORD_COUNT_MAX: usize = 2;
@@ -62,14 +63,18 @@ pub fn reserve(
     check_name(name)?;
     let count = wanted_count(options)?;
     if !settings.applications.contains_key(name) {
-        let entry = match &options.adopted {
+        let mut entry = match &options.adopted {
             Some(adopted) => adopting_entry(settings, adopted, options, facts)?,
             None => fresh_entry(settings, count.unwrap_or(1), options, facts)?,
         };
+        if let Some(restored) = &options.restored {
+            begin_restore(settings, name, &mut entry, restored);
+        }
         // From now on the entry decides, so the setting ends with the application (R137).
         settings.relaxed.retain(|database| !entry.databases.contains(database));
-        settings.applications.insert(name.to_owned(), entry);
+        insert(settings, name, entry);
     }
+    check_count_may_change(settings, name, count)?;
 
     let entry = entry_mut(settings, name)?;
     if options.adopted.as_ref().is_some_and(|adopted| !entry.databases.starts_with(adopted)) {
@@ -88,25 +93,50 @@ pub fn reserve(
     Ok(())
 }
 
+/// Adds a new entry. After a swap another application may have its libraries under this name.
+pub(crate) fn insert(settings: &mut Settings, name: &str, mut entry: Application) {
+    if settings.applications.iter().any(|(other, it)| it.libraries_name(other) == name) {
+        entry.libraries = Some(format!("{name}.{}", entry.id));
+    }
+    settings.applications.insert(name.to_owned(), entry);
+}
+
+/// Closes a new entry for the restore that adds it.
+fn begin_restore(settings: &Settings, name: &str, entry: &mut Application, restored: &Restored) {
+    entry.is_closed = true;
+    entry.sibling_of.clone_from(&restored.sibling_of);
+    let is_free = |digest: &String| check_digest(settings, name, digest).is_ok();
+    entry.read_only_password = restored.read_only_password.clone().filter(is_free);
+    entry.work = Some(Work {
+        id: entry.id,
+        task: Task::Restore(restored.moment.clone()),
+        milestone: Milestone::FoundEmpty,
+        partner: None,
+        closed: if restored.stays_closed { Vec::new() } else { vec![name.to_owned()] },
+    });
+}
+
+/// Checks that an application can get another number of databases. Under way, a command has counted
+/// on the present ones. And a new database needs a rule.
+fn check_count_may_change(
+    settings: &mut Settings,
+    name: &str,
+    count: Option<usize>,
+) -> Result<(), Error> {
+    let entry = entry_mut(settings, name)?;
+    if count.is_none_or(|count| count == entry.databases.len()) || entry.stage == Stage::Adding {
+        return Ok(());
+    }
+    if entry.rule.is_none() {
+        return Err(Error::NoCommonRule(name.to_owned()));
+    }
+    crate::work::check_is_free(settings, name)
+}
+
 fn wanted_count(options: &Options) -> Result<Option<usize>, Error> {
     match options.database_count {
         Some(count) if !(1..=DATABASE_COUNT).contains(&count) => Err(Error::DatabaseCount),
         count => Ok(count.map(usize::from)),
-    }
-}
-
-fn new_entry(id: u64, kind: Kind, databases: Vec<u8>) -> Application {
-    Application {
-        id,
-        stage: Stage::Adding,
-        kind,
-        databases,
-        reserved: Vec::new(),
-        rule: None,
-        passwords: Vec::new(),
-        event_letters: String::new(),
-        has_cluster_clients: false,
-        durability: kind.durability(),
     }
 }
 
@@ -119,42 +149,55 @@ fn fresh_entry(
     let kind = options.kind.ok_or(Error::NoKind)?;
     let databases = take_free_databases(settings, count, facts)?;
     let rule = Rule { len_max: LEN_MAX_DEFAULT, policy: kind.policy() };
-    Ok(Application { rule: Some(rule), ..new_entry(facts.new_id, kind, databases) })
+    Ok(Application { rule: Some(rule), ..Application::new(facts.new_id, kind, databases) })
 }
 
-/// Returns the entry of databases that go on as they are, with their rules and their events.
+/// Returns the entry of databases that go on as they are, with copies of their rules and events.
+/// These are plain ones, or those of an application whose entry was lost.
 fn adopting_entry(
     settings: &Settings,
     adopted: &[u8],
     options: &Options,
-    facts: &Facts<'_>,
+    facts: &mut Facts<'_>,
 ) -> Result<Application, Error> {
     let home = *adopted.first().ok_or(Error::DatabaseCount)?;
-    if options.database_count.is_some_and(|count| usize::from(count) < adopted.len()) {
+    let count = options.database_count.map_or(adopted.len(), usize::from);
+    if !(adopted.len()..=DATABASE_COUNT.into()).contains(&count) {
         return Err(Error::DatabaseCount);
     }
     for &database in adopted {
-        let is_repeated = adopted.iter().filter(|it| **it == database).count() > 1;
-        if database >= DATABASE_COUNT || is_repeated {
-            return Err(Error::NotAdoptable(database));
-        }
         if let Some(owner) = holder_of(settings, database) {
             return Err(Error::Adopted(database, owner.to_owned()));
         }
+        let is_repeated = adopted.iter().filter(|it| **it == database).count() > 1;
+        let is_there = database < DATABASE_COUNT
+            || database < STORED_DATABASE_COUNT && !(facts.is_empty)(database);
+        if is_repeated || !is_there {
+            return Err(Error::NotAdoptable(database));
+        }
     }
+    if options.policy.is_none() && !settings.have_one_policy(adopted) {
+        return Err(Error::PoliciesDiffer);
+    }
+
+    let present_rule = settings.merged_rule(adopted);
     let present_kind = if facts.pinned.has(home) {
         Kind::Queue
-    } else if settings.rule_of(home).policy.evicts() {
+    } else if present_rule.policy.evicts() {
         Kind::Cache
     } else {
         Kind::Store
     };
-    let kind = options.kind.unwrap_or(present_kind);
-    let event_letters = facts.event_letters.to_owned();
+    let policy = options.kind.map_or(present_rule.policy, Kind::policy);
     let are_relaxed = adopted.iter().all(|database| settings.relaxed.contains(database));
     let present_durability = if are_relaxed { Durability::Relaxed } else { Durability::Synced };
-    let durability = options.kind.map_or(present_durability, Kind::durability);
-    Ok(Application { event_letters, durability, ..new_entry(facts.new_id, kind, adopted.to_vec()) })
+    let event_letters = if home < DATABASE_COUNT { facts.event_letters } else { "" };
+    Ok(Application {
+        rule: Some(Rule { policy, ..present_rule }),
+        event_letters: event_letters.to_owned(),
+        durability: options.kind.map_or(present_durability, Kind::durability),
+        ..Application::new(facts.new_id, options.kind.unwrap_or(present_kind), adopted.to_vec())
+    })
 }
 
 /// Returns the application that has or reserves a database.
@@ -167,7 +210,7 @@ fn holder_of(settings: &Settings, database: u8) -> Option<&str> {
 
 /// Returns databases that nobody holds and that have no keys. They are given in turn, so a number
 /// rests for as long as possible before it gets its next owner.
-fn take_free_databases(
+pub(crate) fn take_free_databases(
     settings: &mut Settings,
     needed_count: usize,
     facts: &mut Facts<'_>,
@@ -196,19 +239,15 @@ pub fn set(
     options: &Options,
     facts: &mut Facts<'_>,
 ) -> Result<(), Error> {
-    let home = entry_mut(settings, name)?.home();
-    let present_rule = settings.rule_of(home);
+    set_rule(settings, name, options)?;
+    check_count_may_change(settings, name, wanted_count(options)?)?;
     let entry = entry_mut(settings, name)?;
-
     let new_kind = options.kind.filter(|kind| *kind != entry.kind);
-    let policy = options.policy.or(new_kind.map(Kind::policy));
-    if options.len_max.is_some() || policy.is_some() {
-        entry.rule = Some(Rule {
-            len_max: options.len_max.unwrap_or(present_rule.len_max),
-            policy: policy.unwrap_or(present_rule.policy),
-        });
+    let is_pinned = options.is_pinned.or(new_kind.map(Kind::is_pinned));
+    entry.set_kind_and_form(new_kind.unwrap_or(entry.kind), is_pinned.unwrap_or(entry.is_pinned()));
+    if let Some(denied) = &options.denied {
+        entry.denied.clone_from(denied);
     }
-    entry.kind = new_kind.unwrap_or(entry.kind);
     let durability = options.durability.or(new_kind.map(Kind::durability));
     entry.durability = durability.unwrap_or(entry.durability);
     entry.has_cluster_clients = options.has_cluster_clients.unwrap_or(entry.has_cluster_clients);
@@ -219,6 +258,28 @@ pub fn set(
         Some(count) => set_database_count(entry, name, count, facts),
         None => Ok(()),
     }
+}
+
+/// Changes an application's limit and policy. Databases with different policies get one rule only
+/// if the operator names its policy, because any choice may evict a queue (R156).
+fn set_rule(settings: &mut Settings, name: &str, options: &Options) -> Result<(), Error> {
+    let entry = entry_mut(settings, name)?;
+    let new_kind = options.kind.filter(|kind| *kind != entry.kind);
+    let policy = options.policy.or(new_kind.map(Kind::policy));
+    if options.len_max.is_none() && policy.is_none() {
+        return Ok(());
+    }
+    if entry.rule.is_none() && options.policy.is_none() {
+        return Err(Error::NoCommonRule(name.to_owned()));
+    }
+    let databases = entry.databases.clone();
+    let present = settings.merged_rule(&databases);
+    entry_mut(settings, name)?.rule = Some(Rule {
+        len_max: options.len_max.unwrap_or(present.len_max),
+        policy: policy.unwrap_or(present.policy),
+    });
+    settings.forget_rules_of(&databases);
+    Ok(())
 }
 
 fn set_database_count(
@@ -260,30 +321,61 @@ pub fn release_reserved(
     Ok(())
 }
 
-/// Gives an application exactly these passwords, the oldest first, and makes it ready.
+/// Gives an application exactly these passwords, the oldest first, and makes it ready. A closed one
+/// needs none.
 ///
 /// # Errors
 /// There are none or too many, a digest is invalid, or another application has one.
 pub fn set_passwords(settings: &mut Settings, name: &str, digests: &[String]) -> Result<(), Error> {
-    entry_mut(settings, name)?;
+    let entry = entry_mut(settings, name)?;
     let mut digests = digests.to_vec();
     digests.dedup();
-    if digests.is_empty() || digests.len() > PASSWORD_COUNT_MAX {
+    if digests.is_empty() && !entry.is_closed || digests.len() > PASSWORD_COUNT_MAX {
         return Err(Error::PasswordCount(name.to_owned()));
     }
-    for digest in &digests {
-        let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-        if digest.len() != DIGEST_LEN || !digest.bytes().all(is_digit) {
-            return Err(Error::InvalidDigest);
-        }
-        let mut others = settings.applications.iter().filter(|(other, _)| *other != name);
-        if let Some((other, _)) = others.find(|(_, entry)| entry.passwords.contains(digest)) {
-            return Err(Error::PasswordInUse(other.clone()));
-        }
+    if entry.read_only_password.as_ref().is_some_and(|digest| digests.contains(digest)) {
+        return Err(Error::PasswordInUse(name.to_owned()));
     }
+    digests.iter().try_for_each(|digest| check_digest(settings, name, digest))?;
     let entry = entry_mut(settings, name)?;
     entry.passwords = digests;
     entry.stage = Stage::Ready;
+    Ok(())
+}
+
+/// Checks that a digest has the right form, and that no other application has it.
+fn check_digest(settings: &Settings, name: &str, digest: &str) -> Result<(), Error> {
+    let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    if digest.len() != DIGEST_LEN || !digest.bytes().all(is_digit) {
+        return Err(Error::InvalidDigest);
+    }
+    let mut others = settings.applications.iter().filter(|(other, _)| *other != name);
+    match others.find(|(_, entry)| entry.digests().any(|it| it == digest)) {
+        Some((other, _)) => Err(Error::PasswordInUse(other.clone())),
+        None => Ok(()),
+    }
+}
+
+/// Gives an application a password that only reads, or ends the one that it has (R161).
+///
+/// # Errors
+/// It has another such password, the digest is invalid, or any application has it already.
+pub fn set_read_only_password(
+    settings: &mut Settings,
+    name: &str,
+    digest: Option<&str>,
+) -> Result<(), Error> {
+    digest.map_or(Ok(()), |digest| check_digest(settings, name, digest))?;
+    let entry = entry_mut(settings, name)?;
+    if let Some(digest) = digest {
+        if entry.passwords.iter().any(|it| it == digest) {
+            return Err(Error::PasswordInUse(name.to_owned()));
+        }
+        if entry.read_only_password.as_ref().is_some_and(|it| it != digest) {
+            return Err(Error::HasReadOnlyPassword(name.to_owned()));
+        }
+    }
+    entry.read_only_password = digest.map(str::to_owned);
     Ok(())
 }
 

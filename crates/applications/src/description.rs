@@ -1,7 +1,9 @@
 //! What an operator is told of an application. It has no digests of passwords.
 
-use eviction::{Application, Durability, Kind, Rule, Settings, Stage};
+use crate::error::Error;
+use eviction::Rule;
 use serde::{Deserialize, Serialize};
+use settings::{Application, Durability, Kind, Settings, Stage, Work};
 
 /// An entry as `APP LIST` shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,7 +20,7 @@ pub struct Description {
     pub reserved: Vec<u8>,
     /// The limit and the policy that hold for its database 0.
     pub rule: Rule,
-    /// Whether that rule is its own. Adopted databases keep those that they had, until one is set.
+    /// Whether that rule holds for all its databases. If not, each has its own.
     pub has_own_rule: bool,
     /// How many passwords it has.
     pub password_count: usize,
@@ -28,6 +30,27 @@ pub struct Description {
     pub has_cluster_clients: bool,
     /// When its writes are answered.
     pub durability: Durability,
+    /// Its entry's id, for `APP USE`. `None` below format level 9.
+    #[serde(default)]
+    pub id: Option<u64>,
+    /// Whether its databases are to be pinned, if its kind says otherwise.
+    #[serde(default)]
+    pub pinning: Option<bool>,
+    /// Whether it has a password that only reads.
+    #[serde(default)]
+    pub has_read_only_password: bool,
+    /// The commands that its clients may not give.
+    #[serde(default)]
+    pub denied: Vec<String>,
+    /// Whether its clients are kept out.
+    #[serde(default)]
+    pub is_closed: bool,
+    /// The application beside which a command has made this one.
+    #[serde(default)]
+    pub sibling_of: Option<String>,
+    /// The work in which it takes part, with the name of the application that this is for.
+    #[serde(default)]
+    pub work: Option<(String, Work)>,
 }
 
 impl Description {
@@ -41,12 +64,46 @@ impl Description {
             databases: entry.databases.clone(),
             reserved: entry.reserved.clone(),
             rule: settings.rule_of(entry.home()),
-            has_own_rule: entry.rule.is_some(),
+            has_own_rule: settings.have_one_policy(&entry.databases),
             password_count: entry.passwords.len(),
             event_letters: entry.event_letters.clone(),
             has_cluster_clients: entry.has_cluster_clients,
             durability: entry.durability,
+            id: Some(entry.id),
+            pinning: entry.pinning,
+            has_read_only_password: entry.read_only_password.is_some(),
+            denied: entry.denied.clone(),
+            is_closed: entry.is_closed,
+            sibling_of: entry.sibling_of.clone(),
+            work: settings.work_with(name).map(|(owner, work)| (owner.to_owned(), work.clone())),
         }
+    }
+
+    /// Returns whether its databases are to be pinned.
+    #[must_use]
+    pub fn is_pinned(&self) -> bool {
+        self.pinning.unwrap_or(self.kind.is_pinned())
+    }
+
+    /// Returns the databases that plain clients reach too.
+    #[must_use]
+    pub fn adopted(&self) -> Vec<u8> {
+        self.databases.iter().copied().filter(|it| *it < names::DATABASE_COUNT).collect()
+    }
+
+    /// Returns whether it is only a cache: it is relaxed, and any of its keys may be evicted.
+    #[must_use]
+    pub fn is_disposable(&self) -> bool {
+        self.durability == Durability::Relaxed
+            && self.has_own_rule
+            && self.rule.policy.evicts_any_key()
+    }
+
+    /// Returns why no other command may begin to work on it, if that is so.
+    #[must_use]
+    pub fn busy(&self) -> Option<Error> {
+        let (name, work) = self.work.as_ref()?;
+        Some(Error::Busy { name: name.clone(), task: work.task.name() })
     }
 
     /// Returns the descriptions of all entries, in the order of their names.

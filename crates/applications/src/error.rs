@@ -41,8 +41,11 @@ pub enum Error {
         /// How many the change needs.
         needed_count: usize,
     },
-    /// A database to adopt is no plain one, or is named twice.
-    #[error("cannot adopt database {0}: expected different numbers from 0 to 15")]
+    /// A database to adopt is named twice, or is no plain one and has no keys.
+    #[error(
+        "cannot adopt database {0}: expected different numbers from 0 to 15, or those of databases \
+         that have keys and no owner"
+    )]
     NotAdoptable(u8),
     /// A database to adopt has an owner.
     #[error("database {0} belongs to the application {1} already")]
@@ -73,4 +76,52 @@ pub enum Error {
          ends the older one"
     )]
     PasswordCount(String),
+    /// There is a password that only reads already.
+    #[error(
+        "{0} has a password that only reads; `kvclient app password {0} --drop-read-only` ends it"
+    )]
+    HasReadOnlyPassword(String),
+    /// The databases to adopt have different policies.
+    #[error(
+        "these databases have different policies, and an application has one; adopt them as two \
+         applications, or choose the policy of all with --policy"
+    )]
+    PoliciesDiffer,
+    /// The change needs one rule for all databases of the application.
+    #[error(
+        "the databases of {0} have different policies; first choose one for all with \
+         `kvclient app set {0} --policy`"
+    )]
+    NoCommonRule(String),
+    /// The entry is half added.
+    #[error("{0} is half added")]
+    HalfAdded(String),
+    /// An application is to be swapped with itself.
+    #[error("a swap needs two applications")]
+    SameApplication,
+    /// Another task is under way.
+    #[error(
+        "a {task} of {name} is under way; if its command has ended, the same command finishes it, \
+         and `kvclient app open {name}` ends it"
+    )]
+    Busy {
+        /// The application whose entry has the work.
+        name: String,
+        /// The name of the task.
+        task: &'static str,
+    },
+    /// The work is no longer that of the command which asks.
+    #[error("another command has taken over or ended the work on {0}")]
+    TakenOver(String),
+    /// A connection is meant for an application as it was before a closing or a swap.
+    #[error("{0} has been closed, swapped or replaced since this command began")]
+    Replaced(String),
+    /// The application of a restore has got keys before it was closed.
+    #[error("the application {0} has data")]
+    NotEmpty(String),
+    /// Servers of the last release may still run.
+    #[error(
+        "this needs format level 9; upgrade all servers, and run `kvclient cluster raise-level`"
+    )]
+    LevelTooLow,
 }

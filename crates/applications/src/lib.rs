@@ -14,25 +14,30 @@
 //! | `changes` | adds and changes entries, and chooses their databases |
 //! | `logins` | knows a server's connections of applications, and which must end |
 //! | `removal` | the steps of a removal |
+//! | `closing` | the steps by which a server closes and swaps applications |
+//! | `work` | the steps of a swap, a rewind, a change of form and a restore, which outlast a crash |
 //! | `shares` | how much of a server one application may hold |
 
 #[macro_use]
 extern crate mutant;
 
 pub mod changes;
+mod closing;
 mod description;
 mod error;
 mod logins;
 mod options;
 mod removal;
 mod shares;
+pub mod work;
 
+pub use closing::{Closing, ClosingChange, ClosingStep};
 pub use description::Description;
 pub use error::Error;
-pub use eviction::{Application, Kind, Stage};
-pub use logins::{ConnectionId, Grant, Logins};
-pub use options::{LEN_MAX_DEFAULT, NAME_LEN_MAX, Options, check_name};
+pub use logins::{ConnectionId, Grant, Logins, Needed};
+pub use options::{LEN_MAX_DEFAULT, NAME_LEN_MAX, Options, Restored, check_name};
 pub use removal::{Removal, RemovalStep};
+pub use settings::{Application, Kind, Milestone, Moment, Stage, Task, Work};
 pub use shares::{KeyShares, KeySpaces, Share, Shares, SpaceShare};
 
 /// The first word of the error for a change that is stored, but that not all servers have confirmed.

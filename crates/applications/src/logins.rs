@@ -9,8 +9,8 @@
 
 use std::collections::BTreeMap;
 
-use eviction::{Application, Settings, Stage};
 use names::Numbering;
+use settings::{Application, Settings, Stage};
 
 /// The number of a connection at its server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +25,18 @@ pub struct Grant {
     pub id: u64,
     /// The digest of the password that the client has shown; `None` for an administrator.
     pub digest: Option<String>,
+}
+
+/// The servers that must confirm a change of the settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Needed {
+    /// Those that answer or lead a slot. That is enough for a change that takes nothing away.
+    Serving,
+    /// The members of slots besides. Any other server can only forward requests, which a new id of
+    /// the entry fences (R157).
+    Members,
+    /// Every server that has not left. One that seems to be down may still have connections.
+    All,
 }
 
 /// The connections of applications at one server.
@@ -72,7 +84,8 @@ impl Logins {
 
     fn admits(&self, grant: &Grant) -> bool {
         self.entries.get(&grant.name).is_some_and(|entry| {
-            entry.id == grant.id && grant.digest.iter().all(|it| entry.passwords.contains(it))
+            let takes = |digest| !entry.is_closed && entry.digests().any(|it| it == digest);
+            entry.id == grant.id && grant.digest.iter().all(takes)
         })
     }
 
@@ -94,10 +107,11 @@ impl Logins {
         numbering.iter().skip(1).any(|database| self.owner_ids.get(&database) != Some(id))
     }
 
-    /// Returns the grant that a password gives, by its digest.
+    /// Returns the grant that a password gives, by its digest. It holds only while the application
+    /// is open.
     #[must_use]
     pub fn grant_for(&self, digest: &str) -> Option<Grant> {
-        let has_digest = |entry: &Application| entry.passwords.iter().any(|it| it == digest);
+        let has_digest = |entry: &Application| entry.digests().any(|it| it == digest);
         let (name, entry) = self.entries.iter().find(|(_, entry)| has_digest(entry))?;
         Some(Grant { name: name.clone(), id: entry.id, digest: Some(digest.to_owned()) })
     }
@@ -138,22 +152,15 @@ impl Logins {
 
 #[cfg(test)]
 mod tests {
-    use eviction::Kind;
+    use settings::Kind;
 
     use super::*;
 
     fn settings(revision: u64, id: u64, databases: &[u8], passwords: &[&str]) -> Settings {
         let entry = Application {
-            id,
             stage: Stage::Ready,
-            kind: Kind::Store,
-            databases: databases.to_vec(),
-            reserved: Vec::new(),
-            rule: None,
             passwords: passwords.iter().map(|it| (*it).to_owned()).collect(),
-            event_letters: String::new(),
-            has_cluster_clients: false,
-            durability: eviction::Durability::Synced,
+            ..Application::new(id, Kind::Store, databases.to_vec())
         };
         Settings { revision, applications: [("shop".into(), entry)].into(), ..Settings::default() }
     }
@@ -181,6 +188,16 @@ mod tests {
         ] {
             assert!(server().apply(&changed).iter().map(|it| &it.0).eq(ended), "{changed:?}");
         }
+    }
+
+    #[test]
+    fn a_closing_ends_the_clients_and_lets_only_administrators_in_r157() {
+        let mut closed = settings(6, 1, &[16, 17], &["old", "new"]);
+        closed.applications.get_mut("shop").unwrap().is_closed = true;
+        let mut logins = server();
+        assert_eq!(logins.apply(&closed), [ConnectionId(1), ConnectionId(2)]);
+        assert!(!logins.open(ConnectionId(4), logins.grant_for("new").unwrap()));
+        assert!(logins.open(ConnectionId(5), Grant { name: "shop".into(), id: 1, digest: None }));
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! What an operator asks of an application. `APP RESERVE` and `APP SET` take it as JSON.
 
-use eviction::{Durability, Kind, Policy};
+use eviction::Policy;
 use serde::{Deserialize, Serialize};
+use settings::{Durability, Kind, Moment};
 
 use crate::error::Error;
 
@@ -39,6 +40,28 @@ pub struct Options {
     /// Its `notify-keyspace-events`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub event_letters: Option<String>,
+    /// Whether its databases are pinned. A new kind brings its own form, unless one is given.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub is_pinned: Option<bool>,
+    /// The commands that its clients may not give.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub denied: Option<Vec<String>>,
+    /// Set if a restore adds the application, which is then closed until its keys are there (R162).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored: Option<Restored>,
+}
+
+/// What only a restore sets of a new entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restored {
+    /// The moment from which its keys will come.
+    pub moment: Moment,
+    /// Whether the application stays closed after that.
+    pub stays_closed: bool,
+    /// The application beside which a command had made it.
+    pub sibling_of: Option<String>,
+    /// The digest of its password that only reads. It is dropped if another application has it.
+    pub read_only_password: Option<String>,
 }
 
 /// Checks that an application can have this name.

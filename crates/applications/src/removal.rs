@@ -8,24 +8,24 @@
 //! connection [enters](RemovalStep::Enter) the application like any other. So the new id of a later
 //! removal ends it, and that one waits for it: no slow removal deletes the next owner's keys.
 
-use eviction::{Settings, Stage};
+use settings::{Settings, Stage};
 
 use crate::error::Error;
-use crate::logins::Grant;
+use crate::logins::{Grant, Needed};
 use crate::options::check_name;
 
 /// What the host of a removal does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemovalStep {
-    /// Wait until every server in the map has confirmed the stored settings that
+    /// Wait until these servers have confirmed the stored settings that
     /// [`begin`](Removal::begin) has changed.
-    AwaitServers,
+    AwaitServers(Needed),
     /// Open this grant in the server's [`Logins`](crate::Logins), and keep it while deleting.
     Enter(Grant),
     /// Delete all keys of this stored database.
     DeleteKeys(u8),
-    /// Delete the application's libraries of functions.
-    DeleteLibraries,
+    /// Delete the libraries of functions that are stored under this name.
+    DeleteLibraries(String),
     /// Close the grant, and change the stored settings with [`finish`](Removal::finish).
     Finish,
 }
@@ -36,6 +36,9 @@ pub struct Removal {
     name: String,
     id: u64,
     databases: Vec<u8>,
+    libraries: String,
+    /// Whether it is a sibling. Its databases have had no client since a confirmed closing.
+    has_no_clients: bool,
 }
 
 impl Removal {
@@ -43,16 +46,27 @@ impl Removal {
     /// The host stores the settings before it takes any step.
     ///
     /// # Errors
-    /// There is no such application.
+    /// There is no such application, or its data is being exchanged.
     pub fn begin(settings: &mut Settings, name: &str, new_id: u64) -> Result<Self, Error> {
         check_name(name)?;
+        if settings.work_with(name).is_some_and(|(_, work)| work.partner.is_some()) {
+            crate::work::check_is_free(settings, name)?;
+        }
         let entry = settings.applications.get_mut(name);
         let entry = entry.ok_or_else(|| Error::Unknown(name.to_owned()))?;
         entry.id = new_id;
+        entry.first_id = None;
         entry.stage = Stage::Removing;
         entry.passwords.clear();
-        let databases = [&entry.databases[..], &entry.reserved].concat();
-        Ok(Self { name: name.to_owned(), id: new_id, databases })
+        entry.read_only_password = None;
+        entry.work = None;
+        Ok(Self {
+            name: name.to_owned(),
+            id: new_id,
+            databases: [&entry.databases[..], &entry.reserved].concat(),
+            libraries: entry.libraries_name(name).to_owned(),
+            has_no_clients: entry.sibling_of.is_some(),
+        })
     }
 
     /// Returns the steps, each of which must succeed before the next.
@@ -60,7 +74,8 @@ impl Removal {
     pub fn steps(&self) -> Vec<RemovalStep> {
         let mut steps = Vec::new();
         if !mutant!("a number freed before all servers have confirmed") {
-            steps.push(RemovalStep::AwaitServers);
+            let needed = if self.has_no_clients { Needed::Members } else { Needed::All };
+            steps.push(RemovalStep::AwaitServers(needed));
         }
         steps.push(RemovalStep::Enter(Grant {
             name: self.name.clone(),
@@ -68,7 +83,7 @@ impl Removal {
             digest: None,
         }));
         steps.extend(self.databases.iter().copied().map(RemovalStep::DeleteKeys));
-        steps.extend([RemovalStep::DeleteLibraries, RemovalStep::Finish]);
+        steps.extend([RemovalStep::DeleteLibraries(self.libraries.clone()), RemovalStep::Finish]);
         steps
     }
 
@@ -81,6 +96,7 @@ impl Removal {
             Some(entry) if entry.id != self.id => Err(Error::BeingRemoved(self.name.clone())),
             _ => {
                 settings.applications.remove(&self.name);
+                settings.forget_rules_of(&self.databases);
                 Ok(())
             }
         }

@@ -4,7 +4,8 @@
 //! left. So one that leaks stops at three quarters, the next at three sixteenths, and something is
 //! always left. Applications that all want more end with equal parts, if they can give some back.
 
-use eviction::{Amount, Databases, Holdings, Pool, Settings, Space, millionths};
+use eviction::{Amount, Databases, Holdings, Pool, Space, millionths};
+use settings::{Application, Settings};
 
 /// No application gets the last so many connections of a server. They are the operator's.
 const RESERVED_CONNECTION_COUNT: u64 = 16;
@@ -141,7 +142,9 @@ impl<'h> KeySpaces<'h> {
     /// Returns the spaces of a server that has measured `holdings` by these settings.
     #[must_use]
     pub fn new(settings: &Settings, holdings: &'h Holdings) -> Self {
-        let evicting_pools = settings.pools().filter(|pool| pool.rule.policy.evicts()).collect();
+        // Pauses do not matter here, so any time will do.
+        let mut evicting_pools = settings.rules(0).pools;
+        evicting_pools.retain(|pool| pool.rule.policy.evicts());
         let spaces = Self { holdings, evicting_pools, all: Data::default(), caches: None };
         let evicts = |databases: &Databases| {
             spaces.evicting_pools.iter().any(|pool| pool.within(*databases).is_some())
@@ -159,16 +162,31 @@ impl<'h> KeySpaces<'h> {
         Data { live: held.of(databases), evictable: parts.map(|part| held.evictable(part)).sum() }
     }
 
-    /// Returns the shares of the application that has these databases.
+    /// Returns the shares of an application, unless it has none. The only application starves no
+    /// other, so it may fill the space. Its siblings take nothing from its share, but have their own
+    /// (R159).
     #[must_use]
-    pub fn shares_of(&self, databases: Databases) -> KeyShares {
+    pub fn shares_of(&self, settings: &Settings, name: &str) -> Option<KeyShares> {
+        let is_sibling = |entry: &&Application| entry.sibling_of.as_deref() == Some(name);
+        let siblings: Vec<_> = settings.applications.values().filter(is_sibling).collect();
+        if settings.applications.len() <= 1 + siblings.len() {
+            return None;
+        }
+        let spared = siblings.iter().flat_map(|entry| entry.mask().iter()).collect();
+        Some(self.divide(settings.applications.get(name)?.mask(), spared))
+    }
+
+    /// Returns the shares of the application that has `databases`, as if the `spared` ones were empty.
+    fn divide(&self, databases: Databases, spared: Databases) -> KeyShares {
         let own = self.data_of(databases);
+        let spared = self.data_of(spared);
         let divide = |space: Space, len_of: fn(Amount) -> u64| {
             let kept_len = |data: Data| len_of(data.live).saturating_sub(len_of(data.evictable));
+            let all_kept_len = kept_len(self.all).saturating_sub(kept_len(spared));
             let caches_len =
                 space.caches_len_max(len_of(self.all.live), len_of(self.all.evictable));
             SpaceShare {
-                kept: Share::of(space.len_max, kept_len(self.all), kept_len(own)),
+                kept: Share::of(space.len_max, all_kept_len, kept_len(own)),
                 evictable: self
                     .caches
                     .map(|all| Share::of(caches_len, len_of(all), len_of(own.evictable))),
@@ -183,7 +201,8 @@ impl<'h> KeySpaces<'h> {
 
 #[cfg(test)]
 mod tests {
-    use eviction::{Application, Kind, Rule, Stage};
+    use eviction::Rule;
+    use settings::Kind;
 
     use super::*;
 
@@ -210,20 +229,29 @@ mod tests {
     }
 
     #[test]
+    fn a_sibling_has_a_share_and_takes_nothing_from_that_of_its_application_r159() {
+        let disk = Some(Space { len_max: 10_000, used_len: 0 });
+        let mut holdings = Holdings { disk, ..Holdings::default() };
+        holdings.held.0[16] = [1, 0, 4000, 0].into();
+        holdings.held.0[17] = [1, 0, 2000, 0].into();
+        let limit = |settings: &Settings, name| {
+            let shares = KeySpaces::new(settings, &holdings).shares_of(settings, name)?;
+            Some(shares.disk?.kept.limit)
+        };
+        let entry = |database| Application::new(1, Kind::Store, vec![database]);
+        let sibling = Application { sibling_of: Some("shop".into()), ..entry(17) };
+        let applications = [("shop".into(), entry(16)), ("shop-before".into(), sibling)].into();
+        let mut settings = Settings { applications, ..Settings::default() };
+        assert_eq!((limit(&settings, "shop"), limit(&settings, "shop-before")), (None, Some(4500)));
+        settings.applications.insert("mail".into(), entry(18));
+        assert_eq!((limit(&settings, "shop"), limit(&settings, "mail")), (Some(7500), Some(3000)));
+    }
+
+    #[test]
     fn kept_data_shares_the_whole_space_and_caches_share_their_part_r123() {
         let entry = |database: u8, kind: Kind| {
-            let entry = Application {
-                id: 1,
-                stage: Stage::Ready,
-                kind,
-                databases: vec![database],
-                reserved: Vec::new(),
-                rule: Some(Rule { len_max: 0, policy: kind.policy() }),
-                passwords: Vec::new(),
-                event_letters: String::new(),
-                has_cluster_clients: false,
-                durability: eviction::Durability::Synced,
-            };
+            let rule = Some(Rule { len_max: 0, policy: kind.policy() });
+            let entry = Application { rule, ..Application::new(1, kind, vec![database]) };
             (format!("app{database}"), entry)
         };
         // Databases 0 and 1 keep their keys, 2 and 3 are caches, and so are the plain ones from 4 on.
@@ -249,7 +277,7 @@ mod tests {
                     *amount = [1, 0, len, len].into();
                 }
                 let spaces = KeySpaces::new(&settings, &holdings);
-                let shares = spaces.shares_of(Databases(1 << database));
+                let shares = spaces.shares_of(&settings, &format!("app{database}")).unwrap();
                 let found = (shares.is_over(), shares.surplus_ppm());
                 assert_eq!(found, (is_over, surplus_ppm), "{lens:?} {database}");
             }

@@ -417,6 +417,11 @@ pub const APPLICATION_MUTANTS: &[(&str, &str)] = &[
     ("a forwarded script without its numbering", "R121"),
     ("a number freed before all servers have confirmed", "R126"),
     ("a late forwarded request executed", "R126"),
+    ("an adopted database with the cluster's policy", "R156"),
+    ("a swap before all servers have confirmed", "R158"),
+    ("the ids stay at a closing and a swap", "R158"),
+    ("a repeated command swaps again", "R160"),
+    ("an application opens before its last key", "R162"),
 ];
 
 /// Every defect of group commit that can be planted, with the rule that it breaks.

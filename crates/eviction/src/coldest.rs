@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::planner::Task;
-use crate::settings::{Databases, Pool};
+use crate::rules::{Databases, Pool};
 use crate::victims::Candidate;
 
 /// So many keys are told for each pool. An excess of more keys is divided well enough by shares.

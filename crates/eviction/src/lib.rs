@@ -3,14 +3,13 @@
 //! While any limit or policy is set, each server makes a *round* ten times a second:
 //!
 //! ```text
-//! read the Settings ─▶ exchange Reports ─▶ Planner ─▶ Plan ─▶ sample keys ─▶ choose ─▶ delete them
+//! read the Rules ────▶ exchange Reports ─▶ Planner ─▶ Plan ─▶ sample keys ─▶ choose ─▶ delete them
 //!                                                      └─▶ whose writes are refused, or wait
 //! ```
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `policy`, `settings` | Redis's policies; the rules of the cluster and of single databases |
-//! | `application` | an application's entry in the settings |
+//! | `policy`, `rules` | Redis's policies; the pools of databases, each with its limit and policy |
 //! | `report` | what a server tells the others about its data, disk and memory |
 //! | `planner` | decides how much this server evicts, and what becomes of writes |
 //! | `victims` | decides how many keys are sampled, and which of them go |
@@ -19,22 +18,18 @@
 #[macro_use]
 extern crate mutant;
 
-mod application;
 mod coldest;
-mod durability;
 mod planner;
 mod policy;
 mod report;
-mod settings;
+mod rules;
 mod victims;
 
-pub use application::{Application, Kind, Stage};
 pub use coldest::ColdKeys;
-pub use durability::Durability;
 pub use planner::{Admissions, Plan, Planner, Task};
 pub use policy::Policy;
 pub use report::{
     Amount, Amounts, Holdings, Overrun, Report, Space, Tightness, digest_of, millionths,
 };
-pub use settings::{Databases, LEASE, Pool, Rule, Settings, parse_len};
+pub use rules::{Databases, Pool, Rule, Rules, parse_len};
 pub use victims::{Candidate, SampleProgress};

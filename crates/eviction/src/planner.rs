@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use crate::coldest::ColdKeys;
 use crate::policy::Policy;
 use crate::report::{Amount, Amounts, MILLION, Overrun, Report, Tightness, share};
-use crate::settings::{Databases, Pool, Settings};
+use crate::rules::{Databases, Pool, Rules};
 use crate::victims::Candidate;
 
 /// Writes are slowed down when a pool exceeds its limit by this part, and by [`LAG_LEN_MIN`].
@@ -141,7 +141,7 @@ impl Planner {
     pub fn step(
         &mut self,
         now_ms: u64,
-        settings: &Settings,
+        rules: &Rules,
         own: Report,
         others: Vec<Report>,
         primaries: &[u128],
@@ -159,7 +159,7 @@ impl Planner {
         self.reports.extend(others.into_iter().chain([own]).map(|report| (report.server, report)));
         let Some(own) = self.reports.get(&self.own_id) else { unreachable!("it was just added") };
 
-        let is_known = |id| self.reports.get(id).is_some_and(|it| it.revision >= settings.revision);
+        let is_known = |id| self.reports.get(id).is_some_and(|it| it.revision >= rules.revision);
         let mut plan = Plan {
             is_memory_short: self.reports.values().any(|it| it.memory >= Tightness::Hurried),
             totals: self.totals(),
@@ -171,19 +171,19 @@ impl Planner {
         let free_len = self.reports.values().filter_map(|report| report.disk_free_len).min();
         let part_count = CREDIT_PART * self.reports.len() as u64;
         plan.admissions.credit_len = free_len.unwrap_or(u64::MAX) / part_count;
-        let paused = settings.paused_databases(now_ms);
-        for pool in settings.pools() {
+        let paused = rules.paused;
+        for pool in rules.pools.iter().copied() {
             self.plan_refusal(pool, &mut plan);
             if pool.databases.0 & paused.0 == 0 {
                 self.plan_eviction(pool, own, &mut plan);
             }
         }
         for overrun in self.reports.values().flat_map(|report| &report.overruns) {
-            plan_overrun(overrun, settings, own, &mut plan);
+            plan_overrun(overrun, rules, own, &mut plan);
         }
         // A sum without some slots is too low, and would let writes pass at each change of the map.
         let counts = |id: &u128| self.counted_reports().any(|report| report.server == *id);
-        let revision = settings.revision;
+        let revision = rules.revision;
         let last = &self.last_certain;
         if primaries.iter().all(counts) {
             let refused = plan.admissions.refused;
@@ -193,7 +193,7 @@ impl Planner {
         }
         // While all that can evict is paused, no write waits for a credit or for memory either.
         let may_evict = |pool: Pool| pool.rule.policy.evicts() && pool.databases.0 & paused.0 == 0;
-        if paused != Databases::default() && !settings.pools().any(may_evict) {
+        if paused != Databases::default() && !rules.pools.iter().copied().any(may_evict) {
             plan.pause();
         }
 
@@ -285,12 +285,12 @@ impl Planner {
 }
 
 /// Refuses or evicts for an application that has more than its share at some server (R123).
-fn plan_overrun(overrun: &Overrun, settings: &Settings, own: &Report, plan: &mut Plan) {
+fn plan_overrun(overrun: &Overrun, rules: &Rules, own: &Report, plan: &mut Plan) {
     if overrun.is_refused {
         plan.admissions.refused.0 |= overrun.databases;
     }
-    // An adopted database may be in one pool with those of others.
-    for pool in settings.pools().filter_map(|pool| pool.within(Databases(overrun.databases))) {
+    // Each of its databases may be in a pool of its own.
+    for pool in rules.pools.iter().filter_map(|pool| pool.within(Databases(overrun.databases))) {
         let evictable = own.primary.evictable(pool);
         let len = share(evictable.len, overrun.surplus_ppm, MILLION);
         let task = Task { pool, len, excess_len: 0, evictable };

@@ -96,6 +96,18 @@ impl Policy {
         self.reach() != Reach::None
     }
 
+    /// Returns whether the policy may evict keys that never expire.
+    #[must_use]
+    pub fn evicts_any_key(self) -> bool {
+        self.reach() == Reach::All
+    }
+
+    /// Returns whether the policy keeps keys that `other` may evict.
+    #[must_use]
+    pub fn protects_more_than(self, other: Self) -> bool {
+        self.reach() < other.reach()
+    }
+
     /// Returns whether the policy goes by how often keys are used.
     #[must_use]
     pub fn counts_uses(self) -> bool {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::coldest::ColdKeys;
 use crate::policy::{Policy, Reach};
-use crate::settings::{Databases, Pool, Settings};
+use crate::rules::{Databases, Pool, Rules};
 
 /// Caches may have so many hundredths of the room.
 const CACHE_PERCENT: u64 = 60;
@@ -279,12 +279,12 @@ pub fn digest_of(slots: impl Iterator<Item = u16>) -> u64 {
 impl Report {
     /// Returns the report of a server.
     #[must_use]
-    pub fn new(server: u128, settings: &Settings, holdings: &Holdings) -> Self {
+    pub fn new(server: u128, rules: &Rules, holdings: &Holdings) -> Self {
         let Holdings { primary, held, evicted_count, .. } = *holdings;
         let live: Amount = held.0.into_iter().sum();
-        let evictable: Amount = settings.pools().map(|pool| held.evictable(pool)).sum();
+        let evictable: Amount = rules.pools.iter().map(|pool| held.evictable(*pool)).sum();
         let judge = |space: Option<Space>, live_len, evictable_len| match space {
-            Some(space) if settings.evicts() => space.judge(live_len, evictable_len),
+            Some(space) if rules.evicts() => space.judge(live_len, evictable_len),
             _ => (0, Tightness::Roomy),
         };
         let (disk_ppm, disk) = judge(holdings.disk, live.len, evictable.len);
@@ -295,7 +295,7 @@ impl Report {
         });
         Self {
             server,
-            revision: settings.revision,
+            revision: rules.revision,
             primary,
             surplus_ppm,
             disk,

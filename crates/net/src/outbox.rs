@@ -421,6 +421,12 @@ impl Outbox {
         self.is_dead.load(Ordering::Acquire)
     }
 
+    /// Wakes the connection's thread from a read, as if the peer had ended its side.
+    pub(crate) fn shut_input(&self) {
+        // The socket may be closed already.
+        self.socket.shutdown(Shutdown::Read).unwrap_or_default();
+    }
+
     /// Ends the connection, closes its socket and discards outstanding replies.
     pub(crate) fn kill(&self) {
         let mut state = self.lock();

@@ -228,6 +228,20 @@ impl Replies {
         move || outbox.upgrade().into_iter().for_each(|outbox| outbox.kill())
     }
 
+    /// Returns a function with which any thread can have the connection answer what has arrived,
+    /// and close, as when the server stops. A connection that waits for its peer ends only when the
+    /// function is called again.
+    pub fn ender(&self) -> impl Fn() + Send + Sync + use<> {
+        let outbox = Arc::downgrade(&self.outbox);
+        let ending = Arc::clone(&self.ending);
+        move || {
+            if ending.must_be_woken() {
+                outbox.upgrade().into_iter().for_each(|outbox| outbox.shut_input());
+            }
+            ending.set_due();
+        }
+    }
+
     pub(crate) fn line_len_max(&self) -> usize {
         if self.is_stranger {
             self.line_len_max.min(START_LEN - 1)

@@ -113,7 +113,7 @@ pub use self::{
     connection::slow_log::{SLOW_COUNT_MAX, SlowEntry, SlowLog},
     copies::{copy_reads, piece_body},
     counts::database_counts::{Counted, Counts, DatabaseCounts, RECENT},
-    events::KeyEvent,
+    events::{KeyEvent, letters::all as event_letters},
     pubsub::space::OwnChannels,
     requests::run,
     system_keys::{EVICTION_KEY, LibraryKeys, peeked_value},

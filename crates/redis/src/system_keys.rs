@@ -8,7 +8,7 @@
 //! | `e` | the settings of eviction, with the applications |
 //! | `f` | the plain clients' libraries of functions |
 //! | `v` | a random text that changes with `f` |
-//! | `f:NAME`, `v:NAME` | the same for an application |
+//! | `f:NAME`, `v:NAME` | the same for an application. Its entry has another name after a swap (R158) |
 
 use collections::PresentValue;
 use names::{Numbering, SYSTEM_DATABASE};
@@ -40,7 +40,7 @@ pub struct LibraryKeys {
 }
 
 impl LibraryKeys {
-    /// Returns the keys of an application, or those of the plain clients.
+    /// Returns the keys under the name that an application's entry has for them, or those of the plain clients.
     #[must_use]
     pub fn of(application: Option<&str>) -> Self {
         let suffix = application.map_or(String::new(), |name| format!(":{name}"));
@@ -116,6 +116,12 @@ impl<'a> Request<'a> {
     #[must_use]
     pub fn peek(database: u8, key: &'a [u8], cx: CallContext) -> Self {
         Self::of(Call::of(&PEEK, [key], own_context(database, cx)))
+    }
+
+    /// Returns a server's own change of the settings, which is made only if they are still `old`.
+    #[must_use]
+    pub fn exchange_settings(old: &'a [u8], new: &'a [u8], cx: CallContext) -> Self {
+        Self::of(Call::of(&EXCHANGE, [old, EVICTION_KEY, new], own_context(SYSTEM_DATABASE, cx)))
     }
 }
 

@@ -7,7 +7,7 @@ use client::{Client, Config, Credentials};
 
 use super::addresses::Addresses;
 use super::admin::{Admin, unfinished};
-use super::args::AddArgs;
+use super::args::{AddArgs, Copying};
 use super::passwords::{self, Passwords};
 use super::report::Report;
 use super::{change, forms, refused};
@@ -56,16 +56,20 @@ pub(super) fn run_add(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, A
         && agrees(present, &options)
         && has_passwords(admin.client, present, given)
     {
-        return apply(admin, args, Some(given.as_slice()));
+        return apply(admin, args, Some(given.as_slice()), Copying::default());
     }
     let passwords = Passwords::of(given.as_deref());
     Ok(add_new(admin, &args.name, &options, &passwords, present.as_ref())?.1)
 }
 
 /// Runs `app apply`.
-pub(super) fn run_apply(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, Answer> {
+pub(super) fn run_apply(
+    admin: &mut Admin<'_>,
+    args: &AddArgs,
+    copying: Copying,
+) -> Result<Report, Answer> {
     let given = args.password_file.as_deref().map(passwords::read_file).transpose()?;
-    apply(admin, args, given.as_deref())
+    apply(admin, args, given.as_deref(), copying)
 }
 
 /// Adds or changes an application. `given` has the passwords of its file.
@@ -73,6 +77,7 @@ fn apply(
     admin: &mut Admin<'_>,
     args: &AddArgs,
     given: Option<&[String]>,
+    copying: Copying,
 ) -> Result<Report, Answer> {
     let passwords = Passwords::of(given);
     let options = args.options();
@@ -85,7 +90,7 @@ fn apply(
         other => return Ok(add_new(admin, &args.name, &options, &passwords, other.as_ref())?.1),
     };
 
-    let mut failure = change::apply(admin, &present, &options)?;
+    let mut failure = change::apply(admin, &present, &options, copying)?;
     if given.is_some() {
         failure = passwords.store(admin, &args.name)?.failure.or(failure);
     }
@@ -123,11 +128,17 @@ fn add_new(
 
     let description =
         Description { stage: Stage::Ready, password_count: passwords.count(), ..reserved };
-    let mut report = Report::of(&description, "is ready", is_cluster);
-    report.add_address(name, &addresses, stored.new_password.as_deref());
+    let mut report = Report::of(
+        &description,
+        if description.is_closed { "is added" } else { "is ready" },
+        is_cluster,
+    );
+    if description.password_count > 0 {
+        report.add_address(name, &addresses, stored.new_password.as_deref());
+    }
     let notes = [
         (admin.client.config().credentials.is_none(), WITHOUT_USERS),
-        (options.adopted.is_some(), SHARED_CHANNELS),
+        (!description.adopted().is_empty(), SHARED_CHANNELS),
     ];
     report.notes.extend(notes.iter().filter(|(holds, _)| *holds).map(|(_, it)| (*it).to_owned()));
     Ok((description, Report { failure: stored.failure, ..report }))
@@ -141,6 +152,8 @@ fn agrees(present: &Description, options: &Options) -> bool {
         && options.durability.is_none_or(|it| it == present.durability)
         && options.database_count.is_none_or(|it| usize::from(it) == present.databases.len())
         && options.has_cluster_clients.is_none_or(|it| it == present.has_cluster_clients)
+        && options.is_pinned.is_none_or(|it| it == present.is_pinned())
+        && options.denied.as_ref().is_none_or(|it| *it == present.denied)
 }
 
 /// Returns whether an application has exactly these passwords. Only a login can tell.

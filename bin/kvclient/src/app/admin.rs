@@ -26,8 +26,8 @@ const RETRY_EVERY: Duration = Duration::from_millis(100);
 
 /// An administrator's connections to a server.
 #[derive(Debug)]
-pub(super) struct Admin<'c> {
-    pub(super) client: &'c mut Client,
+pub(crate) struct Admin<'c> {
+    pub(crate) client: &'c mut Client,
     connection: Option<RedisConnection>,
     /// Whether a try of the last request may have been executed without a reply.
     is_in_doubt: bool,
@@ -37,17 +37,17 @@ pub(super) struct Admin<'c> {
 pub(super) type Unconfirmed = Option<Answer>;
 
 impl<'c> Admin<'c> {
-    pub(super) fn new(client: &'c mut Client) -> Self {
+    pub(crate) fn new(client: &'c mut Client) -> Self {
         Self { client, connection: None, is_in_doubt: false }
     }
 
     /// Returns all applications, in the order of their names.
-    pub(super) fn list(&mut self) -> Result<Vec<Description>, Answer> {
+    pub(crate) fn list(&mut self) -> Result<Vec<Description>, Answer> {
         self.json(&["LIST"])
     }
 
     /// Returns the application with this name, if there is one.
-    pub(super) fn find(&mut self, name: &str) -> Result<Option<Description>, Answer> {
+    pub(crate) fn find(&mut self, name: &str) -> Result<Option<Description>, Answer> {
         Ok(self.list()?.into_iter().find(|it| it.name == name))
     }
 
@@ -58,7 +58,7 @@ impl<'c> Admin<'c> {
     }
 
     /// Returns an application that must be neither half added nor half removed.
-    pub(super) fn get_ready(&mut self, name: &str) -> Result<Description, Answer> {
+    pub(crate) fn get_ready(&mut self, name: &str) -> Result<Description, Answer> {
         let found = self.get(name)?;
         unfinished(&found).map_or(Ok(found), |why| Err(refused(why)))
     }
@@ -96,6 +96,23 @@ impl<'c> Admin<'c> {
         let why = printable(&explain(error).to_string());
         let message = format!("{why}; the change may or may not be made: `app list` shows that");
         Ok(Some(Answer::failed(Status::Unknown, message)))
+    }
+
+    /// Sends a step of a task, and returns the JSON of its reply.
+    ///
+    /// # Errors
+    /// The step was not taken; or, with [`Status::Unknown`], it may have been.
+    pub(super) fn step<T: DeserializeOwned>(&mut self, words: &[&str]) -> Result<T, Answer> {
+        self.json(words).map_err(|mut answer| {
+            let text = answer.lines.concat();
+            if let Some(why) = text.strip_prefix(UNCONFIRMED) {
+                answer.lines = vec![why.trim_start().to_owned()];
+            }
+            if self.is_in_doubt || text.starts_with(UNCONFIRMED) {
+                answer.status = Status::Unknown;
+            }
+            answer
+        })
     }
 
     /// Returns whether to try again after a pause, for a step that began at `began_at`.

@@ -7,11 +7,11 @@ use applications::{Kind, Options, check_name};
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgGroup, Args, Command, Subcommand};
-use eviction::{Durability, Policy};
-use names::DATABASE_COUNT;
+use eviction::Policy;
+use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
+use settings::Durability;
 
 use crate::cluster::cache::{parse_durability, parse_policy};
-use crate::keys::parse_database;
 
 /// The arguments of `app`.
 #[derive(Debug, Args)]
@@ -39,9 +39,10 @@ pub(super) enum Verb {
         #[arg(value_parser = NameParser)]
         name: String,
     },
-    /// Change an application's settings. Another form, or fewer databases, needs empty databases.
+    /// Change an application's settings. For another form its keys are copied while its clients wait, and it asks first.
     #[command(group = any_of(&[
         "queue", "store", "cache", "maxmemory", "policy", "durability", "databases", "cluster_clients",
+        "pinned", "spread", "deny",
     ]))]
     Set {
         /// The application.
@@ -49,11 +50,45 @@ pub(super) enum Verb {
         name: String,
         #[command(flatten)]
         settings: Settings,
+        #[command(flatten)]
+        copying: Copying,
     },
     /// Give an application a second password. When all its clients use that, --drop-old ends the first.
     Password(PasswordArgs),
     /// Add an application, or change the settings that are given. May be repeated.
-    Apply(AddArgs),
+    Apply {
+        #[command(flatten)]
+        args: AddArgs,
+        #[command(flatten)]
+        copying: Copying,
+    },
+    /// End the connections of an application, and keep its clients waiting until it is opened.
+    Close {
+        /// The application.
+        #[arg(value_parser = NameParser)]
+        name: String,
+    },
+    /// Let the clients of an application in again. A swap, rewind or change of form that has not swapped yet is given up.
+    Open {
+        /// The application.
+        #[arg(value_parser = NameParser)]
+        name: String,
+        /// Do not ask if a restore has stored only a part of its keys.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Exchange the keys and functions of two applications. Their addresses and settings stay, and their clients connect again.
+    Swap {
+        /// One application.
+        #[arg(value_parser = NameParser)]
+        name: String,
+        /// The other one.
+        #[arg(value_parser = NameParser)]
+        other: String,
+        /// Do not ask if plain clients may use their databases.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Remove an application, and delete its keys. Asks before it acts.
     Remove {
         /// The application.
@@ -73,8 +108,9 @@ pub(super) struct AddArgs {
     pub(super) name: String,
     #[command(flatten)]
     settings: Settings,
-    /// Take over these databases with their keys, forms and policies, as its databases 0, 1 and so on.
-    #[arg(long, value_name = "NUMBER,...", value_delimiter = ',', value_parser = parse_database)]
+    /// Take over these databases with their keys, forms and policies, as its databases 0, 1 and so on. These are plain ones, or those that have lost their owner.
+    #[arg(long, value_name = "NUMBER,...", value_delimiter = ',')]
+    #[arg(value_parser = clap::value_parser!(u8).range(..i64::from(STORED_DATABASE_COUNT)))]
     adopt: Option<Vec<u8>>,
     /// File with the application's one or two passwords, the newer last [default: a new one, for a new application].
     #[arg(long, value_name = "FILE")]
@@ -110,11 +146,47 @@ pub(super) struct Settings {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", hide_possible_values = true)]
     cluster_clients: Option<bool>,
+    /// Keep each database in one slot, whatever the kind [default: for --queue].
+    #[arg(long, conflicts_with = "spread")]
+    pinned: bool,
+    /// Spread the keys over all servers, whatever the kind [default: for --store and --cache].
+    #[arg(long)]
+    spread: bool,
+    /// The commands that its clients may not give, in scripts too, such as flushall,flushdb. It replaces the list; none empties it.
+    #[arg(long, value_name = "COMMAND,...", value_parser = parse_denied)]
+    deny: Option<Denied>,
+}
+
+/// The names of denied commands, in small letters and in order.
+#[derive(Clone, Debug)]
+struct Denied(Vec<String>);
+
+fn parse_denied(list: &str) -> Result<Denied, String> {
+    let list = list.to_ascii_lowercase();
+    let mut names: Vec<_> = list.split(',').map(|name| name.trim().to_owned()).collect();
+    if names == ["none"] {
+        names.clear();
+    }
+    names.iter().try_for_each(|name| access::check_deniable(name))?;
+    names.sort();
+    names.dedup();
+    Ok(Denied(names))
+}
+
+/// What becomes of the keys at a change of form.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub(super) struct Copying {
+    /// Do not ask before a change of form.
+    #[arg(long)]
+    pub(super) yes: bool,
+    /// At a change of form, begin empty in place of the copy. Only for an application that may evict any key.
+    #[arg(long)]
+    pub(super) empty: bool,
 }
 
 /// The arguments of `password`.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("drop").args(["drop_old", "drop_new"]))]
+#[command(group = ArgGroup::new("drop").args(["drop_old", "drop_new", "drop_read_only"]))]
 pub(super) struct PasswordArgs {
     /// The application.
     #[arg(value_parser = NameParser)]
@@ -128,6 +200,12 @@ pub(super) struct PasswordArgs {
     /// End the newer one instead, for example because it was lost.
     #[arg(long)]
     pub(super) drop_new: bool,
+    /// Add a password that only reads, for a developer or a GUI. It does not count as one of the two.
+    #[arg(long, conflicts_with = "drop")]
+    pub(super) read_only: bool,
+    /// End the password that only reads, and its connections.
+    #[arg(long)]
+    pub(super) drop_read_only: bool,
     /// Do not ask.
     #[arg(long, requires = "drop")]
     pub(super) yes: bool,
@@ -144,6 +222,8 @@ impl Settings {
             policy: self.policy,
             durability: self.durability,
             has_cluster_clients: self.cluster_clients,
+            is_pinned: Some(self.pinned).filter(|_| self.pinned || self.spread),
+            denied: self.deny.clone().map(|Denied(names)| names),
             ..Options::default()
         }
     }

@@ -1,19 +1,24 @@
 //! `app set` and `app remove`.
 
-use applications::{Description, Kind, Options};
-use names::DATABASE_COUNT;
+use applications::{Description, Options};
 
 use super::admin::{Admin, Unconfirmed};
+use super::args::Copying;
 use super::report::{Report, joined, size};
-use super::{forms, listing};
+use super::{forms, listing, reshape};
 use crate::answer::Answer;
 use crate::cluster::confirmation::confirm;
 use terminal::show;
 
 /// Runs `app set`.
-pub(super) fn set(admin: &mut Admin<'_>, name: &str, options: &Options) -> Result<Report, Answer> {
+pub(super) fn set(
+    admin: &mut Admin<'_>,
+    name: &str,
+    options: &Options,
+    copying: Copying,
+) -> Result<Report, Answer> {
     let present = admin.get_ready(name)?;
-    let failure = apply(admin, &present, options)?;
+    let failure = apply(admin, &present, options, copying)?;
     let report = Report::of(&admin.get(name)?, "is set", forms::is_cluster(admin.client)?);
     Ok(Report { failure, ..report })
 }
@@ -23,7 +28,9 @@ pub(super) fn apply(
     admin: &mut Admin<'_>,
     present: &Description,
     options: &Options,
+    copying: Copying,
 ) -> Result<Unconfirmed, Answer> {
+    let present = &reshape::run_if_needed(admin, present, options, copying)?;
     forms::prepare(admin, &present.name, options, Some(present))?;
     let failure = admin.change(&["SET", &present.name, &forms::to_json(options)])?;
     let held_count = present.databases.len() + present.reserved.len();
@@ -39,13 +46,20 @@ pub(super) fn remove(admin: &mut Admin<'_>, name: &str, is_agreed: bool) -> Resu
     if !is_agreed {
         confirm(&losses(admin, &present), &format!("This deletes all keys of {name} for good."))?;
     }
-    if let Some(mut failure) = admin.change(&["REMOVE", name])? {
-        failure.lines.push(format!("{name} is not removed yet; the same command finishes that"));
-        return Err(failure);
-    }
-    release(admin, &present);
+    remove_now(admin, &present)?;
     let lines = vec![format!("{name} is removed, and its keys are deleted")];
     Ok(Report::new(lines, serde_json::json!({ "name": name, "stage": "removed" })))
+}
+
+/// Removes an application without a question.
+pub(super) fn remove_now(admin: &mut Admin<'_>, present: &Description) -> Result<(), Answer> {
+    let name = &present.name;
+    if let Some(mut failure) = admin.change(&["REMOVE", name])? {
+        failure.lines.push(format!("{name} is not removed yet; `app remove {name}` finishes that"));
+        return Err(failure);
+    }
+    release(admin, present);
+    Ok(())
 }
 
 /// Returns what a removal would end.
@@ -61,8 +75,8 @@ fn losses(admin: &mut Admin<'_>, present: &Description) -> Vec<String> {
         ),
         None => format!("the keys of {name} could not be counted"),
     }];
-    let adopted = present.databases.iter().filter(|it| **it < DATABASE_COUNT);
-    let adopted: Vec<_> = adopted.map(|database| format!("database {database}")).collect();
+    let adopted: Vec<_> =
+        present.adopted().iter().map(|database| format!("database {database}")).collect();
     if !adopted.is_empty() {
         lines.push(format!("the keys of {} go too, also for plain clients", joined(&adopted)));
     }
@@ -71,7 +85,7 @@ fn losses(admin: &mut Admin<'_>, present: &Description) -> Vec<String> {
 
 /// Spreads the pinned databases that an application had, and no longer has.
 fn release(admin: &mut Admin<'_>, before: &Description) {
-    if before.kind == Kind::Queue {
+    if before.is_pinned() {
         // A standalone server has no ECS, and a database that stays pinned does no harm.
         drop(forms::release(admin, &[&before.databases[..], &before.reserved].concat()));
     }

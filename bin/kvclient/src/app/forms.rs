@@ -1,5 +1,6 @@
 //! Gives an application its databases, and has the ECS pin or spread them (R106).
 
+use std::io;
 use std::time::Instant;
 
 use applications::{Description, Kind, Options, Stage};
@@ -13,8 +14,8 @@ use crate::answer::Answer;
 pub(super) use crate::cluster::is_cluster;
 use crate::cluster::{ask, ecs_of, request_json};
 use terminal::exit_status::Status;
-use terminal::show;
-use transfer::connections::redis_connection::RedisConnection;
+
+use transfer::connections::scope::Scope;
 
 /// Reserves the databases that `options` ask for, and gives them their form. `present` is the
 /// application as it is now.
@@ -36,28 +37,88 @@ pub(super) fn prepare(
         Some(present) if present.stage == Stage::Ready => Some(&present.databases),
         _ => options.adopted.as_ref(),
     };
-    if let Some((databases, kind)) = in_use.zip(options.kind) {
-        for (number, database) in changing(databases, &pinned, kind) {
-            check_empty(admin.client, name, number, database)?;
+    if let Some((databases, is_pinned)) = in_use.zip(wanted_form(present, options)) {
+        for (number, database) in changing(databases, &pinned, is_pinned) {
+            check_empty(admin.client, present, number, database)?;
         }
     }
 
     reserve(admin, name, options)?;
     let entry = admin.get(name)?;
-    let kind = options.kind.unwrap_or(entry.kind);
+    let new_form = wanted_form(Some(&entry), options);
+    let is_pinned = new_form.unwrap_or(entry.is_pinned());
     let held = [&entry.databases[..], &entry.reserved].concat();
-    let keeps_forms = entry.stage == Stage::Ready && options.kind.is_none();
+    let keeps_forms = entry.stage == Stage::Ready && new_form.is_none();
     let kept_count = if keeps_forms { entry.databases.len() } else { 0 };
-    let verb = if kind == Kind::Queue { "pin" } else { "unpin" };
-    for (number, database) in changing(&held, &pinned_databases(&mut ecs)?, kind) {
+    for (number, database) in changing(&held, &pinned_databases(&mut ecs)?, is_pinned) {
         if number >= kept_count {
-            order(admin, &mut ecs, &format!("{verb} {database}")).map_err(|answer| {
-                let why = answer.lines.concat();
-                refused(format!("cannot {verb} database {number} of {name}: {why}"))
+            set_form(admin, &mut ecs, database, is_pinned).map_err(|answer| {
+                refused(format!("database {number} of {name}: {}", answer.lines.concat()))
             })?;
         }
     }
     Ok(())
+}
+
+/// Returns whether an application is to be pinned, if `options` say so. A kind that it has already
+/// says nothing, so that a repeated `app apply` keeps a chosen form.
+pub(super) fn wanted_form(present: Option<&Description>, options: &Options) -> Option<bool> {
+    let is_new = |kind: &Kind| present.is_none_or(|present| present.kind != *kind);
+    options.is_pinned.or(options.kind.filter(is_new).map(Kind::is_pinned))
+}
+
+/// Returns the form into which an application's keys must be copied, if `options` need that.
+pub(super) fn form_of_copy(
+    admin: &mut Admin<'_>,
+    present: &Description,
+    options: &Options,
+) -> Result<Option<bool>, Answer> {
+    let wanted = wanted_form(Some(present), options).filter(|_| needs_forms(present, options));
+    let Some(is_pinned) = wanted else { return Ok(None) };
+    if !is_cluster(admin.client)? {
+        return Ok(None);
+    }
+    let pinned = pinned_databases(&mut ecs_of(admin.client)?)?;
+    for (number, _) in changing(&present.databases, &pinned, is_pinned) {
+        if key_count(admin.client, &present.clone().into(), number)? > 0 {
+            return Ok(Some(is_pinned));
+        }
+    }
+    Ok(None)
+}
+
+/// Gives the databases of a sibling their forms. Unless the task is to change them, these are the
+/// forms that the application's own databases have.
+pub(super) fn prepare_sibling(
+    admin: &mut Admin<'_>,
+    sibling: &Description,
+    model: Option<&Description>,
+) -> Result<(), Answer> {
+    if !is_cluster(admin.client)? {
+        return Ok(());
+    }
+    let mut ecs = ecs_of(admin.client)?;
+    let pinned = pinned_databases(&mut ecs)?;
+    for (number, database) in sibling.databases.iter().enumerate() {
+        let original = model.and_then(|model| model.databases.get(number));
+        let is_pinned = original.map_or(sibling.is_pinned(), |it| pinned.contains(it));
+        if pinned.contains(database) != is_pinned {
+            set_form(admin, &mut ecs, *database, is_pinned)?;
+        }
+    }
+    Ok(())
+}
+
+/// Pins those of some empty plain databases that are spread. A standalone server has no forms.
+pub(crate) fn pin_all(admin: &mut Admin<'_>, databases: &[u8]) -> Result<(), Answer> {
+    if databases.is_empty() || !is_cluster(admin.client)? {
+        return Ok(());
+    }
+    let mut ecs = ecs_of(admin.client)?;
+    let pinned = pinned_databases(&mut ecs)?;
+    let is_pinned = true;
+    let mut spread = databases.iter().filter(|database| !pinned.contains(database));
+    spread.try_for_each(|database| set_form(admin, &mut ecs, *database, is_pinned))
 }
 
 /// Spreads those of `databases` that no application has any more, so that the status lists no
@@ -77,19 +138,19 @@ pub(super) fn release(admin: &mut Admin<'_>, databases: &[u8]) -> Result<(), Ans
 
 /// Returns whether a change needs the ECS. All others work while it is down.
 fn needs_forms(present: &Description, options: &Options) -> bool {
-    let is_pinned = |kind| kind == Kind::Queue;
     present.stage == Stage::Adding
         || options.database_count.is_some_and(|it| usize::from(it) > present.databases.len())
-        || options.kind.is_some_and(|kind| is_pinned(kind) != is_pinned(present.kind))
+        || options.is_pinned.is_some()
+        || wanted_form(Some(present), options).is_some_and(|it| it != present.is_pinned())
 }
 
-/// Returns those of an application's `databases` whose form must change for `kind`, each with the
+/// Returns those of an application's `databases` whose form is not the wanted one, each with the
 /// number that its clients use.
 ///
 /// Adopted databases keep their forms as long as database 0 does. So that one comes last, and a
 /// repeated command still finds the others.
-fn changing(databases: &[u8], pinned: &[u8], kind: Kind) -> Vec<(usize, u8)> {
-    let differs = |database: &u8| pinned.contains(database) != (kind == Kind::Queue);
+fn changing(databases: &[u8], pinned: &[u8], is_pinned: bool) -> Vec<(usize, u8)> {
+    let differs = |database: &u8| pinned.contains(database) != is_pinned;
     let includes_adopted = databases.first().is_some_and(differs);
     let must_change = |(_, database): &(usize, u8)| {
         differs(database) && (includes_adopted || *database >= DATABASE_COUNT)
@@ -116,34 +177,53 @@ fn pinned_databases(ecs: &mut Coordinator) -> Result<Vec<u8>, Answer> {
     Ok(status.pinned.iter().map(|it| it.database).collect())
 }
 
-/// Refuses a change of form if the stored `database`, which clients call `number`, has keys.
-fn check_empty(client: &mut Client, name: &str, number: usize, database: u8) -> Result<(), Answer> {
-    let mut connection = RedisConnection::beside(client)?;
-    if database < DATABASE_COUNT {
-        connection.select(database.into())?;
-    } else {
-        connection.call(&[b"APP", b"USE", name.as_bytes()], |_| Some(()))?;
-        connection.select(number.try_into().unwrap_or(u32::MAX))?;
+/// Returns how many keys the database has that the clients of a scope call `number`.
+fn key_count(client: &mut Client, scope: &Scope, number: usize) -> io::Result<u64> {
+    let mut connection = scope.beside(client)?;
+    connection.select(number.try_into().unwrap_or(u32::MAX))?;
+    connection.key_count()
+}
+
+/// Refuses a change of form in place if the stored `database`, which clients call `number`, has keys.
+fn check_empty(
+    client: &mut Client,
+    present: Option<&Description>,
+    number: usize,
+    database: u8,
+) -> Result<(), Answer> {
+    if let Some(present) = present.filter(|it| it.stage == Stage::Ready) {
+        if key_count(client, &present.clone().into(), number)? == 0 {
+            return Ok(());
+        }
+        let name = &present.name;
+        return Err(refused(format!(
+            "database {number} of {name} has just got keys; the same command copies them"
+        )));
     }
-    let key_count = connection.key_count()?;
-    if key_count == 0 {
+    // Any other database can be adopted only if it has keys.
+    if database < DATABASE_COUNT && key_count(client, &Scope::PLAIN, database.into())? == 0 {
         return Ok(());
     }
-    let adopted =
-        if database < DATABASE_COUNT { format!(" (--adopt {database})") } else { String::new() };
     Err(refused(format!(
-        "database {number} of {name} has keys{adopted}: {} in all. Only an empty database changes its form, and --queue is pinned while --store and --cache are spread",
-        show::number(key_count)
+        "database {database} has keys, and another form: --queue is pinned, while --store and --cache are spread. \
+         Adopt it as it is, without a kind or with --pinned or --spread; `app set` can then change its form"
     )))
 }
 
 /// Sends `pin` or `unpin`, and waits while another database changes or a server is not seen.
-fn order(admin: &Admin<'_>, ecs: &mut Coordinator, line: &str) -> Result<(), Answer> {
+fn set_form(
+    admin: &Admin<'_>,
+    ecs: &mut Coordinator,
+    database: u8,
+    is_pinned: bool,
+) -> Result<(), Answer> {
+    let line = format!("{} {database}", if is_pinned { "pin" } else { "unpin" });
     let began_at = Instant::now();
     loop {
-        match ask(ecs, line) {
+        match ask(ecs, &line) {
+            Ok(_) => return Ok(()),
             Err(why) if why.lines.concat().contains("try again") && admin.may_retry(began_at) => {}
-            result => return result.map(drop),
+            Err(why) => return Err(refused(format!("cannot {line}: {}", why.lines.concat()))),
         }
     }
 }
@@ -161,7 +241,11 @@ mod tests {
             (&[3, 4], &[4], Kind::Cache, &[]),
             (&[3, 4], &[], Kind::Queue, &[(1, 4), (0, 3)]),
         ] {
-            assert_eq!(changing(databases, pinned, kind), expected, "{databases:?} {pinned:?}");
+            assert_eq!(
+                changing(databases, pinned, kind.is_pinned()),
+                expected,
+                "{databases:?} {pinned:?}"
+            );
         }
     }
 }

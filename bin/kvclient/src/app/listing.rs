@@ -6,9 +6,9 @@ use applications::{Description, Stage};
 use cluster::coordinator::{
     Activity, ApplicationStatus, Gathered, LargeCollection, ShareStatus, SlowCommand,
 };
-use eviction::Durability;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use settings::Durability;
 
 use super::admin::{Admin, unfinished};
 use super::forms;
@@ -142,7 +142,31 @@ fn rate(count: u64) -> String {
 
 fn warnings(application: &Description, status: Option<&ApplicationStatus>) -> Vec<String> {
     let of_servers = status.into_iter().flat_map(|status| &status.warnings).map(|it| printable(it));
-    unfinished(application).into_iter().chain(of_servers).collect()
+    unfinished(application).into_iter().chain(states(application)).chain(of_servers).collect()
+}
+
+/// Returns what is unusual about an application, with what an operator can do about that.
+fn states(application: &Description) -> Vec<String> {
+    let name = &application.name;
+    let mut lines = Vec::new();
+    match (&application.work, &application.sibling_of) {
+        _ if application.stage == Stage::Removing => {}
+        (Some((owner, _)), _) if owner != name => {}
+        (Some(_), _) => lines.extend(application.busy().map(|why| why.to_string())),
+        (None, Some(owner)) => lines.push(format!(
+            "{name} is closed, and has what {owner} had; `app swap {owner} {name}` brings that back, and `app remove {name}` deletes it"
+        )),
+        (None, None) if application.is_closed => {
+            lines.push(format!("{name} is closed; `app open {name}` lets its clients in"));
+        }
+        (None, None) => {}
+    }
+    if !application.has_own_rule {
+        lines.push(format!(
+            "the databases of {name} have different policies, which `kvclient cache` shows; `app set {name} --policy` gives them one"
+        ));
+    }
+    lines
 }
 
 fn details(application: &Description, status: Option<&ApplicationStatus>) -> Vec<String> {
@@ -153,6 +177,9 @@ fn details(application: &Description, status: Option<&ApplicationStatus>) -> Vec
         stored.join(", "),
         show::count(application.password_count, "password")
     )];
+    if application.has_read_only_password {
+        lines.push("a further password only reads".to_owned());
+    }
     if let Some(ApplicationStatus { keys, total, .. }) = status {
         lines.push(format!("keys: {}", number(*keys)));
         lines.push(format!(

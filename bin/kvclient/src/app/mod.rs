@@ -1,4 +1,4 @@
-//! `app …`: adds, shows, changes and removes applications.
+//! `app …`: adds, shows, changes, closes, swaps and removes applications.
 //!
 //! The servers keep the applications, and their command `APP` changes them. The ECS only pins.
 //! Each request may be repeated, so the same command finishes what a crash has left (R126).
@@ -7,6 +7,7 @@
 //!   add, apply   APP RESERVE ──▶ pin or unpin ──▶ APP ADDPASSWORD or SETPASSWORDS
 //!   set, apply   APP RESERVE ──▶ pin or unpin ──▶ APP SET
 //!   remove       APP REMOVE ──▶ unpin
+//!   swap, a form APP BEGIN ──▶ pin or unpin ──▶ APP CLOSE ──▶ copy ──▶ APP SWAP ──▶ APP END
 //! ```
 //!
 //! **Owns** the flags of these commands.
@@ -15,13 +16,16 @@
 
 mod add;
 mod addresses;
-mod admin;
+pub(crate) mod admin;
 pub(crate) mod args;
 mod change;
-mod forms;
+mod closing;
+pub(crate) mod forms;
 mod listing;
 mod passwords;
-mod report;
+pub(crate) mod report;
+mod reshape;
+pub(crate) mod worker;
 
 use std::io;
 
@@ -38,22 +42,45 @@ pub(crate) use passwords::Passwords;
 
 /// Runs one command, and writes its result.
 pub(crate) fn run(client: &mut Client, args: &AppArgs) -> io::Result<Status> {
-    match execute(&mut Admin::new(client), &args.verb) {
-        Ok(report) => report.write(args.json),
-        Err(answer) => {
-            complain(&answer.lines.join("\n"));
-            Ok(answer.status)
-        }
+    let admin = &mut Admin::new(client);
+    let outcome = execute(admin, &args.verb);
+    conclude(admin, outcome, args.json)
+}
+
+/// Writes the result of a command, and only then ends its work. So an operator who has not seen the
+/// result can repeat the command, and nothing is swapped twice (R160).
+pub(crate) fn conclude(
+    admin: &mut Admin<'_>,
+    outcome: Result<Report, Answer>,
+    is_json: bool,
+) -> io::Result<Status> {
+    let fail = |answer: Answer| {
+        complain(&answer.lines.join("\n"));
+        answer.status
+    };
+    let report = match outcome {
+        Ok(report) => report,
+        Err(answer) => return Ok(fail(answer)),
+    };
+    let status = report.write(is_json);
+    match report.worker.map(|worker| worker.end(admin)) {
+        Some(Err(answer)) => Ok(fail(answer)),
+        Some(Ok(())) | None => status,
     }
 }
 
 fn execute(admin: &mut Admin<'_>, verb: &Verb) -> Result<Report, Answer> {
     match verb {
         Verb::Add(args) => add::run_add(admin, args),
-        Verb::Apply(args) => add::run_apply(admin, args),
+        Verb::Apply { args, copying } => add::run_apply(admin, args, *copying),
+        Verb::Close { name } => closing::close(admin, name),
+        Verb::Open { name, yes } => closing::open(admin, name, *yes),
+        Verb::Swap { name, other, yes } => closing::swap(admin, name, other, *yes),
         Verb::List => listing::list(admin),
         Verb::Show { name } => listing::show(admin, name),
-        Verb::Set { name, settings } => change::set(admin, name, &settings.options()),
+        Verb::Set { name, settings, copying } => {
+            change::set(admin, name, &settings.options(), *copying)
+        }
         Verb::Password(args) => passwords::run(admin, args),
         Verb::Remove { name, yes } => change::remove(admin, name, *yes),
     }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use access::application_password::{digest, generate, has_shape};
+use applications::Description;
 use applications::changes::PASSWORD_COUNT_MAX;
 use protocol::PASSWORD_LEN_MAX;
 use resp::Reply;
@@ -94,7 +95,17 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<String>, Answer> {
 pub(super) fn run(admin: &mut Admin<'_>, args: &PasswordArgs) -> Result<Report, Answer> {
     let name = args.name.as_str();
     let given = args.password_file.as_deref().map(read_file).transpose()?;
-    let password_count = admin.get_ready(name)?.password_count;
+    let present = admin.get_ready(name)?;
+    if args.read_only {
+        return add_read_only(admin, &present, given.as_deref());
+    }
+    if args.drop_read_only {
+        let line = format!("{name} has no password that only reads");
+        let report =
+            Report::new(vec![line], json!({ "name": name, "has_read_only_password": false }));
+        return admin.change(&["READONLY", name])?.map_or(Ok(report), Err);
+    }
+    let password_count = present.password_count;
     if args.drop_old || args.drop_new {
         return drop_one(admin, args, password_count);
     }
@@ -112,13 +123,42 @@ pub(super) fn run(admin: &mut Admin<'_>, args: &PasswordArgs) -> Result<Report, 
         }
         None => Passwords::New.store(admin, name)?,
     };
-    let first = format!("{name} takes this address besides the old one");
+    let besides = if password_count > 0 { " besides the old one" } else { "" };
+    let first = format!("{name} takes this address{besides}");
     let mut report = Report::new(vec![first], json!({ "name": name }));
     report.add_address(name, &addresses, stored.new_password.as_deref());
-    report.lines.push(format!(
-        "When all clients use it, `kvclient app password {name} --drop-old` ends the old one."
-    ));
+    if password_count > 0 {
+        report.lines.push(format!(
+            "When all clients use it, `kvclient app password {name} --drop-old` ends the old one."
+        ));
+    }
+    if present.is_closed {
+        report
+            .notes
+            .push(format!("{name} is closed; `kvclient app open {name}` lets its clients in"));
+    }
     Ok(Report { failure: stored.failure, ..report })
+}
+
+/// Gives an application a password that only reads: the `given` one, or a new one (R161).
+fn add_read_only(
+    admin: &mut Admin<'_>,
+    present: &Description,
+    given: Option<&[String]>,
+) -> Result<Report, Answer> {
+    let name = &present.name;
+    let password = match given {
+        Some([password]) => password.clone(),
+        Some(_) => return Err(refused("the file must have one password")),
+        None => generate().map_err(|error| refused(error.to_string()))?,
+    };
+    let addresses = Addresses::ask(admin)?;
+    let failure = admin.change(&["READONLY", name, &digest(password.as_bytes())])?;
+    let json = json!({ "name": name, "has_read_only_password": true });
+    let mut report = Report::new(vec![format!("this address only reads {name}")], json);
+    report.add_address(name, &addresses, Some(password.as_str()).filter(|_| given.is_none()));
+    report.lines.push(format!("`kvclient app password {name} --drop-read-only` ends it."));
+    Ok(Report { failure, ..report })
 }
 
 /// Ends one of two passwords, if the operator agrees.

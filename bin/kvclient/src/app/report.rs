@@ -2,11 +2,12 @@
 
 use std::io::{self, Write as _};
 
-use applications::{Description, Kind};
-use eviction::Durability;
+use applications::Description;
 use serde_json::{Value, json};
+use settings::Durability;
 
 use super::addresses::Addresses;
+use super::worker::Worker;
 use crate::answer::{Answer, printable};
 use crate::cluster::cache::relaxed_note;
 use terminal::exit_status::{Status, complain};
@@ -17,23 +18,25 @@ const PLACEHOLDER: &str = "PASSWORD";
 
 /// What a command prints.
 #[derive(Debug)]
-pub(super) struct Report {
-    pub(super) lines: Vec<String>,
-    pub(super) json: Value,
+pub(crate) struct Report {
+    pub(crate) lines: Vec<String>,
+    pub(crate) json: Value,
     /// Remarks for standard error.
-    pub(super) notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
     /// Why the command fails, although it has a result.
-    pub(super) failure: Option<Answer>,
+    pub(crate) failure: Option<Answer>,
+    /// The work that is to end when the result is written.
+    pub(crate) worker: Option<Worker>,
 }
 
 impl Report {
-    pub(super) fn new(lines: Vec<String>, json: Value) -> Self {
-        Self { lines, json, notes: Vec::new(), failure: None }
+    pub(crate) fn new(lines: Vec<String>, json: Value) -> Self {
+        Self { lines, json, notes: Vec::new(), failure: None, worker: None }
     }
 
     /// Returns the report that an application is in this `state`, with its settings.
     pub(super) fn of(application: &Description, state: &str, is_cluster: bool) -> Self {
-        let is_pinned = is_cluster && application.kind == Kind::Queue;
+        let is_pinned = is_cluster && application.is_pinned();
         let form = if is_pinned { "pinned" } else { "spread" };
         let shown_form = if is_cluster { format!("{form}, ") } else { String::new() };
         let line = format!("{} {state}: {shown_form}{}", application.name, settings(application));
@@ -101,7 +104,11 @@ pub(super) fn settings(application: &Description) -> String {
     let databases = show::count(application.databases.len(), "database");
     let clients = if application.has_cluster_clients { ", for cluster clients" } else { "" };
     let relaxed = if application.durability == Durability::Relaxed { ", relaxed" } else { "" };
-    format!("{}{relaxed}, {limit}, {databases}{clients}", application.rule.policy.name())
+    let denied = match application.denied.as_slice() {
+        [] => String::new(),
+        names => format!(", without {}", printable(&joined(names))),
+    };
+    format!("{}{relaxed}, {limit}, {databases}{clients}{denied}", application.rule.policy.name())
 }
 
 /// Returns an application's settings as JSON, with the names that the cluster's status has for them.
@@ -116,6 +123,11 @@ pub(super) fn fields(application: &Description) -> Value {
         "databases": application.databases,
         "password_count": application.password_count,
         "has_cluster_clients": application.has_cluster_clients,
+    "has_read_only_password": application.has_read_only_password,
+        "denied": application.denied,
+        "is_closed": application.is_closed,
+        "sibling_of": application.sibling_of,
+        "work": application.work.as_ref().map(|(_, work)| work.task.name()),
     })
 }
 
@@ -127,7 +139,7 @@ pub(super) fn extend(object: &mut Value, more: Value) {
 }
 
 /// Returns a length in bytes, with one decimal where that matters: 21 MiB, 1.9 GiB, 2 GiB.
-pub(super) fn size(len: u64) -> String {
+pub(crate) fn size(len: u64) -> String {
     let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
     let (unit, shift) = units.into_iter().find(|(_, shift)| len >> shift > 0).unwrap_or(("B", 0));
     // Rounding down never shows a limit as reached before it is.
@@ -140,7 +152,7 @@ pub(super) fn size(len: u64) -> String {
 }
 
 /// Returns `a, b and c`.
-pub(super) fn joined(items: &[String]) -> String {
+pub(crate) fn joined(items: &[String]) -> String {
     match items {
         [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
         _ => items.concat(),

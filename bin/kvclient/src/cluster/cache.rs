@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use client::{Client, Config, Tls};
 use cluster::coordinator::Status;
-use eviction::{Durability, Policy, Rule};
+use eviction::{Policy, Rule};
 use resp::Reply;
+use settings::{Durability, PlainSettings};
 
 use super::table::{add_part, bytes, table};
 use super::{is_cluster, printable};
@@ -115,14 +116,29 @@ fn read_report(connection: &mut RedisConnection) -> io::Result<Report> {
     })
 }
 
-/// Returns the numbers of the relaxed databases, with commas between them.
-fn read_relaxed(connection: &mut RedisConnection) -> io::Result<String> {
-    connection.call(&[b"CONFIG", b"GET", b"relaxed-databases"], |reply| match reply {
+/// Returns the value of a setting of `CONFIG GET`.
+fn read_setting(connection: &mut RedisConnection, name: &str) -> io::Result<String> {
+    connection.call(&[b"CONFIG", b"GET", name.as_bytes()], |reply| match reply {
         Reply::Array(pair) => match &pair[..] {
             [_, Reply::Bulk(list)] => Some(printable(&String::from_utf8_lossy(list))),
             _ => Some(String::new()),
         },
         _ => None,
+    })
+}
+
+/// Returns the settings of the plain databases, except their pins.
+pub(crate) fn read_plain_settings(connection: &mut RedisConnection) -> io::Result<PlainSettings> {
+    let pools = read_report(connection)?.pools;
+    let shared = pools.iter().find(|pool| pool.database.is_none());
+    let numbers = |list: String| list.split(',').filter_map(|it| it.parse().ok()).collect();
+    Ok(PlainSettings {
+        cluster: shared.map(|pool| pool.rule).unwrap_or_default(),
+        databases: pools.iter().filter_map(|pool| Some((pool.database?, pool.rule))).collect(),
+        own_channels: numbers(read_setting(connection, "own-channels-databases")?),
+        relaxed: numbers(read_setting(connection, "relaxed-databases")?),
+        event_letters: read_setting(connection, "notify-keyspace-events")?,
+        ..PlainSettings::default()
     })
 }
 
@@ -184,7 +200,7 @@ pub(crate) fn answer(client: &mut Client, args: &CacheArgs) -> Answer {
                 .call(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), |_| Some(()))?;
             report = read_report(&mut connection)?;
         }
-        Ok((lines(&report), read_relaxed(&mut connection)?))
+        Ok((lines(&report), read_setting(&mut connection, "relaxed-databases")?))
     });
     match shown {
         Ok((lines, relaxed)) if relaxed.is_empty() => Answer::table(lines, None),

@@ -7,13 +7,15 @@
 //!   backup --follow                  `record` keeps a history; `restore_history` and `verify_history` read it
 //!   backup --cluster FOLDER          `copy_cluster` has each server copy its data to its own disk (`copy_standalone`)
 //!   backup FOLDER                    `copy_server` has one server do so
-//!   restore --cluster                a backup ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go
+//!   restore --cluster                `restore_backup` ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go,
+//!                                    `restore_settings` sets plain settings, `restore_closing` keeps clients out
+//!   restore --cluster --rewind       `rewind`
 //!   compare, verify                  `compare`, `verify_cluster`, `verify_file`
 //! ```
 //!
 //! **Owns** the flags of these commands.
 //!
-//! **May call** the crates `transfer` and `history`, and `app/` to add the applications that a restore needs.
+//! **May call** the crates `transfer` and `history`, and `app/` to add, close and swap the applications of a restore.
 
 pub(crate) mod audit;
 pub(crate) mod compare;
@@ -29,9 +31,13 @@ pub(crate) mod import;
 pub(crate) mod pull;
 pub(crate) mod record;
 mod restore_applications;
+pub(crate) mod restore_backup;
+mod restore_closing;
 pub(crate) mod restore_cluster;
 pub(crate) mod restore_history;
 mod restore_plan;
+mod restore_settings;
+mod rewind;
 pub(crate) mod selection;
 pub(crate) mod verify_cluster;
 pub(crate) mod verify_file;

@@ -5,11 +5,10 @@
 
 use std::io::{self, Write as _};
 
-use applications::{Description, Options, Stage};
+use applications::{Description, Moment, Options, Restored, Stage};
 use client::Client;
 use terminal::exit_status::complain;
 use transfer::connections::redis_connection::RedisConnection;
-use transfer::connections::scope::Scope;
 
 use super::restore_plan::{Wanted, adopted};
 use crate::answer::Answer;
@@ -18,21 +17,41 @@ use crate::app::{Added, Passwords, add};
 /// A part of the servers' refusal of a digest that another application has.
 const TAKEN_PASSWORD: &str = "has this password already";
 
-/// Returns the scope of an application, after adding it if it is missing. `free` are the plain
-/// databases that it may adopt again.
+/// Returns an application, after adding it if it is missing. `free` are the plain databases that it
+/// may adopt again. With a `moment`, it is added closed.
 ///
 /// # Errors
 /// Why it is not ready at all servers. The same restore can be run again.
-pub(super) fn provide(client: &mut Client, wanted: &Wanted, free: &[u8]) -> Result<Scope, String> {
+pub(super) fn provide(
+    client: &mut Client,
+    wanted: &Wanted,
+    free: &[u8],
+    moment: Option<&Moment>,
+) -> Result<Description, String> {
     let Wanted { saved, name, present } = wanted;
     let adopted_before = adopted(&saved.databases);
     let adopted = match present {
-        Some(present) if present.stage == Stage::Ready => return Ok(present.clone().into()),
+        Some(present) if present.stage == Stage::Ready => return Ok(present.clone()),
         Some(half_added) => adopted(&half_added.databases),
         None if adopted_before.iter().all(|it| free.contains(it)) => adopted_before.clone(),
         None => Vec::new(),
     };
     let is_moved = adopted != adopted_before && *name == saved.name;
+    // Under another name it is a new application, with no password and no past of the old one.
+    let is_same = *name == saved.name;
+    let later = saved.later.clone();
+    if moment.is_none() && (later.is_closed || later.read_only_digest.is_some()) && is_same {
+        return Err(format!(
+            "cannot add the application {name}: {}",
+            applications::Error::LevelTooLow
+        ));
+    }
+    let restored = moment.map(|moment| Restored {
+        moment: moment.clone(),
+        stays_closed: later.is_closed && is_same,
+        sibling_of: later.sibling_of.filter(|_| is_same),
+        read_only_password: later.read_only_digest.filter(|_| is_same),
+    });
     let options = Options {
         kind: Some(saved.kind),
         database_count: saved.databases.len().try_into().ok(),
@@ -42,6 +61,9 @@ pub(super) fn provide(client: &mut Client, wanted: &Wanted, free: &[u8]) -> Resu
         durability: Some(saved.durability),
         has_cluster_clients: Some(saved.has_cluster_clients),
         event_letters: Some(saved.event_letters.clone()),
+        is_pinned: later.pinning,
+        denied: Some(later.denied).filter(|names| !names.is_empty()),
+        restored,
     };
     let failed =
         |answer: Answer| format!("cannot add the application {name}: {}", answer.lines.join(" "));
@@ -59,7 +81,7 @@ pub(super) fn provide(client: &mut Client, wanted: &Wanted, free: &[u8]) -> Resu
             numbers.join(", ")
         ));
     }
-    added.failure.map_or(Ok(added.description.into()), |answer| Err(failed(answer)))
+    added.failure.map_or(Ok(added.description), |answer| Err(failed(answer)))
 }
 
 /// Adds an application with those of its old passwords that no other one has now, or else with a
@@ -70,7 +92,7 @@ fn add_with_free_passwords(
     options: &Options,
 ) -> Result<(Added, Passwords), Answer> {
     let mut choices = Vec::new();
-    if *name == saved.name && !saved.digests.is_empty() {
+    if *name == saved.name && (saved.later.is_closed || !saved.digests.is_empty()) {
         choices.push(saved.digests.clone());
         choices.extend(saved.digests.iter().rev().map(|digest| vec![digest.clone()]));
         choices.dedup();

@@ -2,13 +2,15 @@
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};
-use std::path::Path;
+
 use std::time::Duration;
 
 use client::Interrupt;
+use eviction::Databases;
 use history::{Audit, Catalog, Fault, Plan, Search, Span};
 use indicatif::HumanDuration;
 use names::DATABASE_COUNT;
+use settings::Durability;
 
 use terminal::exit_status::complain;
 use terminal::{progress, show};
@@ -19,7 +21,7 @@ use transfer::histories::moment_store::Survey;
 use transfer::histories::times::Now;
 use transfer::sources::source::{Amount, Source};
 
-use super::restore_cluster::Backup;
+use super::restore_backup::{Backup, Request};
 
 /// The most spans of time in the message of a restore. `verify` lists all.
 const SHOWN_SPAN_COUNT_MAX: usize = 10;
@@ -43,20 +45,20 @@ pub(crate) fn join_time(words: &mut Vec<OsString>) {
     }
 }
 
-/// Checks the files of the last moment until `at`, and says which moment that is. A restore that
-/// goes on at `from_part` has the moment of that part.
+/// Checks the files of the last moment until `--at`, and says which moment that is. A restore that
+/// goes on at a part has the moment of that part, and a repeated one has `stored_time_ms`.
 pub(super) fn open(
-    path: &Path,
-    at: Option<&str>,
-    from_part: u64,
-    application: Option<&str>,
+    request: &Request<'_>,
+    stored_time_ms: Option<u64>,
     interrupt: Interrupt,
 ) -> Result<Backup, String> {
+    let Request { path, from_part, application, .. } = *request;
     let folder = DiskFolder::at(path);
     let now = Now::local();
     let sign = progress::bar(progress::WAIT, "checking the history", None);
     sign.enable_steady_tick(Duration::from_millis(100));
-    let found = find(&folder, &now, at, from_part).and_then(|(plan, notes)| {
+    let at = stored_time_ms.map(|it| now.show(it)).or(request.selection.at.clone());
+    let found = find(&folder, &now, at.as_deref(), from_part).and_then(|(plan, notes)| {
         let survey = Survey::of(&folder, &plan).map_err(|error| error.to_string())?;
         Ok((plan, survey, notes))
     });
@@ -71,13 +73,14 @@ pub(super) fn open(
         complain(&format!("note: {note}"));
     }
     let amount = Amount::Keys(survey.key_count_max);
+    let left_out = Databases(plan.left_out);
     let path = path.to_owned();
     let read = Box::new(move |_| -> io::Result<Box<dyn Source>> {
         let folder = DiskFolder::at(&path);
         let interrupt = interrupt.clone();
         Ok(Box::new(MomentSource::new(folder, plan.clone(), survey.clone(), from_part, interrupt)))
     });
-    Ok(Backup { read, amount, contents })
+    Ok(Backup { read, amount, contents, time_ms, left_out })
 }
 
 /// Returns the moment, and notes on the bad files that it does not need.
@@ -167,11 +170,12 @@ pub(super) fn left_out(contents: &Contents, mask: u64, only: Option<&str>) -> Ve
         contents.applications.iter().filter(|it| only.is_none_or(|name| name == it.name));
     let applications = applications.filter(|it| it.databases.iter().any(is_left_out)).map(|it| {
         let name = &it.name;
-        match it.kind {
-            applications::Kind::Cache => format!(
+        if it.durability == Durability::Relaxed && it.policy.evicts_any_key() {
+            format!(
                 "this moment has the settings of the cache {name}, but not its keys; a recorder with --with-caches keeps those"
-            ),
-            _ => format!("this moment lacks keys of the application {name}: {UNTIL_BASE}"),
+            )
+        } else {
+            format!("this moment lacks keys of the application {name}: {UNTIL_BASE}")
         }
     });
     let plain = (0..DATABASE_COUNT).filter(|it| only.is_none() && contents.plain.contains(it));

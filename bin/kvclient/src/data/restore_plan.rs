@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 
 use applications::{Description, Stage};
+use eviction::Rule;
 use names::DATABASE_COUNT;
 use transfer::connections::routes::{Route, Routes};
 use transfer::connections::scope::Scope;
@@ -27,6 +28,19 @@ pub(super) struct Wanted {
     pub(super) name: String,
     /// Its entry there, if it has one. That may be half added.
     pub(super) present: Option<Description>,
+}
+
+impl Wanted {
+    /// Returns whether an earlier try of the restore has begun to close or to fill it.
+    pub(super) fn is_begun(&self) -> bool {
+        self.present.as_ref().is_some_and(|present| present.work.is_some())
+    }
+
+    /// Returns whether the target's application has the limit and the policy of the backup's.
+    pub(super) fn has_saved_rule(&self) -> bool {
+        let saved = Rule { len_max: self.saved.len_max, policy: self.saved.policy };
+        self.present.as_ref().is_some_and(|present| present.rule == saved)
+    }
 }
 
 /// What a restore does.
@@ -158,10 +172,14 @@ impl Plan {
         Ok(())
     }
 
-    /// Gives their routes to the wanted applications that the target has already.
-    pub(super) fn route_present(&mut self, selection: &Selection) {
+    /// Gives their routes to the chosen ones of the wanted applications that the target has already.
+    pub(super) fn route_present(
+        &mut self,
+        selection: &Selection,
+        is_chosen: impl Fn(&Wanted) -> bool,
+    ) {
         let wanted = std::mem::take(&mut self.wanted);
-        for Wanted { saved, present, .. } in &wanted {
+        for Wanted { saved, present, .. } in wanted.iter().filter(|it| is_chosen(it)) {
             if let Some(present) = present.clone().filter(|it| it.stage == Stage::Ready) {
                 self.route(saved, &present.into(), selection);
             }

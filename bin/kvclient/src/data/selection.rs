@@ -6,6 +6,7 @@ use std::io;
 
 use super::restore_plan::Plan;
 use crate::keys::parse_database;
+use eviction::Databases;
 use names::DATABASE_COUNT;
 use terminal::show;
 use transfer::connections::redis_databases::DatabaseMap;
@@ -44,6 +45,16 @@ pub(crate) struct Selection {
     /// Only warn if the target's policies or limits would evict keys or refuse writes.
     #[arg(long)]
     pub(super) accept_risks: bool,
+    /// With --app: make the application exactly what it was, at its present address. What it has now stays beside it, so `app swap` takes that back. Asks before it acts.
+    #[arg(long, requires = "cluster")]
+    #[arg(conflicts_with_all = ["database", "map_db", "prefix", "keep_existing", "replace", "new_name", "from_part"])]
+    pub(super) rewind: bool,
+    /// Do not ask before a rewind.
+    #[arg(long, requires = "rewind")]
+    pub(super) yes: bool,
+    /// Write the result of a rewind as one line of JSON.
+    #[arg(long, requires = "rewind")]
+    pub(super) json: bool,
 }
 
 fn parse_name(name: &str) -> Result<String, applications::Error> {
@@ -89,7 +100,13 @@ impl Selection {
         if self.replace || self.needs_empty_cluster() { Existing::Replace } else { Existing::Keep }
     }
 
-    fn has(&self, key: &[u8]) -> bool {
+    /// Returns the selected ones of an application's stored databases.
+    pub(super) fn among(&self, stored: &[u8]) -> Databases {
+        let selected = (0..).zip(stored).filter(|(number, _)| self.target_of(*number).is_some());
+        selected.map(|(_, database)| *database).collect()
+    }
+
+    pub(super) fn has(&self, key: &[u8]) -> bool {
         self.prefix.as_ref().is_none_or(|prefix| key.starts_with(prefix.as_encoded_bytes()))
     }
 }

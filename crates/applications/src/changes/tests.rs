@@ -69,12 +69,12 @@ fn a_repeated_addition_keeps_its_databases_and_a_ready_entry_its_options() {
 }
 
 #[test]
-fn adopted_databases_keep_their_rule_and_their_events_until_one_is_set_r127() {
+fn adopted_databases_get_a_copy_of_their_rule_and_their_events_r156() {
     let mut site = Site::default();
-    site.settings.cluster = Rule { len_max: 9, policy: Policy::VolatileLru };
+    let rule = Rule { len_max: 9, policy: Policy::VolatileLru };
+    site.settings.cluster = rule;
     let entry = site.add("a", adopting(&[4, 3])).unwrap();
-    assert_eq!((entry.kind, entry.rule, &*entry.event_letters), (Kind::Cache, None, "xE"));
-    assert_eq!(site.settings.pool_of(3), site.settings.pool_of(0));
+    assert_eq!((entry.kind, entry.rule, &*entry.event_letters), (Kind::Cache, Some(rule), "xE"));
     site.change(set, "a", Options { len_max: Some(5), ..Options::default() }).unwrap();
     let pool = site.settings.pool_of(3);
     assert_eq!(pool.databases.iter().collect::<Vec<_>>(), [3, 4]);
@@ -86,6 +86,25 @@ fn adopted_databases_keep_their_rule_and_their_events_until_one_is_set_r127() {
     assert_eq!(site.add("c", adopting(&[16])), Err(Error::NotAdoptable(16)));
     assert_eq!(site.add("c", adopting(&[6, 6])), Err(Error::NotAdoptable(6)));
     assert_eq!(site.add("b", adopting(&[6])), Err(Error::OtherDatabases("b".into())));
+}
+
+#[test]
+fn only_an_operator_chooses_the_policy_of_databases_that_differ_r156() {
+    let mut site = Site { filled: vec![20], ..Site::default() };
+    site.settings.cluster = Rule { len_max: 9, policy: Policy::AllkeysLru };
+    site.settings.databases.insert(4, Rule { len_max: 1, policy: Policy::Noeviction });
+    let as_cache = Options { kind: Some(Kind::Cache), ..adopting(&[3, 4]) };
+    assert_eq!(site.add("a", as_cache.clone()), Err(Error::PoliciesDiffer));
+    let policy = Policy::VolatileTtl;
+    let entry = site.add("a", Options { policy: Some(policy), ..as_cache }).unwrap();
+    assert_eq!(entry.rule, Some(Rule { len_max: 10, policy }));
+    // A database without an owner has never had the cluster's rule.
+    assert_eq!(site.add("b", adopting(&[20])).unwrap().rule, Some(Rule::default()));
+
+    site.settings.applications.get_mut("a").unwrap().rule = None;
+    let refusal = Err(Error::NoCommonRule("a".into()));
+    assert_eq!(site.change(set, "a", Options { len_max: Some(5), ..Options::default() }), refusal);
+    assert_eq!(site.change(reserve, "a", with_count(3)), refusal);
 }
 
 #[test]

@@ -22,6 +22,9 @@ pub enum Feature {
     TwoCopies,
     /// The ECS lets a server leave at its own request only if enough others remain (R149).
     GuardedLeaves,
+    /// The settings have the pins and the events of plain databases, and applications can be closed
+    /// (R156, R157).
+    CompleteSettings,
 }
 
 impl Level {
@@ -42,7 +45,8 @@ impl Level {
             | Feature::CopyCounts
             | Feature::CopiesAtMoments
             | Feature::TwoCopies
-            | Feature::GuardedLeaves => Self::SAFE_DEFAULTS,
+            | Feature::GuardedLeaves
+            | Feature::CompleteSettings => Self::SAFE_DEFAULTS,
         }
     }
 }

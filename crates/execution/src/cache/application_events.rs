@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::feed::{Classes, Setting};
-use eviction::Settings;
 use node::Node;
+use settings::Settings;
 
 /// How long a class stays without an application that wants it. Other servers may have added it for
 /// entries that this one has not read yet.

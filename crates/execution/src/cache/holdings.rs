@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use cluster::{Map, ServerId, SlotId, SlotSet};
-use eviction::{Amounts, Holdings, Report, Settings, Space, digest_of};
-use node::Node;
+use eviction::{Amounts, Holdings, Report, Space, digest_of};
+use node::{Node, wall_clock};
+use settings::Settings;
 
 use crate::context::server_context::ServerContext;
 
@@ -54,7 +55,12 @@ pub(super) fn report(
     let holdings = Holdings { primary, held, disk, memory: Some(memory), evicted_count };
     let slots_digest = Some(digest_of(slots.iter().map(SlotId::index)));
     let overruns = context.redis.divide_space(settings, &holdings);
-    Report { slots_digest, coldest, overruns, ..Report::new(id.0, settings, &holdings) }
+    Report {
+        slots_digest,
+        coldest,
+        overruns,
+        ..Report::new(id.0, &settings.rules(wall_clock::now_ms()), &holdings)
+    }
 }
 
 /// Returns the data of the slots that this server leads, while it makes rounds.

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `rounds` | the thread `evict`: reads the settings, and applies the plan of each round |
 //! | `application_events` | has the keyspace events announced that applications want |
+//! | `completion` | notes the pins and the events of plain databases in the settings |
 //! | `holdings` | measures this server's data, disk and memory |
 //! | `sampling` | samples keys, and asks their other copies how they are used |
 //! | `questions` | what servers ask each other for all that |
@@ -15,6 +16,7 @@
 //! **May call** `request/` to read keys, and `context/`.
 
 mod application_events;
+mod completion;
 pub(crate) mod holdings;
 pub(crate) mod questions;
 pub(crate) mod rounds;

@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use applications::Needed;
 use cluster::ServerId;
 use eviction::{Databases, Report};
 use names::token_of;
@@ -120,9 +121,16 @@ pub(crate) fn unconfirmed(
     let primaries = node.live_primaries();
     let map = node.map();
     let behind = map.servers().filter(|(id, _)| confirmed.get(id).is_none_or(|it| *it < revision));
+    let has_slots = |id| map.slots().any(|(_, slot)| slot.is_member(id));
     let describe = behind.map(|(id, server)| Unconfirmed {
         address: server.address.to_string(),
-        is_serving: confirmed.contains_key(&id) || primaries.contains_key(&id),
+        needed_from: if confirmed.contains_key(&id) || primaries.contains_key(&id) {
+            Needed::Serving
+        } else if has_slots(id) {
+            Needed::Members
+        } else {
+            Needed::All
+        },
     });
     describe.collect()
 }

@@ -9,13 +9,14 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Sender, bounded};
-use eviction::{Admissions, Databases, LEASE, Plan, Planner, Settings, Tightness};
+use eviction::{Admissions, Databases, Plan, Planner, Tightness};
 use names::{Numbering, SYSTEM_DATABASE};
 use node::{Node, wall_clock};
 use redis::{EVICTION_KEY, OwnChannels};
+use settings::{LEASE, Settings};
 
 use super::application_events::ApplicationEvents;
-use super::{holdings, questions, sampling, tracking};
+use super::{completion, holdings, questions, sampling, tracking};
 use crate::context::server_context::ServerContext;
 use crate::request::level::can_serve_by;
 use crate::request::reads::peek;
@@ -27,6 +28,9 @@ const QUICK_SERVER_COUNT_MAX: usize = 6;
 
 /// The pause while the other servers are about to report, after a change of the settings.
 const STARTING_PAUSE: Duration = Duration::from_millis(10);
+
+/// The pause while connections are being ended, for which an application's clients may wait.
+const ENDING_PAUSE: Duration = Duration::from_millis(10);
 
 /// The pause without any limit or policy. A server that has missed a change learns of it so soon.
 const DORMANT_PAUSE: Duration = Duration::from_millis(500);
@@ -63,9 +67,15 @@ impl Evictor {
             tracking_checked_at: Instant::now(),
         };
         let woken = context.rounds.woken.clone();
+        // A backup that follows a change of form must have it.
+        let weak = Arc::downgrade(context);
+        node.on_form_change(move || weak.upgrade().iter().for_each(|it| it.rounds.wake()));
         let thread = thread::Builder::new().name("evict".into()).spawn(move || {
             while stopped.try_recv().is_err_and(|error| error.is_empty()) {
-                let pause = rounds.step();
+                let mut pause = rounds.step();
+                if rounds.context.redis.end_connections(Instant::now()) {
+                    pause = pause.min(ENDING_PAUSE);
+                }
                 woken.recv_timeout(pause).unwrap_or_default();
             }
         })?;
@@ -111,10 +121,13 @@ impl Rounds {
         let lease_ms = u64::try_from(LEASE.saturating_sub(LEASE_MARGIN).as_millis()).unwrap_or(0);
         let until_ms = wall_clock::now_ms() + lease_ms;
         let stored = peek(&self.context, &self.node, SYSTEM_DATABASE, EVICTION_KEY);
-        let settings = stored.ok().and_then(|value| Settings::from_stored(value.as_deref()).ok());
-        if let Some(settings) = &settings {
+        let settings =
+            stored.as_ref().ok().and_then(|it| Settings::from_stored(it.as_deref()).ok());
+        if let (Some(settings), Ok(stored)) = (&settings, &stored) {
             self.apply_applications(settings);
-            self.node.note_limit_of_data(settings.pools().any(|pool| pool.rule.len_max > 0));
+            let has_limit = settings.pools().iter().any(|pool| pool.rule.len_max > 0);
+            self.node.note_limit_of_data(has_limit);
+            completion::complete(&self.context, &self.node, settings, stored.as_deref());
         }
         match settings {
             Some(settings) if settings.is_active() => self.round(&settings, until_ms),
@@ -166,7 +179,8 @@ impl Rounds {
         let digests = holdings::digests(&map);
         let primaries: Vec<_> = digests.keys().copied().collect();
         self.planner.note_slots(digests);
-        let mut plan = self.planner.step(wall_clock::now_ms(), settings, own, others, &primaries);
+        let rules = settings.rules(now_ms);
+        let mut plan = self.planner.step(wall_clock::now_ms(), &rules, own, others, &primaries);
         let is_moving = self.moving != Databases::default();
         if (plan.needs_eviction() || is_moving) && self.finds_new_move(&plan, stored) {
             plan.pause();

@@ -79,8 +79,12 @@ impl RespSession {
         };
         replies.limit_stranger(login.is_pending());
         replies.mark_client();
-        let endpoints =
-            Endpoints { remote: peer.remote, local: peer.local, close: Arc::new(replies.closer()) };
+        let endpoints = Endpoints {
+            remote: peer.remote,
+            local: peer.local,
+            close: Arc::new(replies.closer()),
+            end: Arc::new(replies.ender()),
+        };
         let mut session =
             redis::Session::new(&context.redis, login, context.call_context, endpoints);
         session.is_sentinel = port != Port::Data;
@@ -262,7 +266,7 @@ impl net::Session for RespSession {
         } else {
             replies.limit_idle(connection.server.context.idle_timeouts.redis);
         }
-        replies.limit_stranger(session.login.is_pending());
+        replies.limit_stranger(session.needs_login());
         next
     }
 

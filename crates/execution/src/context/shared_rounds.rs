@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use bitcask::Store;
 use crossbeam_channel::{Receiver, Sender, bounded};
-use eviction::{ColdKeys, Databases, Settings};
+use eviction::{ColdKeys, Databases};
+use settings::Settings;
 
 /// How long the feed for clients' caches stays on without a client. Applications restart in less.
 const TRACKING_UNUSED_MAX: Duration = Duration::from_secs(300);

@@ -17,13 +17,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::{Record, SlotId};
 use cluster::memory_limit::headroom_len;
-use eviction::{Databases, Settings};
+use eviction::Databases;
 use node::{HeldCopy, Node, Pass, copies, engine_slot};
 use redis::copy_reads::{SlotRecords, encode_small_collection, execute};
 use redis::piece_body::{PieceBody, PieceHead};
 use redis::pieces::Part;
 use redis::{CallContext, EVICTION_KEY, FieldExpiry, LibraryKeys};
 use resp::{Protocol, Reply, Writer, read_reply};
+use settings::Settings;
 
 use crate::context::process_usage::resident_len;
 use crate::context::server_context::ServerContext;

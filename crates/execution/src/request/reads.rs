@@ -48,7 +48,7 @@ pub(crate) fn peek(
     redis::peeked_value(&read_apart(node, connection_number, reads).pop().ok_or(CHANGING)??)
 }
 
-/// Executes reads whose short replies no client gets, and returns these in their order.
+/// Executes requests whose short replies no client gets, and returns these in their order.
 pub(crate) fn read_apart(
     node: &Arc<Node>,
     connection_number: u64,

@@ -210,6 +210,8 @@ impl Caches for ServerHandle {
 
     fn set_event_letters(&self, letters: &[u8]) -> redis::Outcome<()> {
         let changed = self.node.change_notifications(Classes::of(letters.iter().copied()));
+        // The primary of the settings notes the letters there.
+        self.wake_evictors();
         changed.map_err(|error| format!("ERR {error}").into())
     }
 }

@@ -22,6 +22,7 @@
 
 mod accept_watch;
 mod effects;
+mod form_watch;
 mod inbox;
 pub(crate) mod lifecycle;
 mod lock;
@@ -41,6 +42,7 @@ use arc_swap::ArcSwap;
 use cluster::{Map, PageTicket};
 use crossbeam_channel::Sender;
 
+use crate::host::form_watch::FormWatch;
 use crate::host::inbox::Inbox;
 use crate::host::lifecycle::End;
 use crate::host::machine::Core;
@@ -61,6 +63,8 @@ pub(crate) struct Host {
     map: Arc<ArcSwap<Map>>,
     /// Whether no other server holds copies of this server's slots.
     has_sole_copies: AtomicBool,
+    /// Hears of the changes of forms.
+    form_watch: Mutex<Option<FormWatch>>,
     /// Whether writes waited for flow-control credit at the last tick.
     is_throttled: AtomicBool,
     /// Whether a peer's disk was full at the last tick.
@@ -83,6 +87,7 @@ impl Host {
             core: Mutex::new(core),
             inbox,
             has_sole_copies: AtomicBool::new(false),
+            form_watch: Mutex::default(),
             is_throttled: AtomicBool::new(false),
             has_full_peer: AtomicBool::new(false),
             well_at: AtomicU64::new(0),

@@ -9,9 +9,10 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use applications::{ConnectionId, Grant, Logins};
-use eviction::Settings;
 use resp::Arg;
+use settings::{Application, Settings};
 
+use super::endings::Endings;
 use super::local::LocalApplication;
 use crate::call::CallContext;
 use crate::pubsub::space::OwnChannels;
@@ -24,8 +25,9 @@ const FIRST_READ_WAIT_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub struct Directory {
     state: Mutex<State>,
-    /// Rings after the first read.
-    first_read: Condvar,
+    /// Rings after each read.
+    read: Condvar,
+    pub(super) endings: Endings,
     /// Rises whenever `known` changes, so that connections notice that without a lock.
     version: AtomicU64,
     /// When the first client has asked for the settings.
@@ -38,7 +40,24 @@ struct State {
     known: Arc<Known>,
 }
 
+/// An application as it was in one revision of the settings.
+#[derive(Debug)]
+pub(super) struct Admitted {
+    pub(super) application: Arc<LocalApplication>,
+    pub(super) entry: Arc<Application>,
+    pub(super) revision: u64,
+}
+
 impl State {
+    fn find(&self, name: &str) -> Option<Admitted> {
+        let application = Arc::clone(self.known.by_name.get(name)?);
+        Some(Admitted {
+            entry: application.entry(),
+            revision: self.logins.revision()?,
+            application,
+        })
+    }
+
     fn was_read(&self) -> bool {
         self.logins.confirmed_revision().is_some()
     }
@@ -85,7 +104,11 @@ impl Known {
     fn renewed(&self, settings: &Settings, own_channels: OwnChannels, shared: &Shared) -> Self {
         let mut new = Self { own_channels, ..Self::default() };
         for (name, entry) in &settings.applications {
-            let local = match self.by_name.get(name).filter(|old| old.entry().id == entry.id) {
+            let local = match self
+                .by_name
+                .get(name)
+                .filter(|old| old.entry().identity() == entry.identity())
+            {
                 Some(old) => {
                     old.set_entry(entry);
                     Arc::clone(old)
@@ -146,11 +169,6 @@ impl Directory {
         self.lock().logins.confirmed_revision()
     }
 
-    /// Returns the revision of the settings that the server has read last.
-    pub(super) fn revision(&self) -> u64 {
-        self.lock().logins.revision().unwrap_or_default()
-    }
-
     /// Returns whether the application of a forwarded request has lost one of its databases (R126).
     #[inline]
     pub(crate) fn is_outdated(&self, cx: &CallContext) -> bool {
@@ -166,8 +184,18 @@ impl Directory {
 
     /// Waits at most for `limit` until the server has read the settings. Returns whether it has.
     pub(super) fn is_read_within(&self, limit: Duration) -> bool {
-        let waited = self.first_read.wait_timeout_while(self.lock(), limit, |it| !it.was_read());
+        let waited = self.read.wait_timeout_while(self.lock(), limit, |it| !it.was_read());
         waited.unwrap_or_else(PoisonError::into_inner).0.was_read()
+    }
+
+    /// Waits at most for `limit` while a password is that of a closed application.
+    pub(super) fn await_opening(&self, digest: &str, limit: Duration) {
+        let is_closed = |state: &mut State| {
+            let grant = state.logins.grant_for(digest);
+            let application = grant.and_then(|grant| state.known.by_name.get(&grant.name));
+            application.is_some_and(|application| application.entry().is_closed)
+        };
+        drop(self.read.wait_timeout_while(self.lock(), limit, is_closed));
     }
 
     /// Returns the grant that a password gives, by its digest.
@@ -175,11 +203,17 @@ impl Directory {
         self.lock().logins.grant_for(digest)
     }
 
-    /// Lets a connection use an application, and returns that, unless the grant no longer holds.
-    pub(super) fn open(&self, id: ConnectionId, grant: Grant) -> Option<Arc<LocalApplication>> {
+    /// Lets a connection use an application, unless the grant no longer holds. Returns the
+    /// application, with its entry at that time.
+    pub(super) fn open(&self, id: ConnectionId, grant: Grant) -> Option<Admitted> {
         let mut state = self.lock();
-        let application = state.known.by_name.get(&grant.name).cloned()?;
-        state.logins.open(id, grant).then_some(application)
+        let admitted = state.find(&grant.name)?;
+        state.logins.open(id, grant).then_some(admitted)
+    }
+
+    /// Returns an application with its present entry.
+    pub(super) fn find(&self, name: &str) -> Option<Admitted> {
+        self.lock().find(name)
     }
 
     /// Notes that a connection has left its application.
@@ -195,8 +229,8 @@ impl Directory {
 }
 
 impl Shared {
-    /// Goes by the settings that the server has just read, and closes the connections whose password
-    /// or database is gone.
+    /// Goes by the settings that the server has just read, and begins to end the connections whose
+    /// password or database is gone, or whose application is closed.
     pub fn apply_settings(&self, settings: &Settings, own_channels: OwnChannels) {
         let directory = &self.applications;
         let mut state = directory.lock();
@@ -208,9 +242,7 @@ impl Shared {
             directory.version.fetch_add(1, Ordering::Release);
         }
         drop(state);
-        directory.first_read.notify_all();
-        for ConnectionId(id) in outdated {
-            self.disconnect(id);
-        }
+        directory.read.notify_all();
+        self.begin_to_end(outdated.into_iter().map(|ConnectionId(id)| id).collect());
     }
 }

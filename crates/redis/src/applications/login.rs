@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use access::{DEFAULT_USER, application_password};
+use access::{ApplicationRights, DEFAULT_USER, application_password};
 use applications::{ConnectionId, Grant};
 use names::Numbering;
 use protocol::Credentials;
 
+use super::directory::Admitted;
 use super::local::LocalApplication;
 use super::selection::Selection;
 use super::shares::Place;
@@ -31,7 +32,10 @@ const LOGIN_WAIT_MAX: Duration = Duration::from_secs(4);
 pub(crate) struct Membership {
     shared: Arc<Shared>,
     connection: ConnectionId,
-    application: Arc<LocalApplication>,
+    /// The application, with the entry by which the connection goes.
+    admitted: Admitted,
+    /// The digest of the password that the client has shown; `None` for an administrator.
+    digest: Option<String>,
     /// `None` for an administrator, and at the port that is only a Sentinel.
     place: Option<Place>,
 }
@@ -43,15 +47,34 @@ impl Membership {
         connection: ConnectionId,
         grant: Grant,
     ) -> Option<Self> {
-        let application = shared.applications.open(connection, grant)?;
-        application.connection_count.fetch_add(1, Relaxed);
-        Some(Self { shared: Arc::clone(shared), connection, application, place: None })
+        let digest = grant.digest.clone();
+        let admitted = shared.applications.open(connection, grant)?;
+        admitted.application.connection_count.fetch_add(1, Relaxed);
+        Some(Self { shared: Arc::clone(shared), connection, admitted, digest, place: None })
+    }
+
+    /// Replaces the grant by another one for the same application, unless that no longer holds.
+    fn renew(&mut self, grant: Grant) -> bool {
+        self.digest.clone_from(&grant.digest);
+        let admitted = self.shared.applications.open(self.connection, grant);
+        admitted.map(|admitted| self.admitted = admitted).is_some()
+    }
+
+    /// Returns what the connection may do; `None` if the entry is damaged. An administrator is
+    /// denied no command, or nobody could flush or restore the application (R161).
+    fn rights(&self) -> Option<ApplicationRights<'_>> {
+        let entry = &self.admitted.entry;
+        Some(ApplicationRights {
+            numbering: entry.numbering()?,
+            is_read_only: self.digest.as_ref().is_some_and(|it| !entry.passwords.contains(it)),
+            denied: if self.digest.is_some() { &entry.denied } else { &[] },
+        })
     }
 }
 
 impl Drop for Membership {
     fn drop(&mut self) {
-        self.application.connection_count.fetch_sub(1, Relaxed);
+        self.admitted.application.connection_count.fetch_sub(1, Relaxed);
         self.shared.applications.close(self.connection);
     }
 }
@@ -60,7 +83,13 @@ impl Session {
     /// Returns its application; `None` for a plain connection.
     #[inline]
     pub(crate) fn application(&self) -> Option<&Arc<LocalApplication>> {
-        self.membership.as_ref().map(|membership| &membership.application)
+        self.membership.as_ref().map(|membership| &membership.admitted.application)
+    }
+
+    /// Returns the name under which its application's libraries are stored.
+    pub(crate) fn libraries_name(&self) -> Option<&str> {
+        let Admitted { application, entry, .. } = &self.membership.as_ref()?.admitted;
+        Some(entry.libraries_name(&application.name))
     }
 
     /// Returns the scripts that its client can name.
@@ -92,7 +121,7 @@ impl Session {
             let grant = directory.grant_for(&application_password::digest(&credentials.password));
             match grant {
                 Some(grant) if [DEFAULT_USER, &grant.name].contains(&&*credentials.user) => {
-                    self.enter_application(grant)
+                    self.enter_or_wait(grant)
                 }
                 Some(grant) => self.refuse_login(&format!("the user's name is not {}", grant.name)),
                 None => self.refuse_login("no application has it"),
@@ -102,6 +131,22 @@ impl Session {
             self.lock_out();
         }
         outcome
+    }
+
+    /// Enters the application of a right password, or else waits for its opening.
+    fn enter_or_wait(&mut self, grant: Grant) -> Outcome<()> {
+        let selection = self.selection;
+        let Err(failure) = self.enter_application(grant.clone()) else { return Ok(()) };
+        // It may have been opened again meanwhile. The first command finds that out.
+        let directory = &self.shared.applications;
+        let digest = grant.digest.filter(|digest| directory.grant_for(digest).is_some());
+        match directory.by_name(&grant.name).zip(digest) {
+            Some((application, digest)) if !self.is_closing => {
+                self.selection = selection;
+                self.log_in_to_closed(application, digest)
+            }
+            _ => Err(failure),
+        }
     }
 
     /// Notes the words of a login that has failed or could not be read. If they were meant for an
@@ -116,7 +161,7 @@ impl Session {
     }
 
     /// Takes away all permissions until the next login, which repeats the last `SELECT`.
-    fn lock_out(&mut self) {
+    pub(super) fn lock_out(&mut self) {
         let selection = self.selection;
         self.login.lock_out();
         self.leave_application();
@@ -136,41 +181,49 @@ impl Session {
         let is_inside = self.application().is_some_and(|own| own.name == grant.name);
 
         // A second login to the same application changes only the password that it depends on.
-        let application = if is_inside {
-            self.shared.applications.open(connection, grant)
+        let is_admitted = if is_inside {
+            self.membership.as_mut().is_some_and(|membership| membership.renew(grant))
         } else {
             self.leave_application();
             self.membership = Membership::open(&self.shared, connection, grant);
-            self.application().cloned()
+            true
         };
-        let numbering = application.as_ref().and_then(|it| it.entry().numbering());
+        let numbering = self.membership.as_ref().and_then(|it| it.admitted.entry.numbering());
+        let application = self.application().filter(|_| is_admitted).cloned();
         let (Some(application), Some(numbering)) = (application, numbering) else {
             self.membership = None;
             self.login.lock_out();
             self.begin_anew(Numbering::PLAIN);
             return Err(WRONG_PASSWORD.into());
         };
-
         if has_password && !self.is_sentinel {
             self.count_for_share(&application)?;
         }
-        if has_password {
-            self.login.enter_application(&application.name, numbering);
-        } else {
-            self.login.use_application(&application.name, numbering);
-        }
         self.registration.change(|info| info.user.clone_from(&application.name));
-        if is_inside {
-            self.set_numbering(numbering);
-            return Ok(());
+        if !is_inside {
+            self.begin_anew(numbering);
         }
-        self.begin_anew(numbering);
-        if has_password {
-            self.select_again();
-        } else {
-            self.selection = Selection::FIRST;
+        self.follow_membership();
+        match (is_inside, has_password) {
+            (true, _) => {}
+            (false, true) => self.select_again(),
+            (false, false) => self.selection = Selection::FIRST,
         }
         Ok(())
+    }
+
+    /// Gives the connection the databases and the permissions of its membership.
+    fn follow_membership(&mut self) {
+        let Some(membership) = &self.membership else { return };
+        let Some(rights) = membership.rights() else { return };
+        let name = &membership.admitted.application.name;
+        if membership.digest.is_some() {
+            self.login.enter_application(name, rights);
+        } else {
+            self.login.use_application(name, rights);
+        }
+        self.cx.settings_revision = membership.admitted.revision;
+        self.set_numbering(rights.numbering);
     }
 
     /// Turns the connection away if the application has its share of connections (R123).
@@ -187,6 +240,7 @@ impl Session {
 
     /// Makes it a plain connection again, if it is an application's. The caller changes its login.
     pub(crate) fn leave_application(&mut self) {
+        self.awaited_opening = None;
         if self.membership.is_some() {
             self.begin_anew(Numbering::PLAIN);
             self.registration.change(|info| DEFAULT_USER.clone_into(&mut info.user));
@@ -206,8 +260,7 @@ impl Session {
 
     fn set_numbering(&mut self, numbering: Numbering) {
         self.cx.numbering = numbering;
-        // This is read after the numbering, so it is not older.
-        self.cx.settings_revision = self.shared.applications.revision();
+
         self.registration.change(|info| info.numbering = numbering);
         self.follow_login();
     }
@@ -225,13 +278,16 @@ impl Session {
     #[cold]
     fn follow_changed_directory(&mut self) {
         self.cx.own_channels = self.shared.applications.own_channels();
-        let Some(application) = self.application().cloned() else { return };
-        // An application that has lost a database has its connections closed.
-        if let Some(numbering) = application.entry().numbering()
-            && numbering.count() > self.cx.numbering.count()
-        {
-            self.login.use_application(&application.name, numbering);
-            self.set_numbering(numbering);
+        let Some(Membership { admitted, digest, .. }) = &mut self.membership else { return };
+        let Some(newer) = self.shared.applications.find(&admitted.application.name) else { return };
+        // A connection that has lost its entry's id, a database or its password is being ended. It
+        // keeps its permissions, and the old revision by which primaries refuse its requests.
+        let is_kept = newer.entry.id == admitted.entry.id
+            && newer.entry.databases.starts_with(&admitted.entry.databases)
+            && digest.iter().all(|own| newer.entry.digests().any(|it| it == own));
+        if is_kept && newer.entry != admitted.entry {
+            *admitted = newer;
+            self.follow_membership();
         }
     }
 }

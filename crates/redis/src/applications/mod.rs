@@ -9,6 +9,8 @@
 //! | `directory` | the applications as this server has last read them, and their connections |
 //! | `local` | what this server keeps for one application |
 //! | `login` | lets a connection enter and leave an application |
+//! | `waiting` | lets a connection wait for the opening of a closed application |
+//! | `endings` | ends the connections that have lost their application |
 //! | `selection` | keeps a connection out of the databases that it has not asked for |
 //! | `shares` | holds an application to its shares of connections, disk and memory |
 //!
@@ -18,13 +20,16 @@
 //! application has of its own, and `base/`.
 
 mod directory;
+mod endings;
 mod local;
 mod login;
 mod selection;
 mod shares;
+mod waiting;
 
 pub use directory::Directory;
 pub(crate) use directory::Known;
 pub use local::LocalApplication;
 pub(crate) use login::Membership;
 pub(crate) use selection::Selection;
+pub(crate) use waiting::AwaitedOpening;

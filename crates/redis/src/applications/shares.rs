@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use applications::{KeyShares, KeySpaces, Share, Shares};
-use eviction::{Holdings, Overrun, Settings};
+use eviction::{Holdings, Overrun};
+use settings::Settings;
 
 use super::local::LocalApplication;
 use crate::base::memory_limits::ClientBudget;
@@ -89,8 +90,9 @@ impl LocalApplication {
         Share::of_connections(self.usage.place_count.load(Relaxed), free_count as u64)
     }
 
-    fn note_key_shares(&self, shares: KeyShares) {
-        *lock(&self.usage.keys) = Some(shares);
+    fn note_key_shares(&self, shares: Option<KeyShares>) {
+        *lock(&self.usage.keys) = shares;
+        let Some(shares) = shares else { return };
         for (what, space) in [("the disk", shares.disk), ("the memory", shares.memory)] {
             if let Some(Share { held, limit }) = space.map(|space| space.kept)
                 && held > limit
@@ -125,16 +127,14 @@ impl Shared {
     /// Divides the disk and the memory that this server has measured. Returns the applications that
     /// have more than their shares.
     pub fn divide_space(&self, settings: &Settings, holdings: &Holdings) -> Vec<Overrun> {
-        if !settings.has_shares() {
-            return Vec::new();
-        }
         let spaces = KeySpaces::new(settings, holdings);
         let mut overruns = Vec::new();
         for (name, entry) in &settings.applications {
-            let shares = spaces.shares_of(entry.mask());
+            let shares = spaces.shares_of(settings, name);
             if let Some(application) = self.applications.by_name(name) {
                 application.note_key_shares(shares);
             }
+            let Some(shares) = shares else { continue };
             let is_refused = shares.is_over();
             let surplus_ppm = shares.surplus_ppm();
             if is_refused || surplus_ppm > 0 {

@@ -95,6 +95,9 @@ pub(crate) enum Flag {
     /// An application may give it, although it needs an administrator or all databases. It then
     /// sees and changes only what is its own (R122).
     Confined,
+    /// It is confined, and changes nothing that another connection could notice. So an application's
+    /// password that only reads may give it (R161).
+    Inspects,
     /// It is `APP`: it needs a user whom no `db=` limits.
     ManagesApplications,
     /// Its arguments may have the digest of a password, so the slow log leaves it out.

@@ -106,7 +106,7 @@ impl<'b> QueuePlace<'b> {
     fn step(&self, now: Instant) -> WaitStep {
         let mut state = self.blocked.lock();
         *self.alarm.has_rung() = false;
-        match state.is_stopping {
+        match state.must_end(self.client) {
             true => WaitStep::End(End::Closed),
             false => state.waiters.step(now, self.client),
         }
@@ -132,7 +132,7 @@ impl Session {
     ) -> Outcome<()> {
         connection.settle();
         self.registration.info.last_pop.note_next_wait();
-        if self.shared.blocked.lock().is_stopping {
+        if self.shared.blocked.lock().must_end(self.registration.info.id) {
             return self.end_wait(End::Closed, out);
         }
         // A client may wait for ever, so nothing must wait for this memory.

@@ -2,14 +2,14 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `settings` | reads and changes the cluster's settings |
+//! | `stored` | reads and changes the cluster's settings |
 //! | `stats` | what the last round has found, for `INFO` |
 //!
 //! **Owns** the statistics of eviction.
 //!
 //! **May call** `base/`, and `connection/` for the session. It reaches the server through `host/`.
 
-pub(crate) mod settings;
 mod stats;
+pub(crate) mod stored;
 
 pub use stats::{EvictionStats, HotKey};

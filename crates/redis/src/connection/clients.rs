@@ -24,6 +24,8 @@ pub struct Endpoints {
     pub local: SocketAddr,
     /// Closes the connection, from any thread.
     pub close: Arc<dyn Fn() + Send + Sync>,
+    /// Has the connection answer what has arrived, and close. An idle one needs a second call.
+    pub end: Arc<dyn Fn() + Send + Sync>,
 }
 
 impl fmt::Debug for Endpoints {

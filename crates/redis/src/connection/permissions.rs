@@ -27,7 +27,13 @@ pub(crate) fn check(login: &Login, call: &Call<'_>) -> Outcome<()> {
     let need = match () {
         () if !login.has_users() || command.is(Flag::NoAuth) => return Ok(()),
         () if command.is_any(PRIVILEGED) && call.cx.numbering.home().is_some() => {
-            if command.is(Flag::Confined) { Need::Login } else { Need::Admin }
+            if command.is(Flag::Inspects) {
+                Need::Login
+            } else if command.is(Flag::Confined) {
+                Need::Write(b"")
+            } else {
+                Need::Admin
+            }
         }
         () if command.is_any(&[Flag::Admin, Flag::NeedsAdmin]) => Need::Admin,
         // A script holds up all writes, so it is not for users without any key.

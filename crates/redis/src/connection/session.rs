@@ -5,7 +5,7 @@ use std::sync::Arc;
 use access::Login;
 use resp::{Protocol, Writer};
 
-use crate::applications::{Membership, Selection};
+use crate::applications::{AwaitedOpening, Membership, Selection};
 use crate::base::failure::{Failure, TOO_MANY_CLIENTS};
 use crate::base::flag::Flag;
 use crate::base::memory_limits::Claim;
@@ -44,6 +44,8 @@ pub struct Session {
     pub(crate) registration: Registration,
     /// `None` for a plain connection.
     pub(crate) membership: Option<Membership>,
+    /// Set from a login to a closed application until the first command.
+    pub(crate) awaited_opening: Option<AwaitedOpening>,
     pub(crate) selection: Selection,
     /// The version of the server's applications and channels that `cx` goes by.
     pub(crate) directory_version: u64,
@@ -113,6 +115,7 @@ impl Session {
             shared: Arc::clone(shared),
             registration,
             membership: None,
+            awaited_opening: None,
             selection: Selection::FIRST,
             directory_version: 0,
             reply_mode: ReplyMode::On,

@@ -67,6 +67,12 @@ impl Session {
             mode => mode,
         };
 
+        if self.awaited_opening.is_some()
+            && let Err(Failure(text)) = self.await_opening(&args, connection)
+        {
+            return self.reject(None, text.as_bytes().to_vec(), out);
+        }
+
         // Find the command, and check that this client may run it now.
         let call = match self.parse(args) {
             Ok(call) => call,

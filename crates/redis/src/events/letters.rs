@@ -27,7 +27,7 @@ pub(super) fn class_of(group: Group) -> u8 {
 }
 
 /// Returns every letter that a setting can have.
-pub(crate) fn all() -> impl Iterator<Item = u8> + Clone {
+pub fn all() -> impl Iterator<Item = u8> + Clone {
     ALL.iter().chain(OTHERS).copied()
 }
 

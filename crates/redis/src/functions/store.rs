@@ -82,7 +82,7 @@ impl Session {
     }
 
     fn library_keys(&self) -> LibraryKeys {
-        LibraryKeys::of(self.application().map(|application| application.name.as_str()))
+        LibraryKeys::of(self.libraries_name())
     }
 
     /// Returns the cluster's present catalog.
@@ -171,7 +171,7 @@ pub(crate) fn change(
     })
 }
 
-/// Gives an application a copy of the plain clients' libraries, unless it has had any.
+/// Stores a copy of the plain clients' libraries under an application's name, unless it has had any.
 pub(crate) fn copy_shared(application: &str, cx: &mut Context<'_>) -> Outcome<()> {
     let call_cx = cx.session.cx;
     let shared = system_keys::read(cx.connection, call_cx, &LibraryKeys::of(None).libraries)?;
@@ -183,7 +183,7 @@ pub(crate) fn copy_shared(application: &str, cx: &mut Context<'_>) -> Outcome<()
     system_keys::write_if(cx.connection, call_cx, None, &pairs).map(drop)
 }
 
-/// Deletes the libraries of an application.
+/// Deletes the libraries that are stored under an application's name.
 pub(crate) fn delete(application: &str, cx: &mut Context<'_>) -> Outcome<()> {
     let call_cx = cx.session.cx;
     let keys = LibraryKeys::of(Some(application));

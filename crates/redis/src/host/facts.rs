@@ -103,9 +103,8 @@ pub struct MemoryUsage {
 pub struct Unconfirmed {
     /// Its address.
     pub address: String,
-    /// Whether it has answered, or is the primary of a slot. Any other is down as far as clients can
-    /// tell.
-    pub is_serving: bool,
+    /// The narrowest choice of servers that includes it.
+    pub needed_from: applications::Needed,
 }
 
 /// What an operator asks all servers about applications (R124).

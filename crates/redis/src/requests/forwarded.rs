@@ -52,8 +52,8 @@ const UNKNOWN: &str = "ERR the key's server has another version and does not kno
 /// The error for a request whose source must come with its next try. No client gets it.
 pub const UNKNOWN_SOURCE: &str = "ERR the key's server does not know the script's hash";
 
-/// The error for a request whose application was removed, or has lost a database, on its way.
-const OUTDATED: &str = "ERR the application has been removed, or has lost a database";
+/// The error for a request whose application was closed or removed, or has lost a database, on its way.
+const OUTDATED: &str = "ERR the application has been closed or removed, or has lost a database";
 
 /// The last mark of a call that has a hash in the place of its source.
 const HASH_MARK: &[u8] = b",h";

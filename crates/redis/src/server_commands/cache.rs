@@ -2,14 +2,15 @@
 //! hot keys.
 
 use access::Need;
-use eviction::{Databases, Durability, Policy, Pool, Rule, Settings, parse_len};
+use eviction::{Databases, Policy, Pool, Rule, parse_len};
 use resp::Writer;
+use settings::{Durability, Settings};
 
 use super::durability;
 use crate::base::failure::Outcome;
 use crate::base::flag::Flag::{Admin, NoScript, Write};
 use crate::base::flag::{Flag, Group, Origin};
-use crate::cache::settings;
+use crate::cache::stored;
 use crate::call::Call;
 use crate::command::Run::Session;
 use crate::command::{Command, command};
@@ -25,7 +26,7 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("cache|pause", -3, &[Write, NoScript], (0, 0, 0), Session(pause), ORIGIN, "Evicts nothing for some milliseconds").with(Flag::NeedsFullWrite),
     command("cache|reset", 3, &[Admin, NoScript], (0, 0, 0), Session(reset), ORIGIN, "Lets a database have the cluster's limit and policy, and be synced").names_database(|_, index| index == 1),
     command("cache|set", 5, &[Admin, NoScript], (0, 0, 0), Session(set), ORIGIN, "Gives a database its own limit and policy").names_database(|_, index| index == 1),
-    command("cache|status", 2, &[Admin, NoScript], (0, 0, 0), Session(status), ORIGIN, "Returns all limits and policies, with the bytes that count for each").with(Flag::Confined),
+    command("cache|status", 2, &[Admin, NoScript], (0, 0, 0), Session(status), ORIGIN, "Returns all limits and policies, with the bytes that count for each").with_all(&[Flag::Confined, Flag::Inspects]),
 ];
 
 /// The longest pause. A program that needs more repeats the command, so its death ends the pause.
@@ -43,12 +44,10 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     Ok(())
 }
 
-/// Gives a database its own rule or the cluster's, unless its application has a rule for it.
+/// Gives a database its own rule or the cluster's, unless an application has adopted it.
 fn change_rule(database: u8, rule: Option<Rule>, cx: &mut Context<'_>) -> Outcome<()> {
     let change = |settings: &mut Settings, _: &dyn Servers| {
-        if let Some((name, entry)) = settings.application_of(database)
-            && entry.rule.is_some()
-        {
+        if let Some((name, _)) = settings.application_of(database) {
             let advice = format!("use `kvclient app set {name}`");
             return Err(format!("ERR database {database} has the rule of {name}; {advice}").into());
         }
@@ -58,14 +57,14 @@ fn change_rule(database: u8, rule: Option<Rule>, cx: &mut Context<'_>) -> Outcom
         };
         Ok(())
     };
-    settings::try_change(cx, change).map(drop)
+    stored::try_change(cx, change).map(drop)
 }
 
 /// `CACHE RESET database`.
 fn reset(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let database = call.database(1)?;
     change_rule(database, None, cx)?;
-    if settings::read(cx.connection, call.cx)?.relaxed.contains(&database) {
+    if stored::read(cx.connection, call.cx)?.relaxed.contains(&database) {
         durability::change(cx, |relaxed| _ = relaxed.remove(&database))?;
     }
     let user = &cx.session.registration.info.user;
@@ -78,7 +77,7 @@ fn reset(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
 fn set_durability(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let database = call.database(1)?;
     let wanted = Durability::parse(call.arg(2)).map_err(|why| format!("ERR {why}"))?;
-    durability::check_plain(database, &settings::read(cx.connection, call.cx)?)?;
+    durability::check_plain(database, &stored::read(cx.connection, call.cx)?)?;
     durability::change(cx, |relaxed| match wanted {
         Durability::Relaxed => _ = relaxed.insert(database),
         Durability::Synced => _ = relaxed.remove(&database),
@@ -94,7 +93,7 @@ fn pause(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     let time_ms = time_ms.ok_or_else(|| format!("ERR a pause has 0 to {PAUSE_MAX_MS} ms"))?;
     let until_ms = call.cx.now_ms + time_ms;
     let databases = databases_to_pause(call, cx)?;
-    settings::change(cx, |settings| {
+    stored::change(cx, |settings| {
         if databases.iter().any(|database| settings.rule_of(database).policy.evicts()) {
             settings.pause(databases, call.cx.now_ms, until_ms);
         }
@@ -130,7 +129,7 @@ fn write_number(number: Option<u64>, out: &mut Writer<'_>) {
 /// `CACHE STATUS`: whether eviction is paused, the count of evicted keys, and a row for each pool.
 /// A row has the database or -1 for the cluster, the limit, the policy, the bytes and the keys.
 fn status(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let settings = settings::read(cx.connection, call.cx)?;
+    let settings = stored::read(cx.connection, call.cx)?;
     let status = cx.session.shared.cache.status();
     out.array(3);
     let paused = status.paused.0 | settings.paused_databases(call.cx.now_ms).0;

@@ -103,8 +103,11 @@ fn hello(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     take_hello_options(call, cx)?;
     let (number, mut out) = (set_protocol(cx, protocol), Writer::new(out.buffer(), protocol));
     let session = &*cx.session;
-    let mode =
-        if session.is_sentinel { "sentinel" } else { session.shared.mode(session.cx.numbering) };
+    let mode = if session.is_sentinel {
+        "sentinel"
+    } else {
+        session.shared.mode(session.promised_numbering())
+    };
     out.map(7);
     let version = REDIS_VERSION;
     ["server", "redis", "version", version, "proto"].iter().for_each(|text| out.bulk(text));
@@ -121,7 +124,7 @@ fn take_hello_options(call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
     let mut options = call.args_from(2);
     loop {
         options = match options {
-            [] if cx.session.login.is_pending() => return Err(HELLO_NEEDS_LOGIN.into()),
+            [] if cx.session.needs_login() => return Err(HELLO_NEEDS_LOGIN.into()),
             [] => return Ok(()),
             [option, user, password, rest @ ..] if option.eq_ignore_ascii_case(b"auth") => {
                 log_in(cx, user, password).map(|()| rest)?

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use eviction::Settings;
+use applications::Needed;
+use settings::Settings;
 
-use super::app::confirmation::{Needed, await_servers};
+use super::app::confirmation::await_servers;
 use crate::base::failure::Outcome;
-use crate::cache::settings;
+use crate::cache::stored;
 use crate::connection::session::Context;
 use crate::host::Servers;
 
@@ -26,7 +27,7 @@ pub(super) fn change(cx: &mut Context<'_>, change: impl Fn(&mut BTreeSet<u8>)) -
         needed = if is_only_relaxing { Needed::Serving } else { Needed::All };
         Ok(())
     };
-    let new = settings::try_change(cx, change_settings)?;
+    let new = stored::try_change(cx, change_settings)?;
     let user = &cx.session.registration.info.user;
     log::info!("the databases {:?} are relaxed, by user {user}", new.relaxed);
     await_servers(new.revision, needed, cx)

@@ -1,6 +1,6 @@
 //! The blocked clients of a server behind one lock, and the alarms that wake their threads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -16,6 +16,15 @@ pub(crate) struct BlockedState {
     pub(crate) waiters: Waiters,
     pub(crate) alarms: BTreeMap<i64, Arc<Alarm>>,
     pub(crate) is_stopping: bool,
+    /// The clients whose connections are being ended for their application (R157).
+    pub(crate) ending: BTreeSet<i64>,
+}
+
+impl BlockedState {
+    /// Returns whether a client may take no further element, and must be disconnected instead.
+    pub(crate) fn must_end(&self, client: i64) -> bool {
+        self.is_stopping || self.ending.contains(&client)
+    }
 }
 
 /// Wakes a blocked client.

@@ -17,8 +17,9 @@ mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use eviction::{Amounts, Holdings, Planner, Policy, Report, Rule, Settings, digest_of};
+use eviction::{Amounts, Holdings, Planner, Policy, Report, Rule, digest_of};
 use fastrand::Rng;
+use settings::Settings;
 
 use data::{Data, FAR_FUTURE_MS, SLOT_COUNT, engine_slot, slot_of};
 
@@ -252,7 +253,7 @@ impl Cluster {
         Report {
             slots_digest: Some(digest_of(slots_of(&server.map, index))),
             coldest: Some(server.planner.coldest().clone()),
-            ..Report::new(index as u128, &self.settings, &holdings)
+            ..Report::new(index as u128, &self.settings.rules(self.now_ms), &holdings)
         }
     }
 
@@ -279,7 +280,13 @@ impl Cluster {
         let digests: BTreeMap<_, _> = server.map.iter().map(digest).collect();
         let primaries: Vec<_> = digests.keys().copied().collect();
         server.planner.note_slots(digests);
-        let plan = server.planner.step(self.now_ms, &self.settings, own, others, &primaries);
+        let plan = server.planner.step(
+            self.now_ms,
+            &self.settings.rules(self.now_ms),
+            own,
+            others,
+            &primaries,
+        );
         server.is_refusing = plan.admissions.refused.has(0);
 
         // Evict. Only a slot's present primary can.

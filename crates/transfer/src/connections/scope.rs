@@ -32,7 +32,10 @@ impl Scope {
         let all = RedisConnection::beside(client).and_then(|mut own| applications(&mut own));
         let all = all.map_err(|error| format!("cannot use the application {shown}: {error}"))?;
         match all.into_iter().find(|application| application.name == name) {
-            Some(application) if application.stage == Stage::Ready => Ok(application.into()),
+            Some(application) if application.stage == Stage::Ready => match application.busy() {
+                Some(why) if application.is_closed => Err(why.to_string()),
+                _ => Ok(application.into()),
+            },
             Some(_) => Err(format!(
                 "the application {shown} is half added or half removed; `kvclient app list` says which"
             )),
@@ -97,9 +100,12 @@ impl Scope {
         self.enter(RedisConnection::to(server, config)?)
     }
 
+    /// With the entry's id, a command that connects again never goes on in other data (R158).
     fn enter(&self, mut connection: RedisConnection) -> io::Result<RedisConnection> {
-        if let Some(name) = self.name() {
-            connection.call(&[b"APP", b"USE", name.as_bytes()], |_| Some(()))?;
+        if let Some(Description { name, id, .. }) = self.application() {
+            let id = id.map(|id| id.to_string());
+            let words = ["APP", "USE", name].into_iter().chain(id.as_deref());
+            connection.call(&words.map(str::as_bytes).collect::<Vec<_>>(), |_| Some(()))?;
         }
         Ok(connection)
     }

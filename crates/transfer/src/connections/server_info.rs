@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use client::{Client, Error, Limits};
+use cluster::{Feature, Level};
 use terminal::advice::explain;
 
 /// The longest key and value that any server allows.
@@ -25,7 +26,7 @@ pub fn fetch(client: &mut Client) -> Result<Vec<(String, String)>, String> {
 
 fn check_version(info: &[(String, String)], client: &Client) -> Result<(), String> {
     let Some(version) = figure::<String>(info, "version") else { return Ok(()) };
-    if version.split(['.', '-']).map_while(|number| number.parse::<u32>().ok()).ge(OLDEST_VERSION) {
+    if numbers_in(&version).ge(OLDEST_VERSION) {
         return Ok(());
     }
     Err(format!(
@@ -38,6 +39,22 @@ fn check_version(info: &[(String, String)], client: &Client) -> Result<(), Strin
 /// Returns a figure of a server's `info`.
 pub fn figure<T: FromStr>(info: &[(String, String)], name: &str) -> Option<T> {
     info.iter().find(|(found, _)| found == name)?.1.parse().ok()
+}
+
+/// Returns whether the client's store is known to close applications, and to have all settings of
+/// plain databases (R156, R157). A standalone server has no format level, and goes by its version.
+pub fn has_complete_settings(client: &mut Client) -> bool {
+    let info = client.info().unwrap_or_default();
+    match figure(&info, "format_level") {
+        Some(level) => Level(level).allows(Feature::CompleteSettings),
+        None => {
+            figure::<String>(&info, "version").is_some_and(|it| numbers_in(&it).gt(OLDEST_VERSION))
+        }
+    }
+}
+
+fn numbers_in(version: &str) -> impl Iterator<Item = u32> {
+    version.split(['.', '-']).map_while(|number| number.parse().ok())
 }
 
 /// Gives the client the limits of its server.

@@ -5,10 +5,11 @@
 
 use std::fmt;
 
-use applications::{Application, Kind, Stage};
-use eviction::{Durability, Policy, Settings};
+use applications::{Application, Kind, Stage, Task};
+use eviction::Policy;
 use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
+use settings::{Durability, PlainSettings, Settings};
 
 /// An application in a backup. A file has it as JSON, followed by its libraries.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,9 +33,33 @@ pub struct SavedApplication {
     pub event_letters: String,
     /// The digests of its passwords, the oldest first.
     pub digests: Vec<String>,
+    /// The settings that version 0.1.15 does not know.
+    #[serde(flatten)]
+    pub later: LaterSettings,
     /// The sources of its libraries of functions.
     #[serde(skip)]
     pub libraries: Vec<Vec<u8>>,
+}
+
+/// The settings of an application that only a file of version 4 can have.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LaterSettings {
+    /// Whether the application is pinned, if its kind says otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pinning: Option<bool>,
+    /// The commands that its clients may not give.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub denied: Vec<String>,
+    /// The digest of its password that only reads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read_only_digest: Option<String>,
+    /// Whether the application is to stay closed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_closed: bool,
+    /// The application beside which a command has made this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sibling_of: Option<String>,
 }
 
 impl fmt::Debug for SavedApplication {
@@ -46,25 +71,31 @@ impl fmt::Debug for SavedApplication {
 }
 
 impl SavedApplication {
-    /// Adopted databases may have rules of their own, which a backup does not have. Their application
-    /// then gets the policy that evicts least, and room for all of their limits.
+    /// Adopted databases may have different policies. Their application then gets the one that
+    /// evicts least. Work under way is not saved, so what it has closed is open, unless it has only
+    /// a part of its keys (R160).
     fn of(name: &str, entry: &Application, settings: &Settings) -> Self {
-        let is_own =
-            |pool: &eviction::Pool| entry.databases.iter().any(|it| pool.databases.has(*it));
-        let rules: Vec<_> = settings.pools().filter(is_own).map(|pool| pool.rule).collect();
-        let has_limit = rules.iter().all(|rule| rule.len_max > 0);
-        let len_max = rules.iter().fold(0, |sum: u64, rule| sum.saturating_add(rule.len_max));
-        let policies = rules.iter().map(|rule| rule.policy);
+        let rule = settings.merged_rule(&entry.databases);
+        let is_closed_for_a_while = settings.work_with(name).is_some_and(|(_, work)| {
+            !matches!(work.task, Task::Restore(_)) && work.closed.iter().any(|it| it == name)
+        });
         Self {
             name: name.to_owned(),
             kind: entry.kind,
             databases: entry.databases.clone(),
-            len_max: if has_limit { len_max } else { 0 },
-            policy: policies.reduce(Policy::safer).unwrap_or_default(),
+            len_max: rule.len_max,
+            policy: rule.policy,
             has_cluster_clients: entry.has_cluster_clients,
             durability: entry.durability,
             event_letters: entry.event_letters.clone(),
             digests: entry.passwords.clone(),
+            later: LaterSettings {
+                pinning: entry.pinning,
+                denied: entry.denied.clone(),
+                read_only_digest: entry.read_only_password.clone(),
+                is_closed: entry.is_closed && !is_closed_for_a_while,
+                sibling_of: entry.sibling_of.clone(),
+            },
             libraries: Vec::new(),
         }
     }
@@ -75,6 +106,8 @@ impl SavedApplication {
 pub struct Contents {
     /// The databases of plain clients.
     pub plain: Vec<u8>,
+    /// Their settings, as far as the backup has them.
+    pub plain_settings: PlainSettings,
     /// The applications, each with its databases.
     pub applications: Vec<SavedApplication>,
     /// Whether it is the backup of one application, and has nothing else.
@@ -84,20 +117,25 @@ pub struct Contents {
 impl Default for Contents {
     /// Returns those of a backup without applications.
     fn default() -> Self {
-        Self { plain: (0..DATABASE_COUNT).collect(), applications: Vec::new(), is_partial: false }
+        Self {
+            plain: (0..DATABASE_COUNT).collect(),
+            plain_settings: PlainSettings::default(),
+            applications: Vec::new(),
+            is_partial: false,
+        }
     }
 }
 
 impl Contents {
     /// Returns those of a copy with these settings, still without libraries. A half-added application
-    /// has no keys yet, and those of a half-removed one are about to go.
+    /// has no keys yet, and those of a half-removed one or of a temporary sibling are about to go.
     pub(crate) fn of(settings: &Settings) -> Self {
-        let mut contents = Self::default();
+        let mut contents = Self { plain_settings: settings.plain(), ..Self::default() };
         for (name, entry) in &settings.applications {
             if entry.stage != Stage::Adding {
                 contents.plain.retain(|database| !entry.databases.contains(database));
             }
-            if entry.stage == Stage::Ready {
+            if entry.stage == Stage::Ready && !settings.is_temporary(name) {
                 contents.applications.push(SavedApplication::of(name, entry, settings));
             }
         }
@@ -109,9 +147,16 @@ impl Contents {
         self.applications.retain(|application| application.name == name);
         (!self.applications.is_empty()).then_some(Self {
             plain: Vec::new(),
+            plain_settings: PlainSettings::default(),
             is_partial: true,
             ..self
         })
+    }
+
+    /// Returns whether it has settings that version 0.1.15 would leave out.
+    pub(crate) fn has_later_settings(&self) -> bool {
+        self.plain_settings != PlainSettings::default()
+            || self.applications.iter().any(|it| it.later != LaterSettings::default())
     }
 
     /// Returns all databases.

@@ -8,13 +8,13 @@
 //!
 //! | frame | body |
 //! |---|---|
-//! | head | the format's version; the time of the cut in Unix milliseconds. In version 3 also whether the backup is of one application, the plain databases as bytes, and the number of applications |
+//! | head | the format's version; the time of the cut in Unix milliseconds. In version 3 also whether the backup is of one application, the plain databases as bytes, and the number of applications. In version 4 also the settings of the plain databases, as JSON |
 //! | application | a [`SavedApplication`] as JSON; the source of each of its libraries |
 //! | library | `library`; the source of one of the plain clients' libraries of functions |
 //! | piece | see `redis::piece_body` |
 //! | end | empty |
 //!
-//! A file has the lowest version that can hold it: 3 with applications, 2 with libraries, and otherwise 1.
+//! A file has the lowest version that can hold it: 4 with settings that version 3 lacks, 3 with applications, 2 with libraries, and otherwise 1.
 
 use std::io::{self, Read, Write};
 
@@ -22,6 +22,7 @@ use history::frames::{FrameError, Framer, Frames, OVERHEAD_LEN};
 use names::STORED_DATABASE_COUNT;
 use redis::piece_body::{PieceBody, PieceHead};
 use rmp::{decode, encode};
+use settings::PlainSettings;
 
 use super::backup_contents::{Contents, SavedApplication};
 use crate::keys::entry::{End, Found, Place};
@@ -34,6 +35,7 @@ const MAGIC: &[u8] = b"RINGCASK BACKUP\n";
 const VERSION: u64 = 1;
 const VERSION_WITH_LIBRARIES: u64 = 2;
 const VERSION_WITH_APPLICATIONS: u64 = 3;
+const VERSION_WITH_ALL_SETTINGS: u64 = 4;
 
 /// How the body of a library begins. No part has this name.
 const LIBRARY: &[u8] = b"library";
@@ -56,6 +58,7 @@ impl<W: Write> BackupWriter<W> {
         output.write_all(MAGIC)?;
         let mut writer = Self { output, framer: Framer::default(), len: MAGIC.len() as u64 };
         let version = match (contents.applications.is_empty(), libraries.is_empty()) {
+            _ if contents.has_later_settings() => VERSION_WITH_ALL_SETTINGS,
             (false, _) => VERSION_WITH_APPLICATIONS,
             (true, false) => VERSION_WITH_LIBRARIES,
             (true, true) => VERSION,
@@ -63,10 +66,13 @@ impl<W: Write> BackupWriter<W> {
         let mut body = Vec::new();
         encode::write_uint(&mut body, version)?;
         encode::write_uint(&mut body, cut_at.0)?;
-        if version == VERSION_WITH_APPLICATIONS {
+        if version >= VERSION_WITH_APPLICATIONS {
             encode::write_bool(&mut body, contents.is_partial)?;
             encode::write_bin(&mut body, &contents.plain)?;
             encode::write_uint(&mut body, contents.applications.len() as u64)?;
+        }
+        if version >= VERSION_WITH_ALL_SETTINGS {
+            encode::write_bin(&mut body, &serde_json::to_vec(&contents.plain_settings)?)?;
         }
         writer.write_frame(&body)?;
         for application in &contents.applications {
@@ -143,11 +149,11 @@ impl<R: Read> BackupReader<R> {
         let head = reader.read_frame()?.to_vec();
         let mut head = head.as_slice();
         let numbers = (decode::read_int(&mut head), decode::read_int(&mut head));
-        let (Ok(version @ VERSION..=VERSION_WITH_APPLICATIONS), Ok(cut_at_ms)) = numbers else {
+        let (Ok(version @ VERSION..=VERSION_WITH_ALL_SETTINGS), Ok(cut_at_ms)) = numbers else {
             return Err(invalid("it was written by a later version".into()));
         };
         reader.cut_at = End(cut_at_ms);
-        if version == VERSION_WITH_APPLICATIONS {
+        if version >= VERSION_WITH_APPLICATIONS {
             reader.contents = reader.read_contents(head)?;
         }
         reader.mask = reader.contents.mask();
@@ -160,11 +166,15 @@ impl<R: Read> BackupReader<R> {
         let is_partial = decode::read_bool(&mut head).ok().ok_or_else(malformed)?;
         let plain = take_bytes(&mut head).ok_or_else(malformed)?.to_vec();
         let count: u8 = decode::read_int(&mut head).ok().ok_or_else(malformed)?;
+        let plain_settings = match take_bytes(&mut head) {
+            Some(json) => serde_json::from_slice(json).ok().ok_or_else(malformed)?,
+            None => PlainSettings::default(),
+        };
         let mut applications = Vec::new();
         for _ in 0..count {
             applications.push(parse_application(self.read_frame()?).ok_or_else(malformed)?);
         }
-        let contents = Contents { plain, applications, is_partial };
+        let contents = Contents { plain, plain_settings, applications, is_partial };
         if contents.is_valid() { Ok(contents) } else { Err(malformed()) }
     }
 
@@ -292,6 +302,7 @@ mod tests {
     use history::frames::BODY_LEN_MAX;
 
     use super::*;
+    use crate::formats::backup_contents::LaterSettings;
 
     fn pieces() -> Vec<Piece> {
         let piece = |(part, database)| Piece {
@@ -339,6 +350,7 @@ mod tests {
     fn each_key_of_a_file_with_applications_has_exactly_one_owner_r127() {
         let contents = |name: &str, databases: &[u8]| Contents {
             plain: vec![0, 1],
+            plain_settings: PlainSettings { pinned: [1].into(), ..PlainSettings::default() },
             is_partial: false,
             applications: vec![SavedApplication {
                 name: name.to_owned(),
@@ -347,9 +359,10 @@ mod tests {
                 len_max: 9,
                 policy: eviction::Policy::Noeviction,
                 has_cluster_clients: false,
-                durability: eviction::Durability::Relaxed,
+                durability: settings::Durability::Relaxed,
                 event_letters: "KEA".to_owned(),
                 digests: vec!["ab".repeat(32)],
+                later: LaterSettings { denied: vec!["keys".into()], ..LaterSettings::default() },
                 libraries: vec![b"one".into(), b"two".into()],
             }],
         };

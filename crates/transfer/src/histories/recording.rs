@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use applications::{Kind, Stage};
+use applications::Stage;
 use client::{Config, Coordinator, Interrupt};
 use cluster::Time;
 use cluster::history::{Refusal, Reply, Request};
@@ -192,12 +192,11 @@ pub(super) fn explain_answer(server: &str, answer: &str) -> String {
     format!("{server} refused: {why}")
 }
 
-/// Returns a bit for each database of an application that is a cache.
+/// Returns a bit for each database of an application that is only a cache.
 fn databases_of_caches(server: &str, config: Config) -> io::Result<u64> {
     let config = Config { timeout: LIST_TIMEOUT, ..config };
     let applications = scope::applications(&mut RedisConnection::to(server, &config)?)?;
-    let caches =
-        applications.iter().filter(|it| it.kind == Kind::Cache && it.stage == Stage::Ready);
+    let caches = applications.iter().filter(|it| it.is_disposable() && it.stage == Stage::Ready);
     let bits = caches.flat_map(|it| &it.databases).filter_map(|it| 1_u64.checked_shl((*it).into()));
     Ok(bits.fold(0, |mask, bit| mask | bit))
 }

@@ -74,6 +74,11 @@ impl Unfinished {
         self.checkpoints.push(checkpoint);
     }
 
+    /// Returns whether any move was found.
+    pub fn has_any(&self) -> bool {
+        !self.checkpoints.is_empty()
+    }
+
     /// Returns a note for each move. `effect` says what shifted deadlines mean for the command that runs.
     pub fn notes(&self, effect: &str) -> Vec<String> {
         let note = |checkpoint: &Checkpoint| {

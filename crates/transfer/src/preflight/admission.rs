@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use std::{io, mem, thread};
 
-use applications::Kind;
 use client::Client;
 use indicatif::HumanBytes;
+use settings::Durability;
 use terminal::exit_status::{Status, complain};
 use terminal::progress::{self, Pace};
 
@@ -97,13 +97,15 @@ impl Admission {
         }
     }
 
-    /// Compares the policies of a backup's applications with the target's. A backup does not have
-    /// those of plain databases.
+    /// Compares the policies of a backup's applications with the target's. Those of plain
+    /// databases are restored with them, or are not in the backup.
     pub fn compare_with_backup(&mut self, contents: &Contents) {
         for saved in &contents.applications {
             let policy = Policy(saved.policy.name().to_owned());
             self.compared.extend(&saved.databases);
-            if policy.reach() == Reach::All || saved.kind == Kind::Cache && policy.evicts() {
+            if policy.reach() == Reach::All
+                || saved.durability == Durability::Relaxed && policy.evicts()
+            {
                 self.caches.extend(&saved.databases);
                 continue;
             }

@@ -72,7 +72,30 @@ pub struct Rules {
     pub forecast: Forecast,
 }
 
-/// Stores the entries of `source`. `path` names the source in messages.
+impl Rules {
+    /// Returns the rules for all keys and `libraries` of an application that is empty and closed, and
+    /// so has no limit.
+    pub fn for_sibling(
+        client: &mut Client,
+        scope: &Scope,
+        routes: Routes,
+        libraries: Vec<Vec<u8>>,
+    ) -> Self {
+        Self {
+            scope: scope.clone(),
+            routes,
+            libraries: vec![Libraries { scope: scope.clone(), sources: libraries }],
+            moves: Unfinished::default(),
+            from: 1,
+            keep_going: false,
+            existing: Existing::Replace,
+            clock: Clock::beside(client),
+            forecast: Forecast::default(),
+        }
+    }
+}
+
+/// Stores the entries of `source`, and prints how many. `path` names the source in messages.
 pub fn store(
     client: &mut Client,
     source: Box<dyn Source>,
@@ -80,6 +103,23 @@ pub fn store(
     path: &Path,
     rules: Rules,
 ) -> io::Result<Status> {
+    match store_all(client, source, amount, path, rules) {
+        Ok(summary) => writeln!(io::stdout(), "{summary}").map(|()| Status::Done),
+        Err(status) => Ok(status),
+    }
+}
+
+/// Stores entries like [`store`], and returns the line that says how many.
+///
+/// # Errors
+/// The exit status, if anything is left out. The reasons are on standard error.
+pub fn store_all(
+    client: &mut Client,
+    source: Box<dyn Source>,
+    amount: Amount,
+    path: &Path,
+    rules: Rules,
+) -> Result<String, Status> {
     let Rules { scope, routes, mut libraries, existing, .. } = rules;
     let mut link = Link::beside(client, scope.clone());
     // Pieces are repeated for as long as the client repeats a string.
@@ -93,7 +133,7 @@ pub fn store(
         Ok(pipeline) => pipeline,
         Err(error) => {
             complain(&explain(&error));
-            return Ok(Status::Refused);
+            return Err(Status::Refused);
         }
     };
     let (form, len) = match amount {
@@ -485,7 +525,7 @@ impl Import<'_> {
         path: &Path,
         read: io::Result<()>,
         unstored: Vec<String>,
-    ) -> io::Result<Status> {
+    ) -> Result<String, Status> {
         let (source, mut status) = (&self.source, self.status);
         self.progress.finish_and_clear();
         for note in source.notes().into_iter().chain(self.kept.notes()) {
@@ -507,11 +547,10 @@ impl Import<'_> {
         }
         let summary = self.summary();
         if status == Status::Done {
-            writeln!(io::stdout(), "{summary}")?;
-        } else {
-            complain(&summary);
+            return Ok(summary);
         }
-        Ok(status)
+        complain(&summary);
+        Err(status)
     }
 
     fn summary(&self) -> String {

@@ -4,13 +4,13 @@
 //! no reply has a digest. Each command may be repeated.
 
 use applications::changes::{self, Age, Facts};
-use applications::{Description, Error, Grant, Options, Stage, check_name};
-use eviction::Settings;
+use applications::{Description, Error, Grant, Needed, Options, Stage, check_name};
 use resp::{Arg, Writer};
+use settings::Settings;
 
-use super::confirmation::{Needed, await_servers};
+use super::confirmation::await_servers;
 use super::remove::remove;
-use super::reports;
+use super::{reports, work};
 use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag::{Admin, NoScript};
@@ -32,18 +32,24 @@ pub(crate) const MANAGES: &[Flag] = &[Flag::ManagesApplications, Flag::Secret, F
 pub(crate) static COMMANDS: &[Command] = &[
     command("app|addpassword", 4, &[Admin, NoScript], (0, 0, 0), Session(add_password), ORIGIN, "Gives an application a further password, by its digest").with_all(MANAGES),
     command("app|addresses", 2, &[Admin, NoScript], (0, 0, 0), Session(super::addresses::addresses), ORIGIN, "Returns where Redis clients and Sentinel clients reach the servers").with_all(MANAGES),
+    command("app|begin", 4, &[Admin, NoScript], (0, 0, 0), Session(work::begin), ORIGIN, "Begins or takes over a swap, a rewind, a change of form or a restore").with_all(MANAGES),
+    command("app|close", -3, &[Admin, NoScript], (0, 0, 0), Session(work::close), ORIGIN, "Ends the connections of an application, and keeps its clients out").with_all(MANAGES),
     command("app|connections", 3, &[Admin, NoScript], (0, 0, 0), Session(connections), ORIGIN, "Counts the connections of each password of an application").with_all(MANAGES),
     command("app|dropnew", 3, &[Admin, NoScript], (0, 0, 0), Session(|call, cx, out| drop_password(call, cx, out, Age::New)), ORIGIN, "Ends the newer of an application's two passwords").with_all(MANAGES),
     command("app|dropold", 3, &[Admin, NoScript], (0, 0, 0), Session(|call, cx, out| drop_password(call, cx, out, Age::Old)), ORIGIN, "Ends the older of an application's two passwords").with_all(MANAGES),
+    command("app|end", 4, &[Admin, NoScript], (0, 0, 0), Session(work::end), ORIGIN, "Ends the work on an application").with_all(MANAGES),
     command("app|largest", 3, &[Admin, NoScript], (0, 0, 0), Session(reports::largest), ORIGIN, "Lists the largest collections of an application").with_all(MANAGES),
     command("app|list", 2, &[Admin, NoScript], (0, 0, 0), Session(list), ORIGIN, "Describes all applications").with_all(MANAGES),
+    command("app|open", 3, &[Admin, NoScript], (0, 0, 0), Session(work::open), ORIGIN, "Lets the clients of an application in again").with_all(MANAGES),
+    command("app|readonly", -3, &[Admin, NoScript], (0, 0, 0), Session(set_read_only_password), ORIGIN, "Gives an application a password that only reads, or ends it").with_all(MANAGES),
     command("app|remove", 3, &[Admin, NoScript], (0, 0, 0), Session(remove), ORIGIN, "Removes an application with its keys").with_all(MANAGES),
     command("app|reserve", 4, &[Admin, NoScript], (0, 0, 0), Session(reserve), ORIGIN, "Reserves the name and the databases of an application").with_all(MANAGES),
     command("app|set", 4, &[Admin, NoScript], (0, 0, 0), Session(set), ORIGIN, "Changes an application").with_all(MANAGES),
-    command("app|setpasswords", -4, &[Admin, NoScript], (0, 0, 0), Session(set_passwords), ORIGIN, "Replaces the passwords of an application, by their digests").with_all(MANAGES),
+    command("app|setpasswords", -3, &[Admin, NoScript], (0, 0, 0), Session(set_passwords), ORIGIN, "Replaces the passwords of an application, by their digests").with_all(MANAGES),
     command("app|slowlog", 3, &[Admin, NoScript], (0, 0, 0), Session(reports::slow_log), ORIGIN, "Lists the slow commands of an application at all servers").with_all(MANAGES),
     command("app|stats", 2, &[Admin, NoScript], (0, 0, 0), Session(reports::stats), ORIGIN, "Returns the data, connections and requests of all applications").with_all(MANAGES),
-    command("app|use", 3, &[Admin, NoScript], (0, 0, 0), Session(use_application), ORIGIN, "Makes the connection one of an application").with_all(MANAGES),
+    command("app|swap", 4, &[Admin, NoScript], (0, 0, 0), Session(work::swap), ORIGIN, "Exchanges the data of an application and of its partner").with_all(MANAGES),
+    command("app|use", -3, &[Admin, NoScript], (0, 0, 0), Session(use_application), ORIGIN, "Makes the connection one of an application").with_all(MANAGES),
 ];
 
 /// Returns the reply to a change that was refused.
@@ -66,7 +72,20 @@ fn options_in(call: &Call<'_>) -> Outcome<Options> {
         let parsed = letters::parse(given.as_bytes()).map_err(|why| format!("ERR {why}"))?;
         *given = String::from_utf8_lossy(&parsed).into_owned();
     }
+    for name in options.denied.iter_mut().flatten() {
+        name.make_ascii_lowercase();
+        access::check_deniable(name).map_err(|why| format!("ERR {why}"))?;
+    }
     Ok(options)
+}
+
+/// Returns the id in argument 2, which is the last, if there is one.
+pub(super) fn id_in(call: &Call<'_>) -> Outcome<Option<u64>> {
+    match call.args_from(2) {
+        [] => Ok(None),
+        [_] => Ok(Some(call.integer(2)?.try_into().or(Err(Failure::SYNTAX))?)),
+        _ => Err(Failure::SYNTAX),
+    }
 }
 
 /// Changes the stored settings, and returns the new ones.
@@ -74,7 +93,8 @@ pub(super) fn change(
     cx: &mut Context<'_>,
     mut change: impl FnMut(&mut Settings, &mut Facts<'_>) -> Result<(), Error>,
 ) -> Outcome<Settings> {
-    cache::settings::try_change(cx, |settings, servers| {
+    let is_at_newest_level = cx.session.cx.is_at_newest_level();
+    cache::stored::try_change(cx, |settings, servers| {
         let plain_letters = letters::all().filter(|it| servers.caches().has_event_letter(*it));
         let event_letters: String = plain_letters.map(char::from).collect();
 
@@ -92,7 +112,10 @@ pub(super) fn change(
             event_letters: &event_letters,
             is_empty,
         };
-        let changed = change(settings, facts);
+        let mut changed = change(settings, facts);
+        if changed.is_ok() && !is_at_newest_level && settings.needs_newest_level() {
+            changed = Err(Error::LevelTooLow);
+        }
         uncounted.map_or(changed.map_err(refused), Err)
     })
 }
@@ -108,14 +131,19 @@ fn describe(name: &str, settings: &Settings) -> Outcome<Description> {
 }
 
 /// Writes the JSON of descriptions. Their numbers and names can always be written.
-fn write_json(json: serde_json::Result<Vec<u8>>, out: &mut Writer<'_>) {
+pub(super) fn write_json(json: serde_json::Result<Vec<u8>>, out: &mut Writer<'_>) {
     out.bulk(json.unwrap_or_default());
 }
 
 /// `APP LIST`.
 fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let settings = cache::settings::read(cx.connection, call.cx)?;
-    write_json(serde_json::to_vec(&Description::all(&settings)), out);
+    let settings = cache::stored::read(cx.connection, call.cx)?;
+    let mut all = Description::all(&settings);
+    if !call.cx.is_at_newest_level() {
+        // The next `APP USE` may go to a server that takes no id (R48).
+        all.iter_mut().for_each(|description| description.id = None);
+    }
+    write_json(serde_json::to_vec(&all), out);
     Ok(())
 }
 
@@ -128,8 +156,12 @@ fn reserve(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     }
     let settings = change(cx, |settings, facts| changes::reserve(settings, name, &options, facts))?;
     let description = describe(name, &settings)?;
-    if description.stage == Stage::Adding && options.adopted.is_some() {
-        functions::copy_shared(name, cx)?;
+    if let Some(entry) = settings.applications.get(name)
+        && entry.stage == Stage::Adding
+        && entry.has_adopted()
+        && options.restored.is_none()
+    {
+        functions::copy_shared(entry.libraries_name(name), cx)?;
     }
     write_json(serde_json::to_vec(&description), out);
     Ok(())
@@ -166,8 +198,9 @@ fn change_passwords(
 ) -> Outcome<()> {
     let name = name_in(call)?;
     let settings = change(cx, |settings, _| change_entry(settings, name))?;
-    let password_count = describe(name, &settings)?.password_count;
-    log_change(name, &format!("has {password_count} of 2 passwords"), cx);
+    let Description { password_count, has_read_only_password, .. } = describe(name, &settings)?;
+    let more = if has_read_only_password { ", and one that only reads" } else { "" };
+    log_change(name, &format!("has {password_count} of 2 passwords{more}"), cx);
     await_servers(settings.revision, Needed::All, cx)?;
     out.simple("OK");
     Ok(())
@@ -179,12 +212,28 @@ fn add_password(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> 
     change_passwords(call, cx, out, |settings, name| changes::add_password(settings, name, &digest))
 }
 
-/// `APP SETPASSWORDS name digest [digest]`.
+/// `APP SETPASSWORDS name [digest [digest]]`.
 fn set_passwords(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let digests = call.args_from(2).iter().map(|it| String::from_utf8_lossy(it).into_owned());
     let digests: Vec<_> = digests.collect();
     change_passwords(call, cx, out, |settings, name| {
         changes::set_passwords(settings, name, &digests)
+    })
+}
+
+/// `APP READONLY name [digest]`. Without a digest it ends that password.
+fn set_read_only_password(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    let digest = match call.args_from(2) {
+        [] => None,
+        [digest] => Some(String::from_utf8_lossy(digest)),
+        _ => return Err(Failure::SYNTAX),
+    };
+    change_passwords(call, cx, out, |settings, name| {
+        changes::set_read_only_password(settings, name, digest.as_deref())
     })
 }
 
@@ -200,7 +249,7 @@ fn drop_password(
 
 /// `APP CONNECTIONS name`: a count for each password, the oldest first.
 fn connections(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let mut settings = cache::settings::read(cx.connection, call.cx)?;
+    let mut settings = cache::stored::read(cx.connection, call.cx)?;
     let entry = changes::entry_mut(&mut settings, name_in(call)?).map_err(refused)?;
     let digests: Vec<Arg<'_>> = entry.passwords.iter().map(|it| it.as_bytes().into()).collect();
     let own = cx.session.shared.applications.password_counts(&digests).into_iter().map(count);
@@ -210,11 +259,11 @@ fn connections(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> O
     Ok(())
 }
 
-/// `APP USE name`. It goes by the stored settings, which this server may be about to read.
+/// `APP USE name [id]`. It goes by the stored settings, which this server may be about to read.
 fn use_application(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let name = name_in(call)?;
-    let mut settings = cache::settings::read(cx.connection, call.cx)?;
-    let id = changes::entry_mut(&mut settings, name).map_err(refused)?.id;
+    let mut settings = cache::stored::read(cx.connection, call.cx)?;
+    let id = applications::work::id_to_enter(&mut settings, name, id_in(call)?).map_err(refused)?;
     let stats = &cx.session.shared.cache;
     cx.connection.wait(&mut || stats.await_read(settings.revision));
     let entered = cx.session.enter_application(Grant { name: name.to_owned(), id, digest: None });

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use applications::UNCONFIRMED;
+use applications::{Needed, UNCONFIRMED};
 
 use crate::base::failure::Outcome;
 use crate::connection::session::Context;
@@ -11,36 +11,41 @@ use crate::connection::session::Context;
 /// How long a change waits. A connection that must end may be in a script, which has 5 s by default.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The first pause before the servers are asked again, and the longest.
+/// The first pause before the servers are asked again, and the longest. Clients wait
+/// for the confirmations of a closing.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// The servers that must confirm a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Needed {
-    /// Every server that has not left. One that seems to be down may still have connections.
-    All,
-    /// Those that answer or lead a slot. That is enough for a change that takes nothing away.
-    Serving,
-}
+/// What an operator can do about servers that do not confirm.
+pub(super) const ADVICE: &str =
+    "start them, or run `kvclient cluster leave` for each that will never come back";
 
 /// Waits until the needed servers confirm a revision of the settings, or names those that do not.
 pub(crate) fn await_servers(revision: u64, needed: Needed, cx: &mut Context<'_>) -> Outcome<()> {
+    let Some(addresses) = lacking_servers(revision, needed, cx) else { return Ok(()) };
+    Err(format!(
+        "{UNCONFIRMED} the change is stored, but these servers have not confirmed it: {addresses}; {ADVICE}"
+    )
+    .into())
+}
+
+/// Waits likewise, and returns the addresses of the servers that do not confirm, if there are any.
+pub(super) fn lacking_servers(
+    revision: u64,
+    needed: Needed,
+    cx: &mut Context<'_>,
+) -> Option<String> {
     let begun_at = cx.connection.now();
     let mut pause = PAUSE_MIN;
     loop {
         let mut lacking = cx.servers().caches().unconfirmed(revision);
-        lacking.retain(|server| needed == Needed::All || server.is_serving);
+        lacking.retain(|server| server.needed_from <= needed);
         if lacking.is_empty() {
-            return Ok(());
+            return None;
         }
         if cx.connection.now() - begun_at >= WAIT_MAX {
             let addresses: Vec<_> = lacking.into_iter().map(|server| server.address).collect();
-            let addresses = addresses.join(", ");
-            return Err(format!(
-                "{UNCONFIRMED} the change is stored, but these servers have not confirmed it: {addresses}; start them, or run `kvclient cluster leave` for each that will never come back"
-            )
-            .into());
+            return Some(addresses.join(", "));
         }
         cx.connection.wait(&mut || thread::sleep(pause));
         pause = PAUSE_MAX.min(2 * pause);

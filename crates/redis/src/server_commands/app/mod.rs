@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `commands` | the rows, and the changes of the stored settings |
 //! | `remove`, `addresses`, `reports` | the longer subcommands |
+//! | `work` | closes, opens and swaps, and begins and ends the tasks that need that |
 //! | `confirmation` | waits until all servers go by a change |
 //!
 //! **Owns** the arguments and replies of `APP`.
@@ -16,3 +17,4 @@ pub(crate) mod commands;
 pub(super) mod confirmation;
 mod remove;
 mod reports;
+mod work;

@@ -1,12 +1,12 @@
 //! `APP REMOVE`: takes the steps of a [`Removal`] on the operator's connection (R126).
 
-use applications::{Removal, RemovalStep};
+use applications::{Needed, Removal, RemovalStep};
 use eviction::Databases;
 use names::Numbering;
 use resp::Writer;
 
 use super::commands::{change, log_change, name_in};
-use super::confirmation::{Needed, await_servers};
+use super::confirmation::await_servers;
 use crate::applications::Membership;
 use crate::base::failure::{Failure, Outcome};
 use crate::call::{Call, CallContext};
@@ -30,7 +30,7 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
     let mut membership = None;
     for step in removal.steps() {
         match step {
-            RemovalStep::AwaitServers => await_servers(marked.revision, Needed::All, cx)?,
+            RemovalStep::AwaitServers(needed) => await_servers(marked.revision, needed, cx)?,
             RemovalStep::Enter(grant) => {
                 let opened =
                     Membership::open(&cx.session.shared, cx.session.connection_id(), grant);
@@ -46,7 +46,7 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
                 };
                 delete_all_keys(Databases(1 << database), call_cx, cx)?;
             }
-            RemovalStep::DeleteLibraries => functions::delete(name, cx)?,
+            RemovalStep::DeleteLibraries(stored_name) => functions::delete(&stored_name, cx)?,
             RemovalStep::Finish => {
                 drop(membership.take());
                 let finished = change(cx, |settings, _| removal.finish(settings))?;

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bitcask::SyncPolicy;
-use eviction::{Policy, Rule, Settings, parse_len};
+use eviction::{Policy, Rule, parse_len};
 use resp::{Arg, Writer};
+use settings::Settings;
 
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag::{Admin, Loading, NoScript, Stale};
@@ -27,7 +28,7 @@ use crate::server_commands::durability;
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
-    command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(get), Group::Server.since("2.0.0"), "Returns settings").with(Flag::Confined),
+    command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(get), Group::Server.since("2.0.0"), "Returns settings").with_all(&[Flag::Confined, Flag::Inspects]),
     command("config|set", -4, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(set), Group::Server.since("2.0.0"), "Changes keyspace notifications, eviction, or the databases with their own channels").with(Flag::Confined),
 ];
 
@@ -96,7 +97,7 @@ fn has_event_letter(letter: u8, cx: &Context<'_>) -> bool {
 /// Returns the stored settings, or the last known ones. Clients ask when they connect, so one slot
 /// without a primary must not fail the command.
 fn stored_settings(call: &Call<'_>, cx: &mut Context<'_>) -> Settings {
-    let stored = cache::settings::read(cx.connection, call.cx);
+    let stored = cache::stored::read(cx.connection, call.cx);
     stored.unwrap_or_else(|_| cx.session.shared.cache.status().settings)
 }
 
@@ -285,7 +286,7 @@ fn parse_databases(list: &[u8]) -> Result<BTreeSet<u8>, String> {
 
 /// Gives these databases their own channels, and lets all others share theirs (R104).
 fn set_own_channels(databases: &BTreeSet<u8>, cx: &mut Context<'_>) -> Outcome<()> {
-    cache::settings::change(cx, |settings| settings.own_channels.clone_from(databases))?;
+    cache::stored::change(cx, |settings| settings.own_channels.clone_from(databases))?;
     // The rest of its pipeline goes by the change.
     cx.session.follow_directory();
     let user = &cx.session.registration.info.user;
@@ -302,7 +303,7 @@ fn set_rule(len_max: Option<u64>, policy: Option<Policy>, cx: &mut Context<'_>) 
     if len_max.is_none() && policy.is_none() {
         return Ok(());
     }
-    cache::settings::change(cx, |settings| settings.cluster = changed(settings.cluster))?;
+    cache::stored::change(cx, |settings| settings.cluster = changed(settings.cluster))?;
     let Rule { len_max, policy } = cx.session.shared.cache.status().settings.cluster;
     let user = &cx.session.registration.info.user;
     log::info!("the cluster has maxmemory {len_max} and {}, by user {user}", policy.name());

@@ -6,7 +6,7 @@
 
 use applications::Stage;
 use cluster::{Bytes, Record};
-use eviction::Settings;
+use settings::Settings;
 
 use super::{KEYS, settings_name};
 use crate::workloads::client::slot_of;

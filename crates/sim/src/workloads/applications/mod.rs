@@ -24,9 +24,9 @@ use std::collections::BTreeMap;
 
 use applications::Logins;
 use cluster::{Ask, Bytes, Reply};
-use eviction::Settings;
 use fastrand::Rng;
 use names::SYSTEM_DATABASE;
+use settings::Settings;
 
 use crate::plan::{Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};

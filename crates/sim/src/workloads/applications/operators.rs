@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use applications::changes::{self, Facts};
 use applications::{ConnectionId, Error, Kind, Options, Removal, RemovalStep};
 use cluster::{Ask, Bytes, Condition, Lsn, Reply};
-use eviction::Settings;
 use names::Numbering;
+use settings::Settings;
 
 use super::requests::{Origin, Pending};
 use super::{FIRST_FREE_DATABASE, KEYS, Server, settings_name};

@@ -42,7 +42,12 @@ impl<'t> Connection<'t> {
         let server = world.state().rng.usize(..world.used_server_count);
         let peers = Peers { world: Arc::clone(world), server, awaited: Arc::default() };
         let (shared, address) = (&world.servers[server], ([127, 0, 0, 1], 1).into());
-        let endpoints = Endpoints { remote: address, local: address, close: Arc::new(|| ()) };
+        let endpoints = Endpoints {
+            remote: address,
+            local: address,
+            close: Arc::new(|| ()),
+            end: Arc::new(|| ()),
+        };
         let login = access::Security::default().login(address);
         let session =
             Session::new(shared, login, crate::workloads::transactions::context(), endpoints);

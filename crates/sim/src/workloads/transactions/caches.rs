@@ -12,8 +12,9 @@ use std::sync::Arc;
 use bitcask::Sampled;
 use cluster::feed::{Classes, Eviction};
 use cluster::{Ask, Bytes, Compute, Lsn, Records, SlotId, Update};
-use eviction::{Amount, Candidate, LEASE, Planner, Policy, Report, Rule, Settings};
+use eviction::{Amount, Candidate, Planner, Policy, Report, Rule};
 use fastrand::Rng;
+use settings::{LEASE, Settings};
 
 use super::workload::Workload;
 use crate::hosts::asks::Owner;
@@ -131,7 +132,10 @@ impl World {
         }
         let now_ms = self.now / MS;
         let settings = self.plan.eviction_settings(self.now);
-        for task in Planner::default().step(now_ms, &settings, report, Vec::new(), &[id.0]).tasks {
+        for task in Planner::default()
+            .step(now_ms, &settings.rules(now_ms), report, Vec::new(), &[id.0])
+            .tasks
+        {
             let mut own = sample.clone();
             own.retain(|it| task.takes(database_of(&it.key.key), false));
             for victim in task.choose(&own, now_ms) {

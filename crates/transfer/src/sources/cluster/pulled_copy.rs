@@ -8,8 +8,9 @@ use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use client::{Client, Config, Limits};
+use client::{Client, Limits};
 use indicatif::ProgressBar;
+use settings::PlainSettings;
 
 use crate::connections::server_info;
 use crate::formats::backup_contents::Contents;
@@ -75,7 +76,7 @@ impl PulledCopy {
     /// Why there is no copy of all slots, or none of one moment.
     pub fn open(client: &mut Client, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
         let mut held = hold(client)?;
-        let Some(flaw) = held.flaw else { return Self::of(held, client.config(), extent, prefix) };
+        let Some(flaw) = held.flaw else { return Self::of(held, client, extent, prefix) };
         // The next backup need not wait until the servers see these connections end.
         at_once(&mut held.holders, |holder| holder.part.ask::<()>("end"));
         held.problems.push(flaw.to_string());
@@ -91,15 +92,24 @@ impl PulledCopy {
         extent: Extent<'_>,
         prefix: &[u8],
     ) -> Result<Self, String> {
-        Self::of(hold(client)?, client.config(), extent, prefix)
+        Self::of(hold(client)?, client, extent, prefix)
     }
 
     /// Begins to read the copies that the servers hold.
-    fn of(held: Held, config: &Config, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
+    fn of(
+        held: Held,
+        client: &mut Client,
+        extent: Extent<'_>,
+        prefix: &[u8],
+    ) -> Result<Self, String> {
         let Held { mut holders, problems, flaw } = held;
         let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
         let shares = share_out(&whole).ok_or_else(|| problems.join("\n"))?;
-        let contents = read_contents(&mut holders, &shares, extent)?;
+        let mut contents = read_contents(&mut holders, &shares, extent)?;
+        if contents.has_later_settings() && !server_info::has_complete_settings(client) {
+            // The last release must be able to read the backup (R48).
+            contents.plain_settings = PlainSettings::default();
+        }
         let mut libraries = Vec::new();
         if prefix.is_empty() && !matches!(extent, Extent::Application(_)) {
             libraries = read_libraries(&mut holders, &shares)
@@ -120,7 +130,7 @@ impl PulledCopy {
             contents,
             libraries,
         };
-        copy.assign(holders, shares, config.limits)?;
+        copy.assign(holders, shares, client.config().limits)?;
         Ok(copy)
     }
 

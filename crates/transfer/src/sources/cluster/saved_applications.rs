@@ -7,10 +7,10 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::SlotId;
-use eviction::Settings;
 use names::SYSTEM_DATABASE;
 use redis::functions::sources_of;
 use redis::{EVICTION_KEY, LibraryKeys};
+use settings::Settings;
 
 use super::cut::Part;
 use super::stored;
@@ -120,8 +120,11 @@ pub(crate) fn read(
         let missing = || format!("there is no application {}", name.escape_debug());
         contents = contents.only(name).ok_or_else(missing)?;
     }
-    let keys: Vec<_> =
-        contents.applications.iter().map(|it| LibraryKeys::of(Some(&it.name)).libraries).collect();
+    let key_of = |name: &String| {
+        let entry = settings.applications.get(name);
+        LibraryKeys::of(Some(entry.map_or(name, |entry| entry.libraries_name(name)))).libraries
+    };
+    let keys: Vec<_> = contents.applications.iter().map(|it| key_of(&it.name)).collect();
     let values = values_of(&keys)?;
     for (application, key) in contents.applications.iter_mut().zip(&keys) {
         let Some(value) = values.get(key) else { continue };

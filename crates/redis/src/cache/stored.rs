@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use eviction::{LEASE, Settings};
+use settings::{LEASE, Settings};
 
 use crate::base::failure::Outcome;
 use crate::call::CallContext;
@@ -39,6 +39,8 @@ pub(crate) fn try_change(
         let stored = system_keys::read(cx.connection, call_cx, EVICTION_KEY)?;
         let old = parse(stored.as_deref())?;
         let mut new = old.clone();
+        // No change of the plain rules may reach an application (R156).
+        new.give_own_rules();
         change(&mut new, cx.servers())?;
         if new == old {
             return Ok(Some((old, new)));

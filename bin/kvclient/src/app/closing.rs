@@ -1,0 +1,103 @@
+//! `app close`, `app open` and `app swap` (R157, R158).
+
+use applications::{Description, Milestone, Task};
+use serde_json::json;
+
+use super::admin::Admin;
+use super::refused;
+use super::report::Report;
+use super::worker::{Worker, check_exchangeable, has_swapped, remove_leftovers};
+use crate::answer::Answer;
+use crate::cluster::confirmation::confirm;
+
+/// Runs `app close`.
+pub(super) fn close(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> {
+    let present = admin.get_ready(name)?;
+    if let Some(failure) = admin.change(&["CLOSE", name])? {
+        return Err(failure);
+    }
+    let line = format!("{name} is closed; `kvclient app open {name}` lets its clients in again");
+    let mut report = Report::new(vec![line], json!({ "name": name, "is_closed": true }));
+    if !present.adopted().is_empty() {
+        report.notes.push(format!(
+            "clients without a password of {name} still use the databases that it has adopted"
+        ));
+    }
+    Ok(report)
+}
+
+/// Runs `app open`.
+pub(super) fn open(admin: &mut Admin<'_>, name: &str, is_agreed: bool) -> Result<Report, Answer> {
+    let present = admin.get_ready(name)?;
+    let work = present.work.as_ref().map(|(_, work)| work);
+    if work.is_some_and(|work| work.milestone == Milestone::FoundEmpty) && !is_agreed {
+        let lines =
+            [format!("the restore of {name} is not finished; the same restore finishes it")];
+        confirm(&lines, "Its clients may find only a part of its keys.")?;
+    }
+    if let Some(failure) = admin.change(&["OPEN", name])? {
+        return Err(failure);
+    }
+    let mut report =
+        Report::new(vec![format!("{name} is open")], json!({ "name": name, "is_closed": false }));
+    if let Some(work) = work {
+        let outcome = if work.milestone == Milestone::Swapped { "was done" } else { "is given up" };
+        report.notes.push(format!("its {} {outcome}", work.task.name()));
+    }
+    if present.password_count == 0 {
+        report.notes.push(format!("it has no password; `kvclient app password {name}` adds one"));
+    }
+    Ok(Report { failure: remove_leftovers(admin, name).err(), ..report })
+}
+
+/// Runs `app swap`.
+pub(super) fn swap(
+    admin: &mut Admin<'_>,
+    name: &str,
+    other: &str,
+    is_agreed: bool,
+) -> Result<Report, Answer> {
+    let task = Task::Swap(other.to_owned());
+    let both = [admin.get_ready(name)?, admin.get_ready(other)?];
+    let [own, partner] = &both;
+    if !has_swapped(own, &task) {
+        let mut warnings = Vec::new();
+        for present in &both {
+            warnings.extend(check_exchangeable(admin.client, present, &task)?);
+        }
+        for [taker, giver] in [[own, partner], [partner, own]] {
+            warnings.extend(risks_for(taker, giver));
+        }
+        if !warnings.is_empty() && !is_agreed {
+            confirm(&warnings, &format!("This swaps {name} and {other}."))?;
+        }
+    }
+    let worker = Worker::run(admin, name, &task, |_, _| Err(refused("a swap stores no keys")))?;
+    let line = format!("{name} and {other} have swapped their data; the same command swaps back");
+    let report = Report::new(vec![line], json!({ "name": name, "other": other }));
+    Ok(Report { worker: Some(worker), ..report })
+}
+
+/// Returns what an open application may do to the keys of another, or lack with its databases.
+fn risks_for(taker: &Description, giver: &Description) -> Vec<String> {
+    let mut risks = Vec::new();
+    let Description { name, rule, .. } = taker;
+    if taker.is_closed {
+        return risks;
+    }
+    if giver.rule.policy.protects_more_than(rule.policy) {
+        let policy = rule.policy.name();
+        risks.push(format!(
+            "{name} has the policy {policy}, so it may evict keys that {} keeps",
+            giver.name
+        ));
+    }
+    if giver.databases.len() < taker.databases.len() {
+        risks.push(format!(
+            "{name} will have only {} of its {} databases",
+            giver.databases.len(),
+            taker.databases.len()
+        ));
+    }
+    risks
+}

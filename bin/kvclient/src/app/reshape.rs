@@ -1,0 +1,126 @@
+//! Changes the form of an application that has keys: copies them into a sibling of the other form
+//! while the application is closed, and swaps (R159).
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use applications::{Description, Options, Task};
+use client::Client;
+use indicatif::HumanDuration;
+use terminal::exit_status::complain;
+use terminal::show;
+use terminal::signals::Signals;
+use transfer::compare::copies;
+use transfer::connections::routes::Routes;
+use transfer::connections::scope::Scope;
+use transfer::connections::server_info;
+use transfer::sources::redis_keys::{RedisKeys, Wanted};
+use transfer::sources::source::Amount;
+use transfer::writer::store::{Rules, store_all};
+
+use super::admin::Admin;
+use super::args::Copying;
+use super::report::size;
+use super::worker::{Worker, check_exchangeable, has_swapped, remove_leftovers};
+use super::{forms, listing, refused};
+use crate::answer::Answer;
+use crate::cluster::confirmation::confirm;
+
+/// About how many keys, and how many bytes, are copied and compared in a second.
+const KEY_COUNT_PER_S: u64 = 20_000;
+const LEN_PER_S: u64 = 10 << 20;
+
+/// Copies an application into the form that `options` ask for, if it has keys in the other one.
+/// Returns the application as it is then.
+pub(super) fn run_if_needed(
+    admin: &mut Admin<'_>,
+    present: &Description,
+    options: &Options,
+    copying: Copying,
+) -> Result<Description, Answer> {
+    let name = &present.name;
+    let Some(is_pinned) = forms::wanted_form(Some(present), options) else {
+        return Ok(present.clone());
+    };
+    let task = Task::Reshape { is_pinned };
+    let is_begun = present.work.as_ref().is_some_and(|(_, work)| work.task == task);
+    if let Some(why) = present.busy().filter(|_| !is_begun) {
+        return Err(refused(why.to_string()));
+    }
+    if !is_begun && forms::form_of_copy(admin, present, options)?.is_none() {
+        remove_leftovers(admin, name)?;
+        return Ok(present.clone());
+    }
+    if !has_swapped(present, &task) {
+        ask(admin, present, &task, copying)?;
+    }
+
+    let signals = Signals::take_all(admin.client.config().interrupt.clone().unwrap_or_default())?;
+    let fill = |client: &mut Client, worker: &Worker| copy(client, worker, copying);
+    let (outcome, _) = signals.during(|| Worker::run(admin, name, &task, fill));
+    let worker = outcome?;
+    worker.end(admin)?;
+    let sibling = worker.target();
+    if !sibling.adopted().is_empty() {
+        complain(&format!(
+            "note: {0} keeps the adopted databases with their keys, until `kvclient app remove {0}`",
+            sibling.name
+        ));
+    }
+    admin.get(name)
+}
+
+/// Says how long the clients will wait, and asks the operator.
+fn ask(
+    admin: &mut Admin<'_>,
+    present: &Description,
+    task: &Task,
+    copying: Copying,
+) -> Result<(), Answer> {
+    let name = &present.name;
+    if copying.empty && !(present.has_own_rule && present.rule.policy.evicts_any_key()) {
+        return Err(refused(format!(
+            "--empty is for a cache, and the policy of {name} keeps keys"
+        )));
+    }
+    let mut lines = Vec::from_iter(check_exchangeable(admin.client, present, task)?);
+    let counted = listing::gather(admin)?.items.into_iter().find(|it| it.name == *name);
+    let (key_count, len) = counted.map_or((0, 0), |it| (it.keys, it.bytes));
+    let data = format!("{} with {}", show::count(key_count, "key"), size(len));
+    let wait = Duration::from_secs(1 + key_count / KEY_COUNT_PER_S + len / LEN_PER_S);
+    lines.push(if copying.empty {
+        format!("{name} loses its {data}, and its clients connect again")
+    } else {
+        format!(
+            "{name} has {data}. Its clients wait for about {} while these are copied, and get errors after 4 s",
+            HumanDuration(wait)
+        )
+    });
+    if copying.yes {
+        lines.iter().for_each(|line| complain(&format!("note: {line}")));
+        return Ok(());
+    }
+    confirm(&lines, &format!("This changes the form of {name}."))
+}
+
+/// Copies the keys and libraries of a closed application into its sibling, and compares the keys.
+fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), Answer> {
+    let failed = |error: io::Error| refused(format!("cannot copy the keys: {error}"));
+    server_info::adopt_limits(client).map_err(refused)?;
+    let original = worker.own_scope();
+    let sibling = Scope::from(worker.target().clone());
+    let mut connection = original.beside(client).map_err(failed)?;
+    let sources = connection.libraries().map_err(failed)?;
+    let database_count = if copying.empty { 0 } else { original.database_count() };
+    let databases: Vec<u8> = (0..database_count).collect();
+    let keys = RedisKeys::of_own_databases(connection, &databases, Wanted::All, b"");
+    let rules = Rules::for_sibling(client, &sibling, Routes::within(&sibling), sources);
+    let source_name = Path::new(&worker.progress.application.name);
+    store_all(client, Box::new(keys), Amount::Unknown, source_name, rules)
+        .map_err(|status| Answer::failed(status, "not all keys could be copied"))?;
+    if copying.empty {
+        return Ok(());
+    }
+    copies::check(client, &original, &sibling).map_err(failed)
+}

@@ -1,0 +1,184 @@
+//! Takes the [steps](applications::work::steps) of a swap, a rewind, a change of form or a restore
+//! (R160). The caller stores the keys.
+
+use applications::work::{self, Progress, Step};
+use applications::{Description, Milestone, Stage, Task};
+use client::{Client, Config};
+use terminal::exit_status::Status;
+use transfer::connections::scope::Scope;
+use transfer::moves::unfinished::Unfinished;
+
+use super::admin::Admin;
+use super::{change, forms, refused};
+use crate::answer::Answer;
+use crate::inside::link::explain;
+
+/// A task that this command has begun, or has taken over.
+#[derive(Debug)]
+pub(crate) struct Worker {
+    /// What the server has last said.
+    pub(crate) progress: Progress,
+    steps: &'static [Step],
+}
+
+impl Worker {
+    /// Begins a task, or takes it over from an earlier command.
+    pub(crate) fn begin(admin: &mut Admin<'_>, name: &str, task: &Task) -> Result<Self, Answer> {
+        // Numbers and names can always be written as JSON.
+        let json = serde_json::to_string(task).unwrap_or_default();
+        let progress: Progress = admin.step(&["BEGIN", name, &json]).map_err(|answer| {
+            if answer.status == Status::Unknown { with_advice(answer, name) } else { answer }
+        })?;
+        Ok(Self { steps: work::steps(&progress.work), progress })
+    }
+
+    /// Begins a task that ends with a swap, and takes all its steps but the last. `fill` stores
+    /// the keys of the sibling. After a failure the application is as it was.
+    pub(crate) fn run(
+        admin: &mut Admin<'_>,
+        name: &str,
+        task: &Task,
+        fill: impl FnOnce(&mut Client, &Self) -> Result<(), Answer>,
+    ) -> Result<Self, Answer> {
+        let mut worker = Self::begin(admin, name, task)?;
+        let outcome = worker.advance(admin).and_then(|is_fill_due| {
+            if is_fill_due {
+                // Whatever `fill` has stored goes with the sibling, so nothing stays in doubt.
+                let failed = |answer| Answer { status: Status::Refused, ..answer };
+                fill(admin.client, &worker).map_err(failed)?;
+                worker.advance(admin)?;
+            }
+            Ok(())
+        });
+        match outcome {
+            Ok(()) => Ok(worker),
+            Err(answer) => Err(worker.give_up(admin, answer)),
+        }
+    }
+
+    fn name(&self) -> &str {
+        &self.progress.application.name
+    }
+
+    /// Returns the scope of the application.
+    pub(crate) fn own_scope(&self) -> Scope {
+        self.progress.application.clone().into()
+    }
+
+    /// Returns the application into which keys are stored.
+    pub(crate) fn target(&self) -> &Description {
+        self.progress.partner.as_ref().unwrap_or(&self.progress.application)
+    }
+
+    /// Takes steps until keys must be stored, and then returns `true`, or until only the end is left.
+    pub(crate) fn advance(&mut self, admin: &mut Admin<'_>) -> Result<bool, Answer> {
+        let id = self.progress.work.id.to_string();
+        while let Some(step) = self.steps.split_off_first() {
+            match step {
+                Step::Prepare => self.prepare(admin)?,
+                Step::Close => self.progress = admin.step(&["CLOSE", self.name(), &id])?,
+                Step::Fill => return Ok(true),
+                Step::Swap => self.progress = admin.step(&["SWAP", self.name(), &id])?,
+                Step::End => break,
+            }
+        }
+        Ok(false)
+    }
+
+    fn prepare(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
+        let Progress { work, application, .. } = &self.progress;
+        let mut connection = Scope::from(self.target().clone()).beside(admin.client)?;
+        for words in [&[&b"FLUSHALL"[..]][..], &[b"FUNCTION", b"FLUSH"]] {
+            connection.call(words, |_| Some(())).map_err(explain)?;
+        }
+        let keeps_forms = !matches!(work.task, Task::Reshape { .. });
+        forms::prepare_sibling(admin, self.target(), Some(application).filter(|_| keeps_forms))
+    }
+
+    /// Ends the work, which opens what it has closed, and removes a sibling that is not to stay.
+    pub(crate) fn end(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
+        let name = self.name();
+        if let Some(failure) = admin.change(&["END", name, &self.progress.work.id.to_string()])? {
+            return Err(failure);
+        }
+        remove_leftovers(admin, name)
+    }
+
+    /// Gives the work up after a failure, unless it may have swapped. Returns what to report.
+    pub(crate) fn give_up(&self, admin: &mut Admin<'_>, mut answer: Answer) -> Answer {
+        let name = self.name();
+        if answer.status == Status::Unknown {
+            return with_advice(answer, name);
+        }
+        // Clients must get in again after an interruption too.
+        let config = Config { interrupt: None, ..admin.client.config().clone() };
+        let servers = admin.client.server().map(str::to_owned).into_iter().collect();
+        let ended = match admin.client.config().interrupt.as_ref().is_some_and(|it| it.is_raised())
+        {
+            true => self.end(&mut Admin::new(&mut Client::new(servers, config))),
+            false => self.end(admin),
+        };
+        match ended {
+            Ok(()) => {
+                let task = self.progress.work.task.name();
+                answer.lines.push(format!("the {task} is given up, and has not changed {name}"));
+                answer
+            }
+            Err(failure) => {
+                answer.lines.extend(failure.lines);
+                answer.lines.dedup();
+                with_advice(answer, name)
+            }
+        }
+    }
+}
+
+fn with_advice(mut answer: Answer, name: &str) -> Answer {
+    answer.lines.push(format!(
+        "`kvclient app list` shows whether work on {name} is left; the same command then finishes it"
+    ));
+    answer
+}
+
+/// Removes the siblings of an application that its work has left to be removed.
+pub(super) fn remove_leftovers(admin: &mut Admin<'_>, name: &str) -> Result<(), Answer> {
+    let mut all = admin.list()?;
+    all.retain(|it| it.stage == Stage::Removing && it.sibling_of.as_deref() == Some(name));
+    all.iter().try_for_each(|sibling| change::remove_now(admin, sibling))
+}
+
+/// Returns whether an earlier command has swapped for this task, so that only its end is left.
+pub(crate) fn has_swapped(present: &Description, task: &Task) -> bool {
+    let mut work = present.work.iter().map(|(_, work)| work);
+    work.any(|work| work.task.is_same(task) && work.milestone == Milestone::Swapped)
+}
+
+/// Checks that an application's data can be exchanged for `task`. Returns a warning if plain
+/// clients may use its databases, because those cannot be closed (R158).
+pub(crate) fn check_exchangeable(
+    client: &mut Client,
+    present: &Description,
+    task: &Task,
+) -> Result<Option<String>, Answer> {
+    let name = &present.name;
+    if present.id.is_none() {
+        return Err(refused(applications::Error::LevelTooLow.to_string()));
+    }
+    let is_same = present.work.as_ref().is_some_and(|(_, work)| work.task.is_same(task));
+    if let Some(why) = present.busy().filter(|_| !is_same) {
+        return Err(refused(why.to_string()));
+    }
+    if Unfinished::find(client, &present.clone().into()).has_any() {
+        return Err(refused(format!(
+            "a move from a Redis into {name} is not finished; `kvclient import --finish` it first"
+        )));
+    }
+    let adopted: Vec<_> = present.adopted().iter().map(u8::to_string).collect();
+    if adopted.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(format!(
+        "{name} has adopted database {}. Clients without its password go on using that, and will no longer share keys with {name}",
+        adopted.join(", ")
+    )))
+}

@@ -1,0 +1,256 @@
+//! Opens what a restore reads: a pulled file, the folders of a cluster's backup, or a history.
+
+use std::fs::File;
+use std::io::{self, BufReader, Cursor, Read, Seek as _, SeekFrom};
+use std::path::Path;
+
+use applications::{Description, Moment, Task};
+use client::Client;
+use eviction::Databases;
+use terminal::exit_status::complain;
+use terminal::show;
+use transfer::formats::backup_contents::Contents;
+use transfer::formats::backup_file::BackupReader;
+use transfer::formats::backup_manifest::{self, Manifest, Slots};
+use transfer::histories::disk_folder::is_history;
+use transfer::sources::cluster::backup_source::{self, BackupSource, Chosen};
+use transfer::sources::cluster::saved_applications;
+use transfer::sources::pipe_copy;
+use transfer::sources::source::{Amount, Source};
+
+use super::selection::Selection;
+use super::{restore_history, verify_file};
+use crate::offline;
+
+/// What the command line of a restore asks for.
+#[derive(Debug)]
+pub(crate) struct Request<'a> {
+    /// The backup or the history.
+    pub(crate) path: &'a Path,
+    /// The first part that is stored.
+    pub(crate) from_part: u64,
+    /// The only application that is restored.
+    pub(crate) application: Option<&'a str>,
+    pub(crate) selection: Selection,
+}
+
+impl Request<'_> {
+    /// Checks the backup, and opens it. `present` are the target's applications.
+    pub(super) fn open(&self, client: &Client, present: &[Description]) -> Result<Backup, String> {
+        let path = self.path;
+        if is_history(path) {
+            let interrupt = client.config().interrupt.clone().unwrap_or_default();
+            restore_history::open(self, self.stored_time_ms(present), interrupt)
+        } else if self.selection.at.is_some() {
+            Err(format!(
+                "nothing was restored: --at needs the folder of `backup --follow`, and {} has no history",
+                path.display()
+            ))
+        } else if verify_file::is_file(path) {
+            open_file(path).map_err(|error| self.unreadable(&error))
+        } else {
+            open_folder(path, self.from_part)
+        }
+    }
+
+    /// Returns the time of the moment that the same command has chosen before it ended early. Words
+    /// such as `10m` would name another one now (R160).
+    fn stored_time_ms(&self, present: &[Description]) -> Option<u64> {
+        let target = self.selection.new_name.as_deref().or(self.application);
+        let concerned = present.iter().filter(|it| target.is_none_or(|name| name == it.name));
+        let tasks = concerned.filter_map(|it| it.work.as_ref()).map(|(_, work)| &work.task);
+        let tasks =
+            tasks.filter(|task| matches!(task, Task::Rewind { .. }) == self.selection.rewind);
+        let mut moments = tasks.filter_map(Task::moment);
+        moments.find(|moment| moment.at == self.selection.at).map(|moment| moment.time_ms)
+    }
+
+    /// Returns the moment of an open backup, as an application's entry has it.
+    pub(super) fn moment_of(&self, backup: &Backup) -> Moment {
+        Moment { time_ms: backup.time_ms, at: self.selection.at.clone() }
+    }
+
+    pub(super) fn unreadable(&self, error: &io::Error) -> String {
+        format!("nothing was restored: {}: {error}", self.path.display())
+    }
+}
+
+/// Why a backup is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pass {
+    /// To learn whether it fits the target's limits. The other pass follows.
+    Measuring,
+    Storing,
+}
+
+/// Returns the keys of a backup from their beginning.
+type Reader = Box<dyn FnMut(Pass) -> io::Result<Box<dyn Source>>>;
+
+/// An open backup.
+pub(super) struct Backup {
+    pub(super) read: Reader,
+    /// How much there is in it.
+    pub(super) amount: Amount,
+    /// Whose keys it has.
+    pub(super) contents: Contents,
+    /// The time of its keys, in milliseconds since 1970.
+    pub(super) time_ms: u64,
+    /// The databases whose keys a history has left out.
+    pub(super) left_out: Databases,
+}
+
+/// Opens a pulled backup. A plain file is checked first. A pipe can be read only once, so it waits in
+/// a temporary file if it must be measured.
+fn open_file(path: &Path) -> io::Result<Backup> {
+    let mut file = verify_file::open(path)?;
+    let metadata = file.metadata()?;
+    let mut is_pipe = !metadata.is_file();
+    let mut amount = Amount::Unknown;
+    if !is_pipe {
+        verify_file::check(&file)?;
+        file.rewind()?;
+        amount = Amount::Bytes(metadata.len());
+    }
+    let mut recorder = Recorder { file: &file, bytes: Vec::new() };
+    let BackupReader { contents, cut_at, .. } = BackupReader::open(&mut recorder)?;
+    let head = recorder.bytes;
+    let read = Box::new(move |pass| -> io::Result<Box<dyn Source>> {
+        if is_pipe && pass == Pass::Measuring {
+            file = pipe_copy::copy(head.as_slice().chain(&file))?;
+            is_pipe = false;
+        }
+        if !is_pipe {
+            file.seek(SeekFrom::Start(head.len() as u64))?;
+        }
+        let input = Cursor::new(head.clone()).chain(file.try_clone()?);
+        Ok(Box::new(BackupReader::open(BufReader::new(input))?))
+    });
+    Ok(Backup { read, amount, contents, time_ms: cut_at.0, left_out: Databases::default() })
+}
+
+/// Keeps what is read of a file, because a pipe cannot give it again.
+struct Recorder<'f> {
+    file: &'f File,
+    bytes: Vec<u8>,
+}
+
+impl Read for Recorder<'_> {
+    fn read(&mut self, target: &mut [u8]) -> io::Result<usize> {
+        let len = self.file.read(target)?;
+        self.bytes.extend_from_slice(target.split_at(len).0);
+        Ok(len)
+    }
+}
+
+/// Checks the servers' copies in `folder`, and opens those that are needed.
+fn open_folder(folder: &Path, from_part: u64) -> Result<Backup, String> {
+    let manifest = Manifest::find(folder)?;
+    let (copies, missing) = choose(folder, &manifest);
+    if !missing.is_empty() {
+        return Err(format!(
+            "nothing was restored: {} are in no copy that is there and whole. Copy the folders of this backup from the servers' machines \
+             to {}",
+            show::count(missing.len(), "slot"),
+            folder.display()
+        ));
+    }
+    let first_part = first_part(&copies);
+    if from_part > 1 && from_part / PART_COUNT_MAX != first_part / PART_COUNT_MAX {
+        return Err(
+            "nothing was restored: other copies are there, or whole, than in the restore that ended at this part. Begin again without --from-part. --keep-existing overwrites nothing, and so keeps a collection that a restore without it has cut short; --replace overwrites all keys that the backup has".into(),
+        );
+    }
+    let count = copies.iter().map(|chosen| expected_count(&manifest, chosen)).sum();
+    let folders: Vec<_> = copies.iter().map(|copy| (copy.folder.as_path(), &copy.slots)).collect();
+    let labels = copies.iter().filter_map(|copy| backup_manifest::label_of(&copy.folder));
+    let time_ms = labels.map(|label| label.began_at_ms).min().unwrap_or_default();
+    let contents = saved_applications::of_folders(&folders);
+    let contents = contents.map_err(|why| format!("nothing was restored: {why}"))?;
+    let read = Box::new(move |_| -> io::Result<Box<dyn Source>> {
+        let same =
+            |it: &Chosen| Chosen { folder: it.folder.clone(), slots: it.slots.clone(), ..*it };
+        Ok(Box::new(BackupSource::new(copies.iter().map(same).collect(), first_part, from_part)))
+    });
+    Ok(Backup {
+        read,
+        amount: Amount::Keys(count),
+        contents,
+        time_ms,
+        left_out: Databases::default(),
+    })
+}
+
+/// More than the parts of a backup.
+const PART_COUNT_MAX: u64 = 1_000_000;
+
+/// Returns the number before that of the first part. Its upper digits tell the choice of copies from others, in which the same part may have other
+/// entries.
+fn first_part(copies: &[Chosen]) -> u64 {
+    let numbers = copies.iter().flat_map(|copy| {
+        let slots = copy.slots.iter().map(|slot| u64::from(*slot));
+        std::iter::once(u64::try_from(copy.index).unwrap_or(u64::MAX)).chain(slots)
+    });
+    let sum = numbers.fold(7, |sum: u64, number| (sum * 31 + number) % 9_973);
+    (sum + 1) * PART_COUNT_MAX
+}
+
+/// Chooses copies that are there and whole and have all slots together, as few as possible. Also returns the slots that none has.
+fn choose(folder: &Path, manifest: &Manifest) -> (Vec<Chosen>, Slots) {
+    let copies = manifest.copies.iter().enumerate();
+    let mut there: Vec<Chosen> = copies
+        .map(|(index, copy)| Chosen { index, folder: folder.join(&copy.name), slots: copy.slots() })
+        .filter(|copy| copy.folder.is_dir())
+        .collect();
+    let (mut chosen, mut left) = (Vec::new(), backup_manifest::all_slots());
+    while !left.is_empty() {
+        there.iter_mut().for_each(|copy| copy.slots.retain(|slot| left.contains(slot)));
+        // Of several with as many slots the first, so that another run chooses the same.
+        there.sort_by_key(|copy| (copy.slots.len(), std::cmp::Reverse(copy.index)));
+        let Some(best) = there.pop().filter(|copy| !copy.slots.is_empty()) else { break };
+        if is_whole(&best.folder) && is_settled(&best.folder) {
+            left.retain(|slot| !best.slots.contains(slot));
+            chosen.push(best);
+        }
+    }
+    chosen.sort_by_key(|copy| copy.index);
+    (chosen, left)
+}
+
+/// Checks every checksum of a copy, and reports damage.
+fn is_whole(folder: &Path) -> bool {
+    let why = match offline::check(folder) {
+        Ok(report) if report.is_clean() => return true,
+        Ok(_) => "it is damaged; `kvclient verify` says where".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    complain(&format!("{} is not used: {why}", folder.display()));
+    false
+}
+
+/// Checks a copy that was not cut (R49) for open votes, and reports what it finds. In a copy that was,
+/// the slots with open votes are not listed as complete.
+fn is_settled(folder: &Path) -> bool {
+    let may_split = backup_manifest::label_of(folder).map(|label| label.may_split_transactions);
+    let found =
+        if may_split == Some(false) { Ok(false) } else { backup_source::has_open_vote(folder) };
+    let shown = folder.display();
+    match &found {
+        Ok(true) => complain(&format!(
+            "{shown} is not used: it has half a transaction, because it was not made by `backup --cluster` of version 0.1.5 or later"
+        )),
+        Ok(false) if may_split == Some(true) => complain(&format!(
+            "{shown} was not made by `backup --cluster` of version 0.1.5 or later: transactions of that moment may be restored in part"
+        )),
+        Ok(false) => {}
+        Err(error) => complain(&format!("{shown} is not used: {error}")),
+    }
+    matches!(found, Ok(false))
+}
+
+/// Returns about how many keys are read from a copy, for the progress bar.
+fn expected_count(manifest: &Manifest, chosen: &Chosen) -> u64 {
+    let Some(copy) = manifest.copies.get(chosen.index) else { return 0 };
+    let part = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+    let all = part(copy.slots().len()).max(1);
+    copy.keys.saturating_mul(part(chosen.slots.len())).checked_div(all).unwrap_or_default()
+}

@@ -1,0 +1,145 @@
+//! Keeps clients out of the applications that a restore takes for empty, until their keys are there
+//! (R162). Otherwise a client finds nothing and writes, and the restore overwrites that.
+
+use applications::{Description, Error, Moment, Stage, Task};
+use client::Client;
+use terminal::exit_status::{Status, complain};
+use transfer::connections::scope::Scope;
+
+use super::restore_cluster::WITH_DATA;
+use super::restore_plan::{Plan, Wanted};
+use crate::app::admin::Admin;
+use crate::app::worker::Worker;
+
+/// Checks that no other command works on an application that gets keys.
+pub(super) fn check_are_free(plan: &Plan, moment: &Moment) -> Result<(), String> {
+    let task = Task::Restore(moment.clone());
+    let is_own = |it: &Description| it.work.iter().all(|(_, work)| work.task.is_same(&task));
+    let mut others =
+        plan.wanted.iter().filter_map(|it| it.present.as_ref()).filter(|it| !is_own(it));
+    if let Some(why) = others.find_map(Description::busy) {
+        return Err(why.to_string());
+    }
+    let scopes = plan.routes.scopes();
+    let busy = scopes.iter().find_map(|scope| scope.application()?.busy());
+    busy.map_or(Ok(()), |why| Err(why.to_string()))
+}
+
+/// Returns the wanted applications of the target that have no keys, or only those of an earlier
+/// try of this restore.
+///
+/// # Errors
+/// Any other has keys, and `must_be_empty` is set.
+pub(super) fn find_empty(
+    client: &mut Client,
+    plan: &Plan,
+    must_be_empty: bool,
+) -> Result<Vec<String>, String> {
+    let mut empty = Vec::new();
+    for wanted @ Wanted { name, present, .. } in &plan.wanted {
+        let Some(present) = present.clone().filter(|it| it.stage == Stage::Ready) else { continue };
+        let counts = Scope::from(present).beside(client).and_then(|mut own| own.key_counts());
+        let has_keys = counts.map_err(|error| error.to_string())?.iter().any(|(_, it)| *it > 0);
+        if wanted.is_begun() || !has_keys {
+            empty.push(name.clone());
+        } else if must_be_empty {
+            return Err(format!("the application {name} has data; {WITH_DATA}"));
+        }
+    }
+    Ok(empty)
+}
+
+/// The applications that a restore has closed.
+#[derive(Debug, Default)]
+pub(super) struct Closed {
+    workers: Vec<Worker>,
+    /// Those that were there, and have got no key of a restore.
+    untouched: Vec<String>,
+}
+
+impl Closed {
+    /// Closes applications of the target, and gives `plan` their new ids. One that has got keys
+    /// meanwhile stays open.
+    ///
+    /// # Errors
+    /// One cannot be closed; or it has keys, and `must_be_empty` is set.
+    pub(super) fn close(
+        &mut self,
+        client: &mut Client,
+        plan: &mut Plan,
+        names: &[String],
+        moment: &Moment,
+        must_be_empty: bool,
+    ) -> Result<(), String> {
+        for wanted in plan.wanted.iter_mut().filter(|it| names.contains(&it.name)) {
+            let name = &wanted.name;
+            if !wanted.is_begun() {
+                self.untouched.push(name.clone());
+            }
+            wanted.present = match self.take(client, name, moment) {
+                Ok(closed) => Some(closed),
+                Err(why) if why != Error::NotEmpty(name.clone()).to_string() => {
+                    return Err(format!("nothing was restored: cannot close {name}: {why}"));
+                }
+                Err(why) if must_be_empty => return Err(format!("{why}; {WITH_DATA}")),
+                Err(_) => Some(Admin::new(client).get_ready(name).map_err(|it| it.lines.concat())?),
+            };
+        }
+        Ok(())
+    }
+
+    /// Closes an application, or takes over its closing. Returns it with the id that lets the
+    /// restore in.
+    pub(super) fn take(
+        &mut self,
+        client: &mut Client,
+        name: &str,
+        moment: &Moment,
+    ) -> Result<Description, String> {
+        let admin = &mut Admin::new(client);
+        let begun = Worker::begin(admin, name, &Task::Restore(moment.clone()));
+        let closed = begun.and_then(|mut worker| worker.advance(admin).map(|_| worker));
+        let worker = closed.map_err(|answer| answer.lines.join("; "))?;
+        let application = worker.target().clone();
+        self.workers.push(worker);
+        Ok(application)
+    }
+
+    /// Opens the applications that were there, because the restore has stored nothing.
+    pub(super) fn give_up(&self, client: &mut Client) {
+        for worker in &self.workers {
+            let is_untouched = self.untouched.contains(&worker.target().name);
+            end(client, worker, is_untouched);
+        }
+    }
+
+    /// Opens the applications if they have all their keys.
+    pub(super) fn finish(&self, client: &mut Client, has_all_keys: bool) -> Status {
+        let statuses = self.workers.iter().map(|worker| end(client, worker, has_all_keys));
+        statuses.max().unwrap_or(Status::Done)
+    }
+}
+
+/// Ends the restore of an application if it `may_open`, and says so if it stays closed.
+fn end(client: &mut Client, worker: &Worker, may_open: bool) -> Status {
+    let name = &worker.target().name;
+    if !may_open {
+        complain(&format!(
+            "{name} stays closed, because it may lack keys; the same restore finishes it, and `kvclient app open {name}` opens it as it is"
+        ));
+        return Status::Refused;
+    }
+    if let Err(answer) = worker.end(&mut Admin::new(client)) {
+        let why = answer.lines.join(" ");
+        complain(&format!(
+            "{name} may still be closed: {why}; `kvclient app open {name}` opens it"
+        ));
+        return answer.status;
+    }
+    if worker.progress.work.closed.is_empty() {
+        complain(&format!(
+            "note: {name} is closed, as it was; `kvclient app open {name}` opens it"
+        ));
+    }
+    Status::Done
+}

@@ -1,0 +1,162 @@
+//! Gives the plain databases of an empty store the settings that they have in a backup (R156).
+//!
+//! A setting that the target has changed from its default stays, because an operator has chosen it.
+//! The limits come after the keys: data that had overshot its limit must come back whole.
+
+use std::collections::BTreeSet;
+
+use applications::Description;
+use client::Client;
+use eviction::Rule;
+use settings::PlainSettings;
+use terminal::exit_status::{Status, complain};
+use transfer::connections::redis_connection::RedisConnection;
+
+use crate::answer::Answer;
+use crate::app::admin::Admin;
+use crate::app::forms;
+use crate::cluster::cache::read_plain_settings;
+
+/// The settings that a restore gives to plain databases. The default has none.
+#[derive(Debug, Default)]
+pub(super) struct PlainRestore {
+    saved: PlainSettings,
+    /// Whether the target is empty. Otherwise its settings only get compared.
+    may_change: bool,
+}
+
+/// A command that gives the target a setting of the backup.
+#[derive(Debug, PartialEq, Eq)]
+struct Difference {
+    command: String,
+    /// Whether the target has no other choice of its own.
+    is_unset: bool,
+}
+
+impl PlainRestore {
+    /// Returns the restore of `saved` into a target that has the applications `present`.
+    pub(super) fn new(mut saved: PlainSettings, present: &[Description], may_change: bool) -> Self {
+        let is_plain = |database: &u8| present.iter().all(|it| !it.databases.contains(database));
+        saved.databases.retain(|database, _| is_plain(database));
+        for databases in [&mut saved.own_channels, &mut saved.relaxed, &mut saved.pinned] {
+            databases.retain(is_plain);
+        }
+        Self { saved, may_change }
+    }
+
+    /// Sets all but the limits.
+    ///
+    /// # Errors
+    /// Why that is not possible, unless `accepts_risks` is set.
+    pub(super) fn begin(&mut self, client: &mut Client, accepts_risks: bool) -> Result<(), String> {
+        if !self.may_change {
+            return Ok(());
+        }
+        let mut unlimited = self.saved.clone();
+        for rule in unlimited.databases.values_mut().chain([&mut unlimited.cluster]) {
+            rule.len_max = 0;
+        }
+        let pinned = Vec::from_iter(self.saved.pinned.iter().copied());
+        let pinning = forms::pin_all(&mut Admin::new(client), &pinned);
+        let Err(answer) = apply(client, &unlimited, self.may_change).and(pinning) else {
+            return Ok(());
+        };
+        let why =
+            format!("cannot set the settings of the plain databases: {}", answer.lines.join(" "));
+        if !accepts_risks {
+            return Err(format!("{why}; --accept-risks restores the keys without them"));
+        }
+        complain(&format!("warning: {why}"));
+        self.may_change = false;
+        Ok(())
+    }
+
+    /// Sets the limits if all keys are stored, and names the settings that the target still lacks.
+    pub(super) fn finish(&self, client: &mut Client, has_all_keys: bool) -> Status {
+        let may_change = self.may_change && has_all_keys;
+        match apply(client, &self.saved, may_change) {
+            Ok(left) => {
+                for command in left {
+                    complain(&format!(
+                        "note: the target keeps a setting that differs from the backup's; `{command}` changes it"
+                    ));
+                }
+                Status::Done
+            }
+            Err(answer) if may_change => {
+                let why = answer.lines.join(" ");
+                complain(&format!("not restored: the limits of the plain databases: {why}"));
+                Status::Refused
+            }
+            // A user without `admin` cannot compare them.
+            Err(_) => Status::Done,
+        }
+    }
+}
+
+/// Sets those of the `wanted` settings that the target has not set, if it `may_change`. Returns the
+/// commands for all others that differ.
+fn apply(
+    client: &mut Client,
+    wanted: &PlainSettings,
+    may_change: bool,
+) -> Result<Vec<String>, Answer> {
+    if *wanted == PlainSettings::default() {
+        return Ok(Vec::new());
+    }
+    let mut connection = RedisConnection::beside(client)?;
+    let mut left = Vec::new();
+    for Difference { command, is_unset } in
+        differences(wanted, &read_plain_settings(&mut connection)?)
+    {
+        if may_change && is_unset {
+            connection
+                .call(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>(), |_| Some(()))?;
+        } else {
+            left.push(command);
+        }
+    }
+    Ok(left)
+}
+
+/// Returns the commands that give the target the `wanted` settings. The rules of single databases
+/// come first, because they protect those from the cluster's.
+fn differences(wanted: &PlainSettings, present: &PlainSettings) -> Vec<Difference> {
+    let mut all = Vec::new();
+    // An earlier step of the restore has set the policy alone.
+    let lacks_only_limit = |own: Rule, rule: Rule| own == Rule { len_max: 0, ..rule };
+    for (database, rule) in &wanted.databases {
+        let own = present.databases.get(database).copied();
+        if own != Some(*rule) {
+            all.push(Difference {
+                command: format!("CACHE SET {database} {} {}", rule.len_max, rule.policy.name()),
+                is_unset: own.is_none_or(|own| lacks_only_limit(own, *rule)),
+            });
+        }
+    }
+    if present.cluster != wanted.cluster {
+        let Rule { len_max, policy } = wanted.cluster;
+        all.push(Difference {
+            command: format!("CONFIG SET maxmemory {len_max} maxmemory-policy {}", policy.name()),
+            is_unset: present.cluster == Rule::default()
+                || lacks_only_limit(present.cluster, wanted.cluster),
+        });
+    }
+
+    let mut add_databases = |name: &str, wanted: &BTreeSet<u8>, present: &BTreeSet<u8>| {
+        if !wanted.is_subset(present) {
+            let list: Vec<_> = wanted.union(present).map(u8::to_string).collect();
+            all.push(Difference {
+                command: format!("CONFIG SET {name} {}", list.join(",")),
+                is_unset: true,
+            });
+        }
+    };
+    add_databases("own-channels-databases", &wanted.own_channels, &present.own_channels);
+    add_databases("relaxed-databases", &wanted.relaxed, &present.relaxed);
+    if !wanted.event_letters.is_empty() && present.event_letters.is_empty() {
+        let command = format!("CONFIG SET notify-keyspace-events {}", wanted.event_letters);
+        all.push(Difference { command, is_unset: true });
+    }
+    all
+}

@@ -1,0 +1,173 @@
+//! Tests of tasks, with the changes that a server makes for them.
+
+use names::Pinned;
+use settings::{Kind, Moment};
+
+use super::*;
+use crate::changes::{self, next_id};
+use crate::{Closing, ClosingChange, Options};
+
+/// A cluster's settings, and the databases that have keys.
+struct Site {
+    settings: Settings,
+    filled: Vec<u8>,
+}
+
+fn rewind(time_ms: u64) -> Task {
+    Task::Rewind { moment: Moment { time_ms, at: None }, database_count: 1 }
+}
+
+impl Site {
+    /// Returns a cluster with the queue `shop` in database 16, and the store `next` in 17.
+    fn new() -> Self {
+        let mut site = Self { settings: Settings::default(), filled: Vec::new() };
+        site.add("shop", Kind::Queue);
+        site.add("next", Kind::Store);
+        site
+    }
+
+    fn add(&mut self, name: &str, kind: Kind) {
+        let options = Options { kind: Some(kind), ..Options::default() };
+        self.change(|it, facts| changes::reserve(it, name, &options, facts)).unwrap();
+        self.change(|it, facts| changes::add_password(it, name, &format!("{:064x}", facts.new_id)))
+            .unwrap();
+    }
+
+    /// Makes a change as a server does: a refused one is not stored.
+    fn change(
+        &mut self,
+        change: impl FnOnce(&mut Settings, &mut Facts<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let is_empty = &mut |database| !self.filled.contains(&database);
+        let new_id = next_id(&self.settings);
+        let mut changed = self.settings.clone();
+        change(
+            &mut changed,
+            &mut Facts { new_id, pinned: Pinned::NONE, event_letters: "", is_empty },
+        )?;
+        self.settings = Settings { revision: new_id, ..changed };
+        Ok(())
+    }
+
+    fn begin(&mut self, name: &str, task: &Task) -> Result<Work, Error> {
+        self.change(|settings, facts| begin(settings, name, task, facts))?;
+        Ok(Progress::of(name, &self.settings).unwrap().work)
+    }
+
+    fn run(&mut self, mut closing: Closing) -> Result<(), Error> {
+        let mut changes = closing.steps().into_iter().map(|step| step.change);
+        changes.try_for_each(|change| self.change(|it, facts| closing.apply(change, it, facts)))
+    }
+
+    fn end(&mut self, name: &str, work: &Work) -> Result<(), Error> {
+        self.change(|settings, facts| end(settings, name, work.id, facts.new_id))
+    }
+
+    fn swap(&mut self, name: &str, task: &Task) {
+        let work = self.begin(name, task).unwrap();
+        self.run(Closing::swap(name, work.id)).unwrap();
+        self.end(name, &work).unwrap();
+    }
+
+    fn entry(&self, name: &str) -> &Application {
+        &self.settings.applications[name]
+    }
+}
+
+#[test]
+fn a_swap_exchanges_databases_libraries_and_forms_and_opens_only_what_was_open_r158() {
+    let mut site = Site::new();
+    site.run(Closing::close("next", None)).unwrap();
+    let before = site.entry("shop").clone();
+    site.swap("shop", &Task::Swap("next".into()));
+
+    let [shop, next] = ["shop", "next"].map(|name| site.entry(name));
+    assert_eq!((shop.home(), shop.libraries_name("shop"), shop.is_pinned()), (17, "next", false));
+    assert_eq!((next.home(), next.libraries_name("next"), next.is_pinned()), (16, "shop", true));
+    assert_eq!((shop.is_closed, next.is_closed), (false, true));
+    assert_eq!((&shop.passwords, shop.kind), (&before.passwords, before.kind));
+    assert!(shop.id > before.id && shop.identity() == before.id);
+
+    // A new application of the old name must not get the libraries that `shop` has now.
+    site.settings.applications.remove("next");
+    site.add("next", Kind::Store);
+    assert!(site.entry("next").libraries_name("next").starts_with("next."));
+}
+
+#[test]
+fn a_repeated_command_fences_the_earlier_one_and_never_swaps_twice_r160() {
+    let mut site = Site::new();
+    let first = site.begin("shop", &rewind(5)).unwrap();
+    let sibling_id = site.entry("shop-before").id;
+    assert!(matches!(site.begin("shop", &rewind(6)), Err(Error::Busy { .. })));
+    let second = site.begin("shop", &rewind(5)).unwrap();
+    assert!(id_to_enter(&mut site.settings, "shop-before", Some(sibling_id)).is_err());
+    assert!(id_to_enter(&mut site.settings, "shop-before", None).is_err());
+    assert_eq!(site.run(Closing::swap("shop", first.id)), Err(Error::TakenOver("shop".into())));
+    assert_eq!(site.end("shop", &first), Err(Error::TakenOver("shop".into())));
+
+    for _ in 0..2 {
+        site.run(Closing::swap("shop", second.id)).unwrap();
+    }
+    let third = site.begin("shop", &rewind(5)).unwrap();
+    assert_eq!(steps(&third), [Step::End]);
+    site.end("shop", &third).unwrap();
+    assert_eq!([site.entry("shop").home(), site.entry("shop-before").home()], [18, 16]);
+    assert_eq!(site.entry("shop-before").stage, Stage::Ready);
+}
+
+#[test]
+fn a_sibling_is_never_overwritten_and_its_name_always_fits_r159() {
+    let mut site = Site::new();
+    site.swap("shop", &rewind(5));
+    site.swap("shop", &rewind(5));
+    assert_eq!([site.entry("shop-before").home(), site.entry("shop-before-2").home()], [16, 18]);
+    assert_eq!(crate::check_name(&sibling_name(&"a".repeat(NAME_LEN_MAX), 12)), Ok(()));
+}
+
+#[test]
+fn an_opening_gives_up_the_work_and_marks_only_an_unfinished_sibling_r160() {
+    let mut site = Site::new();
+    let work = site.begin("shop", &Task::Reshape { is_pinned: false }).unwrap();
+    site.run(Closing::close("shop", Some(work.id))).unwrap();
+    assert!(site.settings.is_temporary("shop-before") && !site.settings.is_temporary("shop"));
+    assert!(site.change(|it, facts| open(it, "shop-before", facts.new_id)).is_err());
+    assert!(site.change(|it, facts| Removal::begin(it, "shop", facts.new_id).map(drop)).is_err());
+
+    site.change(|settings, facts| open(settings, "shop", facts.new_id)).unwrap();
+    assert_eq!((site.entry("shop").home(), site.entry("shop").is_closed), (16, false));
+    assert_eq!(site.entry("shop-before").stage, Stage::Removing);
+    assert!(site.run(Closing::swap("shop", work.id)).is_err());
+}
+
+#[test]
+fn a_copy_is_not_swapped_in_after_its_application_was_open_again_r159() {
+    let mut site = Site::new();
+    let work = site.begin("shop", &Task::Reshape { is_pinned: false }).unwrap();
+    site.run(Closing::close("shop", Some(work.id))).unwrap();
+    let mut swap = Closing::swap("shop", work.id);
+    site.change(|settings, facts| swap.apply(ClosingChange::Undo, settings, facts)).unwrap();
+    assert!(!site.entry("shop").is_closed);
+    assert_eq!(site.run(swap), Err(Error::TakenOver("shop".into())));
+}
+
+#[test]
+fn a_restore_needs_an_application_that_is_empty_after_its_closing_r162() {
+    let mut site = Site::new();
+    let task = Task::Restore(Moment::default());
+    let work = site.begin("shop", &task).unwrap();
+    site.filled = vec![16];
+    assert_eq!(
+        site.run(Closing::close("shop", Some(work.id))),
+        Err(Error::NotEmpty("shop".into()))
+    );
+
+    site.filled.clear();
+    site.run(Closing::close("shop", Some(work.id))).unwrap();
+    site.filled = vec![16];
+    let work = site.begin("shop", &task).unwrap();
+    site.run(Closing::close("shop", Some(work.id))).unwrap();
+    assert!(site.entry("shop").is_closed);
+    site.end("shop", &work).unwrap();
+    assert!(!site.entry("shop").is_closed);
+}

@@ -1,0 +1,38 @@
+//! Tells another part of the server when a database has been pinned or spread.
+
+use std::fmt;
+use std::sync::PoisonError;
+
+use names::Pinned;
+
+use crate::node::Node;
+
+/// A function that hears of the changes, and the pinned databases at its last call.
+pub(super) struct FormWatch {
+    pinned: Pinned,
+    on_change: Box<dyn Fn() + Send>,
+}
+
+impl fmt::Debug for FormWatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FormWatch").field("pinned", &self.pinned).finish_non_exhaustive()
+    }
+}
+
+impl Node {
+    /// Has `on_change` called after each change of a form. That function must not wait.
+    pub fn on_form_change(&self, on_change: impl Fn() + Send + 'static) {
+        let watch = FormWatch { pinned: self.forms().pinned, on_change: Box::new(on_change) };
+        *self.host.form_watch.lock().unwrap_or_else(PoisonError::into_inner) = Some(watch);
+    }
+
+    /// Calls that function if the present map has other forms.
+    pub(super) fn report_forms(&self) {
+        let mut watch = self.host.form_watch.lock().unwrap_or_else(PoisonError::into_inner);
+        let pinned = self.map().forms().pinned;
+        if let Some(watch) = watch.as_mut().filter(|watch| watch.pinned != pinned) {
+            watch.pinned = pinned;
+            (watch.on_change)();
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Lets a connection log in to a closed application, and wait for its opening (R157).
+//!
+//! Client libraries take a refused login for a wrong password, and give up. So the login succeeds.
+//! The connection has no database and no permission until the opening, and delays no confirmation.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use names::Numbering;
+use resp::Arg;
+
+use super::local::LocalApplication;
+use super::shares::Place;
+use crate::base::failure::Outcome;
+use crate::base::flag::Flag;
+use crate::connection::session::Session;
+use crate::host::Connection;
+
+/// How long a command waits for the opening. Most clients wait 5 s or more for a reply.
+const OPENING_WAIT_MAX: Duration = Duration::from_secs(4);
+
+/// A login to an application that was closed.
+#[derive(Debug)]
+pub(crate) struct AwaitedOpening {
+    application: Arc<LocalApplication>,
+    digest: String,
+    /// The connection counts for its application's share meanwhile.
+    _place: Option<Place>,
+}
+
+impl Session {
+    /// Returns whether the client has yet to show a password.
+    #[must_use]
+    pub fn needs_login(&self) -> bool {
+        self.login.is_pending() && self.awaited_opening.is_none()
+    }
+
+    /// Returns the numbering of the application to which the client has logged in, open or not.
+    pub(crate) fn promised_numbering(&self) -> Numbering {
+        let awaited = self.awaited_opening.as_ref();
+        awaited.and_then(|it| it.application.entry().numbering()).unwrap_or(self.cx.numbering)
+    }
+
+    /// Takes the password of a closed application.
+    pub(super) fn log_in_to_closed(
+        &mut self,
+        application: Arc<LocalApplication>,
+        digest: String,
+    ) -> Outcome<()> {
+        self.lock_out();
+        let mut place = None;
+        if !self.is_sentinel {
+            place = Some(self.take_place(&application).ok_or_else(|| self.turn_away())?);
+        }
+        self.registration.change(|info| info.user.clone_from(&application.name));
+        self.awaited_opening = Some(AwaitedOpening { application, digest, _place: place });
+        Ok(())
+    }
+
+    /// Enters the awaited application before a command that needs a login.
+    ///
+    /// After an error the connection is closed. Otherwise the rest of a pipeline could run without
+    /// its `MULTI` or `SELECT`.
+    #[cold]
+    pub(crate) fn await_opening(
+        &mut self,
+        args: &[Arg<'_>],
+        connection: &mut dyn Connection,
+    ) -> Outcome<()> {
+        let command = args.first().and_then(|name| self.cx.table.find(name));
+        if command.is_some_and(|command| command.is(Flag::NoAuth)) {
+            return Ok(());
+        }
+        let Some(AwaitedOpening { application, digest, .. }) = self.awaited_opening.take() else {
+            return Ok(());
+        };
+        let shared = Arc::clone(&self.shared);
+        let directory = &shared.applications;
+        self.cx.now_ms =
+            connection.wait(&mut || directory.await_opening(&digest, OPENING_WAIT_MAX));
+        // If the password is gone, the command needs another login.
+        let Some(grant) = directory.grant_for(&digest) else { return Ok(()) };
+        if self.enter_application(grant).is_err() {
+            self.is_closing = true;
+            let name = &application.name;
+            return Err(format!("LOADING the application {name} is closed; try again").into());
+        }
+        // A change of form has pinned or spread its new databases meanwhile.
+        self.follow_forms(connection.servers().pinned());
+        self.follow_directory();
+        Ok(())
+    }
+}

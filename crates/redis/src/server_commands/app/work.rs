@@ -1,0 +1,94 @@
+//! `APP BEGIN`, `CLOSE`, `SWAP`, `END` and `OPEN` (R157 to R162).
+//!
+//! A server takes all steps of a [`Closing`] by itself. So clients wait for no round trip of the
+//! operator's program, and its crash leaves no swap half done.
+
+use applications::work::{self, Progress};
+use applications::{Closing, ClosingChange, ClosingStep, Needed, Task};
+use resp::Writer;
+use settings::Settings;
+
+use super::commands::{change, id_in, log_change, name_in, write_json};
+use super::confirmation::{ADVICE, await_servers, lacking_servers};
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
+use crate::connection::session::Context;
+
+/// `APP BEGIN name task`. Replies with the [`Progress`].
+pub(super) fn begin(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let name = name_in(call)?;
+    let task: Task = serde_json::from_slice(call.arg(2)).or(Err("ERR the task cannot be read"))?;
+    let settings = change(cx, |settings, facts| work::begin(settings, name, &task, facts))?;
+    log_change(name, &format!("begins a {}", task.name()), cx);
+    await_servers(settings.revision, Needed::Members, cx)?;
+    write_progress(name, &settings, out);
+    Ok(())
+}
+
+/// `APP CLOSE name [work's id]`. Replies with the [`Progress`], which is null without an id.
+pub(super) fn close(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let name = name_in(call)?;
+    let settings = run(Closing::close(name, id_in(call)?), cx)?;
+    log_change(name, "is closed", cx);
+    write_progress(name, &settings, out);
+    Ok(())
+}
+
+/// `APP SWAP name work's id`. Replies with the [`Progress`].
+pub(super) fn swap(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let name = name_in(call)?;
+    let settings = run(Closing::swap(name, id_in(call)?.ok_or(Failure::SYNTAX)?), cx)?;
+    log_change(name, "is swapped", cx);
+    write_progress(name, &settings, out);
+    Ok(())
+}
+
+/// `APP END name work's id`.
+pub(super) fn end(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let name = name_in(call)?;
+    let work_id = id_in(call)?.ok_or(Failure::SYNTAX)?;
+    let settings = change(cx, |settings, facts| work::end(settings, name, work_id, facts.new_id))?;
+    log_change(name, "has no work under way", cx);
+    await_servers(settings.revision, Needed::Serving, cx)?;
+    out.simple("OK");
+    Ok(())
+}
+
+/// `APP OPEN name`.
+pub(super) fn open(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let name = name_in(call)?;
+    let settings = change(cx, |settings, facts| work::open(settings, name, facts.new_id))?;
+    log_change(name, "is open", cx);
+    await_servers(settings.revision, Needed::Serving, cx)?;
+    out.simple("OK");
+    Ok(())
+}
+
+fn write_progress(name: &str, settings: &Settings, out: &mut Writer<'_>) {
+    write_json(serde_json::to_vec(&Progress::of(name, settings)), out);
+}
+
+/// Takes all steps of a closing, and returns the last settings. After a failure it takes back what
+/// it can.
+fn run(mut closing: Closing, cx: &mut Context<'_>) -> Outcome<Settings> {
+    let steps = closing.steps().into_iter();
+    let mut steps = steps.map(|step| take_step(&mut closing, step, cx));
+    let outcome = steps.try_fold(Settings::default(), |_, settings| settings);
+    if outcome.is_err() {
+        // If this fails too, the status names the closed application.
+        drop(change(cx, |settings, facts| closing.apply(ClosingChange::Undo, settings, facts)));
+    }
+    outcome
+}
+
+fn take_step(closing: &mut Closing, step: ClosingStep, cx: &mut Context<'_>) -> Outcome<Settings> {
+    let settings = change(cx, |settings, facts| closing.apply(step.change, settings, facts))?;
+    let Some(needed) = step.needed else { return Ok(settings) };
+    if step.change == ClosingChange::Exchange {
+        await_servers(settings.revision, needed, cx)?;
+    } else if let Some(addresses) = lacking_servers(settings.revision, needed, cx) {
+        let why = format!("these servers have not confirmed the closing: {addresses}");
+        return Err(format!("ERR {why}; {ADVICE}").into());
+    }
+    Ok(settings)
+}

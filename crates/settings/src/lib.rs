@@ -1,0 +1,29 @@
+//! The settings that all servers of a cluster share. They are one system key, as JSON (R116).
+//!
+//! This crate has the stored form, and answers questions about it. The crate `applications`
+//! changes entries, and `eviction` gets the [`Rules`](eviction::Rules) that follow from them.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `stored` | the whole value |
+//! | `application`, `work` | an application's entry, and what an operator's command is doing to it |
+//! | `pools` | the limit and the policy that hold for each database |
+//! | `plain` | the settings of databases 0 to 15, as a backup has them |
+//! | `durability` | when a write is answered |
+
+#[macro_use]
+extern crate mutant;
+
+mod application;
+mod durability;
+mod plain;
+mod pools;
+mod stored;
+mod work;
+
+pub use application::{Application, Kind, Stage};
+pub use durability::Durability;
+pub use plain::PlainSettings;
+pub use pools::LEASE;
+pub use stored::Settings;
+pub use work::{Milestone, Moment, Task, Work};

@@ -1,0 +1,132 @@
+//! The whole value of the settings, and its stored form.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use eviction::{Databases, Rule};
+use serde::{Deserialize, Serialize};
+
+use crate::application::Application;
+use crate::durability::Durability;
+use crate::work::Work;
+
+/// The settings of a cluster's databases: all that decides about eviction, their channels, and the
+/// applications that they belong to.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Settings {
+    /// Rises with each change.
+    pub revision: u64,
+    /// The rule of `CONFIG SET`, for all plain databases without their own.
+    pub cluster: Rule,
+    /// The databases that have their own. The cluster's limit does not count their data.
+    pub databases: BTreeMap<u8, Rule>,
+    /// Nothing is evicted from databases 0 to 15 before this time, in milliseconds since 1970.
+    pub paused_until_ms: u64,
+    /// Such times for single stored databases.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub pauses: BTreeMap<u8, u64>,
+    /// Whether a change has protected keys, and nobody has waited out the [`LEASE`](crate::LEASE) since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_lease_open: bool,
+    /// The databases whose clients' messages reach only each other (R104).
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub own_channels: BTreeSet<u8>,
+    /// The databases of no application whose writes are answered before their syncs (R137).
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub relaxed: BTreeSet<u8>,
+    /// The plain databases that are pinned. The ECS decides that, and servers note it here for
+    /// backups and histories (R156).
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub pinned: BTreeSet<u8>,
+    /// The plain clients' `notify-keyspace-events`, which servers note likewise.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub event_letters: String,
+    /// The applications by their names (R116).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub applications: BTreeMap<String, Application>,
+    /// The stored database at which the search for a new application's databases begins.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub next_database: u8,
+}
+
+fn is_zero(number: &u8) -> bool {
+    *number == 0
+}
+
+impl Settings {
+    /// Returns the settings in a stored value, or the default ones if there is none.
+    ///
+    /// # Errors
+    /// The value is damaged, or of a later version.
+    pub fn from_stored(value: Option<&[u8]>) -> serde_json::Result<Self> {
+        value.map_or_else(|| Ok(Self::default()), serde_json::from_slice)
+    }
+
+    /// Returns the value that is stored.
+    #[must_use]
+    pub fn to_stored(&self) -> Vec<u8> {
+        // Numbers and names can always be written as JSON.
+        serde_json::to_vec(self).unwrap_or_default()
+    }
+
+    /// Returns the application that has a stored database, with its name.
+    #[must_use]
+    pub fn application_of(&self, database: u8) -> Option<(&str, &Application)> {
+        let found = self.applications.iter().find(|(_, entry)| entry.databases.contains(&database));
+        found.map(|(name, entry)| (name.as_str(), entry))
+    }
+
+    /// Returns the work under way in which an application takes part, with the name of the
+    /// application whose entry has it.
+    #[must_use]
+    pub fn work_with(&self, name: &str) -> Option<(&str, &Work)> {
+        let mut all = self
+            .applications
+            .iter()
+            .filter_map(|(owner, entry)| Some((owner.as_str(), entry.work.as_ref()?)));
+        all.find(|(owner, work)| *owner == name || work.partner.as_deref() == Some(name))
+    }
+
+    /// Returns whether an application is a sibling that a command still fills, or will remove.
+    #[must_use]
+    pub fn is_temporary(&self, name: &str) -> bool {
+        let Some(entry) = self.applications.get(name) else { return false };
+        self.work_with(name).is_some_and(|(owner, work)| owner != name && work.discards(entry))
+    }
+
+    /// Returns whether an entry has anything that a server of version 0.1.15 would drop (R48).
+    #[must_use]
+    pub fn needs_newest_level(&self) -> bool {
+        self.applications.values().any(Application::needs_newest_level)
+    }
+
+    /// Returns the databases that have their own channels.
+    #[must_use]
+    pub fn with_own_channels(&self) -> Databases {
+        Databases::of(|database| self.own_channels.contains(&database))
+    }
+
+    /// Returns the relaxed databases, those of applications included.
+    #[must_use]
+    pub fn relaxed_databases(&self) -> Databases {
+        let plain = Databases::of(|database| self.relaxed.contains(&database));
+        let entries = self.applications.values();
+        let relaxed = entries.filter(|entry| entry.durability == Durability::Relaxed);
+        Databases(relaxed.fold(plain.0, |bits, entry| bits | entry.mask().0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_stays_readable() {
+        let stored = br#"{"revision":2,"cluster":{"len_max":9,"policy":"allkeys-lru"},"databases":{"0":{"len_max":0,"policy":"noeviction"}},"paused_until_ms":0}"#;
+        let settings = Settings::from_stored(Some(stored)).unwrap();
+        assert_eq!(settings.to_stored(), stored);
+        let pools: Vec<_> =
+            settings.pools().iter().map(|it| (it.databases.0, it.rule.len_max)).collect();
+        assert_eq!(pools, [(1, 0), (0xfffe, 9)]);
+    }
+}
