@@ -1,7 +1,10 @@
 //! One command replaces one Redis: applications (R116 to R127).
 
 mod cli;
+mod cluster_clients;
 mod databases;
+mod event_gaps;
+mod lifecycle;
 mod limited_users;
 mod logins;
 mod moves;

@@ -68,7 +68,11 @@ fn copy_while(
 
 /// Runs `line`, and kills `kvclient` when so many requests and replies have passed. Returns `false`
 /// if it ended before.
-fn is_killed_after(passing_count: usize, server: SocketAddr, line: &str) -> bool {
+pub(in crate::applications) fn is_killed_after(
+    passing_count: usize,
+    server: SocketAddr,
+    line: &str,
+) -> bool {
     let trap = Arc::new(Trap { passing_count: passing_count.into(), has_sprung: false.into() });
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();

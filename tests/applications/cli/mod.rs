@@ -2,7 +2,7 @@
 
 mod chart;
 mod commands;
-mod crashes;
+pub(super) mod crashes;
 mod keys;
 mod passwords;
 

@@ -94,14 +94,19 @@ impl Sender {
         let mut client = log_in(server, &self.password);
         let seeded = ask_all(&mut client, &seed("OWN"));
         assert!(!seeded.iter().any(|reply| reply.starts_with('-')), "{seeded:?}");
-        let mut bytes = Vec::new();
-        for request in requests.iter().chain([&words("QUIT")]) {
-            resp::write_request(&mut bytes, request.iter().map(Vec::as_slice));
-        }
-        client.send_bytes(&bytes);
-        let replies = std::iter::from_fn(|| client.try_reply().ok());
-        replies.map(|reply| String::from_utf8_lossy(&reply).into_owned()).collect()
+        send_all(client, requests)
     }
+}
+
+/// Sends requests and `QUIT` in one write. Returns all that the server says.
+fn send_all(mut client: Resp, requests: &[Request]) -> Vec<String> {
+    let mut bytes = Vec::new();
+    for request in requests.iter().chain([&words("QUIT")]) {
+        resp::write_request(&mut bytes, request.iter().map(Vec::as_slice));
+    }
+    client.send_bytes(&bytes);
+    let replies = std::iter::from_fn(|| client.try_reply().ok());
+    replies.map(|reply| String::from_utf8_lossy(&reply).into_owned()).collect()
 }
 
 fn in_transaction(requests: &[Request]) -> Vec<Request> {
@@ -210,4 +215,36 @@ fn no_command_of_a_pinned_application_reaches_another_r122() {
     assert!(admin.words(&format!("APP RESERVE own {}", options("queue"))).contains("[16,17]"));
     [16, 17].into_iter().for_each(|database| pin(&cluster, database));
     send_whole_table(&cluster, add_password(&mut admin, "own"));
+}
+
+/// The owner of the application is the reader's only neighbour here, and has the same keys.
+#[test]
+fn no_command_changes_anything_with_a_password_that_only_reads_r161() {
+    let cluster = forwarding_cluster();
+    let addresses: Vec<_> = cluster.servers.iter().map(harness::Server::address).collect();
+    let mut admin = Resp::connect(addresses[0]);
+    let password = add(&mut admin, "own", &options("store"));
+    let mut sender = Sender::new(addresses[0], password.clone());
+    assert_eq!(log_in(addresses[0], &password).last_of("FUNCTION FLUSH"), "+OK");
+    let mut owner = Neighbour::new(addresses[0], Some(&password), MARKERS[0]);
+    sender.password = access::application_password::generate().unwrap();
+    let digest = access::application_password::digest(sender.password.as_bytes());
+    assert_eq!(admin.last_of(&format!("APP READONLY own {digest}")), "+OK");
+    let applications = admin.words("APP LIST");
+
+    let mut refused_count = 0;
+    for example in examples() {
+        let requests = sender.requests_of(&example, &owner);
+        for server in &addresses {
+            for requests in [requests.clone(), in_transaction(&requests), in_scripts(&requests)] {
+                let replies = send_all(log_in(*server, &sender.password), &requests);
+                refused_count += usize::from(replies.iter().any(|it| it.starts_with("-NOPERM")));
+            }
+        }
+        owner.assert_unchanged(example.line);
+    }
+    owner.assert_undisturbed();
+    assert!(owner.client.last_of("SLOWLOG GET -1").contains("2e6"));
+    assert_eq!(admin.words("APP LIST"), applications);
+    assert!(refused_count > 500, "{refused_count}");
 }

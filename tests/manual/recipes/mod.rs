@@ -26,6 +26,7 @@ mod neighbours;
 mod page;
 mod pinning;
 mod production;
+mod rewinding;
 mod shell;
 mod site;
 mod sizing;
@@ -46,7 +47,7 @@ const RECIPES: [(&str, Recipe); 8] = [
     ("move from Redis", moving::move_into_an_application_and_back),
     ("move into a plain database", moving::move_into_database_0),
     ("plain databases", pinning::give_and_pin_databases),
-    ("pin sessions", pinning::pin_sessions_that_fill_most_of_the_limit),
+    ("rewind", rewinding::rewind_reshape_and_swap),
     ("back up and restore", backups::back_up_and_restore),
     ("a flush and a lost site", histories::take_back_a_flush_and_survive_the_site),
 ];

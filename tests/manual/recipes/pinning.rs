@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 
 use cluster::coordinator::Status;
+use harness::addresses::Address;
 use harness::eventually;
 
-use super::neighbours::{Busy, ColdKeys, Queue};
+use super::neighbours::{ColdKeys, Queue};
 use super::page::Page;
 use super::production::Home;
 use super::shell::{Shell, password_of};
-use super::site::{CACHE, DATA_LEN_MAX, Site};
+use super::site::Site;
 
 fn page() -> Page {
     Page::of_reference("plain-databases")
@@ -26,9 +27,9 @@ pub(super) fn give_and_pin_databases(site: &mut Site) {
     let mut shell = site.production.shell();
     let commands = &mut page().commands();
     commands.drain(..page().section("Move a Redis into a database").commands().len());
-    shell.run_until(commands, "old=2 new=3");
+    shell.run_until(commands, "--adopt 2");
     let added = use_new_database(site, &mut shell);
-    let moved = pin_queue(site, &mut shell, commands);
+    pin_queue(site, &mut shell, commands);
 
     let backlog = Queue::backlog_in(&mut site.client(0));
     let copying_out = commands[0].clone();
@@ -36,12 +37,11 @@ pub(super) fn give_and_pin_databases(site: &mut Site) {
     assert_eq!(shell.try_run(&copying_out).code(), 1, "the only copy is not replaced");
     shell.run_all(commands.drain(..));
     assert_eq!(Queue::backlog_in(&mut site.client(0)), backlog);
-    for database in [0, 1, 3] {
+    for database in [0, 1] {
         assert_pinned(&mut shell, database);
     }
     drop(shell);
     site.protect(added);
-    site.protect(moved);
 }
 
 /// Connects by the page's address, and returns the keys that the program has stored.
@@ -59,55 +59,17 @@ fn use_new_database(site: &Site, shell: &mut Shell<'_>) -> ColdKeys {
     keys
 }
 
-/// Moves a queue with `noeviction`, while it runs, from database 2 to database 3.
-fn pin_queue(site: &Site, shell: &mut Shell<'_>, commands: &mut VecDeque<String>) -> ColdKeys {
+/// Pins a queue of database 2, whose program has moved to the printed address.
+fn pin_queue(site: &Site, shell: &mut Shell<'_>, commands: &mut VecDeque<String>) {
     assert_eq!(site.admin().last_of("CACHE SET 2 0 noeviction"), "+OK");
-    let keys = ColdKeys { home: Home::Database(2), count: 300 };
-    keys.write(&mut site.client(2));
-    let queue = Busy::start(Queue::with_backlog(site.client(2), site.client(2)), Queue::turn);
-    shell.run_until(commands, "--finish");
-    queue.wait_for_progress();
-    let queue = queue.stop();
-
-    // Nothing is flushed unless the comparison succeeds.
-    let failing =
-        commands[0].replace("kvclient import", "true").replace("kvclient compare", "false");
-    assert_eq!(shell.try_run(&failing).code(), 1);
-    keys.assert_kept(&mut site.client(2));
-
-    shell.run_through(commands, "--finish");
-    shell.wait_for_followers();
+    let mut queue = Queue::with_backlog(site.client(2), site.client(2));
+    queue.turn();
+    let address = Address::printed_in(&shell.run_through(commands, "--adopt 2"));
+    let asking: Vec<_> = commands.drain(..2).collect();
+    shell.run_all(asking.into_iter().map(|command| command + " --yes"));
+    assert!(shell.run("kvclient app show orders --json").contains(r#""form":"pinned""#));
     assert_eq!(site.client(2).number("DBSIZE"), Some(0));
-    site.wait_for_evictions();
-    let queue = Busy::start(queue.moved_to(site.client(3), site.client(3)), Queue::turn);
-    queue.wait_for_progress();
-    queue.stop().assert_kept();
-    ColdKeys { home: Home::Database(3), ..keys }
-}
-
-/// Moves sessions that have 64 % of the cluster's limit, under its `allkeys-lru`, so that two copies
-/// do not fit.
-pub(super) fn pin_sessions_that_fill_most_of_the_limit(site: &mut Site) {
-    // Under the same limit the busy cache would displace them before the move.
-    let own_limit = format!("CACHE SET {CACHE} {DATA_LEN_MAX} allkeys-lru");
-    assert_eq!(site.admin().last_of(&own_limit), "+OK");
-    site.wait_for_evictions();
-    let keys =
-        ColdKeys { home: Home::Database(4), count: DATA_LEN_MAX * 64 / 100 / ColdKeys::VALUE_LEN };
-    keys.write(&mut site.client(4));
-
-    let mut shell = site.production.shell();
-    shell.run_all(page().section("A shell for the steps").commands());
-    let commands = &mut page().section("Pin a database that has keys").commands();
-    shell.run_through(commands, "old=2 new=3");
-    shell.run("old=4 new=5");
-    shell.run_until(commands, "--finish");
-    site.wait_for_evictions();
-    shell.run_all(commands.drain(..));
-    shell.wait_for_followers();
-    assert_pinned(&mut shell, 5);
-
-    assert_eq!(site.admin().last_of(&format!("CACHE RESET {CACHE}")), "+OK");
-    drop(shell);
-    site.protect(ColdKeys { home: Home::Database(5), ..keys });
+    let connect = || site.production.connect_by(&address).unwrap();
+    queue.moved_to(connect(), connect()).assert_kept();
+    shell.run("kvclient app remove orders --yes");
 }

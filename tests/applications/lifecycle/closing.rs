@@ -1,0 +1,126 @@
+//! `app close`, `app open` and `app swap` (R157, R158).
+
+use harness::{Setup, eventually};
+
+use super::{Site, load_library, push_during, pushed, write};
+use crate::applications::assert_closed;
+use crate::applications::cli::crashes::is_killed_after;
+
+#[test]
+fn a_closed_application_has_no_client_and_a_new_login_waits_for_its_opening_r157() {
+    for site in [Site::cluster(), Site::standalone()] {
+        let password = site.add("shop --queue --databases 2");
+        let neighbour = &mut site.log_in(&site.add("mail --store"));
+        let [idle, blocked, subscriber] = &mut [(); 3].map(|()| site.log_in(&password));
+        let sha = idle.last_of("SCRIPT LOAD return(7)");
+        write(subscriber, "SUBSCRIBE room");
+        blocked.send(&["BLPOP", "jobs", "0"]);
+        eventually("it waits", || idle.last_of("CLIENT LIST").contains("flags=b"));
+
+        site.run("app close shop");
+        [idle, blocked, subscriber].into_iter().for_each(assert_closed);
+        write(&mut site.plain(), "APP USE shop, RPUSH jobs one, SELECT 1, SET k second");
+        let waiting = &mut site.log_in(&password);
+        waiting.send_together(&["SELECT 1".to_owned(), "GET k".to_owned()]);
+        assert_eq!(site.entry("shop")["is_closed"], true);
+        site.run("app open shop");
+
+        assert_eq!([waiting.gist(), waiting.gist()], ["+OK", "second"]);
+        assert_eq!(waiting.last_of("SELECT 0,LLEN jobs"), ":1");
+        assert_eq!(waiting.last_of(&format!("EVALSHA {sha} 0")), ":7");
+        assert_eq!(neighbour.last_of("PING"), "+PONG");
+    }
+}
+
+#[test]
+fn a_command_gets_loading_after_four_seconds_and_the_rest_of_its_pipeline_never_runs_r157() {
+    let site = Site::standalone();
+    let password = site.add("shop --store");
+    site.run("app close shop");
+    let client = &mut site.log_in(&password);
+    client.send_together(&["MULTI", "SET k v", "EXEC"].map(str::to_owned));
+    assert!(client.gist().starts_with("-LOADING the application shop is closed"));
+    site.run("app open shop");
+    assert_closed(client);
+    assert_eq!(
+        [site.log_in(&password).last_of("DBSIZE"), site.plain().last_of("DBSIZE")],
+        [":0"; 2]
+    );
+}
+
+#[test]
+fn a_swap_exchanges_keys_and_functions_and_answers_each_write_that_it_executes_r158() {
+    for site in [Site::cluster(), Site::standalone()] {
+        let shop = site.add("shop --queue");
+        let next = site.add("next --store");
+        load_library(&mut site.log_in(&shop), "old");
+        load_library(&mut site.log_in(&next), "new");
+        let counts = push_during(&site, &shop, || drop(site.run("app swap shop next")));
+
+        let [shop, next] = &mut [shop, next].map(|password| site.log_in(&password));
+        assert_eq!([shop.last_of("FCALL who 0"), next.last_of("FCALL who 0")], ["new", "old"]);
+        for (index, count) in counts.into_iter().enumerate() {
+            let [before, after] = [pushed(next, index), pushed(shop, index)];
+            assert!(!before.is_empty() && !after.is_empty());
+            assert_eq!([before, after].concat(), Vec::from_iter(0..count));
+        }
+
+        // The libraries follow their keys into a backup, and outlast their old name.
+        site.run("app remove next --yes");
+        site.run("backup --to file");
+        site.run("restore --cluster file --app shop --as next");
+        assert_eq!(site.plain().last_of("APP USE next,FUNCTION FLUSH"), "+OK");
+        assert_eq!(shop.last_of("FCALL who 0"), "new");
+        site.run("restore --cluster file --app shop --as copy");
+        assert_eq!(site.plain().last_of("APP USE copy,FCALL who 0"), "new");
+    }
+}
+
+#[test]
+fn a_swap_asks_before_it_strands_plain_clients_or_lets_keys_be_evicted_r158() {
+    let site = Site::standalone();
+    site.add("old --adopt 3");
+    site.add("jobs --store");
+    site.add("pages --cache");
+    site.refuses("app swap old jobs", "Clients without its password go on using that");
+    site.refuses("app swap pages jobs", "may evict keys that jobs keeps");
+    site.refuses("app swap jobs jobs", "a swap needs two applications");
+    site.run("app swap old jobs --yes");
+    assert_eq!(site.entry("jobs")["databases"][0], 3);
+}
+
+#[test]
+fn a_swap_that_is_killed_at_any_step_and_repeated_swaps_once_r160() {
+    let site = Site::cluster();
+    let [shop, next] = ["shop", "next"].map(|name| site.add(&format!("{name} --store")));
+    for step in 0.. {
+        write(&mut site.log_in(&shop), "SET k old");
+        write(&mut site.log_in(&next), "SET k new");
+        let before = site.entry("shop")["databases"].clone();
+        let is_killed = is_killed_after(step, site.address(0), "app swap shop next");
+        // The result is printed before the work ends, so only an ended swap is not repeated.
+        let entry = site.entry("shop");
+        if !entry["work"].is_null() || entry["databases"] == before {
+            site.run("app swap shop next");
+        }
+        assert_eq!([&shop, &next].map(|it| site.log_in(it).last_of("GET k")), ["new", "old"]);
+        if !is_killed {
+            assert!(step >= 6, "{step}");
+            break;
+        }
+    }
+}
+
+#[test]
+fn a_dead_server_prevents_no_rewind_of_a_pinned_application_r157() {
+    let mut site = Site::of(Setup::of(3).with_servers(&["--sync=never"]).start_with_past());
+    let password = site.add("shop --queue");
+    write(&mut site.log_in(&password), "RPUSH jobs a b");
+    site.run("backup --to file");
+    site.cluster.as_mut().unwrap().servers[2].kill();
+    eventually("it is flushed", || site.log_in(&password).last_of("FLUSHALL") == "+OK");
+
+    site.run("restore --cluster file --app shop --rewind --yes");
+    assert_eq!(site.log_in(&password).last_of("LLEN jobs"), ":2");
+    site.run("app remove shop-before --yes");
+}

@@ -1,0 +1,27 @@
+//! docs/guide/rewind.md: an application is rewound, reshaped and swapped.
+
+use harness::addresses::Address;
+
+use super::page::Page;
+use super::site::Site;
+
+pub(super) fn rewind_reshape_and_swap(site: &mut Site) {
+    let mut shell = site.production.shell();
+    let address = Address::printed_in(&shell.run("kvclient app add books --queue"));
+    let catalog = || site.production.connect_by(&address).unwrap().last_of("GET catalog");
+    shell.run("kvclient --app books put catalog good");
+    shell.run("kvclient backup --to books.backup --app books");
+    shell.run("kvclient --app books put catalog bad");
+
+    // Each command with what clients find after it. A closed application would let them wait.
+    let found = ["good", "good", "bad", "bad", "bad", "bad", "bad", "new", "", "new"];
+    let commands = Page::of_guide("rewind").commands();
+    assert_eq!(commands.len(), found.len());
+    for (command, expected) in commands.into_iter().zip(found) {
+        let command = command.replace("shop", "books").replace("past --at 14:02", "books.backup");
+        let asks = ["--rewind", "app remove", "--spread"].iter().any(|it| command.contains(it));
+        shell.run(&if asks { format!("{command} --yes") } else { command.clone() });
+        assert!(expected.is_empty() || catalog() == expected, "{command}");
+    }
+    shell.run("kvclient app remove books --yes && kvclient app remove books-next --yes");
+}
