@@ -116,8 +116,8 @@ fn begin_restore(settings: &Settings, name: &str, entry: &mut Application, resto
     });
 }
 
-/// Checks that an application can get another number of databases. Under way, a command has counted
-/// on the present ones. And a new database needs a rule.
+/// Checks that an application can get another number of databases. A sibling that is being filled has
+/// the present number. And a new database needs a rule.
 fn check_count_may_change(
     settings: &mut Settings,
     name: &str,
@@ -130,7 +130,15 @@ fn check_count_may_change(
     if entry.rule.is_none() {
         return Err(Error::NoCommonRule(name.to_owned()));
     }
-    crate::work::check_is_free(settings, name)
+    check_has_no_partner(settings, name)
+}
+
+/// Checks that no command is about to exchange an application's data.
+pub(crate) fn check_has_no_partner(settings: &Settings, name: &str) -> Result<(), Error> {
+    match settings.work_with(name) {
+        Some((_, work)) if work.partner.is_some() => crate::work::check_is_free(settings, name),
+        _ => Ok(()),
+    }
 }
 
 fn wanted_count(options: &Options) -> Result<Option<usize>, Error> {

@@ -10,6 +10,7 @@
 
 use settings::{Settings, Stage};
 
+use crate::changes::check_has_no_partner;
 use crate::error::Error;
 use crate::logins::{Grant, Needed};
 use crate::options::check_name;
@@ -49,9 +50,7 @@ impl Removal {
     /// There is no such application, or its data is being exchanged.
     pub fn begin(settings: &mut Settings, name: &str, new_id: u64) -> Result<Self, Error> {
         check_name(name)?;
-        if settings.work_with(name).is_some_and(|(_, work)| work.partner.is_some()) {
-            crate::work::check_is_free(settings, name)?;
-        }
+        check_has_no_partner(settings, name)?;
         let entry = settings.applications.get_mut(name);
         let entry = entry.ok_or_else(|| Error::Unknown(name.to_owned()))?;
         entry.id = new_id;

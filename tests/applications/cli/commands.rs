@@ -184,14 +184,14 @@ fn the_address_is_where_redis_clients_reach_the_server() {
 }
 
 #[test]
-fn the_form_and_the_number_of_databases_change_only_where_no_keys_are_r126() {
+fn the_form_and_the_number_of_databases_change_in_place_only_where_no_keys_are_r126() {
     let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     let shop = &mut log_in(server.address(), &add(server, "shop --queue --databases 2"));
     let pinned = pinned_databases(&cluster);
     assert_eq!(pinned.len(), 2);
     assert_eq!(shop.last_of("SELECT 1,SET k v"), "+OK");
-    assert_fails(&run(server, "app set shop --cache"), 1, "database 1 of shop has keys");
+    assert_fails(&run(server, "app set shop --cache"), 1, "--yes does it without asking");
     assert_fails(&run(server, "app set shop --databases 1"), 1, "keys");
     assert_eq!(pinned_databases(&cluster), pinned);
     assert_eq!(json(run(server, "app show shop --json"))["policy"], "noeviction");
@@ -210,7 +210,8 @@ fn adopted_databases_keep_their_keys_forms_policy_and_old_clients_r127() {
     let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     eventually("it is pinned", || run(server, "cluster pin 3").code() == 0);
-    run(server, "cache --database 3 --policy volatile-lru --maxmemory 5GiB").succeeded();
+    run(server, "cache --database 3 --policy volatile-lru --maxmemory 4GiB").succeeded();
+    run(server, "cache --database 4 --policy volatile-lru --maxmemory 1GiB").succeeded();
     let old = &mut Resp::connect(cluster.servers[1].address());
     assert_eq!(old.last_of("SELECT 4,SET k four,SELECT 3,SET k three"), "+OK");
     assert_fails(&run(server, "app add shop --store --adopt 3,4"), 1, "has keys");
@@ -282,7 +283,8 @@ fn bad_input_is_refused_with_its_reason_and_changes_nothing() {
         ("app add mymaster --queue", 1, "mymaster"),
         ("app add other --queue --databases 0", 2, "--databases"),
         ("app add other --queue --databases 17", 2, "--databases"),
-        ("app add other --adopt 16", 2, "0 to 15"),
+        ("app add other --adopt 17", 1, "0 to 15"),
+        ("app add other --adopt 64", 2, "--adopt"),
         ("app add other --adopt 3,3", 1, "3"),
         ("app add other --cache --policy lru", 2, "allkeys-lru"),
         ("app add other --cache --maxmemory lots", 2, "GiB"),

@@ -113,11 +113,16 @@ fn keys_of_a_database_that_the_application_lacks_now_are_counted_and_left_out() 
     let operator = Operator::new();
     saved_shop(&operator);
     let target = &Server::start(&FLAGS);
-    let shop = &mut log_in(target, &operator.add(target, "shop --store"));
+    let password = operator.add(target, "shop --store");
     let next = &mut log_in(target, &operator.add(target, "next --store"));
     let text = "1 key of shop in the backup: the application shop has no database 1; `kvclient app set shop --databases 2`";
     operator.fails(target, "restore --cluster all", 1, text);
-    assert_eq!([key_counts(shop, 1), key_counts(next, 1)], [[2], [0]]);
+    assert_eq!(key_counts(next, 1), [0]);
+
+    // The application stays closed meanwhile, and the advice works.
+    operator.run(target, "app set shop --databases 2");
+    operator.run(target, "restore --cluster all --replace");
+    assert_eq!(key_counts(&mut log_in(target, &password), 2), [2, 1]);
 }
 
 /// Backs up a server whose application `old` has adopted databases 0 and 3, in the order 3, 0.
