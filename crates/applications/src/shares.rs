@@ -23,8 +23,7 @@ impl Share {
     /// Returns the share of an application that has `held` of `whole`. `all_held` includes that.
     #[must_use]
     pub fn of(whole: u64, all_held: u64, held: u64) -> Self {
-        let left_by_others = whole.saturating_sub(all_held.saturating_sub(held));
-        Self { held, limit: left_by_others - left_by_others.div_ceil(4) }
+        Self { held, limit: spare::share_limit(whole, all_held.saturating_sub(held)) }
     }
 
     /// Returns the share of an application that has `held_count` connections at a server that can

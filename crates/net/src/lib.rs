@@ -33,6 +33,8 @@
 //! | unsent bytes when a [`Pusher`] adds a message | 32 MiB | the connection closes |
 //! | bytes queued in a sender | 64 MiB | the connection closes |
 //!
+//! A [`Tenant`] gets only a share of the two limits of all replies.
+//!
 //! [`HttpServer`] is a service of this kind for monitors and browsers, and [`MetricsText`] what monitors read.
 //!
 //! The design follows from measurements: system calls and wake-ups across processors were the whole cost of a
@@ -59,7 +61,9 @@ mod refusal;
 mod registry;
 mod replies;
 mod reply_budget;
+mod reply_queue;
 mod reply_quota;
+mod reply_shares;
 mod send;
 mod sender;
 mod server;
@@ -79,6 +83,7 @@ pub use refusal::Refusal;
 pub use replies::Replies;
 pub use reply_budget::LARGE_REPLY_LEN;
 pub use reply_quota::SMALL_REPLY_LEN;
+pub use reply_shares::Tenant;
 pub use sender::Sender;
 pub use server::Server;
 pub use service::{Next, Peer, Service, Session};

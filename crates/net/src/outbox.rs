@@ -44,6 +44,7 @@ use crate::peer_ends::PeerEndWatch;
 use crate::push_backlog::Push;
 use crate::read_ahead::{READ_AHEAD_AFTER, ReadAhead};
 use crate::reply_budget::{ReplyAccount, ReplyBudget, ReplyClaim};
+use crate::reply_shares::{Tenant, TenantBacklog};
 use crate::send::{self, send_all, send_ready};
 use crate::socket_options::allow_pauses;
 
@@ -559,6 +560,11 @@ impl Outbox {
             self.is_idle.store(true, Ordering::Release);
         }
         self.wake(state);
+    }
+
+    /// Counts the connection's replies for a tenant from now on, and returns the tenant's backlog.
+    pub(crate) fn set_tenant(&self, tenant: Option<Tenant>) -> Option<Arc<TenantBacklog>> {
+        self.account.set_tenant(tenant)
     }
 
     /// Claims memory for a large reply if it need not wait for it.

@@ -14,6 +14,7 @@ use crate::read_ahead::ReadAhead;
 use crate::refusal::Refusal;
 use crate::reply_budget::ReplyClaim;
 use crate::reply_quota::{ReplyQuota, SMALL_REPLY_LEN};
+use crate::reply_shares::Tenant;
 use crate::sender::Sender;
 
 /// Collected bytes from which on they are sent before the batch ends. This limits the memory of a batch.
@@ -49,6 +50,7 @@ pub struct Replies {
     /// Memory claimed for a large reply that is not queued yet.
     room: Option<ReplyClaim>,
     quota: ReplyQuota,
+    tenant: Option<Tenant>,
     buffered: Vec<u8>,
     len_max: usize,
     awaited_max: usize,
@@ -90,6 +92,7 @@ impl Replies {
             has_pusher: false,
             is_exempt: false,
             room: None,
+            tenant: None,
             buffered: Vec::new(),
             len_max: config.outbox_len_max,
             awaited_max: config.ticket_count_max,
@@ -265,6 +268,15 @@ impl Replies {
     /// Exempts this connection from the common limit for large lines. For the few peers on which others depend.
     pub fn exempt_input(&mut self) {
         self.is_exempt = true;
+    }
+
+    /// Says whose share of the memory for replies this connection uses from now on.
+    #[inline]
+    pub fn set_tenant(&mut self, tenant: Option<Tenant>) {
+        if tenant != self.tenant {
+            self.tenant = tenant;
+            self.quota.set_backlog(self.outbox.set_tenant(tenant));
+        }
     }
 
     /// Returns how many bytes the replies of the next round may have without a claim. The quota holds

@@ -9,7 +9,8 @@
 //!   has at most [`ORDINARY_LEN`] bytes of them. They are still sent, but a client that has more and has
 //!   read nothing for the write time-out is disconnected.
 //!
-//! Smaller replies have a quota (module `reply_quota`), which shares the second limit.
+//! Smaller replies have a quota (module `reply_quota`), which shares the second limit. A tenant has a
+//! share of each limit (module `reply_shares`), and a queue of its own (module `reply_queue`).
 //!
 //! ```text
 //!   claim ──▶ fits, and nobody waits ──▶ granted ──▶ reply sent, or connection closed: given back
@@ -19,6 +20,11 @@
 //! **A connection that waits holds no claim**, so connections cannot wait for each other. A reader that needs longer than
 //! [`READ_TIME_MAX`], and a second for each mebibyte, is disconnected if another connection waits. This limits the wait of the first in
 //! the queue. A reply that is larger than the whole limit is granted when there is no other claim. Small replies never wait.
+//!
+//! **A tenant that waits for its share holds up nobody else**, and has only its own slow readers
+//! disconnected. The earliest head of a queue that waits for memory may be overtaken, but only by
+//! claims that leave it enough once the older claims are given back. This is *backfilling*, as in
+//! schedulers of batch jobs. So small claims pass, and a large one is not starved.
 //!
 //! A reader's time runs only while the server waits for it to read. A claim is granted before its
 //! command runs, and the command may wait long for a disk or for other servers.
@@ -37,7 +43,9 @@ use crate::counters::Counters;
 use crate::counters::count;
 use crate::pause::{TooSlow, wait_for};
 use crate::push_backlog::{Push, PushBacklog};
+use crate::reply_queue::{Demand, ReplyQueues};
 use crate::reply_quota::SMALL_REPLY_LEN;
+use crate::reply_shares::{Holdings, Lack, Tenant, TenantBacklog};
 
 /// Length of a value from which on a reply needs a claim.
 pub const LARGE_REPLY_LEN: usize = 256 * 1024;
@@ -52,7 +60,7 @@ const READ_TIME_MAX: Duration = Duration::from_secs(10);
 /// Lowest speed of a reader, in bytes a second.
 const RATE_MIN: usize = 1024 * 1024;
 
-/// How often the first connection in the queue looks for readers that take too long.
+/// How often the first connection in a queue looks for readers that take too long.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 
 /// How often the others check that their peers are still connected. Thousands may wait, so this is rare.
@@ -64,22 +72,24 @@ pub(crate) struct ReplyBudget {
     len_max: usize,
     counters: Arc<Counters>,
     claims: Mutex<ReplyClaims>,
+    backlogs: Mutex<BTreeMap<Tenant, Arc<TenantBacklog>>>,
     pushes: Arc<PushBacklog>,
 }
 
 #[derive(Debug, Default)]
 struct ReplyClaims {
-    granted_len: usize,
+    /// The bytes of the granted claims.
+    holdings: Holdings,
     /// By claim number.
     granted: BTreeMap<u64, GrantedClaim>,
-    /// Waiting connections in order of arrival, each with the condition that wakes it.
-    queue: BTreeMap<u64, Arc<Condvar>>,
+    queues: ReplyQueues,
     next_number: u64,
     is_closed: bool,
 }
 
 #[derive(Debug)]
 struct GrantedClaim {
+    tenant: Option<Tenant>,
     len: usize,
     since: Instant,
     reader: Arc<Reader>,
@@ -114,6 +124,25 @@ impl GrantedClaim {
 pub(crate) struct ReplyAccount {
     reply_budget: Arc<ReplyBudget>,
     reader: Arc<Reader>,
+    tenancy: Mutex<Tenancy>,
+}
+
+/// A connection's tenant, and what counts for it.
+#[derive(Debug, Default)]
+struct Tenancy {
+    tenant: Option<Tenant>,
+    backlog: Option<Arc<TenantBacklog>>,
+    /// The connection's unsent bytes that are counted.
+    unsent_len: usize,
+}
+
+impl Tenancy {
+    fn set_unsent_len(&mut self, len: usize) {
+        if let Some(backlog) = &self.backlog {
+            backlog.replace(self.unsent_len, len);
+        }
+        self.unsent_len = len;
+    }
 }
 
 /// Memory granted for one large reply; dropping the claim gives it back.
@@ -126,7 +155,13 @@ pub(crate) struct ReplyClaim {
 impl ReplyBudget {
     /// Returns the limits of a listener without connections.
     pub(crate) fn new(len_max: usize, counters: Arc<Counters>) -> Arc<Self> {
-        Arc::new(Self { len_max, counters, claims: Mutex::default(), pushes: Arc::default() })
+        Arc::new(Self {
+            len_max,
+            counters,
+            claims: Mutex::default(),
+            backlogs: Mutex::default(),
+            pushes: Arc::default(),
+        })
     }
 
     /// Returns the limit of all claims. It is lower while the process is short of memory.
@@ -141,14 +176,19 @@ impl ReplyBudget {
 
     pub(crate) fn account(self: &Arc<Self>, socket: Arc<Socket>) -> ReplyAccount {
         let reader = Arc::new(Reader { socket, awaited_since: Mutex::default() });
-        ReplyAccount { reply_budget: Arc::clone(self), reader }
+        ReplyAccount { reply_budget: Arc::clone(self), reader, tenancy: Mutex::default() }
     }
 
     /// Ends all waiting: the listener stops.
     pub(crate) fn close(&self) {
         let mut claims = self.lock();
         claims.is_closed = true;
-        claims.queue.values().for_each(|waiter| waiter.notify_one());
+        claims.queues.wake_all();
+    }
+
+    fn backlog_of(&self, tenant: Tenant) -> Arc<TenantBacklog> {
+        let mut backlogs = self.backlogs.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(backlogs.entry(tenant).or_default())
     }
 
     fn lock(&self) -> MutexGuard<'_, ReplyClaims> {
@@ -156,13 +196,11 @@ impl ReplyBudget {
         self.claims.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Updates the counters, and wakes the first connection in the queue.
+    /// Updates the counters, and wakes the first connection in each queue.
     fn update_counters(&self, claims: &ReplyClaims) {
-        self.counters.claimed_reply_len.store(claims.granted_len as u64, Relaxed);
-        self.counters.reply_waiting.store(claims.queue.len() as u64, Relaxed);
-        if let Some(first) = claims.queue.values().next() {
-            first.notify_one();
-        }
+        self.counters.claimed_reply_len.store(claims.holdings.byte_len() as u64, Relaxed);
+        self.counters.reply_waiting.store(claims.queues.count() as u64, Relaxed);
+        claims.queues.wake_heads();
     }
 }
 
@@ -172,23 +210,50 @@ impl ReplyClaims {
         self.next_number
     }
 
-    fn has_room(&self, len: usize, len_max: usize) -> bool {
-        self.granted_len == 0 || self.granted_len.saturating_add(len) <= len_max || self.is_closed
+    fn lack(&self, demand: Demand, len_max: usize) -> Option<Lack> {
+        self.holdings.lack(demand.tenant, demand.len, len_max)
+    }
+
+    /// Returns whether a demand that is the first of its tenant is granted now.
+    fn may_grant(&self, demand: Demand, len_max: usize) -> bool {
+        if self.lack(demand, len_max).is_some() {
+            return false;
+        }
+        let earlier = self.queues.head_demands().filter(|head| head.turn < demand.turn);
+        let within_share = earlier.filter(|head| self.lack(*head, len_max) != Some(Lack::Share));
+        let Some(first) = within_share.min_by_key(|head| head.turn) else { return true };
+        if self.lack(first, len_max).is_none() {
+            // It has been woken, and is about to take its claim.
+            return false;
+        }
+        // Overtake it only within what is left when the older claims are gone, and it has its own.
+        let mut later = Holdings::default();
+        later.add(first.tenant, first.len);
+        for (_, granted) in self.granted.range(first.turn..) {
+            later.add(granted.tenant, granted.len);
+        }
+        later.lack(demand.tenant, demand.len, len_max).is_none()
+    }
+
+    fn grant(&mut self, number: u64, granted: GrantedClaim) {
+        SPARE.add(Pool::Runs, granted.len);
+        self.holdings.add(granted.tenant, granted.len);
+        self.granted.insert(number, granted);
     }
 
     fn release(&mut self, number: u64) {
-        let len = self.granted.remove(&number).map_or(0, |granted| granted.len);
-        self.set_granted_len(self.granted_len - len);
+        if let Some(granted) = self.granted.remove(&number) {
+            SPARE.remove(Pool::Runs, granted.len);
+            self.holdings.remove(granted.tenant, granted.len);
+        }
     }
 
-    fn set_granted_len(&mut self, len: usize) {
-        SPARE.replace(Pool::Runs, self.granted_len, len);
-        self.granted_len = len;
-    }
-
-    /// Removes the claims of readers that take too long, and returns their sockets to be closed.
-    fn take_slow(&mut self) -> Vec<Arc<Socket>> {
-        let slow = self.granted.iter().filter(|(_, granted)| granted.is_slow());
+    /// Removes the claims of readers that take too long and hold up a demand, and returns their
+    /// sockets to be closed.
+    fn take_slow(&mut self, demand: Demand, len_max: usize) -> Vec<Arc<Socket>> {
+        let is_beyond_share = self.lack(demand, len_max) == Some(Lack::Share);
+        let holds_up = |granted: &GrantedClaim| !is_beyond_share || granted.tenant == demand.tenant;
+        let slow = self.granted.iter().filter(|(_, it)| holds_up(it) && it.is_slow());
         let slow: Vec<_> = slow.map(|(n, it)| (*n, Arc::clone(&it.reader.socket))).collect();
         slow.into_iter()
             .map(|(number, socket)| {
@@ -200,65 +265,87 @@ impl ReplyClaims {
 }
 
 impl ReplyClaim {
-    /// Raises it to `len` bytes if they fit beside the other claims. It passes the queue, because
-    /// the work for its reply would be lost otherwise.
+    /// Raises it to `len` bytes if they fit beside the other claims, and into its tenant's share.
+    /// It passes the queues, because the work for its reply would be lost otherwise.
     pub(crate) fn try_raise(&self, len: usize) -> bool {
         let claims = &mut *self.reply_budget.lock();
         let Some(own) = claims.granted.get_mut(&self.number) else { return false };
-        let others_len = claims.granted_len - own.len;
         let len = len.max(own.len);
-        if others_len > 0 && others_len.saturating_add(len) > self.reply_budget.len_max() {
-            return false;
+        claims.holdings.remove(own.tenant, own.len);
+        let fits = claims.holdings.lack(own.tenant, len, self.reply_budget.len_max()).is_none();
+        if fits {
+            SPARE.replace(Pool::Runs, own.len, len);
+            own.len = len;
+            own.since = Instant::now();
         }
-        own.len = len;
-        own.since = Instant::now();
-        claims.set_granted_len(others_len + len);
+        claims.holdings.add(own.tenant, own.len);
         self.reply_budget.update_counters(claims);
-        true
+        fits
     }
 }
 
 impl ReplyAccount {
-    /// Claims memory for a reply of `len` bytes if it need not wait.
-    pub(crate) fn try_claim(&self, len: usize) -> Option<ReplyClaim> {
-        let mut claims = self.reply_budget.lock();
-        let is_granted =
-            claims.queue.is_empty() && claims.has_room(len, self.reply_budget.len_max());
-        is_granted.then(|| self.hold(&mut claims, len))
+    fn tenancy(&self) -> MutexGuard<'_, Tenancy> {
+        self.tenancy.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits in the queue for memory for a reply of `len` bytes; `None` if the peer is gone.
+    /// Counts the connection's unsent replies and later claims for a tenant. Returns its backlog.
+    pub(crate) fn set_tenant(&self, tenant: Option<Tenant>) -> Option<Arc<TenantBacklog>> {
+        let backlog = tenant.map(|tenant| self.reply_budget.backlog_of(tenant));
+        let mut tenancy = self.tenancy();
+        let unsent_len = tenancy.unsent_len;
+        tenancy.set_unsent_len(0);
+        *tenancy = Tenancy { tenant, backlog: backlog.clone(), unsent_len: 0 };
+        tenancy.set_unsent_len(unsent_len);
+        backlog
+    }
+
+    /// Claims memory for a reply of `len` bytes if it need not wait.
+    pub(crate) fn try_claim(&self, len: usize) -> Option<ReplyClaim> {
+        let tenant = self.tenancy().tenant;
+        let mut claims = self.reply_budget.lock();
+        let demand = Demand { tenant, len, turn: claims.number() };
+        let is_granted = !claims.queues.has_waiter(tenant)
+            && (claims.is_closed || claims.may_grant(demand, self.reply_budget.len_max()));
+        is_granted.then(|| self.hold(&mut claims, demand))
+    }
+
+    /// Waits in its tenant's queue for memory for a reply of `len` bytes; `None` if the peer is gone.
     ///
     /// The connection must hold no claim. Otherwise connections could wait for each other.
     pub(crate) fn claim(&self, len: usize) -> Option<ReplyClaim> {
+        let tenant = self.tenancy().tenant;
         let waiter = Arc::new(Condvar::new());
-        let place = {
+        let joined = {
             let mut claims = self.reply_budget.lock();
-            let place = claims.number();
-            claims.queue.insert(place, Arc::clone(&waiter));
+            let demand = Demand { tenant, len, turn: claims.number() };
+            claims.queues.join(demand, Arc::clone(&waiter));
             self.reply_budget.update_counters(&claims);
-            place
+            demand
         };
-        let claim = self.wait_in_queue(place, &waiter, len);
+        let claim = self.wait_in_queue(joined, &waiter);
         let mut claims = self.reply_budget.lock();
-        claims.queue.remove(&place);
+        let next_turn = claims.number();
+        claims.queues.leave(tenant, joined.turn, next_turn);
         // There may be enough memory for the next one, too.
         self.reply_budget.update_counters(&claims);
         claim
     }
 
-    fn wait_in_queue(&self, place: u64, waiter: &Condvar, len: usize) -> Option<ReplyClaim> {
+    fn wait_in_queue(&self, joined: Demand, waiter: &Condvar) -> Option<ReplyClaim> {
         loop {
             let mut claims = self.reply_budget.lock();
-            let is_first = claims.queue.keys().next() == Some(&place);
-            if (is_first || claims.is_closed) && claims.has_room(len, self.reply_budget.len_max()) {
-                return Some(self.hold(&mut claims, len));
+            let len_max = self.reply_budget.len_max();
+            let head = claims.queues.head_at(joined.tenant, joined.turn);
+            if claims.is_closed || head.is_some_and(|head| claims.may_grant(head, len_max)) {
+                return Some(self.hold(&mut claims, joined));
             }
-            let slow = if is_first { claims.take_slow() } else { Vec::new() };
+            let slow = head.map_or(Vec::new(), |head| claims.take_slow(head, len_max));
             if slow.is_empty() {
-                let look = if is_first { CHECK_EVERY } else { CHECK_IN_QUEUE_EVERY };
+                let look = if head.is_some() { CHECK_EVERY } else { CHECK_IN_QUEUE_EVERY };
                 drop(waiter.wait_timeout(claims, look).unwrap_or_else(PoisonError::into_inner));
             } else {
+                self.reply_budget.update_counters(&claims);
                 drop(claims);
             }
             for socket in slow {
@@ -273,11 +360,11 @@ impl ReplyAccount {
         }
     }
 
-    fn hold(&self, claims: &mut ReplyClaims, len: usize) -> ReplyClaim {
+    fn hold(&self, claims: &mut ReplyClaims, demand: Demand) -> ReplyClaim {
+        let Demand { tenant, len, .. } = demand;
         let number = claims.number();
-        let granted = GrantedClaim { len, since: Instant::now(), reader: Arc::clone(&self.reader) };
-        claims.granted.insert(number, granted);
-        claims.set_granted_len(claims.granted_len + len);
+        let reader = Arc::clone(&self.reader);
+        claims.grant(number, GrantedClaim { tenant, len, since: Instant::now(), reader });
         self.reply_budget.update_counters(claims);
         ReplyClaim { reply_budget: Arc::clone(&self.reply_budget), number }
     }
@@ -293,7 +380,11 @@ impl ReplyAccount {
     /// Notes that this connection's unsent bytes changed from `before` to `after`.
     pub(crate) fn note(&self, before: usize, after: usize) {
         let counted = |len: usize| if len > ORDINARY_LEN { len } else { 0 };
+        if counted(before) == counted(after) {
+            return;
+        }
         SPARE.replace(Pool::Replies, counted(before), counted(after));
+        self.tenancy().set_unsent_len(counted(after));
         let before = counted(before) as u64;
         let after = counted(after) as u64;
         let unsent_count = &self.reply_budget.counters.unsent_count;
@@ -309,12 +400,20 @@ impl ReplyAccount {
         }
     }
 
-    /// Returns how many unsent bytes this connection may have when it is read again: `len_max`, or less while all
-    /// connections together have too many.
+    /// Returns how many unsent bytes this connection may have when it is read again: `len_max`, or
+    /// less while all connections together have too many, or its tenant has its share.
     pub(crate) fn ready_len_max(&self, len_max: usize) -> usize {
-        let is_over_limit = self.reply_budget.counters.unsent_reply_len.load(Relaxed)
-            > self.reply_budget.unsent_len_max() as u64;
-        if is_over_limit { len_max.min(ORDINARY_LEN) } else { len_max }
+        let all_len_max = self.reply_budget.unsent_len_max();
+        let is_over_limit =
+            self.reply_budget.counters.unsent_reply_len.load(Relaxed) > all_len_max as u64;
+        let has_share = |backlog: &Arc<TenantBacklog>| {
+            backlog.free_len(all_len_max, SPARE.held_len(Pool::Replies)) == 0
+        };
+        if is_over_limit || self.tenancy().backlog.as_ref().is_some_and(has_share) {
+            len_max.min(ORDINARY_LEN)
+        } else {
+            len_max
+        }
     }
 
     /// Counts a message for a connection that has `len` unsent bytes. Returns `None` if all
@@ -411,6 +510,45 @@ mod tests {
     }
 
     #[test]
+    fn a_tenant_that_waits_for_its_share_holds_up_no_other_r123() {
+        let counters = Arc::new(Counters::default());
+        let reply_budget = ReplyBudget::new(100, Arc::clone(&counters));
+        let [greedy, waiting, neighbour, plain] = accounts(&reply_budget);
+        for (account, number) in [(&greedy, 16), (&waiting, 16), (&neighbour, 17)] {
+            account.set_tenant(Some(Tenant(number)));
+        }
+        let share = greedy.try_claim(70).unwrap();
+        let last = greedy.try_claim(1).unwrap();
+        assert!(last.try_raise(5) && !last.try_raise(6));
+        thread::scope(|scope| {
+            let large = scope.spawn(|| waiting.claim(1_000));
+            wait_for_one_in_line(&counters);
+            let others = [neighbour.try_claim(20), plain.try_claim(5)];
+            drop((share, last));
+            assert!(large.join().unwrap().is_some(), "its largest reply passes beside theirs");
+            assert!(others.iter().all(Option::is_some));
+        });
+    }
+
+    #[test]
+    fn claims_overtake_one_that_waits_for_memory_only_as_far_as_they_do_not_delay_it_r123() {
+        let counters = Arc::new(Counters::default());
+        let reply_budget = ReplyBudget::new(100, Arc::clone(&counters));
+        let [old, waiting, plain] = accounts(&reply_budget);
+        old.set_tenant(Some(Tenant(16)));
+        waiting.set_tenant(Some(Tenant(17)));
+        let older = old.try_claim(40).unwrap();
+        thread::scope(|scope| {
+            let large = scope.spawn(|| waiting.claim(70));
+            wait_for_one_in_line(&counters);
+            let overtaking = [20, 11, 10, 1].map(|len| plain.try_claim(len));
+            drop(older);
+            assert!(large.join().unwrap().is_some());
+            assert_eq!(overtaking.each_ref().map(Option::is_some), [true, false, true, false]);
+        });
+    }
+
+    #[test]
     fn nobody_waits_when_the_listener_stops() {
         let counters = Arc::new(Counters::default());
         let reply_budget = ReplyBudget::new(100, Arc::clone(&counters));
@@ -440,14 +578,24 @@ mod tests {
         {
             let granted = claims.granted.get_mut(&claim.number).unwrap();
             (granted.since, granted.len) = (long_ago, len);
-            claims.granted_len += len - 10;
+            claims.holdings.add(None, len - 10);
+            SPARE.add(Pool::Runs, len - 10);
         }
-        let shut = claims.take_slow();
+        let tenant = Some(Tenant(16));
+        let demand = Demand { tenant, len: 100, turn: claims.number() };
+        claims.holdings.add(tenant, 1);
+        assert!(claims.take_slow(demand, 100).is_empty(), "it waits only for its own share");
+        claims.holdings.remove(tenant, 1);
+        let shut = claims.take_slow(demand, 100);
         assert!(shut.len() == 1 && Arc::ptr_eq(&shut[0], &slow.reader.socket));
-        assert_eq!(claims.granted_len, 40 + RATE_MIN);
+        assert_eq!(claims.holdings.byte_len(), 40 + RATE_MIN);
         drop(claims);
         drop(all);
-        assert_eq!(reply_budget.lock().granted_len, 0, "what was taken is not given back again");
+        assert_eq!(
+            reply_budget.lock().holdings.byte_len(),
+            0,
+            "what was taken is not given back again"
+        );
     }
 
     #[test]

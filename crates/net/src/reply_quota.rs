@@ -3,7 +3,8 @@
 //! A connection takes a *quota* before it executes requests, and gives it back when their replies are
 //! sent. The replies of one round may have so many bytes, and any more need a claim (module
 //! `reply_budget`). Nobody waits for a quota: when little memory is free, quotas get smaller, down to
-//! [`SMALL_REPLY_LEN`], which was counted when the connection was admitted.
+//! [`SMALL_REPLY_LEN`], which was counted when the connection was admitted. For a tenant's
+//! connection only the rest of its share is free.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -11,6 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use spare::{Pool, SPARE};
 
 use crate::counters::Counters;
+use crate::reply_shares::TenantBacklog;
 
 /// Bytes of replies that a connection may always have.
 pub const SMALL_REPLY_LEN: usize = 32 << 10;
@@ -29,11 +31,19 @@ pub(crate) struct ReplyQuota {
     len_max: usize,
     /// What is counted for this connection. It is zero without a quota, and for the smallest.
     taken_len: usize,
+    /// Where the quota also counts, if the connection has a tenant.
+    backlog: Option<Arc<TenantBacklog>>,
 }
 
 impl ReplyQuota {
     pub(crate) fn new(counters: Arc<Counters>, len_max: usize) -> Self {
-        Self { counters, len_max, taken_len: 0 }
+        Self { counters, len_max, taken_len: 0, backlog: None }
+    }
+
+    /// Gives the quota back, and takes the next from the share of this backlog's tenant.
+    pub(crate) fn set_backlog(&mut self, backlog: Option<Arc<TenantBacklog>>) {
+        self.give_back();
+        self.backlog = backlog;
     }
 
     /// Returns the quota. If the connection has none, it takes one.
@@ -41,10 +51,17 @@ impl ReplyQuota {
     pub(crate) fn take(&mut self) -> usize {
         if self.taken_len == 0 {
             let len_max = self.counters.buffer_len_max(Pool::Replies, self.len_max);
-            let free_len = len_max.saturating_sub(SPARE.held_len(Pool::Replies));
+            let all_len = SPARE.held_len(Pool::Replies);
+            let free_len = match &self.backlog {
+                Some(backlog) => backlog.free_len(len_max, all_len),
+                None => len_max.saturating_sub(all_len),
+            };
             if free_len / FREE_PART > SMALL_REPLY_LEN {
                 self.taken_len = QUOTA_LEN_MAX.min(free_len / FREE_PART);
                 SPARE.add(Pool::Replies, self.taken_len);
+                if let Some(backlog) = &self.backlog {
+                    backlog.replace(0, self.taken_len);
+                }
             }
         }
         self.taken_len.max(SMALL_REPLY_LEN)
@@ -53,6 +70,9 @@ impl ReplyQuota {
     #[inline]
     pub(crate) fn give_back(&mut self) {
         if self.taken_len > 0 {
+            if let Some(backlog) = &self.backlog {
+                backlog.replace(self.taken_len, 0);
+            }
             SPARE.remove(Pool::Replies, std::mem::take(&mut self.taken_len));
         }
     }
@@ -86,5 +106,16 @@ mod tests {
         assert!(lens.iter().filter(|len| **len > SMALL_REPLY_LEN).sum::<usize>() <= len_max);
         drop(quotas);
         assert_eq!(new().take(), QUOTA_LEN_MAX);
+
+        // One tenant's quotas leave a quarter to the others (R123).
+        let backlog = Arc::<TenantBacklog>::default();
+        let mut quotas: Vec<_> = std::iter::repeat_with(new).take(1000).collect();
+        for quota in &mut quotas {
+            quota.set_backlog(Some(Arc::clone(&backlog)));
+            quota.take();
+        }
+        assert!(quotas.iter().map(|quota| quota.taken_len).sum::<usize>() <= len_max / 4 * 3);
+        drop(quotas);
+        assert_eq!(backlog.free_len(len_max, 0), len_max / 4 * 3);
     }
 }

@@ -11,11 +11,13 @@
 //! A [large value](LargeValue) may pass its pool's limit, but not what the others have left.
 
 mod large_values;
+mod share;
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 pub use large_values::{HeldValue, LargeValue, ProcessGauge};
+pub use share::share_limit;
 
 /// The spare memory of this process.
 pub static SPARE: SpareMemory = SpareMemory::new();

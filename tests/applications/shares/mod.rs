@@ -3,6 +3,7 @@
 mod connections;
 mod keys;
 mod memory;
+mod replies;
 mod scripts;
 
 use harness::resp::Resp;

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Instant;
 
 use cluster::router::Router;
-use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies};
+use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies, Tenant};
 use node::Node;
 use node::wall_clock::now_ms;
 use redis::memory_limits::{NO_MEMORY, fits_request, lone_request_len_max};
@@ -195,9 +195,12 @@ fn accept<'a>(
 ) {
     let wait_count = window.wait_count;
     let accepted = session.receive(args, window, text);
+    // The command may have been a login. An application's first database names its share (R123).
+    window.replies.set_tenant(session.cx.numbering.home().map(Tenant));
     // A command that is answered here may have asked other servers.
     let may_have_waited = matches!(accepted, Accepted::Answered(_));
-    let has_failed = window.connection.meter.note_if_error(session.cx.database, text);
+    let has_failed =
+        window.connection.meter.note_if_error(session.cx.database, accepted.command(), text);
     if !session.is_silent() && !text.is_empty() {
         window.push_text(text);
     }
