@@ -24,6 +24,12 @@ impl EventSubscribers {
 
 impl node::Subscribers for EventSubscribers {
     fn deliver(&self, events: &Events, letters: Classes) {
+        for gap in events.gaps.iter() {
+            self.redis.disconnect_subscribers_of(gap, &|letter| letters.has(letter));
+            if gap.classes.has(Classes::CHANGED) {
+                self.redis.disconnect_tracking_clients_of(gap.database);
+            }
+        }
         let is_for_caches = |event: &KeyEvent<'_>| event.class == Classes::CHANGED;
         if let Some(node) = self.node.upgrade() {
             let version_of = |name: &[u8]| node.version_by_permit(name);

@@ -1,7 +1,11 @@
 //! Events, their classes and their bytes: the class's letter, then the event's name and the key's
 //! [name](names), each behind its length.
 
+use std::collections::BTreeMap;
+
 use names::varint::{put_bytes, take_bytes};
+
+use crate::gaps::{Gap, Gaps, database_of};
 
 /// A set of classes of events. Each is named by its letter in Redis's `notify-keyspace-events`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,9 +62,11 @@ impl Classes {
         self.0 == 0
     }
 
-    /// Returns whether this set has every class of `other`.
-    pub fn covers(self, other: Self) -> bool {
-        other.0 & !self.0 == 0
+    /// Returns the classes of this set that `other` lacks.
+    #[must_use]
+    #[inline]
+    pub fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
     }
 }
 
@@ -115,6 +121,14 @@ impl<'a> KeyEvent<'a> {
         let expiry = expires_at_ms.map(|_| Self { class: Classes::GENERIC, what: b"expire", name });
         std::iter::once(first).chain(expiry).chain([Self::changed(name, b"")])
     }
+
+    #[inline]
+    fn put(self, out: &mut Vec<u8>) {
+        out.reserve(self.what.len() + self.name.len() + size_of::<u32>());
+        out.push(self.class);
+        put_bytes(self.what, out);
+        put_bytes(self.name, out);
+    }
 }
 
 /// Events in their order.
@@ -122,8 +136,11 @@ impl<'a> KeyEvent<'a> {
 pub struct Events {
     /// The encoded events, one after the other.
     pub bytes: Vec<u8>,
-    /// Whether some are missing. The others are then of no use, because subscribers are disconnected.
+    /// Whether any may be missing. The others are then of no use, because all subscribers are
+    /// disconnected.
     pub has_gap: bool,
+    /// What is missing if the others are complete. Only a primary notes that, never an update.
+    pub gaps: Gaps,
 }
 
 impl Events {
@@ -135,17 +152,14 @@ impl Events {
         if !classes.has(event.class) || self.has_gap {
             return;
         }
-        self.bytes.reserve(event.what.len() + event.name.len() + size_of::<u32>());
-        self.bytes.push(event.class);
-        put_bytes(event.what, &mut self.bytes);
-        put_bytes(event.name, &mut self.bytes);
+        event.put(&mut self.bytes);
         if self.bytes.len() > Self::LEN_MAX {
             self.lose();
         }
     }
 
-    /// Appends `later`. A gap in either, or more than [`Self::LEN_MAX`] bytes in all, leaves only a
-    /// gap.
+    /// Appends the events of a later update. A gap in either, or more than [`Self::LEN_MAX`] bytes
+    /// in all, leaves only a gap.
     pub fn append(&mut self, later: &Self) {
         if self.has_gap || later.has_gap || self.bytes.len() + later.bytes.len() > Self::LEN_MAX {
             self.lose();
@@ -154,12 +168,43 @@ impl Events {
         }
     }
 
-    /// Replaces them with a gap.
-    pub fn lose(&mut self) {
-        *self = Self { bytes: Vec::new(), has_gap: true };
+    /// Appends `later` with its gaps. Beyond [`Self::LEN_MAX`] bytes, the events of the databases
+    /// that have the most become gaps, and the others stay (R164).
+    pub fn merge(&mut self, later: &Self) {
+        if self.has_gap || later.has_gap {
+            return self.lose();
+        }
+        self.bytes.extend_from_slice(&later.bytes);
+        later.gaps.iter().for_each(|gap| self.gaps.add(gap));
+        while self.bytes.len() > Self::LEN_MAX {
+            self.drop_largest_database();
+        }
     }
 
-    /// Returns whether events are missing.
+    #[cold]
+    fn drop_largest_database(&mut self) {
+        let mut lens = BTreeMap::<Option<u8>, usize>::new();
+        for event in self.iter() {
+            *lens.entry(database_of(event.name)).or_default() +=
+                event.what.len() + event.name.len();
+        }
+        let largest = lens.into_iter().max_by_key(|(_, len)| *len).and_then(|(it, _)| it);
+        let mut kept = Vec::new();
+        for event in self.iter().filter(|event| database_of(event.name) != largest) {
+            event.put(&mut kept);
+        }
+        self.bytes = kept;
+        if let Some(database) = largest {
+            self.gaps.add(Gap { database, classes: Classes::ALL });
+        }
+    }
+
+    /// Replaces them with a gap in all databases and classes.
+    pub fn lose(&mut self) {
+        *self = Self { has_gap: true, ..Self::default() };
+    }
+
+    /// Returns whether events of any database and class may be missing.
     pub fn has_gap(&self) -> bool {
         self.has_gap
     }
@@ -168,7 +213,7 @@ impl Events {
     #[must_use]
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.bytes.is_empty() && !self.has_gap
+        self.bytes.is_empty() && !self.has_gap && self.gaps.is_empty()
     }
 
     /// Returns the events.
@@ -196,6 +241,24 @@ mod tests {
             assert_eq!(events.iter().count(), usize::from(!has_gap));
             events.append(&events.clone());
             assert!(events.has_gap());
+        }
+    }
+
+    #[test]
+    fn merged_events_past_their_limit_lose_only_the_largest_database_r164() {
+        let of_key = |database, key: &[u8]| {
+            let mut events = Events::default();
+            events.push(KeyEvent::created(&names::of_key(database, key)), Classes::ALL);
+            events
+        };
+        let small = of_key(17, b"k");
+        let longest_len = Events::LEN_MAX - 9 - small.bytes.len();
+        let lost = Gap { database: 0, classes: Classes::ALL };
+        for (len, count, gap) in [(longest_len, 2, None), (longest_len + 1, 1, Some(lost))] {
+            let mut events = of_key(0, &vec![b'k'; len]);
+            events.merge(&small);
+            assert_eq!((events.iter().count(), events.gaps.iter().next()), (count, gap));
+            assert!(events.bytes.ends_with(&small.bytes) && !events.has_gap());
         }
     }
 }

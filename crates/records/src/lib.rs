@@ -16,6 +16,7 @@
 //! | `record` | records, and the states of a key |
 //! | `refusal` | why a request is refused |
 //! | `events`, `announcement` | keyspace events, and those of one run |
+//! | `gaps` | which events are missing |
 //! | `held_time` | the time by which a thread's reads find values expired |
 
 #[macro_use]
@@ -24,6 +25,7 @@ extern crate mutant;
 mod access;
 mod announcement;
 mod events;
+mod gaps;
 pub mod held_time;
 mod record;
 mod refusal;
@@ -31,5 +33,6 @@ mod refusal;
 pub use access::{Extent, Look, Records};
 pub use announcement::{Announcement, Announcer};
 pub use events::{Classes, Events, KeyEvent};
+pub use gaps::{Gap, Gaps};
 pub use record::{Bytes, Current, Entry, NewState, Record};
 pub use refusal::Refusal;

@@ -8,13 +8,16 @@ use std::collections::BTreeSet;
 use bitcask::reserved::PREFIX;
 
 use names::varint::{put_bytes, take_bytes};
-use records::{Announcement, Classes, Events};
+use records::{Announcement, Classes, Events, Gap};
 
 use crate::txn::codec::{Wire, wire};
 use crate::txn::steps::Edit;
 
 /// What follows the reserved prefix in the key of an announcement.
 const KIND: &[u8] = b"e";
+
+/// Stands in place of `has_gap` if a list of gaps follows. Only frames have such a list.
+const GAPS_FOLLOW: u8 = 2;
 
 impl Wire for Classes {
     fn put(&self, out: &mut Vec<u8>) {
@@ -26,14 +29,38 @@ impl Wire for Classes {
     }
 }
 
-impl Wire for Events {
+impl Wire for Gap {
     fn put(&self, out: &mut Vec<u8>) {
-        put_bytes(&self.bytes, out);
-        self.has_gap.put(out);
+        out.push(self.database);
+        self.classes.put(out);
     }
 
     fn take(input: &mut &[u8]) -> Option<Self> {
-        Some(Self { bytes: take_bytes(input)?.to_vec(), has_gap: bool::take(input)? })
+        let database = *input.split_off_first().filter(|it| **it < names::STORED_DATABASE_COUNT)?;
+        Some(Self { database, classes: Classes::take(input)? })
+    }
+}
+
+impl Wire for Events {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_bytes(&self.bytes, out);
+        if self.has_gap || self.gaps.is_empty() {
+            self.has_gap.put(out);
+        } else {
+            out.push(GAPS_FOLLOW);
+            self.gaps.iter().collect::<Vec<_>>().put(out);
+        }
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        let mut events = Self { bytes: take_bytes(input)?.to_vec(), ..Self::default() };
+        if let Some(rest) = input.strip_prefix(&[GAPS_FOLLOW]) {
+            *input = rest;
+            Vec::take(input)?.into_iter().for_each(|gap| events.gaps.add(gap));
+        } else {
+            events.has_gap = bool::take(input)?;
+        }
+        Some(events)
     }
 }
 

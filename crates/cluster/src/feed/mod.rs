@@ -32,6 +32,6 @@ pub use eviction::Eviction;
 pub use expiry::Expiry;
 pub use frame::{Collected, Frame, Source};
 pub use machine::Feed;
-pub use records::{Announcement, Announcer, Classes, Events, KeyEvent as Event};
+pub use records::{Announcement, Announcer, Classes, Events, Gaps, KeyEvent as Event};
 pub use setting::Setting;
 pub use sources::Verdict;

@@ -31,9 +31,10 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(3600);
 /// What to do with a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Give its events to the subscribers.
+    /// Disconnect the subscribers that its [gaps](super::Gaps) concern, and give its events to the
+    /// others.
     Deliver,
-    /// Disconnect the subscribers of events.
+    /// Disconnect all subscribers of events.
     Gap,
     /// Nothing: it comes from a link that was given up, and has already counted as a gap.
     Late,

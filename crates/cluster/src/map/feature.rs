@@ -22,9 +22,13 @@ pub enum Feature {
     TwoCopies,
     /// The ECS lets a server leave at its own request only if enough others remain (R149).
     GuardedLeaves,
+    /// A frame of events can say which databases and classes a gap concerns (R164).
+    NarrowGaps,
     /// The settings have the pins and the events of plain databases, and applications can be closed
     /// (R156, R157).
     CompleteSettings,
+    /// Servers ask each other for the databases that have keys and no owner (R165).
+    UnownedDatabases,
 }
 
 impl Level {
@@ -46,6 +50,8 @@ impl Level {
             | Feature::CopiesAtMoments
             | Feature::TwoCopies
             | Feature::GuardedLeaves
+            | Feature::NarrowGaps
+            | Feature::UnownedDatabases
             | Feature::CompleteSettings => Self::SAFE_DEFAULTS,
         }
     }

@@ -6,7 +6,8 @@
 //! that the write replaces.
 //!
 //! The host takes the committed events, and sends them in *frames*. A *gap* in a frame says that
-//! events are missing.
+//! events are missing. If it is known which classes of which databases these are, the gap names
+//! them, and other subscribers stay connected (R164).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,6 +16,7 @@ use bitcask::reserved::is_clearing;
 use super::replication::Phase;
 use super::server_machine::Server;
 use crate::feed::{Announcement, Classes, Collected, Event, Events, Setting, Source};
+use crate::map::feature::Feature;
 use crate::map::slot_set::SlotSet;
 use crate::storage::Storage;
 use crate::types::{Epoch, Lsn, SlotId, Version};
@@ -49,7 +51,7 @@ impl EventLog {
     #[inline]
     pub(super) fn add(&mut self, slot: SlotId, events: &Events) {
         if !events.is_empty() {
-            self.committed.append(events);
+            self.committed.merge(events);
             self.committed_slots.insert(slot);
         }
     }
@@ -71,7 +73,7 @@ impl EventLog {
         let Some(pending) = self.pending.get_mut(&slot) else { return };
         let count = pending.partition_point(|(lsn, _)| *lsn <= upto);
         for (_, events) in pending.drain(..count) {
-            self.committed.append(&events);
+            self.committed.merge(&events);
             self.committed_slots.insert(slot);
         }
         if pending.is_empty() {
@@ -180,15 +182,31 @@ impl Server {
     pub(crate) fn events_of_changes<'n>(
         &self,
         slot: SlotId,
+        names: impl Iterator<Item = &'n [u8]> + Clone,
+        announcement: Option<&Announcement>,
+        storage: &dyn Storage,
+    ) -> Events {
+        if !self.has_notifications() {
+            return Events::default();
+        }
+        let mut events = self.find_events(slot, names.clone(), announcement, storage);
+        if events.has_gap() {
+            // The changes have too many events. Those of other databases are not concerned.
+            events = Events::default();
+            events.gaps.add_for_names(names, Classes::ALL);
+        }
+        events
+    }
+
+    fn find_events<'n>(
+        &self,
+        slot: SlotId,
         names: impl Iterator<Item = &'n [u8]>,
         announcement: Option<&Announcement>,
         storage: &dyn Storage,
     ) -> Events {
         let classes = self.events.classes;
         let mut events = Events::default();
-        if classes.is_empty() {
-            return events;
-        }
         // Clients' caches need only the changed keys, which are known here. So an update that ran
         // with an older setting causes no gap for them.
         let are_keys_named = announcement.is_some_and(|it| it.classes.has(Classes::CHANGED))
@@ -206,14 +224,13 @@ impl Server {
         if keys.is_empty() {
             return events;
         }
-        let needed = classes.with(Classes::CHANGED, false);
-        let Some(announcement) = announcement.filter(|it| it.classes.covers(needed)) else {
-            // The update ran at a server with an older setting, so some of its events are missing.
-            if !needed.is_empty() && !mutant!("changes without an announcement leave no gap") {
-                events.lose();
-            }
-            return events;
-        };
+        // An update that ran with an older setting lacks some classes. The others are complete.
+        let announced = announcement.map_or(Classes::default(), |it| it.classes);
+        let lacking = classes.with(Classes::CHANGED, false).without(announced);
+        if !lacking.is_empty() && !mutant!("changes without an announcement leave no gap") {
+            events.gaps.add_for_names(keys.iter().copied(), lacking);
+        }
+        let Some(announcement) = announcement else { return events };
         let of_expiry = [Classes::EXPIRED, Classes::HASH, Classes::GENERIC, Classes::CHANGED];
         if of_expiry.iter().any(|it| classes.has(*it)) {
             let keys = keys.into_iter();
@@ -260,14 +277,14 @@ impl Server {
     /// Announces the classes of a newer setting from now on.
     pub fn set_notifications(&mut self, setting: Setting) {
         let log = &mut self.events;
-        let has_lacked = !log.classes.covers(setting.classes());
+        let lacked = setting.classes().without(log.classes);
         let begins_tracking =
             setting.classes().has(Classes::CHANGED) && !log.classes.has(Classes::CHANGED);
         log.classes = setting.classes();
         // This server became a primary after the setting changed, so the change was acknowledged
         // without it. Its writes since then may lack events.
-        if has_lacked && log.begun_version > setting.map_version {
-            log.committed.lose();
+        if log.begun_version > setting.map_version {
+            log.committed.gaps.add_everywhere(lacked);
         }
         if log.classes.is_empty() {
             let EventLog { map_version, begun_version, .. } = *log;
@@ -284,6 +301,9 @@ impl Server {
     /// [sent](Self::note_events_sent).
     pub fn take_events(&mut self) -> Collected {
         let source = (self.me(), self.incarnation());
+        if !self.events.committed.gaps.is_empty() && !self.map.level().allows(Feature::NarrowGaps) {
+            self.events.committed.lose();
+        }
         let log = &mut self.events;
         let map_version = log.map_version;
         let primaries = log.primaries.iter().map(|(source, version)| (*source, *version)).collect();

@@ -29,8 +29,8 @@ use crate::node::Node;
 
 /// This server's subscribers of events.
 pub trait Subscribers: fmt::Debug + Send + Sync {
-    /// Delivers events on the kinds of channels that the setting's `letters` enable. This never
-    /// waits.
+    /// Disconnects the subscribers that the events' gaps concern, and then delivers the events on
+    /// the kinds of channels that the setting's `letters` enable. This never waits.
     fn deliver(&self, events: &Events, letters: Classes);
 
     /// Disconnects the subscribers, because events may be lost. `letters` are those of the setting.
@@ -88,8 +88,9 @@ impl Node {
     ///
     /// While subscribers get any class, the update produces all classes, and the primary keeps
     /// those that are on at the commit. So a class that is switched on meanwhile leaves no gap
-    /// (R70). `new` is produced only while it is on, because it costs a read of each key. The class
-    /// for clients' caches is also produced only while it is on.
+    /// (R70). `new` is produced only while it is on, because it costs a read of each key. So
+    /// switching it on can leave a gap in that class (R164). The class for clients' caches is also
+    /// produced only while it is on.
     #[inline]
     pub(crate) fn classes_to_announce(&self) -> Classes {
         let on = self.event_classes();

@@ -10,10 +10,11 @@
 
 use access::{Login, Need};
 use eviction::Databases;
+use records::Gap;
 use smallvec::SmallVec;
 
 use super::KeyEvent;
-use super::letters::{KEYEVENT, KEYSPACE};
+use super::letters::{self, KEYEVENT, KEYSPACE};
 use crate::applications::Known;
 use crate::base::glob;
 use crate::pubsub::space::ChannelSpace;
@@ -29,13 +30,16 @@ const COMMON_PREFIX: &[u8] = b"__key";
 /// So many events are queued under one hold of the registry's lock, and then sent.
 const BATCH_COUNT: usize = 1024;
 
-/// Returns whether a subscription can get events.
-fn hears_events(kind: Kind, name: &[u8]) -> bool {
+/// Returns whether a subscription can get the messages of channels that begin with `prefix`.
+fn hears_prefix(kind: Kind, name: &[u8], prefix: &[u8]) -> bool {
     let literal = kind.literal_part(name);
     let is_open = literal.len() < name.len();
-    let fits =
-        |prefix: &[u8]| literal.starts_with(prefix) || is_open && prefix.starts_with(literal);
-    kind != Kind::Shard && (fits(KEYSPACE_PREFIX) || fits(KEYEVENT_PREFIX))
+    kind != Kind::Shard && (literal.starts_with(prefix) || is_open && prefix.starts_with(literal))
+}
+
+/// Returns whether a subscription can get events.
+fn hears_events(kind: Kind, name: &[u8]) -> bool {
+    hears_prefix(kind, name, KEYSPACE_PREFIX) || hears_prefix(kind, name, KEYEVENT_PREFIX)
 }
 
 /// Returns whether a subscription is meant for events, such as `__key*__:*`.
@@ -67,7 +71,7 @@ impl Shared {
             for event in events.by_ref().take(BATCH_COUNT) {
                 let Some((database, key)) = names::users_key_in(event.name) else { continue };
                 for (audience, letter) in
-                    audiences(event.class, database, has_letter, &applications)
+                    audiences(&[event.class], database, has_letter, &applications)
                 {
                     let admit = |login: &Login| audience.admit(login, database, key);
                     let Message { channel, payload, .. } =
@@ -112,6 +116,28 @@ impl Shared {
             log::warn!("disconnected {count} subscribers, because keyspace events may be lost");
         }
     }
+
+    /// Disconnects only the subscribers that can get the events of a gap: their letters have one
+    /// of its classes, and they listen to its database (R164).
+    pub fn disconnect_subscribers_of(&self, gap: Gap, has_letter: &dyn Fn(u8) -> bool) {
+        let Gap { database, classes } = gap;
+        let classes: Vec<_> = letters::classes().filter(|class| classes.has(*class)).collect();
+        let applications = self.applications.known();
+        let mut buffer = Vec::new();
+        let mut count = 0;
+        for (audience, letter) in audiences(&classes, database, has_letter, &applications) {
+            let prefix = message_of(letter, audience.number, b"", b"", &mut buffer).channel;
+            count += self.subscriptions.disconnect(
+                |kind, name| hears_prefix(kind, name, prefix),
+                |login| login.numbering().home() == audience.home,
+            );
+        }
+        if count > 0 {
+            log::warn!(
+                "disconnected {count} subscribers, because keyspace events of database {database} may be lost"
+            );
+        }
+    }
 }
 
 /// The plain clients, or those of one application.
@@ -144,18 +170,18 @@ impl Audience {
     }
 }
 
-/// Returns who wants an event of a stored database, each time with the letter of a kind of channel.
-/// The servers announce what anybody wants, so each audience gets only its own classes.
+/// Returns who wants any of these classes of a stored database, each time with the letter of a kind
+/// of channel. The servers announce what anybody wants, so each audience gets only its own classes.
 fn audiences(
-    class: u8,
+    classes: &[u8],
     database: u8,
     has_plain_letter: &dyn Fn(u8) -> bool,
     applications: &Known,
 ) -> SmallVec<[(Audience, u8); 4]> {
     let mut found = SmallVec::new();
     let mut add = |audience: Audience, has_letter: &dyn Fn(u8) -> bool| {
-        let kinds =
-            [KEYSPACE, KEYEVENT].into_iter().filter(|it| has_letter(class) && has_letter(*it));
+        let is_wanted = classes.iter().any(|class| has_letter(*class));
+        let kinds = [KEYSPACE, KEYEVENT].into_iter().filter(|it| is_wanted && has_letter(*it));
         found.extend(kinds.map(|letter| (audience, letter)));
     };
     if Databases::PLAIN.has(database) {

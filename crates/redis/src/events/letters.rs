@@ -26,6 +26,11 @@ pub(super) fn class_of(group: Group) -> u8 {
     }
 }
 
+/// Returns the letters of all classes.
+pub(super) fn classes() -> impl Iterator<Item = u8> {
+    ALL.iter().copied().chain([NEW])
+}
+
 /// Returns every letter that a setting can have.
 pub fn all() -> impl Iterator<Item = u8> + Clone {
     ALL.iter().chain(OTHERS).copied()

@@ -271,7 +271,7 @@ impl Registry {
     /// Disconnects some users' subscribers of some names, and returns how many there were.
     pub(crate) fn disconnect(
         &self,
-        is_concerned: fn(Kind, &[u8]) -> bool,
+        is_concerned: impl Fn(Kind, &[u8]) -> bool,
         is_affected: impl Fn(&Login) -> bool,
     ) -> usize {
         let names = self.read();

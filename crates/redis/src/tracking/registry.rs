@@ -351,7 +351,20 @@ impl Shared {
 
     /// Disconnects the clients that track keys, because they may have missed a change.
     pub fn disconnect_tracking_clients(&self) {
-        let trackers: Vec<_> = self.tracking.lock().clients.values().cloned().collect();
+        self.disconnect_trackers(Databases::ALL);
+    }
+
+    /// Does the same for the clients that can select a stored database (R164).
+    pub fn disconnect_tracking_clients_of(&self, database: u8) {
+        // An idle client's login may lack a database that its application has just got.
+        let known = self.applications.known();
+        let home = known.of_database(database).map_or(database, |it| it.entry().home());
+        self.disconnect_trackers([database, home].into_iter().collect());
+    }
+
+    fn disconnect_trackers(&self, databases: Databases) {
+        let mut trackers: Vec<_> = self.tracking.lock().clients.values().cloned().collect();
+        trackers.retain(|tracker| tracker.has_any_of(databases));
         for tracker in &trackers {
             tracker.disconnect(self);
         }

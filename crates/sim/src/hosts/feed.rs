@@ -354,6 +354,8 @@ impl World {
 
     fn hear_frame(&mut self, node: usize, frame: &Frame) {
         match self.feeds.servers[node].feed.hear(frame) {
+            // This subscriber hears all classes of all databases, so every gap concerns it.
+            Verdict::Deliver if !frame.collected.events.gaps.is_empty() => self.subscribe(node),
             Verdict::Deliver => {
                 let index = self.feeds.servers[node].subscription.unwrap();
                 for event in frame.collected.events.iter() {
