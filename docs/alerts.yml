@@ -353,6 +353,17 @@ groups:
             `kvclient app list` and CLIENT LIST show whose they are. Mend the client that leaks them, or raise the server's
             --max-connections and --max-memory.
 
+      # A sibling has no password, and counts as 0.
+      - alert: RingcaskApplicationClosed
+        expr: max without (instance) (ringcask_application_closed_seconds) >= 60
+        labels:
+          severity: critical
+        annotations:
+          summary: "application {{ $labels.application }} has been closed for {{ $value | humanizeDuration }}"
+          description: >-
+            Its clients get LOADING. `kvclient app show {{ $labels.application }}` says whether a command is at work on it, or must
+            be run again. `kvclient app open {{ $labels.application }}` lets the clients in.
+
       # Every server has the whole application's figure. A cache lives at its limit, so it has no alert.
       - alert: RingcaskApplicationFull
         expr: max without (instance) (ringcask_application_limit_used_ratio{policy="noeviction"}) >= 1
@@ -398,8 +409,8 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the commands of application {{ $labels.application }} fail"
           description: >-
-            `kvclient app show {{ $labels.application }}` tells whether they are refused at a limit or a share. The application's
-            own log has the errors.
+            `kvclient app show {{ $labels.application }}` lists the commonest errors. The harmless probes of client libraries
+            do not count.
 
       # A slow disk makes many commands slow, but none so long.
       - alert: RingcaskApplicationSlow

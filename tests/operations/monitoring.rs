@@ -175,6 +175,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ("RingcaskVotesStuck", "ringcask_votes_stuck", "0x60 1x60"),
         ("RingcaskSlow", &format!(r#"{slow},le="1"}}"#), "0x60 0+600x60"),
         ("RingcaskConnectionsRunOut", "ringcask_connections", "79x60 80x60"),
+        ("RingcaskApplicationClosed", "ringcask_application_closed_seconds", "59x60 60x60"),
         ("RingcaskApplicationFull", limit, "0.99x60 1x60"),
         ("RingcaskApplicationFillsUp", limit, "0.79x60 0.8x60"),
         ("RingcaskApplicationNearShare", "ringcask_application_share_used_ratio", "0.79x60 0.8x60"),

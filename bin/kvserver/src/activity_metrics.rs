@@ -25,7 +25,7 @@ const COUNTERS: [Counter; 7] = [
     (
         ["ringcask_application_errors_total", "ringcask_database_errors_total"],
         |it| it.errors as f64,
-        "Replies that were errors.",
+        "Replies that were errors, except those to harmless probes.",
     ),
     (
         ["ringcask_application_slow_commands_total", "ringcask_database_slow_commands_total"],
@@ -52,7 +52,12 @@ const COUNTERS: [Counter; 7] = [
 /// A figure of this server's part of an application.
 type Gauge = (&'static str, fn(&ApplicationStatus) -> u64, &'static str);
 
-const GAUGES: [Gauge; 5] = [
+const GAUGES: [Gauge; 6] = [
+    (
+        "ringcask_application_closed_seconds",
+        |it| it.closed_s,
+        "How long this server has seen the application closed, or 0 if it is open or has no password.",
+    ),
     (
         "ringcask_application_connections",
         |it| it.connections,
@@ -82,7 +87,7 @@ const GAUGES: [Gauge; 5] = [
 
 /// Adds the metrics of all applications, and of the other databases that clients have used.
 pub(crate) fn add_activity(text: &mut MetricsText, context: &ServerContext, node: &Node) {
-    let applications = activity::own_applications(context, node);
+    let mut applications = activity::own_applications(context, node);
     let mut databases = activity::database_activities(context);
     databases.retain(|it| it.application.is_none() && it.total != Activity::default());
     for ([of_application, of_database], count, help) in COUNTERS {
@@ -105,6 +110,8 @@ pub(crate) fn add_activity(text: &mut MetricsText, context: &ServerContext, node
             text.sample(&[("application", &application.name)], figure(application));
         }
     }
+    // A closed application has no client that a limit could refuse.
+    applications.retain(|it| !it.is_closed);
     add_ratios(text, context, &applications);
 }
 

@@ -90,7 +90,7 @@ pub use connection::stats::Meter;
 pub use copies::pieces;
 pub use counts::hits::Tally;
 pub use entry::receive::Accepted;
-pub use host::{CURSOR_END, Facts, KeyPage, Member, ProcessorTimes, ServerSettings, Traffic};
+pub use host::{CURSOR_END, Facts, KeyPage, ProcessorTimes, ServerSettings, Traffic};
 pub use peers::exchange::{Exchange, Peers};
 pub use peers::sentinel::Sentinel;
 pub use pubsub::envelope::Notices;
@@ -113,6 +113,8 @@ pub use self::{
     connection::slow_log::{SLOW_COUNT_MAX, SlowEntry, SlowLog},
     copies::{copy_reads, piece_body},
     counts::database_counts::{Counted, Counts, DatabaseCounts, RECENT},
+    counts::database_errors::{DatabaseErrors, KindCount},
+    counts::error_kinds::ErrorKind,
     events::{KeyEvent, letters::all as event_letters},
     pubsub::space::OwnChannels,
     requests::run,

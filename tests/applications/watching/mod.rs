@@ -1,6 +1,9 @@
 //! The operator sees which application does it (R124).
 
+mod closed;
 mod counts;
+mod errors;
+mod lost_settings;
 mod secrets;
 mod slow_log;
 mod warnings;
@@ -8,9 +11,10 @@ mod warnings;
 use std::net::SocketAddr;
 
 use cluster::coordinator::{ApplicationStatus, Gathered};
-use harness::Server;
+use harness::browser::Browser;
 use harness::http::{get, site_of};
 use harness::resp::Resp;
+use harness::{Cluster, Server, eventually_some};
 use serde::de::DeserializeOwned;
 
 const METRICS: [&str; 2] = ["--metrics-port", "0"];
@@ -35,6 +39,23 @@ fn gathered<T: DeserializeOwned>(admin: &mut Resp, request: &str) -> Gathered<T>
 fn stats_of(server: SocketAddr, name: &str) -> ApplicationStatus {
     let all = gathered::<ApplicationStatus>(&mut Resp::connect(server), "APP STATS");
     all.items.into_iter().find(|it| it.name == name).unwrap()
+}
+
+/// Returns a script for the text of a cell in an application's row of the page.
+fn cell(name: &str, head: &str) -> String {
+    format!(
+        "document.querySelector('[data-application={name}] [data-head=\"{head}\"]')?.textContent"
+    )
+}
+
+/// Waits for a hint of the status that contains `text`, and returns it.
+fn await_hint(cluster: &Cluster, text: &str) -> String {
+    eventually_some(text, || cluster.status().hints.into_iter().find(|hint| hint.contains(text)))
+}
+
+/// Opens the ECS's page, if there is a browser.
+fn open_page(cluster: &Cluster) -> Option<Browser> {
+    Browser::open(&format!("http://{}/", site_of(&cluster.ecs, "browsers")))
 }
 
 fn metrics(process: &Server) -> String {

@@ -5,18 +5,14 @@ use harness::browser::Browser;
 use harness::http::{get, site_of};
 use harness::prometheus::Prometheus;
 use harness::resp::Resp;
-use harness::{Cluster, Server, Setup, eventually, kvclient};
+use harness::{Server, Setup, eventually, kvclient};
 
-use super::{METRICS, PAGE, send_slow, sum_of};
+use super::{METRICS, PAGE, await_hint, cell, send_slow, sum_of};
 
 /// Stores 85 % of a limit of 1,000,000 bytes, in one list.
 fn fill(client: &mut Resp) {
     let elements = format!(" {}", "private-value-".repeat(71)).repeat(850);
     assert_eq!(client.last_of(&format!("RPUSH private-key{elements}")), ":850");
-}
-
-fn await_hint(cluster: &Cluster, text: &str) {
-    eventually(text, || cluster.status().hints.iter().any(|hint| hint.contains(text)));
 }
 
 #[test]
@@ -37,11 +33,7 @@ fn the_page_begins_with_the_applications_and_names_the_one_that_needs_care() {
 
     let site = site_of(&cluster.ecs, "browsers");
     let Some(mut browser) = Browser::open(&format!("http://{site}/")) else { return };
-    let cell = |name: &str, head: &str| {
-        format!(
-            "document.querySelector('[data-application={name}] [data-head=\"{head}\"]')?.textContent"
-        )
-    };
+
     let rising = [
         ("report", "Slow/s"),
         ("report", "Errors/s"),

@@ -6,6 +6,7 @@ const REFRESH_MS = 2000;
 const ANSWER_MS = 8000;
 // The seconds that the `recent` counts of an application or a database cover.
 const RECENT_S = 10;
+const ERRORS_SHOWN_MAX = 3;
 const HEADS = ['Server', 'State', 'Share', 'Data', 'Free disk', 'Memory', 'Connections', 'Requests/s', 'Slots'];
 const ACTIVITY_HEADS = ['Connections', 'Requests/s', 'Errors/s', 'Slow/s', 'Evictions/s'];
 const APPLICATION_HEADS = ['Application', 'State', 'Data', 'Keys', ...ACTIVITY_HEADS];
@@ -92,6 +93,9 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
   const served = `All ${count(all, 'slot')} have their ${copies === 1 ? 'copy' : `${copies} copies`}.`;
   const troubled = servers.filter((server) => ['bad', 'warn'].includes(STATES[stateOf(server)][0]));
   if (troubled.length > 0) return ['warn', `All data is served, ${count(troubled.length, 'server')} in trouble`, served];
+  if (status.databases?.some((one) => one.is_unowned && one.keys > 0)) {
+    return ['warn', 'Some keys have no owner', 'Their applications are gone. kvclient app add NAME --adopt takes them back.'];
+  }
   const needy = (status.applications ?? []).filter((one) => one.warnings.length > 0).map((one) => one.name);
   if (needy.length > 0) {
     const who = needy.length === 1 ? `application ${needy[0]} needs` : `${needy.length} applications need`;
@@ -176,8 +180,14 @@ function rateOf(recent) {
   return (recent / RECENT_S).toLocaleString('en', { maximumFractionDigits: recent < 10 * RECENT_S ? 1 : 0 });
 }
 
+// Returns a line for each of the commonest errors of the last seconds.
+function errorLines(errors) {
+  const recent = errors.filter((one) => one.recent > 0 && !one.is_probe).slice(0, ERRORS_SHOWN_MAX);
+  return recent.map((one) => make('small', {}, `${one.code} for ${one.command?.toUpperCase().replace('|', ' ') ?? 'an unknown command'}`));
+}
+
 // Returns the cells under ACTIVITY_HEADS, for an application or a database.
-function activityCells({ connections, recent }) {
+function activityCells({ connections, recent, common_errors: errors = [] }) {
   const withMean = (some, us, attributes) => {
     const ms = us / some / 1000;
     const mean = `${ms.toLocaleString('en', { maximumFractionDigits: ms < 10 ? 2 : 0 })} ms each`;
@@ -186,7 +196,7 @@ function activityCells({ connections, recent }) {
   return [
     number(connections),
     withMean(recent.requests, recent.request_us, {}),
-    make('span', recent.errors > 0 ? { class: 'notable' } : {}, rateOf(recent.errors)),
+    make('span', {}, make('span', recent.errors > 0 ? { class: 'notable' } : {}, rateOf(recent.errors)), ...errorLines(errors)),
     withMean(recent.slow_commands, recent.slow_us, { class: 'notable' }),
     rateOf(recent.evictions),
   ];
@@ -196,15 +206,21 @@ function policyOf(one) {
   return one.is_relaxed ? `${one.policy}, relaxed` : one.policy;
 }
 
+// Returns the class and the name of an application's state.
+function applicationState({ warnings, is_closed: isClosed }) {
+  if (isClosed) return [warnings.length > 0 ? 'warn' : 'rest', 'closed'];
+  return warnings.length > 0 ? ['warn', 'needs care'] : ['good', 'well'];
+}
+
 function applicationRow(one) {
-  const isWell = one.warnings.length === 0;
+  const [kind, word] = applicationState(one);
   const name = make('span', {}, one.name, make('small', {}, `${one.is_pinned ? 'pinned' : 'spread'}, ${policyOf(one)}`));
-  const state = make('span', { class: `figure state ${isWell ? 'good' : 'warn'}` }, isWell ? 'well' : 'needs care');
+  const state = make('span', { class: `figure state ${kind}` }, word);
   const text = bytes(one.bytes) + (one.max_bytes > 0 ? ` of ${bytes(one.max_bytes)}` : '');
   const data = make('span', { class: 'figure' }, text);
   if (one.max_bytes > 0) {
-    // A cache lives at its limit, so only the others change their colour.
-    const colours = one.is_cache ? {} : { high: 0.8 * one.max_bytes, optimum: 0 };
+    // A cache lives at its limit, and a closed application refuses nobody. Only the others change their colour.
+    const colours = one.is_cache || one.is_closed ? {} : { high: 0.8 * one.max_bytes, optimum: 0 };
     data.append(make('meter', { max: one.max_bytes, value: one.bytes, ...colours, 'aria-label': text }));
   }
   const keys = make('span', { class: 'figure' }, number(one.keys));
@@ -338,7 +354,8 @@ function showCluster(status) {
 
 function showDatabases(databases) {
   const cellsOf = (one) => [
-    String(one.database), one.is_pinned ? 'pinned' : 'spread', number(one.keys), bytes(one.bytes), policyOf(one), ...activityCells(one),
+    `${one.database}${one.is_unowned && one.keys > 0 ? ', no owner' : ''}`, one.is_pinned ? 'pinned' : 'spread',
+    number(one.keys), bytes(one.bytes), policyOf(one), ...activityCells(one),
   ];
   find('in-use').hidden = databases.length === 0;
   find('databases').replaceChildren(...databases.map((one) => rowOf(DATABASE_HEADS, cellsOf(one))));

@@ -4,7 +4,8 @@ use std::time::UNIX_EPOCH;
 
 use applications::{Description, Stage};
 use cluster::coordinator::{
-    Activity, ApplicationStatus, Gathered, LargeCollection, ShareStatus, SlowCommand,
+    Activity, ApplicationStats, ApplicationStatus, CommonError, Gathered, LargeCollection,
+    ShareStatus, SlowCommand, UnownedDatabase,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -36,7 +37,11 @@ fn items<T: DeserializeOwned>(
     words: &[&str],
     notes: &mut Vec<String>,
 ) -> Option<Vec<T>> {
-    let (items, missing) = match admin.json::<Gathered<T>>(words) {
+    items_of(admin.json(words), notes)
+}
+
+fn items_of<T>(reply: Result<Gathered<T>, Answer>, notes: &mut Vec<String>) -> Option<Vec<T>> {
+    let (items, missing) = match reply {
         Ok(all) if all.silent_servers.is_empty() => return Some(all.items),
         Ok(all) => {
             let servers = all.silent_servers.join(", ");
@@ -54,12 +59,14 @@ fn items<T: DeserializeOwned>(
 /// Runs `app list`.
 pub(super) fn list(admin: &mut Admin<'_>) -> Result<Report, Answer> {
     let all = admin.list()?;
+    let stats = admin.json::<ApplicationStats>(&["STATS"]);
+    let unowned = stats.iter().flat_map(|stats| &stats.unowned_databases);
+    let mut notes: Vec<_> = unowned.map(UnownedDatabase::warning).collect();
     if all.is_empty() {
         let line = "no applications; `kvclient app add NAME --queue` adds one";
-        return Ok(Report::new(vec![line.to_owned()], json!([])));
+        return Ok(Report { notes, ..Report::new(vec![line.to_owned()], json!([])) });
     }
-    let mut notes = Vec::new();
-    let statuses: Vec<ApplicationStatus> = items(admin, &["STATS"], &mut notes).unwrap_or_default();
+    let statuses = items_of(stats.map(|stats| stats.applications), &mut notes).unwrap_or_default();
     let status_of = |it: &Description| statuses.iter().find(|status| status.name == it.name);
     let mut lines = overview(all.iter().map(|it| (it, status_of(it))));
     add_part(&mut lines, all.iter().flat_map(|it| warnings(it, status_of(it))));
@@ -85,6 +92,7 @@ pub(super) fn show(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> 
     add_part(&mut lines, warnings(&application, status));
     add_part(&mut lines, legend(admin, std::slice::from_ref(&application))?);
     add_part(&mut lines, status.map(|status| share_lines(&status.shares)).unwrap_or_default());
+    add_part(&mut lines, status.map(|it| error_lines(&it.common_errors)).unwrap_or_default());
     add_part(&mut lines, slow.as_deref().map(slow_lines).unwrap_or_default());
     add_part(&mut lines, largest.as_deref().map(largest_lines).unwrap_or_default());
     let mut json = to_json(&application, status);
@@ -207,6 +215,19 @@ fn share_lines(shares: &[ShareStatus]) -> Vec<String> {
         lines.push("keys that can be evicted use no share of the disk or memory".to_owned());
     }
     lines
+}
+
+fn error_lines(errors: &[CommonError]) -> Vec<String> {
+    if errors.is_empty() {
+        return Vec::new();
+    }
+    let rows = errors.iter().map(|error| {
+        let remark = if error.is_probe { " (a harmless probe)" } else { "" };
+        let command = printable(&error.command_in_words()) + remark;
+        vec![number(error.total), rate(error.recent), printable(&error.code), command]
+    });
+    let heads = [">count", ">errors/s", "<code", "<command"];
+    [vec!["the commonest errors:".to_owned()], table(&heads, rows)].concat()
 }
 
 fn slow_lines(commands: &[SlowCommand]) -> Vec<String> {

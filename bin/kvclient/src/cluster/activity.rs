@@ -37,7 +37,7 @@ pub(super) fn applications(status: &Status) -> Vec<String> {
             max_bytes => format!("{} of {}", bytes(application.bytes), bytes(max_bytes)),
         };
         let cells = vec![
-            printable(&application.name),
+            printable(&application.name) + if application.is_closed { " (closed)" } else { "" },
             application.form().to_owned(),
             number(application.keys),
             data,
@@ -63,7 +63,8 @@ pub(super) fn databases(status: &Status) -> Vec<String> {
     let plain = status.databases.iter().filter(|database| database.application.is_none());
     let rows = plain.map(|database| {
         let cells = vec![
-            database.database.to_string(),
+            database.database.to_string()
+                + if database.has_unowned_keys() { " (no owner)" } else { "" },
             database.form().to_owned(),
             number(database.keys),
             bytes(database.bytes),

@@ -99,6 +99,9 @@ fn verdict(found: &coordinator::Status) -> String {
         let name = printable(&application.name);
         line += &format!("; but application {name} needs care, as `cluster status` says");
     }
+    for unowned in found.databases.iter().filter(|it| it.has_unowned_keys()) {
+        line += &format!("; but database {} has keys and no owner", unowned.database);
+    }
     line + &history_warnings(found.history)
 }
 

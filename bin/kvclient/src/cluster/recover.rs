@@ -18,6 +18,18 @@ use crate::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::show::count;
 
+const SETTINGS_LOST: [&str; 3] = [
+    "the settings are lost: all applications with their passwords, and the limits and policies of plain databases",
+    "  `cluster status` names the databases that still have keys; `app add NAME --adopt N` takes them back, with a new password unless you give --password-file",
+    "  or restore a backup; then set each limit, policy and durability again",
+];
+
+const SETTINGS_OLD: [&str; 3] = [
+    "the settings come from a copy that may be older: new applications may be gone, and old passwords, limits and databases may be back",
+    "  check `app list` and `cache`, and repeat your latest changes, also of passwords",
+    "  `cluster status` names the databases that have keys and no owner; `app add NAME --adopt N` takes them back",
+];
+
 /// Shows what a recovery without the `lost` servers would do, and carries it out if the operator agrees.
 pub(super) fn run(
     coordinator: &mut Coordinator,
@@ -34,15 +46,30 @@ pub(super) fn run(
         lines.push(printable(why));
         return Err(Answer::failed(Status::Refused, lines.join("\n")));
     }
+    let warning = settings_warning(&recovery);
     if !is_agreed {
-        confirm(&lines, "Lost data cannot be restored.")?;
+        confirm(&[&lines[..], &warning].concat(), "Lost data cannot be restored.")?;
     }
     ask(coordinator, &format!("recover lose_data {}{names}", recovery.number))?;
     lines.push(
         "done: every slot is served again in a moment; `cluster watch` shows how copies are made"
             .to_owned(),
     );
+    lines.extend(warning);
     Ok(Answer::table(lines, None))
+}
+
+/// Returns what becomes of the settings and what to do then, unless their slot is safe (R165).
+fn settings_warning(recovery: &Recovery) -> Vec<String> {
+    let Some(slot) = recovery.settings_slot else { return Vec::new() };
+    let has_slot = |runs: &[(u16, u16)]| runs.iter().any(|run| (run.0..=run.1).contains(&slot));
+    if has_slot(&recovery.empty) {
+        SETTINGS_LOST.map(str::to_owned).into()
+    } else if has_slot(&recovery.partial) {
+        SETTINGS_OLD.map(str::to_owned).into()
+    } else {
+        Vec::new()
+    }
 }
 
 fn shown(recovery: &Recovery) -> Vec<String> {
@@ -105,4 +132,25 @@ pub(super) fn slots_of(runs: &[(u16, u16)]) -> String {
         false => format!("{first}-{last}"),
     };
     runs.iter().map(run).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_settings_are_named_only_if_their_slot_is_empty_or_partial_r165() {
+        let warning = |slot| {
+            let (empty, partial) = (vec![(2, 3)], vec![(5, 5)]);
+            settings_warning(&Recovery {
+                settings_slot: slot,
+                empty,
+                partial,
+                ..Default::default()
+            })
+        };
+        assert_eq!(warning(Some(3)), SETTINGS_LOST);
+        assert_eq!(warning(Some(5)), SETTINGS_OLD);
+        assert!(warning(Some(4)).is_empty() && warning(None).is_empty());
+    }
 }

@@ -92,9 +92,10 @@ pub use scale::{Decided, Next};
 pub use server_names::Preference;
 pub use status::activity::{Activity, ServerUse};
 pub use status::applications::{
-    ApplicationStatus, Gathered, LargeCollection, ShareStatus, SlowCommand,
+    ApplicationStats, ApplicationStatus, Gathered, LargeCollection, ShareStatus, SlowCommand,
 };
-pub use status::databases::DatabaseStatus;
+pub use status::common_errors::CommonError;
+pub use status::databases::{DatabaseStatus, UnownedDatabase};
 pub use status::group::{GroupStatus, NodeRole, NodeStatus};
 pub use status::health::Health;
 pub use status::history::HistoryStatus;

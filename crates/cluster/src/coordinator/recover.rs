@@ -40,6 +40,9 @@ use crate::message::FromEcs;
 use crate::slot_copies::SlotCopy;
 use crate::types::{Epoch, Lsn, ServerId, SlotId, Time};
 
+/// The system key that has the settings (R116).
+const SETTINGS_KEY: &[u8] = b"e";
+
 /// What a recovery would do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
@@ -61,6 +64,9 @@ pub struct Recovery {
     pub empty_bytes: u64,
     /// Slots that are recovered from a copy which may lack writes, as runs.
     pub partial: Vec<(u16, u16)>,
+    /// The slot that has the settings of all applications. `None` from an ECS of version 0.1.15.
+    #[serde(default)]
+    pub settings_slot: Option<u16>,
 }
 
 /// A server, with its slots that have lost all members.
@@ -120,7 +126,9 @@ impl Coordinator {
             let address = self.map.known_servers().get(&id).map(|server| server.address.clone());
             Holder { server: id, address: address.unwrap_or_default(), slots, bytes }
         };
+        let settings_token = names::token_of(&names::of_key(names::SYSTEM_DATABASE, SETTINGS_KEY));
         let mut recovery = Recovery {
+            settings_slot: Some(self.map.ring().slot_of(settings_token).index()),
             slots: unserved.len(),
             away: self.missing(now, surviving).map(|id| holder(id, (held(id), 0))).collect(),
             lost: surviving.lost.iter().map(|id| holder(*id, (held(*id), 0))).collect(),

@@ -1,9 +1,13 @@
 //! This server's part of each application: its counts, its slow commands and its largest collections.
 
-use cluster::coordinator::{ApplicationStatus, LargeCollection, ShareStatus, SlowCommand};
+use std::time::Instant;
+
+use cluster::coordinator::{
+    ApplicationStatus, CommonError, LargeCollection, ShareStatus, SlowCommand,
+};
 use eviction::{Amount, Amounts, Rule};
 use node::Node;
-use redis::LocalApplication;
+use redis::{KindCount, LocalApplication};
 
 use super::databases::database_activities;
 use super::line::write_line;
@@ -43,6 +47,19 @@ fn rule_of(context: &ServerContext, application: &LocalApplication) -> Rule {
     })
 }
 
+/// Returns the commonest errors of some stored databases at this server.
+fn common_errors(context: &ServerContext, databases: &[u8]) -> Vec<CommonError> {
+    let now = Instant::now();
+    let counts = databases.iter().flat_map(|it| context.redis.database_errors().counts(now, *it));
+    CommonError::commonest(counts.map(|KindCount { kind, total, recent }| CommonError {
+        code: kind.code.to_owned(),
+        command: kind.command.map(str::to_owned),
+        is_probe: kind.is_probe(),
+        total,
+        recent,
+    }))
+}
+
 /// Returns this server's part of each application, by name.
 #[must_use]
 pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<ApplicationStatus> {
@@ -69,11 +86,15 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
             used: share.held,
             max: share.limit,
         });
+        let has_password = entry.digests().next().is_some();
+        let closed_for = application.closed_for().filter(|_| has_password);
         let mut part = ApplicationStatus {
             name: application.name.clone(),
             databases: entry.databases.clone(),
             is_pinned: node.forms().pinned.has(entry.home()),
             is_relaxed: node.relaxed_databases().has(entry.home()),
+            is_closed: entry.is_closed,
+            closed_s: closed_for.unwrap_or_default().as_secs(),
             policy: rule.policy.name().to_owned(),
             is_cache: rule.policy.evicts(),
             keys: amount.key_count,
@@ -81,6 +102,7 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
             max_bytes: rule.len_max,
             largest_bytes: largest.map(|large| large.len).max().unwrap_or(0),
             connections: application.connection_count() as u64,
+            common_errors: common_errors(context, &entry.databases),
             shares: shares.collect(),
             ..ApplicationStatus::default()
         };

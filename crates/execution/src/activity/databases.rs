@@ -2,7 +2,8 @@
 
 use std::time::Instant;
 
-use cluster::coordinator::{Activity, DatabaseStatus};
+use cluster::coordinator::{Activity, DatabaseStatus, UnownedDatabase};
+use eviction::Databases;
 use node::Node;
 use redis::{Counted, Counts};
 
@@ -15,6 +16,7 @@ fn activity_of(counts: &Counts) -> Activity {
     Activity {
         requests: counts[Counted::Requests],
         request_us: counts[Counted::RequestNanos] / 1000,
+        handshakes: counts[Counted::Handshakes],
         errors: counts[Counted::Errors],
         slow_commands: counts[Counted::SlowCommands],
         slow_us: counts[Counted::SlowNanos] / 1000,
@@ -43,15 +45,45 @@ pub fn database_activities(context: &ServerContext) -> Vec<DatabaseStatus> {
     statuses.collect()
 }
 
+/// Returns the databases that are not plain, and that no application has or reserves. A server that
+/// has not read the settings cannot tell, and returns none.
+fn unowned_databases(context: &ServerContext) -> Databases {
+    let directory = &context.redis.applications;
+    if directory.confirmed_revision().is_none() {
+        return Databases::default();
+    }
+    let entries: Vec<_> = directory.all().iter().map(|application| application.entry()).collect();
+    let is_held = |database: u8| {
+        entries.iter().any(|it| it.databases.contains(&database) || it.reserved.contains(&database))
+    };
+    Databases::of(|database| !Databases::PLAIN.has(database) && !is_held(database))
+}
+
+/// Returns the keys without an owner in the slots that this server leads.
+pub(super) fn own_unowned_keys(context: &ServerContext, node: &Node) -> Vec<UnownedDatabase> {
+    let unowned = unowned_databases(context);
+    // Counting keys can take long, and usually there are none.
+    if (0..).zip(node.own_database_lens()).all(|(database, len)| len == 0 || !unowned.has(database))
+    {
+        return Vec::new();
+    }
+    let all = (0..).zip(context.databases.key_counts(node));
+    let shares =
+        all.map(|(database, counts)| UnownedDatabase { database, keys: counts.live as u64 });
+    shares.filter(|share| share.keys > 0 && unowned.has(share.database)).collect()
+}
+
 /// Appends the answer to `databases`. It has each application's databases, also empty ones, by
 /// which the ECS knows that it may ask for `applications`.
 pub(crate) fn write_databases(context: &ServerContext, node: &Node, out: &mut Vec<u8>) {
     let key_counts = context.databases.key_counts(node);
     let pinned = node.forms().pinned;
+    let unowned = unowned_databases(context);
     let mut shares = database_activities(context);
     for (share, bytes) in shares.iter_mut().zip(node.own_database_lens()) {
         let database = share.database;
         share.is_pinned = pinned.has(database);
+        share.is_unowned = unowned.has(database);
         share.is_relaxed = node.relaxed_databases().has(database);
         share.keys = key_counts.get(usize::from(database)).map_or(0, |counts| counts.live as u64);
         share.bytes = bytes;

@@ -5,13 +5,16 @@
 //! | `application-stats` | JSON: the server's address, and its part of each application |
 //! | `application-slowlog <name>` | JSON: its address, and its slow commands of that application |
 //! | `application-largest <name>` | JSON: its address, and that application's largest collections there |
+//! | `unowned-databases` | JSON: its address, and its keys in databases without an owner. From format level 9 on |
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cluster::Standing;
-use cluster::coordinator::{ApplicationStatus, Gathered, LargeCollection, SlowCommand};
+use cluster::coordinator::{
+    ApplicationStats, ApplicationStatus, Gathered, LargeCollection, SlowCommand, UnownedDatabase,
+};
+use cluster::{Feature, Standing};
 use node::{LARGEST_COUNT_MAX, Node};
 use redis::SLOW_COUNT_MAX;
 use redis::host::Report;
@@ -20,12 +23,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::applications::{own_address, own_applications, own_largest, own_slow_commands};
+use super::databases::own_unowned_keys;
 use crate::cache::questions::ask;
 use crate::context::server_context::ServerContext;
 
 const STATS: &[u8] = b"application-stats";
 const SLOW_LOG: &[u8] = b"application-slowlog";
 const LARGEST: &[u8] = b"application-largest";
+const UNOWNED: &[u8] = b"unowned-databases";
 
 /// Our own types can always be written as JSON.
 fn json_of(value: &impl Serialize) -> Vec<u8> {
@@ -40,6 +45,7 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
         STATS => json_of(&(address(), own_applications(context, node))),
         SLOW_LOG => json_of(&(address(), own_slow_commands(context, node, name()?))),
         LARGEST => json_of(&(address(), own_largest(context, node, name()?))),
+        UNOWNED => json_of(&(address(), own_unowned_keys(context, node))),
         _ => return None,
     };
     let mut answer = Vec::new();
@@ -70,13 +76,23 @@ fn gather<T: DeserializeOwned>(
     Gathered { items, silent_servers: silent.into_iter().collect() }
 }
 
+/// Returns the databases of the whole cluster that have keys and no owner.
+fn unowned_databases(context: &ServerContext, node: &Arc<Node>) -> Vec<UnownedDatabase> {
+    if !node.map().allows(Feature::UnownedDatabases) {
+        return Vec::new();
+    }
+    let shares = gather(context, node, &[UNOWNED], own_unowned_keys(context, node));
+    UnownedDatabase::add_up(&shares.items)
+}
+
 /// Returns the JSON of a report about the whole cluster.
 pub(crate) fn report(context: &ServerContext, node: &Arc<Node>, report: Report<'_>) -> Vec<u8> {
     match report {
         Report::Stats => {
             let mut all = gather(context, node, &[STATS], own_applications(context, node));
             all.items = ApplicationStatus::add_up(all.items.iter());
-            json_of(&all)
+            let unowned_databases = unowned_databases(context, node);
+            json_of(&ApplicationStats { applications: all, unowned_databases })
         }
         Report::SlowCommands(name) => {
             let own = own_slow_commands(context, node, name);

@@ -75,7 +75,7 @@ pub(super) fn execute_by_key(
     }
     collect(connection, replies, parts, Retries::Usual, |part, replies| merged.add(part, replies));
     if let Some(failure) = &merged.failure {
-        connection.meter.note_error(request.database(), failure.0.as_bytes());
+        connection.meter.note_error(request.database(), Some(call.command), failure.0.as_bytes());
     }
     connection.meter.note(call, merged.failure.is_some());
     connection.meter.charge(Some(call));

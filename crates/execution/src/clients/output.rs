@@ -199,7 +199,8 @@ impl<'w> Output<'w> {
             tally.count();
             let reply = out.get(start..).unwrap_or_default();
             job.request.count_queued(reply);
-            let has_failed = self.meter.note_if_error(job.request.database(), reply);
+            let command = Some(job.request.call().command);
+            let has_failed = self.meter.note_if_error(job.request.database(), command, reply);
             self.meter.note(job.request.call(), has_failed);
             if job.is_silent {
                 out.truncate(start);
@@ -274,7 +275,8 @@ impl Client<Job<'_>> for Output<'_> {
         };
         let reply = self.exchange.open(reply, await_sync);
         job.request.count_queued(&reply);
-        let has_failed = self.meter.note_if_error(job.request.database(), &reply);
+        let command = Some(job.request.call().command);
+        let has_failed = self.meter.note_if_error(job.request.database(), command, &reply);
         self.meter.note(job.request.call(), has_failed);
         // No quota covers held replies, so this thread waits for the sync of any but a small amount.
         if let Some(held) = &self.held

@@ -22,6 +22,8 @@ pub struct LocalApplication {
     /// Its name.
     pub name: String,
     entry: RwLock<Arc<Application>>,
+    /// Since when this server has seen it closed. The entry has no time.
+    closed_at: Mutex<Option<Instant>>,
     pub(crate) scripts: ScriptCache,
     pub(crate) functions: KnownCatalog,
     pub(crate) client_budget: Arc<ClientBudget>,
@@ -35,6 +37,7 @@ impl LocalApplication {
         Self {
             name: name.to_owned(),
             entry: RwLock::new(Arc::new(entry.clone())),
+            closed_at: Mutex::new(entry.is_closed.then(Instant::now)),
             scripts: shared.scripts.for_application(),
             client_budget: Arc::new(shared.client_budget.for_application()),
             usage: Usage::default(),
@@ -50,7 +53,14 @@ impl LocalApplication {
     }
 
     pub(super) fn set_entry(&self, entry: &Application) {
+        let mut closed_at = self.closed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        *closed_at = entry.is_closed.then(|| closed_at.unwrap_or_else(Instant::now));
         *self.entry.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(entry.clone());
+    }
+
+    /// Returns for how long this server has seen it closed; `None` if it is open.
+    pub fn closed_for(&self) -> Option<Duration> {
+        self.closed_at.lock().unwrap_or_else(PoisonError::into_inner).map(|at| at.elapsed())
     }
 
     /// Returns how many connections it has at this server.

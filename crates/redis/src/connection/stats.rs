@@ -8,14 +8,16 @@
 use std::ptr;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::call::Call;
 use crate::command::Command;
 use crate::connection::slow_log::{self, SLOW, SlowEntry, SlowLog};
 use crate::counts::database_counts::{Counted, DatabaseCounts};
+use crate::counts::database_errors::DatabaseErrors;
 use crate::counts::error_counts::ErrorCounts;
+use crate::counts::error_kinds::{ErrorKind, is_handshake};
 use crate::counts::hits;
 use crate::counts::rate::{Rate, SAMPLE_EVERY};
 use crate::shared::Shared;
@@ -35,6 +37,9 @@ pub(crate) struct Stats {
     pub(crate) slow_log: SlowLog,
     /// `CONFIG RESETSTAT` leaves these, because they are metrics.
     pub(crate) databases: DatabaseCounts,
+    database_errors: DatabaseErrors,
+    /// Whether each command of the table is a handshake. It is filled at the first use.
+    handshakes: OnceLock<Vec<bool>>,
     /// The totals at the last `CONFIG RESETSTAT`. Metrics share their counters, which must not fall.
     at_reset: Mutex<Totals>,
     pub(crate) errors: ErrorCounts,
@@ -48,6 +53,8 @@ impl Default for Stats {
             counts,
             slow_log: SlowLog::default(),
             databases: DatabaseCounts::default(),
+            database_errors: DatabaseErrors::default(),
+            handshakes: OnceLock::new(),
             at_reset: Mutex::default(),
             errors: ErrorCounts::default(),
             rate: Mutex::default(),
@@ -60,6 +67,7 @@ impl Stats {
     /// owner sees neither the counts nor the slow commands.
     pub(crate) fn forget_database(&self, database: u8) {
         self.databases.forget(database);
+        self.database_errors.forget(database);
         self.slow_log.forget(database);
     }
 
@@ -75,6 +83,12 @@ impl Stats {
 
     fn rate(&self) -> MutexGuard<'_, Rate> {
         self.rate.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the command at a position of the table is a handshake.
+    fn is_handshake(&self, table: &Table, position: usize) -> bool {
+        let of_all = || table.all().iter().map(|command| is_handshake(command.name)).collect();
+        self.handshakes.get_or_init(of_all).get(position) == Some(&true)
     }
 
     fn call_count(&self) -> u64 {
@@ -116,6 +130,12 @@ impl Shared {
     #[must_use]
     pub fn database_counts(&self) -> &DatabaseCounts {
         &self.stats.databases
+    }
+
+    /// Returns the errors of each stored database.
+    #[must_use]
+    pub fn database_errors(&self) -> &DatabaseErrors {
+        &self.stats.database_errors
     }
 
     /// Returns the slow log.
@@ -183,15 +203,24 @@ impl Meter {
 
     /// Counts a reply to a command in a stored database, if it is an error. Returns whether it is.
     #[inline]
-    pub fn note_if_error(&self, database: u8, reply: &[u8]) -> bool {
-        reply.strip_prefix(b"-").inspect(|text| self.note_error(database, text)).is_some()
+    pub fn note_if_error(&self, database: u8, command: Option<&Command>, reply: &[u8]) -> bool {
+        reply.strip_prefix(b"-").inspect(|text| self.note_error(database, command, text)).is_some()
     }
 
-    /// Counts an error reply by its text.
+    /// Counts an error reply by its text. An unknown command has no row.
     #[cold]
-    pub fn note_error(&self, database: u8, text: &[u8]) {
+    pub fn note_error(&self, database: u8, command: Option<&Command>, text: &[u8]) {
         let stats = &self.shared.stats;
         stats.errors.add(text);
+        let kind = ErrorKind::of(command.map(|command| command.name), text);
+        stats.database_errors.add(Instant::now(), database, kind);
+        if kind.is_probe() {
+            // `charge` counts the handshakes that have a row.
+            if command.is_none() {
+                stats.databases.add(database, Counted::Handshakes, 1);
+            }
+            return;
+        }
         stats.databases.add(database, Counted::Errors, 1);
         if text.starts_with(b"OOM") {
             stats.databases.add_sampled(database, Counted::Refusals, 1);
@@ -253,6 +282,9 @@ impl Meter {
             }
             stats.databases.add_sampled(*database, Counted::Requests, calls + rejected);
             stats.databases.add_sampled(*database, Counted::RequestNanos, calls * each);
+            if stats.is_handshake(self.table, *position) {
+                stats.databases.add_sampled(*database, Counted::Handshakes, calls + rejected);
+            }
         }
         self.noted.drain(..self.noted.len() - 1);
         if let Some(call) = slowest.filter(|it| took >= SLOW && slow_log::may_show(it.command)) {

@@ -23,7 +23,9 @@ pub enum Counted {
     Requests,
     /// How long their connections have waited for them, in nanoseconds.
     RequestNanos,
-    /// The replies that were errors.
+    /// The requests with which client libraries set up or check a connection.
+    Handshakes,
+    /// The replies that were errors, except those to harmless probes.
     Errors,
     /// The entries that the slow log has got.
     SlowCommands,

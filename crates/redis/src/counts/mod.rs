@@ -5,6 +5,8 @@
 //! | `hits` | the keys that reads find and miss, and the commands inside scripts and transactions |
 //! | `database_counts` | requests and errors by stored database |
 //! | `error_counts` | error replies by their first word |
+//! | `error_kinds` | the code and the command of an error reply, and which errors are harmless |
+//! | `database_errors` | error replies by stored database, code and command |
 //! | `rate` | commands in a second |
 //!
 //! **Owns** the process's counts of hits.
@@ -12,6 +14,8 @@
 //! **May call** nothing in this crate.
 
 pub(crate) mod database_counts;
+pub(crate) mod database_errors;
 pub(crate) mod error_counts;
+pub(crate) mod error_kinds;
 pub(crate) mod hits;
 pub(crate) mod rate;

@@ -33,6 +33,19 @@ pub enum Accepted<'a> {
     Rejected(Option<&'static Command>),
 }
 
+impl Accepted<'_> {
+    /// Returns the command's row, if it has one.
+    #[must_use]
+    #[inline]
+    pub fn command(&self) -> Option<&'static Command> {
+        match self {
+            Self::Request(request) => Some(request.call().command),
+            Self::Message(call) | Self::Answered(call) | Self::Queued(call) => Some(call.command),
+            Self::Rejected(command) => *command,
+        }
+    }
+}
+
 /// A command that is refused before it runs, with its row if it has one.
 pub(crate) type Rejection = (Option<&'static Command>, Vec<u8>);
 

@@ -20,7 +20,9 @@ pub struct Activity {
     pub requests: u64,
     /// How long their connections have waited for them.
     pub request_us: u64,
-    /// The replies that were errors.
+    /// The requests with which client libraries set up or check a connection, such as `HELLO`.
+    pub handshakes: u64,
+    /// The replies that were errors, except those to harmless probes (R165).
     pub errors: u64,
     /// The entries that the slow log has got.
     pub slow_commands: u64,
@@ -42,11 +44,18 @@ impl Activity {
         recent_count as f64 / Self::RECENT_S as f64
     }
 
+    /// Returns whether more than half of the requests have failed. Handshakes are left out, because
+    /// a client that connects for each request sends more of them than of anything else.
+    pub(super) fn has_mostly_failed(&self) -> bool {
+        self.errors > self.requests.saturating_sub(self.handshakes) / 2
+    }
+
     /// Adds the counts of other databases, or of another server.
     pub fn add(&mut self, more: &Self) {
         for (sum, count) in [
             (&mut self.requests, more.requests),
             (&mut self.request_us, more.request_us),
+            (&mut self.handshakes, more.handshakes),
             (&mut self.errors, more.errors),
             (&mut self.slow_commands, more.slow_commands),
             (&mut self.slow_us, more.slow_us),

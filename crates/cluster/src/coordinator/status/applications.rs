@@ -10,10 +10,19 @@ use serde::{Deserialize, Serialize};
 
 use super::Status;
 use super::activity::{Activity, WARNING_PERCENT, percent_of};
+use super::common_errors::CommonError;
+use super::databases::UnownedDatabase;
 
 /// The status names an application whose slow commands take this long on average, if together they
 /// take half of the time. A slow disk alone makes many commands slow, but none so long.
 const WARNING_SLOW_US: u64 = 200_000;
+
+/// The status names an application whose requests mostly fail from so many recent errors on. A few
+/// typing mistakes stay below that, and a client that tries once a second does not.
+const WARNING_ERROR_COUNT: u64 = 5;
+
+/// The status names a closed application after so many seconds. A swap takes a few.
+const WARNING_CLOSED_S: u64 = 60;
 
 /// An application, or one server's part of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +36,10 @@ pub struct ApplicationStatus {
     pub is_pinned: bool,
     /// Whether any server answers its writes before their syncs.
     pub is_relaxed: bool,
+    /// Whether any server keeps its clients out (R157).
+    pub is_closed: bool,
+    /// For how many seconds a server has seen it closed. Zero if it has no password, as a sibling.
+    pub closed_s: u64,
     /// Its policy of eviction.
     pub policy: String,
     /// Whether that policy evicts. Such an application lives at its limit.
@@ -45,6 +58,8 @@ pub struct ApplicationStatus {
     pub total: Activity,
     /// What has happened there in the last [ten seconds](Activity::RECENT_S).
     pub recent: Activity,
+    /// Its [commonest](CommonError::commonest) errors.
+    pub common_errors: Vec<CommonError>,
     /// Each of its shares, at the server where it has used the most of it.
     pub shares: Vec<ShareStatus>,
     /// Sentences for the operator. A server's part has none.
@@ -81,6 +96,17 @@ pub struct Gathered<T> {
     /// The addresses of the servers that have not answered. Their parts are missing.
     #[serde(default)]
     pub silent_servers: Vec<String>,
+}
+
+/// The reply to `APP STATS`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ApplicationStats {
+    /// All applications, by name.
+    #[serde(flatten)]
+    pub applications: Gathered<ApplicationStatus>,
+    /// The databases whose applications are lost.
+    #[serde(default)]
+    pub unowned_databases: Vec<UnownedDatabase>,
 }
 
 /// An entry of a server's slow log. In its texts, a byte that is not UTF-8 is written as `\xff`.
@@ -144,6 +170,10 @@ impl ApplicationStatus {
         self.connections = self.connections.saturating_add(part.connections);
         self.total.add(&part.total);
         self.recent.add(&part.recent);
+        self.is_closed |= part.is_closed;
+        self.closed_s = self.closed_s.max(part.closed_s);
+        let errors = self.common_errors.iter().chain(&part.common_errors);
+        self.common_errors = CommonError::commonest(errors.cloned());
         for share in &part.shares {
             match self.shares.iter_mut().find(|known| known.of == share.of) {
                 Some(known) if known.percent() < share.percent() => known.clone_from(share),
@@ -155,6 +185,10 @@ impl ApplicationStatus {
 
     fn find_warnings(&self) -> Vec<String> {
         let Self { name, recent, .. } = self;
+        // A closed application has no client that a limit could refuse.
+        if self.is_closed {
+            return self.closing_warning().into_iter().collect();
+        }
         let mut warnings = Vec::new();
         let percent = percent_of(self.bytes, self.max_bytes);
         if self.max_bytes > 0 && !self.is_cache && percent >= WARNING_PERCENT {
@@ -172,6 +206,7 @@ impl ApplicationStatus {
                 Activity::RECENT_S
             ));
         }
+        warnings.extend(self.failure_warning());
         let mean_slow_us = recent.slow_us.checked_div(recent.slow_commands).unwrap_or(0);
         if mean_slow_us >= WARNING_SLOW_US && recent.slow_us >= Activity::RECENT_S * 500_000 {
             warnings.push(format!(
@@ -180,6 +215,30 @@ impl ApplicationStatus {
             ));
         }
         warnings
+    }
+
+    fn closing_warning(&self) -> Option<String> {
+        let Self { name, closed_s, .. } = self;
+        (*closed_s >= WARNING_CLOSED_S).then(|| {
+            format!(
+                "application {name} has been closed for {} min, and its clients get LOADING: `kvclient app show {name}` says why, and `kvclient app open {name}` lets them in",
+                closed_s / 60
+            )
+        })
+    }
+
+    fn failure_warning(&self) -> Option<String> {
+        let Self { name, recent, .. } = self;
+        if recent.errors < WARNING_ERROR_COUNT || !recent.has_mostly_failed() {
+            return None;
+        }
+        // A server of version 0.1.15 names no errors, and counts probes among them.
+        let commonest = self.common_errors.first().filter(|it| !it.is_probe && it.recent > 0)?;
+        Some(format!(
+            "most requests of application {name} fail ({} in {} s), most often with {commonest}: `kvclient app show {name}` lists the errors",
+            recent.errors,
+            Activity::RECENT_S
+        ))
     }
 
     fn share_warning(&self, share: &ShareStatus) -> String {
@@ -242,6 +301,13 @@ mod tests {
             let recent = Activity { refusals, slow_commands, slow_us, ..Activity::default() };
             ApplicationStatus { recent, ..shop() }
         };
+        let failing = |requests, handshakes, errors| {
+            let recent = Activity { requests, handshakes, errors, ..Activity::default() };
+            let error = CommonError { code: "ERR".into(), recent: errors, ..Default::default() };
+            ApplicationStatus { recent, common_errors: vec![error], ..shop() }
+        };
+        let closed =
+            |closed_s| ApplicationStatus { is_closed: true, closed_s, ..data(100, 100, false) };
         for (application, expected) in [
             (data(79, 100, false), None),
             (data(80, 100, false), Some("has 80 % of its limit of data")),
@@ -256,6 +322,12 @@ mod tests {
             (lately(0, 25, 5_000_000), Some("take 200 ms on average")),
             (lately(0, 26, 5_000_000), None),
             (lately(0, 1, 4_999_999), None),
+            (failing(4, 0, 4), None),
+            (failing(5, 0, 5), Some("(5 in 10 s), most often with ERR for an unknown command")),
+            (failing(100, 0, 50), None),
+            (failing(100, 1, 50), Some("most requests of application shop fail")),
+            (closed(59), None),
+            (closed(60), Some("has been closed for 1 min")),
         ] {
             let warnings = application.find_warnings();
             assert_eq!(warnings.len(), expected.iter().len(), "{application:?}");

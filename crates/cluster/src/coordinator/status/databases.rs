@@ -31,6 +31,9 @@ pub struct DatabaseStatus {
     /// The application that it belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub application: Option<String>,
+    /// Whether no client can reach it: it is not plain, and no application has or reserves it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unowned: bool,
     /// The connections of Redis's clients that have selected it. This field and the next two lack
     /// the share of a server before version 0.1.15.
     #[serde(default)]
@@ -43,6 +46,37 @@ pub struct DatabaseStatus {
     pub recent: Activity,
 }
 
+/// A database that has keys and no owner, because the settings were lost (R165). A server reports
+/// its own share in the same form.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnownedDatabase {
+    /// Its stored number.
+    pub database: u8,
+    /// Its keys that have not expired.
+    pub keys: u64,
+}
+
+impl UnownedDatabase {
+    /// Returns the databases of which these are the servers' shares, by number.
+    #[must_use]
+    pub fn add_up(shares: &[Self]) -> Vec<Self> {
+        let sum_of = |database| {
+            let shares = shares.iter().filter(|share| share.database == database);
+            Self { database, keys: shares.map(|share| share.keys).fold(0, u64::saturating_add) }
+        };
+        (0..names::STORED_DATABASE_COUNT).map(sum_of).filter(|sum| sum.keys > 0).collect()
+    }
+
+    /// Returns a sentence that says how to take the database back.
+    #[must_use]
+    pub fn warning(&self) -> String {
+        let Self { database, keys } = self;
+        format!(
+            "database {database} has keys ({keys}) and no owner, so no client can reach them: `kvclient app add NAME --adopt {database}` takes them back"
+        )
+    }
+}
+
 impl DatabaseStatus {
     /// Returns the name of its form.
     #[must_use]
@@ -50,9 +84,18 @@ impl DatabaseStatus {
         if self.is_pinned { "pinned" } else { "spread" }
     }
 
+    /// Returns whether it has keys that no client can reach.
+    #[must_use]
+    pub fn has_unowned_keys(&self) -> bool {
+        self.is_unowned && self.keys > 0
+    }
+
     fn hint(&self) -> Option<String> {
-        let Self { database, writes, voted_writes, .. } = *self;
-        // An application's form cannot change while it has keys.
+        let Self { database, keys, writes, voted_writes, .. } = *self;
+        if self.is_unowned {
+            return (keys > 0).then(|| UnownedDatabase { database, keys }.warning());
+        }
+        // `cluster pin` is for plain databases.
         if self.application.is_some() {
             return None;
         }
@@ -72,7 +115,11 @@ impl Status {
         for database in 0..names::STORED_DATABASE_COUNT {
             let is_pinned = self.pinned.iter().any(|pinned| pinned.database == database);
             let mut sum = DatabaseStatus { database, is_pinned, ..DatabaseStatus::default() };
-            for share in shares.clone().filter(|share| share.database == database) {
+            let shares = shares.clone().filter(|share| share.database == database);
+            // One server that knows an owner is enough, because the others may have old settings.
+            sum.is_unowned =
+                database >= names::DATABASE_COUNT && shares.clone().all(|share| share.is_unowned);
+            for share in shares {
                 sum.keys = sum.keys.saturating_add(share.keys);
                 sum.bytes = sum.bytes.saturating_add(share.bytes);
                 sum.writes = sum.writes.saturating_add(share.writes);

@@ -19,6 +19,7 @@
 
 pub(super) mod activity;
 pub(super) mod applications;
+pub(super) mod common_errors;
 mod copies;
 pub(super) mod databases;
 pub(super) mod group;

@@ -1,0 +1,126 @@
+//! Tells what kind of error a reply is, in words that anybody may see (R165).
+//!
+//! The ECS's page has no login. A script can make a code of a key, and an unknown command may be a
+//! password in the wrong place. So each word of a kind comes from a list, never from a client.
+
+/// The codes of Ringcask's own errors.
+const CODES: [&str; 22] = [
+    "BUSY",
+    "BUSYGROUP",
+    "BUSYKEY",
+    "CROSSSLOT",
+    "ERR",
+    "EXECABORT",
+    "INVALIDOBJ",
+    "LOADING",
+    "MASTERDOWN",
+    "NOAUTH",
+    "NOGROUP",
+    "NOPERM",
+    "NOPROTO",
+    "NOQUORUM",
+    "NOREPLICAS",
+    "NOSCRIPT",
+    "NOTBUSY",
+    "OOM",
+    "TRYAGAIN",
+    "UNBLOCKED",
+    "WRONGPASS",
+    "WRONGTYPE",
+];
+
+/// What stands for any other code.
+const OTHER_CODE: &str = "OTHER";
+
+/// The commands with which client libraries find out what a server offers.
+const PROBES: [&str; 9] =
+    ["acl", "client", "cluster", "command", "config", "hello", "module", "readonly", "sentinel"];
+
+/// The commands of Redis's modules. Applications that need one fail with "unknown command".
+const MODULES: [&str; 8] =
+    ["bf.*", "cf.*", "cms.*", "ft.*", "json.*", "tdigest.*", "topk.*", "ts.*"];
+
+/// The code of an error reply, and the command that has got it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ErrorKind {
+    /// The reply's first word.
+    pub code: &'static str,
+    /// The command's name, with its subcommand behind a bar. `None` if it is unknown.
+    pub command: Option<&'static str>,
+}
+
+impl ErrorKind {
+    /// Returns the kind of an error, whose `text` lacks the leading `-`. `command` is the name of
+    /// the command's row, if it has one.
+    pub(crate) fn of(command: Option<&'static str>, text: &[u8]) -> Self {
+        let word = text.split(u8::is_ascii_whitespace).next().unwrap_or_default();
+        let code = CODES.into_iter().find(|code| code.as_bytes() == word).unwrap_or(OTHER_CODE);
+        Self { code, command: command.or_else(|| listed_name_in(text)) }
+    }
+
+    /// Returns whether client libraries expect this error, and go on.
+    #[must_use]
+    pub fn is_probe(self) -> bool {
+        let Some(command) = self.command else { return false };
+        match self.code {
+            "ERR" | "NOAUTH" | "NOPERM" | "NOPROTO" => {
+                PROBES.contains(&without_subcommand(command))
+            }
+            // Each worker creates its consumer group when it connects.
+            "BUSYGROUP" => true,
+            _ => false,
+        }
+    }
+}
+
+/// Returns whether client libraries send a command to set up or check a connection.
+pub(crate) fn is_handshake(command: &str) -> bool {
+    let name = without_subcommand(command);
+    matches!(name, "auth" | "info" | "ping" | "quit" | "select") || PROBES.contains(&name)
+}
+
+fn without_subcommand(command: &str) -> &str {
+    command.split_once('|').map_or(command, |(name, _)| name)
+}
+
+/// Returns the probe or the module of which an error says that the server lacks it.
+fn listed_name_in(text: &[u8]) -> Option<&'static str> {
+    let name = match text.strip_prefix(b"ERR unknown command '") {
+        Some(rest) => rest.split(|byte| *byte == b'\'').next()?,
+        // The error for an unknown subcommand ends with "Try CLIENT HELP."
+        None => {
+            text.trim_ascii_end().strip_suffix(b" HELP.")?.rsplit(|byte| *byte == b' ').next()?
+        }
+    };
+    let is_named = |listed: &&str| match listed.strip_suffix('*') {
+        Some(prefix) => {
+            name.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(prefix.as_bytes()))
+        }
+        None => name.eq_ignore_ascii_case(listed.as_bytes()),
+    };
+    PROBES.into_iter().chain(MODULES).find(is_named)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kind_has_no_word_of_a_client_and_only_expected_errors_are_probes_r165() {
+        for (row, text, code, command, is_probe) in [
+            (Some("get"), "WRONGTYPE Operation\r\n", "WRONGTYPE", Some("get"), false),
+            (Some("eval"), "SECRET\r\n", "OTHER", Some("eval"), false),
+            (None, "ERR unknown command 'secret', with args", "ERR", None, false),
+            (None, "ERR unknown command 'FT.secret', with args", "ERR", Some("ft.*"), false),
+            (None, "ERR unknown command 'MODULE', with args", "ERR", Some("module"), true),
+            (None, "ERR unknown subcommand 'x'. Try CLIENT HELP.\r\n", "ERR", Some("client"), true),
+            (None, "ERR unknown subcommand 'x'. Try XINFO HELP.\r\n", "ERR", None, false),
+            (Some("config|set"), "NOPERM no", "NOPERM", Some("config|set"), true),
+            (Some("hello"), "WRONGPASS invalid", "WRONGPASS", Some("hello"), false),
+            (Some("select"), "ERR DB index is out of range", "ERR", Some("select"), false),
+        ] {
+            let kind = ErrorKind::of(row, text.as_bytes());
+            assert_eq!((kind, kind.is_probe()), (ErrorKind { code, command }, is_probe), "{text}");
+        }
+    }
+}
