@@ -166,7 +166,7 @@ pub struct Plan {
     pub has_forms: bool,
     /// What is added to the numbers of the databases that are pinned, or change their form.
     pub database_offset: u8,
-    /// Whether applications are added and removed while they are used.
+    /// Whether applications are added, swapped and removed while they are used.
     pub has_applications: bool,
     /// Whether connections send transactions.
     pub has_transactions: bool,

@@ -51,7 +51,17 @@ pub struct Report {
     pub scans: u64,
     /// Applications that were removed.
     pub removals: u64,
-    /// Values that the clients beside those removals have read.
+    /// Applications that an operator has closed.
+    pub closings: u64,
+    /// Swaps of two applications by `app swap`.
+    pub swaps: u64,
+    /// Applications that were rewound.
+    pub rewinds: u64,
+    /// Applications that were copied for a change of form.
+    pub reshapes: u64,
+    /// Applications that a restore has filled.
+    pub application_restores: u64,
+    /// Values that the clients of applications have read.
     pub application_reads: u64,
     /// Forwarded requests that were refused because their application was gone.
     pub late_requests: u64,
@@ -116,6 +126,11 @@ impl Report {
         self.form_changes += other.form_changes;
         self.scans += other.scans;
         self.removals += other.removals;
+        self.closings += other.closings;
+        self.swaps += other.swaps;
+        self.rewinds += other.rewinds;
+        self.reshapes += other.reshapes;
+        self.application_restores += other.application_restores;
         self.application_reads += other.application_reads;
         self.late_requests += other.late_requests;
         self.ok += other.ok;

@@ -68,7 +68,7 @@ pub struct Args {
     #[arg(long = "pinned", global = true, conflicts_with_all = ["is_elastic", "has_clearings", "is_standalone"])]
     pub has_forms: bool,
 
-    /// Have applications added and removed while they are used
+    /// Have applications added, closed, swapped, restored and removed while they are used
     #[arg(long = "applications", global = true, conflicts_with_all = ["is_elastic", "has_clearings", "has_forms", "is_standalone"])]
     pub has_applications: bool,
 

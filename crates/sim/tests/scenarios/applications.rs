@@ -1,31 +1,64 @@
-//! Applications are added and removed under all faults, and nobody meets another's keys (R121, R126).
+//! Applications are added, closed, swapped, restored and removed under all faults, and keep what
+//! their users are promised (R121, R126, R156 to R160, R162).
 
 use cluster::{APPLICATION_MUTANTS, Planted};
 use sim::plan::Plan;
 use sim::report::Report;
 use sim::run;
 
+/// Each defect, with the first seed that finds it, and the rules that it may be seen to break.
+const FOUND: &[(&str, u64, &[&str])] = &[
+    ("a confirmation while a request is open", 2, STRAY_REQUEST),
+    ("a forwarded script without its numbering", 1, &["R126"]),
+    ("a number freed before all servers have confirmed", 2, &["R126"]),
+    ("a late forwarded request executed", 9, STRAY_REQUEST),
+    ("an adopted database with the cluster's policy", 3, &["R156"]),
+    ("a swap before all servers have confirmed", 5, STRAY_REQUEST),
+    ("the ids stay at a closing and a swap", 8, STRAY_REQUEST),
+    ("a repeated command swaps again", 10, &["R160"]),
+    ("an application opens before its last key", 2, &["R162"]),
+];
+
+/// The rules that a request can break after its application has been removed or closed.
+const STRAY_REQUEST: &[&str] = &["R126", "R157", "R158", "R159"];
+
+/// How many seeds are tried from the listed one on. A change of the cluster shifts what a seed does.
+const SEED_COUNT: u64 = 300;
+
 #[test]
-fn no_client_reads_the_value_of_another_owner_r126() {
+fn applications_keep_their_data_and_meet_no_other_r126_r156_to_r162() {
     let mut sum = Report::default();
-    for seed in 1..=12 {
+    for seed in 1..=20 {
         let report = run::run_told(&Plan::with_applications(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         sum.add(&report);
     }
-    let Report { removals, application_reads, late_requests, .. } = sum;
-    assert!(
-        removals >= 12 && application_reads >= 500 && late_requests >= 10,
-        "{removals} removals, {application_reads} reads, {late_requests} late requests"
-    );
+    for (what, count, count_min) in [
+        ("removals", sum.removals, 12),
+        ("reads", sum.application_reads, 500),
+        ("late requests", sum.late_requests, 10),
+        ("closings", sum.closings, 1),
+        ("swaps", sum.swaps, 1),
+        ("rewinds", sum.rewinds, 1),
+        ("changes of form", sum.reshapes, 1),
+        ("restores", sum.application_restores, 1),
+    ] {
+        assert!(count >= count_min, "{count} {what}");
+    }
 }
 
 #[test]
 fn every_planted_defect_of_applications_is_found() {
-    for (name, _) in APPLICATION_MUTANTS {
-        let _planted = Planted::new(name);
-        let violation =
-            (1..=100).find_map(|seed| run::run(&Plan::with_applications(seed)).violation);
-        assert!(violation.is_some_and(|it| it.what.starts_with("R126")), "{name}");
+    assert!(FOUND.iter().map(|it| it.0).eq(APPLICATION_MUTANTS.iter().map(|it| it.0)));
+    for (name, first, rules) in FOUND {
+        let planted = Planted::new(name);
+        let found = (*first..first + SEED_COUNT).find(|seed| {
+            let violation = run::run(&Plan::with_applications(*seed)).violation;
+            violation.is_some_and(|it| rules.iter().any(|rule| it.what.starts_with(rule)))
+        });
+        drop(planted);
+        let seed = found.unwrap_or_else(|| panic!("no seed finds {name:?}"));
+        let violation = run::run(&Plan::with_applications(seed)).violation;
+        assert!(violation.is_none(), "seed {seed} fails without {name:?}: {violation:?}");
     }
 }

@@ -4,10 +4,10 @@
 //! connection ends only after it.
 
 use applications::ConnectionId;
-use cluster::Reply;
+use cluster::{Durability, Reply};
 
 use super::KEYS;
-use super::checks::{PLAIN_OWNER, value_of};
+use super::ledger::{Content, PLAIN_OWNER, value_of};
 use super::requests::{Origin, Pending};
 use crate::queue::{Nanos, SECOND};
 use crate::world::World;
@@ -61,7 +61,7 @@ impl World {
             Some(Request::Sent(pending)) => match self.take_outcome(node, pending) {
                 None => connection.request,
                 Some(Reply::Updated { reply, .. }) => {
-                    self.check_read(&connection.owner, &reply);
+                    self.take_client_reply(&connection.owner, pending, &reply);
                     None
                 }
                 Some(_) => None,
@@ -91,14 +91,31 @@ impl World {
         let rng = &mut self.applications.rng;
         let [selected, other] =
             [(); 2].map(|()| rng.u8(..connection.origin.numbering.count().min(2)));
-        let other = other.to_string();
+        let other_text = other.to_string();
         let key = KEYS[rng.usize(..KEYS.len())];
-        let value = value_of(&connection.owner);
-        let words: &[&str] = match rng.u8(..3) {
-            0 => &["GET", key],
-            1 => &["SET", key, &value],
-            _ => &["EVAL", SWAP, "1", key, &other, &value],
+        let value = value_of(self.attempts.len());
+        let (words, written): (&[&str], _) = match rng.u8(..3) {
+            0 => (&["GET", key], None),
+            1 => (&["SET", key, &value], Some(selected)),
+            _ => (&["EVAL", SWAP, "1", key, &other_text, &value], Some(other)),
         };
-        self.send_command(node, connection.origin, selected, words)
+        let pending = self.send_command(node, connection.origin, selected, words)?;
+        // An operator's requests always wait for their syncs.
+        let attempt = &mut self.attempts[pending.attempt];
+        attempt.durability = self.plan.durability_of(&attempt.key);
+        if let Some(number) = written {
+            let content = Content::Written(pending.attempt);
+            self.note_write(pending, &connection.owner, connection.origin, number, content);
+        }
+        Some(pending)
+    }
+
+    /// Takes the reply that a client of `owner` gets.
+    fn take_client_reply(&mut self, owner: &str, pending: Pending, reply: &[u8]) {
+        let attempt = &self.attempts[pending.attempt];
+        if let Some(write) = self.applications.ledger.writes.get_mut(&pending.attempt) {
+            write.is_acknowledged = attempt.durability == Durability::Synced;
+        }
+        self.check_read(owner, attempt.sent_at, reply);
     }
 }

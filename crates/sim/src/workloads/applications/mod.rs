@@ -1,22 +1,32 @@
-//! Operators add and remove applications while their clients write and read (R121, R126).
+//! Operators add, remove, close, swap, rewind, reshape and restore applications while their clients
+//! write and read (R121, R126, R156 to R160, R162).
 //!
 //! | file | what |
 //! |---|---|
 //! | `mod` | what each server keeps, and its reads of the settings |
-//! | `operators` | additions and removals, by the shipped changes and `Removal` |
+//! | `commands` | which commands operators give, and their steps |
+//! | `operators` | takes those steps, fails, and dies |
+//! | `changes` | the shipped changes of the settings |
+//! | `confirmations` | which servers must confirm a change |
 //! | `connections` | clients, which log in at the shipped `Logins` |
 //! | `requests` | the way of real commands to their primaries, in the bytes of forwarded requests |
-//! | `checks` | what must hold |
+//! | `ledger`, `checks` | who has written and owned what, and what must hold |
 //!
-//! The settings lie in their real key. Only three databases are free, so each soon has its next
+//! The settings lie in their real key. Only five databases are free, so each soon has its next
 //! owner, and all owners use the same keys. Every request stays in one slot, and is tried once.
+//! Operators delete and copy keys by name, where the real ones list them first. A change of form
+//! copies the keys, and leaves the forms as they are.
 //!
-//! **Owns** each server's applications, connections and operator.
+//! **Owns** each server's applications, connections and operators.
 //!
 //! **May call** `hosts/` with requests.
 
+mod changes;
 mod checks;
+mod commands;
+mod confirmations;
 mod connections;
+mod ledger;
 mod operators;
 mod requests;
 
@@ -32,18 +42,20 @@ use crate::plan::{Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::world::World;
 use connections::Connection;
+use ledger::Ledger;
 use operators::Operation;
 use requests::{InTransit, Pending};
 
 /// The databases from this one on are free. The operators take all others to have keys.
-const FIRST_FREE_DATABASE: u8 = 61;
+const FIRST_FREE_DATABASE: u8 = 59;
 
 /// The keys of every database. Without a tag, a key has the same slot in all spread databases.
 const KEYS: [&str; 2] = ["app-a", "app-b"];
 
 const CONNECTION_COUNT: usize = 3;
+const OPERATOR_COUNT: usize = 2;
 
-/// The longest pause between two turns of a server's connections and operator.
+/// The longest pause between two turns of a server's connections and operators.
 const TURN_PAUSE_MAX: Nanos = 30 * MS;
 
 /// The longest pause between two reads of the settings, as in a server without a limit of data.
@@ -55,7 +67,8 @@ pub struct Applications {
     servers: Vec<Server>,
     /// The attempts that have not arrived yet.
     in_transit: BTreeMap<usize, InTransit>,
-    /// The last number given to an application or a connection.
+    ledger: Ledger,
+    /// The last number given to an application, a moment or a connection.
     counter: u32,
     rng: Rng,
 }
@@ -73,7 +86,7 @@ struct Server {
     /// The attempts that it waits for, with their replies once these have arrived.
     outcomes: BTreeMap<usize, Option<Reply>>,
     connections: [Option<Connection>; CONNECTION_COUNT],
-    operation: Option<Operation>,
+    operations: [Option<Operation>; OPERATOR_COUNT],
 }
 
 fn settings_name() -> Bytes {
@@ -98,7 +111,13 @@ impl Plan {
 
 impl Applications {
     pub fn new(plan: &Plan) -> Self {
-        Self { servers: Vec::new(), in_transit: BTreeMap::new(), counter: 0, rng: plan.rng(102) }
+        Self {
+            servers: Vec::new(),
+            in_transit: BTreeMap::new(),
+            ledger: Ledger::new(),
+            counter: 0,
+            rng: plan.rng(102),
+        }
     }
 
     fn next_number(&mut self) -> u32 {
@@ -121,7 +140,7 @@ impl World {
         }
     }
 
-    /// Gives a turn to a server's read of the settings, its connections and its operator.
+    /// Gives a turn to a server's read of the settings, its connections and its operators.
     pub fn run_applications(&mut self, node: usize) {
         if self.healed_at > 0 {
             return;
@@ -134,7 +153,7 @@ impl World {
         }
         self.read_settings(node);
         (0..CONNECTION_COUNT).for_each(|index| self.run_connection(node, index));
-        self.run_operator(node);
+        (0..OPERATOR_COUNT).for_each(|index| self.run_operator(node, index));
     }
 
     /// Returns what a server keeps, which is nothing after a restart.
@@ -169,8 +188,8 @@ impl World {
         for connection in server.connections.iter_mut().flatten() {
             connection.must_end |= outdated.contains(&connection.id);
         }
-        if let Some(operation) = &mut server.operation {
-            operation.must_end |= outdated.contains(&operation.connection);
+        for operation in server.operations.iter_mut().flatten() {
+            operation.must_end |= operation.connections.iter().any(|it| outdated.contains(it));
         }
     }
 }

@@ -1,214 +1,330 @@
-//! Operators who add and remove applications at any server, also the same one at once.
+//! Operators who take the steps of their commands at any server, also for one application at once.
 //!
-//! An operation stops at its first step that fails, and dies with its server. So entries stay half
-//! added or half removed, until a later removal takes them.
+//! An operation dies with its server, or by chance before any step. After a step that fails it
+//! takes back what the real hosts do. So entries stay half added, half removed or closed, until a
+//! later command finishes the work or gives it up.
 
 use std::collections::VecDeque;
 
-use applications::changes::{self, Facts};
-use applications::{ConnectionId, Error, Kind, Options, Removal, RemovalStep};
+use applications::work::{self, Progress};
+use applications::{
+    Closing, ClosingChange, ConnectionId, Grant, Needed, Removal, RemovalStep, Stage, Task,
+};
 use cluster::{Ask, Bytes, Condition, Lsn, Reply};
 use names::Numbering;
 use settings::Settings;
 
+use super::changes::Change;
+use super::ledger::{Content, value_of};
 use super::requests::{Origin, Pending};
-use super::{FIRST_FREE_DATABASE, KEYS, Server, settings_name};
+use super::{KEYS, OPERATOR_COUNT, commands, settings_name};
 use crate::queue::{Nanos, SECOND};
 use crate::tell;
 use crate::world::World;
 
-/// Some server begins an operation in about one of so many turns.
-const OPERATION_EVERY: usize = 20;
+/// Some operator begins an operation in about one of so many turns.
+const OPERATION_EVERY: usize = 6;
 
-/// How long a removal waits for the servers' confirmations.
+/// An operator dies before one in so many steps. Few steps lie between a swap and the end of its
+/// work, so it dies more often there.
+const DEATH_EVERY: u8 = 150;
+const DEATH_BEFORE_END_EVERY: u8 = 6;
+
+/// How long a change waits for the servers' confirmations.
 const CONFIRMATION_WAIT_MAX: Nanos = 10 * SECOND;
 
-/// An addition or a removal under way.
-#[derive(Debug)]
+/// A command under way.
+#[derive(Debug, Default)]
 pub(super) struct Operation {
-    pub connection: ConnectionId,
-    /// Whether the server has closed its connection, because a later removal has taken over.
+    /// The application that it is for.
+    pub name: String,
+    /// Its connections that have entered an application.
+    pub connections: Vec<ConnectionId>,
+    /// Whether the server has closed one of those, because another command has come between.
     pub must_end: bool,
-    name: String,
+    pub removal: Option<Removal>,
+    pub closing: Option<Closing>,
+    /// What the server has last said of its work.
+    progress: Option<Progress>,
     steps: VecDeque<Step>,
     /// The attempt of its first step.
     pending: Option<Pending>,
-    removal: Option<Removal>,
-    /// The revision of the settings that it has stored last, and when.
-    revision: u64,
-    stored_at: Nanos,
+    /// The settings as its last change has left them, and when.
+    settings: Settings,
+    changed_at: Nanos,
+    /// The revision of the settings that it has read first.
+    first_revision: Option<u64>,
 }
 
+/// What an operation does next. Databases have their stored numbers.
 #[derive(Clone, Debug)]
-enum Step {
+pub(super) enum Step {
     /// Reads the settings, and stores them with a change unless somebody else has come between.
     Change(Change),
-    Removal(RemovalStep),
-    /// Deletes a key of a stored database.
-    Delete(u8, &'static str),
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Change {
-    Reserve { database_count: u8 },
-    AddPassword,
-    BeginRemoval,
-    FinishRemoval,
+    /// Waits until these servers have confirmed the last change.
+    Await(Needed),
+    /// Lets a further connection enter an application.
+    Enter(Grant),
+    /// Closes all connections.
+    Leave,
+    Delete {
+        database: u8,
+        key: &'static str,
+    },
+    Store {
+        database: u8,
+        key: &'static str,
+        content: Content,
+    },
+    Copy {
+        from: u8,
+        to: u8,
+        key: &'static str,
+    },
+    /// Adds the steps of the removal that has just begun.
+    PlanRemoval,
+    /// Adds the steps of the work that has just been begun or taken over.
+    PlanWork,
+    Work(work::Step),
+    /// From here to `EndClosing` a failure undoes the closing.
+    BeginClosing(Closing),
+    EndClosing,
+    /// Goes on with the removal of a sibling that the work has left.
+    RemoveLeftover,
 }
 
 /// What has become of a step.
-enum Progress {
+enum Outcome {
     Waits,
-    Done,
+    /// It is done, and these steps come before the others.
+    Done(Vec<Step>),
     Failed,
 }
 
+const DONE: Outcome = Outcome::Done(Vec::new());
+
+impl Operation {
+    /// Returns how a request of this operation names a stored database.
+    fn origin(&self, database: u8) -> Origin {
+        let numbering = Numbering::of_application(&[database]).unwrap();
+        Origin { numbering, revision: self.settings.revision }
+    }
+
+    fn await_attempt(&mut self, pending: Option<Pending>) -> Outcome {
+        self.pending = pending;
+        if pending.is_some() { Outcome::Waits } else { Outcome::Failed }
+    }
+
+    /// Replaces the steps by those that follow a failure. `kvclient` gives its work up only if the
+    /// failure `is_certain`, and never the half of a restore.
+    fn fail(&mut self, is_certain: bool) {
+        let is_undoing =
+            matches!(self.steps[0], Step::Change(Change::Closing(ClosingChange::Undo)));
+        self.steps = [Step::Leave].into();
+        if is_undoing {
+            self.closing = None;
+        } else if self.closing.is_some() {
+            self.steps.push_back(Step::Change(Change::Closing(ClosingChange::Undo)));
+        }
+        if let Some(Progress { work, .. }) = self.progress.take()
+            && is_certain
+            && !matches!(work.task, Task::Restore(_))
+        {
+            self.steps.extend([Step::Change(Change::End(work.id)), Step::RemoveLeftover]);
+        }
+    }
+}
+
 impl World {
-    /// Lets a server's operator begin an operation, or take its next step.
-    pub(super) fn run_operator(&mut self, node: usize) {
-        let Some(mut operation) = self.application_server(node).operation.take() else {
-            self.application_server(node).operation = self.draw_operation(node);
+    /// Lets one of a server's operators begin an operation, or take its next step.
+    pub(super) fn run_operator(&mut self, node: usize, index: usize) {
+        let Some(mut operation) = self.application_server(node).operations[index].take() else {
+            self.application_server(node).operations[index] = self.draw_operation(node);
             return;
         };
-        let progress = match operation.pending {
+        let outcome = match operation.pending {
             Some(pending) => match self.take_outcome(node, pending) {
                 Some(reply) => self.end_attempt_of(node, &mut operation, reply),
-                None => Progress::Waits,
+                None => Outcome::Waits,
             },
-            None if operation.must_end => Progress::Failed,
+            None if operation.must_end && !matches!(operation.steps[0], Step::Leave) => {
+                Outcome::Failed
+            }
             None => self.begin_step(node, &mut operation),
         };
-        match progress {
-            Progress::Waits => {}
-            Progress::Done => _ = operation.steps.pop_front(),
-            Progress::Failed => operation.steps.clear(),
+        match outcome {
+            Outcome::Waits => {}
+            Outcome::Done(next) => {
+                operation.steps.pop_front();
+                next.into_iter().rev().for_each(|step| operation.steps.push_front(step));
+                self.risk_death(&mut operation);
+            }
+            Outcome::Failed => {
+                tell!(self, "{}: {:?} fails", operation.name, operation.steps[0]);
+                operation.fail(self.applications.rng.bool());
+            }
         }
-        let server = self.application_server(node);
         if operation.steps.is_empty() {
-            server.logins.close(operation.connection);
+            self.leave_applications(node, &mut operation);
         } else {
-            server.operation = Some(operation);
+            self.application_server(node).operations[index] = Some(operation);
         }
     }
 
     fn draw_operation(&mut self, node: usize) -> Option<Operation> {
-        let mut rng = self.applications.rng.fork();
-        if rng.usize(..OPERATION_EVERY * self.servers.len()) > 0 {
+        let operator_count = OPERATOR_COUNT * self.servers.len();
+        if self.applications.rng.usize(..OPERATION_EVERY * operator_count) > 0 {
             return None;
         }
         let number = self.applications.next_number();
-        let known = &self.application_server(node).settings.applications;
-        let (name, changes) = match rng.choice(known.keys()) {
-            Some(name) if rng.usize(..3) < known.len() => {
-                (name.clone(), vec![Change::BeginRemoval])
-            }
-            _ => {
-                let reserve = Change::Reserve { database_count: rng.u8(1..=2) };
-                (format!("a{number}"), vec![reserve, Change::AddPassword])
-            }
-        };
-        Some(Operation {
-            connection: ConnectionId(number.into()),
-            must_end: false,
-            name,
-            steps: changes.into_iter().map(Step::Change).collect(),
-            pending: None,
-            removal: None,
-            revision: 0,
-            stored_at: 0,
-        })
+        let (name, steps) = self.draw_command(node, number)?;
+        Some(Operation { name, steps: steps.into(), ..Operation::default() })
     }
 
-    fn begin_step(&mut self, node: usize, operation: &mut Operation) -> Progress {
-        operation.pending = match operation.steps[0].clone() {
-            Step::Change(_) => self.send_ask(node, settings_name(), Ask::Get),
-            Step::Delete(database, key) => {
-                let numbering = Numbering::of_application(&[database]).unwrap();
-                let origin = Origin { numbering, revision: operation.revision };
-                self.send_command(node, origin, 0, &["DEL", key])
-            }
-            Step::Removal(step) => return self.take_removal_step(node, operation, step),
-        };
-        if operation.pending.is_some() { Progress::Waits } else { Progress::Failed }
+    fn risk_death(&mut self, operation: &mut Operation) {
+        let Some(next) = operation.steps.front() else { return };
+        let is_end = matches!(next, Step::Work(work::Step::End));
+        let every = if is_end { DEATH_BEFORE_END_EVERY } else { DEATH_EVERY };
+        if self.applications.rng.u8(..every) == 0 {
+            tell!(self, "{}: the operator dies before {next:?}", operation.name);
+            operation.steps.clear();
+        }
     }
 
-    /// Takes a step of the shipped removal, or puts the steps that it needs behind it.
-    fn take_removal_step(
+    fn leave_applications(&mut self, node: usize, operation: &mut Operation) {
+        let logins = &mut self.application_server(node).logins;
+        operation.connections.drain(..).for_each(|connection| logins.close(connection));
+        operation.must_end = false;
+    }
+
+    fn begin_step(&mut self, node: usize, operation: &mut Operation) -> Outcome {
+        match operation.steps[0].clone() {
+            Step::Change(_) => {
+                operation.await_attempt(self.send_ask(node, settings_name(), Ask::Get))
+            }
+            Step::Await(needed) if self.is_confirmed(node, operation.settings.revision, needed) => {
+                DONE
+            }
+            Step::Await(_) if self.now < operation.changed_at + CONFIRMATION_WAIT_MAX => {
+                Outcome::Waits
+            }
+            Step::Await(_) => Outcome::Failed,
+            Step::Enter(grant) => self.enter_application(node, operation, grant),
+            Step::Leave => {
+                self.leave_applications(node, operation);
+                DONE
+            }
+            Step::Delete { database, key } => {
+                let origin = operation.origin(database);
+                operation.await_attempt(self.send_command(node, origin, 0, &["DEL", key]))
+            }
+            Step::Copy { from, key, .. } => {
+                let origin = operation.origin(from);
+                operation.await_attempt(self.send_command(node, origin, 0, &["GET", key]))
+            }
+            Step::Store { database, key, content } => {
+                let origin = operation.origin(database);
+                let value = value_of(self.attempts.len());
+                let pending = self.send_command(node, origin, 0, &["SET", key, &value]);
+                if let Some(pending) = pending {
+                    let Progress { application, partner, .. } =
+                        operation.progress.as_ref().unwrap();
+                    let owner = &partner.as_ref().unwrap_or(application).name;
+                    self.note_write(pending, owner, origin, 0, content);
+                }
+                operation.await_attempt(pending)
+            }
+            Step::PlanRemoval => {
+                let steps = operation.removal.as_ref().unwrap().steps();
+                Outcome::Done(steps.into_iter().flat_map(steps_of_removal).collect())
+            }
+            Step::PlanWork => {
+                operation.progress = Progress::of(&operation.name, &operation.settings);
+                let steps = work::steps(&operation.progress.as_ref().unwrap().work);
+                Outcome::Done(steps.iter().copied().map(Step::Work).collect())
+            }
+            Step::Work(step) => {
+                let progress = operation.progress.as_ref().unwrap();
+                Outcome::Done(commands::steps_of(step, progress, &mut self.applications.rng))
+            }
+            Step::BeginClosing(closing) => {
+                operation.closing = Some(closing);
+                DONE
+            }
+            Step::EndClosing => {
+                self.end_closing(operation);
+                DONE
+            }
+            Step::RemoveLeftover => {
+                let mut entries = operation.settings.applications.iter();
+                let leftover = entries.find(|(_, it)| {
+                    it.stage == Stage::Removing && it.sibling_of.as_ref() == Some(&operation.name)
+                });
+                let Some((name, _)) = leftover else { return DONE };
+                let name = name.clone();
+                let steps = std::mem::take(&mut operation.steps);
+                *operation = Operation { name, steps, ..Operation::default() };
+                Outcome::Done(commands::removal())
+            }
+        }
+    }
+
+    fn enter_application(
         &mut self,
         node: usize,
         operation: &mut Operation,
-        step: RemovalStep,
-    ) -> Progress {
-        match step {
-            RemovalStep::AwaitServers if self.is_confirmed(node, operation.revision) => {}
-            RemovalStep::AwaitServers if self.now < operation.stored_at + CONFIRMATION_WAIT_MAX => {
-                return Progress::Waits;
-            }
-            RemovalStep::AwaitServers => return Progress::Failed,
-            RemovalStep::Enter(grant) => {
-                // A real server has read the settings when its change of them returns.
-                let logins = &mut self.application_server(node).logins;
-                if logins.revision() < Some(operation.revision) {
-                    return Progress::Waits;
-                }
-                if !logins.open(operation.connection, grant) {
-                    return Progress::Failed;
-                }
-            }
-            RemovalStep::DeleteKeys(database) => {
-                for key in KEYS {
-                    operation.steps.insert(1, Step::Delete(database, key));
-                }
-            }
-            RemovalStep::DeleteLibraries => {}
-            RemovalStep::Finish => {
-                self.application_server(node).logins.close(operation.connection);
-                operation.steps.insert(1, Step::Change(Change::FinishRemoval));
-            }
+        grant: Grant,
+    ) -> Outcome {
+        let connection = ConnectionId(self.applications.next_number().into());
+        let logins = &mut self.application_server(node).logins;
+        // A real server waits until it has read the settings by which its command goes.
+        if logins.revision() < Some(operation.settings.revision) {
+            return Outcome::Waits;
         }
-        Progress::Done
+        if !logins.open(connection, grant) {
+            return Outcome::Failed;
+        }
+        operation.connections.push(connection);
+        DONE
     }
 
-    /// Returns whether every server in a server's map answers it now, and confirms a revision.
-    fn is_confirmed(&mut self, node: usize, revision: u64) -> bool {
-        let map = self.servers[node].machine.as_ref().unwrap().shared_map();
-        let (asked, others): (Vec<_>, Vec<_>) = (0..self.servers.len()).partition(|other| {
-            *other == node || map.servers().any(|(id, _)| id == self.servers[*other].id)
-        });
-        let is_confirmed = asked.into_iter().all(|other| {
-            self.servers[other].machine.is_some()
-                && self.faults.paused_until[other] <= self.now
-                && !self.net.is_cut(node, other)
-                && self.application_server(other).logins.confirmed_revision() >= Some(revision)
-        });
-        // A server outside the map is not asked, which is the limit of R126. So it starts anew.
-        for other in others.into_iter().filter(|_| is_confirmed) {
-            let boot = self.servers[other].boot;
-            self.applications.servers[other] = Server { boot, ..Server::default() };
+    /// Takes the reply to a closing that has succeeded.
+    fn end_closing(&mut self, operation: &mut Operation) {
+        operation.closing = None;
+        if operation.progress.is_some() {
+            operation.progress = Progress::of(&operation.name, &operation.settings);
+            return;
         }
-        is_confirmed
+        self.tally.closings += 1;
+        let ledger = &mut self.applications.ledger;
+        if !ledger.is_opened_after(&operation.name, operation.first_revision.unwrap()) {
+            ledger.closed.insert(operation.name.clone());
+        }
     }
 
-    fn end_attempt_of(&mut self, node: usize, operation: &mut Operation, reply: Reply) -> Progress {
+    fn end_attempt_of(&mut self, node: usize, operation: &mut Operation, reply: Reply) -> Outcome {
         operation.pending = None;
         match (operation.steps[0].clone(), reply) {
-            (_, Reply::Refused(_) | Reply::Unknown) => Progress::Failed,
+            (_, Reply::Refused(_) | Reply::Unknown) => Outcome::Failed,
             (Step::Change(change), Reply::Value(stored)) => {
-                operation.pending = self.store_change(node, operation, change, stored);
-                if operation.pending.is_some() { Progress::Waits } else { Progress::Failed }
+                self.store_change(node, operation, &change, stored)
             }
             // The step begins again.
-            (Step::Change(_), Reply::ConditionFailed(_)) => Progress::Waits,
+            (Step::Change(_), Reply::ConditionFailed(_)) => Outcome::Waits,
             (Step::Change(change), _) => {
-                tell!(self, "{}: {change:?} is revision {}", operation.name, operation.revision);
-                operation.stored_at = self.now;
-                if let (Change::BeginRemoval, Some(removal)) = (change, &operation.removal) {
-                    operation.steps.extend(removal.steps().into_iter().map(Step::Removal));
-                }
+                let revision = operation.settings.revision;
+                tell!(self, "{}: {change:?} is revision {revision}", operation.name);
+                operation.changed_at = self.now;
+                self.announce_change(node);
                 self.tally.removals += u64::from(matches!(change, Change::FinishRemoval));
-                Progress::Done
+                DONE
             }
-            _ => Progress::Done,
+            (Step::Copy { to: database, key, .. }, Reply::Updated { reply, .. }) => {
+                let original = self.applications.ledger.write_in(&reply);
+                let store = original.map(|it| Step::Store { database, key, content: it.content });
+                Outcome::Done(store.into_iter().collect())
+            }
+            _ => DONE,
         }
     }
 
@@ -217,46 +333,41 @@ impl World {
         &mut self,
         node: usize,
         operation: &mut Operation,
-        change: Change,
+        change: &Change,
         stored: Option<(Bytes, Lsn)>,
-    ) -> Option<Pending> {
-        let mut settings = Settings::from_stored(stored.as_ref().map(|it| &*it.0)).unwrap();
-        self.apply_change(&mut settings, operation, change).ok()?;
-        settings.revision += 1;
-        operation.revision = settings.revision;
-        let condition = Some(stored.map_or(Condition::Absent, |(_, lsn)| Condition::Version(lsn)));
-        let value = settings.to_stored().into();
-        let put = Ask::Put { value, expires_at_ms: None, condition, request: None };
-        self.send_ask(node, settings_name(), put)
-    }
-
-    fn apply_change(
-        &self,
-        settings: &mut Settings,
-        operation: &mut Operation,
-        change: Change,
-    ) -> Result<(), Error> {
-        let name = &operation.name;
-        let new_id = changes::next_id(settings);
-        match change {
-            Change::Reserve { database_count } => {
-                let is_empty =
-                    &mut |database| database >= FIRST_FREE_DATABASE && self.is_empty(database);
-                let pinned = self.ecs.map.forms().pinned;
-                let facts = &mut Facts { new_id, pinned, event_letters: "", is_empty };
-                let kind = Some(Kind::Store);
-                let options =
-                    Options { kind, database_count: Some(database_count), ..Options::default() };
-                changes::reserve(settings, name, &options, facts)
-            }
-            Change::AddPassword => {
-                changes::add_password(settings, name, &format!("{:064x}", operation.connection.0))
-            }
-            Change::BeginRemoval => {
-                operation.removal = Some(Removal::begin(settings, name, new_id)?);
-                Ok(())
-            }
-            Change::FinishRemoval => operation.removal.as_ref().unwrap().finish(settings),
+    ) -> Outcome {
+        let old = Settings::from_stored(stored.as_ref().map(|it| &*it.0)).unwrap();
+        let mut new = old.clone();
+        operation.first_revision.get_or_insert(old.revision);
+        if self.apply_change(&mut new, operation, change).is_err() {
+            return Outcome::Failed;
         }
+        if new == old {
+            operation.settings = new;
+            operation.changed_at = self.now;
+            return DONE;
+        }
+        new.revision += 1;
+        if matches!(change, Change::Open) {
+            let ledger = &mut self.applications.ledger;
+            ledger.openings.insert((operation.name.clone(), new.revision));
+            ledger.closed.remove(&operation.name);
+        }
+        let condition = Some(stored.map_or(Condition::Absent, |(_, lsn)| Condition::Version(lsn)));
+        let value = new.to_stored().into();
+        let put = Ask::Put { value, expires_at_ms: None, condition, request: None };
+        operation.settings = new;
+        operation.await_attempt(self.send_ask(node, settings_name(), put))
+    }
+}
+
+/// Returns what a server does for a step of the shipped removal.
+fn steps_of_removal(step: RemovalStep) -> Vec<Step> {
+    match step {
+        RemovalStep::AwaitServers(needed) => vec![Step::Await(needed)],
+        RemovalStep::Enter(grant) => vec![Step::Enter(grant)],
+        RemovalStep::DeleteKeys(database) => KEYS.map(|key| Step::Delete { database, key }).into(),
+        RemovalStep::DeleteLibraries(_) => Vec::new(),
+        RemovalStep::Finish => vec![Step::Leave, Step::Change(Change::FinishRemoval)],
     }
 }

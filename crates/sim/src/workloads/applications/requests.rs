@@ -18,6 +18,7 @@ use node::server::{BorrowedMap, RequestState, ServerView, WriteRules};
 use redis::CallContext;
 
 use super::Applications;
+use super::ledger::{Content, Write};
 use crate::hosts::asks::Owner;
 use crate::hosts::node::Host;
 use crate::queue::{MS, Nanos, SECOND};
@@ -43,7 +44,7 @@ static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
 /// An attempt that a server waits for.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pending {
-    attempt: usize,
+    pub attempt: usize,
     until: Nanos,
 }
 
@@ -152,10 +153,7 @@ impl World {
         let request = redis::simulation::request_of(command, cx, shared).unwrap();
         let job = Job::with_budget(&view, &BUDGET, None, request);
         let pending = self.send_ask(node, job.key().into(), ask_of(&job))?;
-        // The deletes of a removal wait for their syncs, like a flush.
-        if words[0] != "DEL" {
-            self.attempts[pending.attempt].durability = self.plan.durability_of(job.key());
-        }
+
         tell!(self, "s{} sends {job:?} of {origin:?} as op {}", node + 1, pending.attempt);
         if self.attempts[pending.attempt].node == node {
             return Some(pending);
@@ -172,6 +170,27 @@ impl World {
         Some(pending)
     }
 
+    /// Notes that an attempt of `owner` writes into the database that its client calls `number`.
+    pub(super) fn note_write(
+        &mut self,
+        pending: Pending,
+        owner: &str,
+        origin: Origin,
+        number: u8,
+        content: Content,
+    ) {
+        let write = Write {
+            owner: owner.to_owned(),
+            database: origin.numbering.stored(number).unwrap(),
+            revision: origin.revision,
+            content,
+            taken_at: self.now,
+            was_closed: false,
+            is_acknowledged: false,
+        };
+        self.applications.ledger.writes.insert(pending.attempt, write);
+    }
+
     /// Has a server read an attempt that `sender` has sent. Returns whether the server executes it.
     pub fn receive_for_application(&mut self, sender: usize, attempt: usize) -> bool {
         let InTransit { boot, bytes } = self.applications.in_transit.remove(&attempt).unwrap();
@@ -182,6 +201,7 @@ impl World {
         if boot != self.servers[node].boot || !is_awaited && (node == sender || !has_read) {
             return false;
         }
+        self.applications.ledger.note_taken(attempt, self.now);
         let Some(bytes) = bytes else { return true };
 
         let limits = resp::Limits { arg_count_max: bytes.len(), arg_len_max: bytes.len() };

@@ -1,0 +1,69 @@
+//! An operator's changes of the stored settings, by the shipped functions.
+
+use applications::changes::{self, Facts};
+use applications::{ClosingChange, Error, Grant, Options, Removal, Task, work};
+use settings::Settings;
+
+use super::FIRST_FREE_DATABASE;
+use super::operators::Operation;
+use crate::world::World;
+
+/// A change for the application of an operation.
+#[derive(Clone, Debug)]
+pub(super) enum Change {
+    Reserve(Options),
+    AddPassword,
+    BeginRemoval,
+    FinishRemoval,
+    Begin(Task),
+    Closing(ClosingChange),
+    /// Ends the work that has this id.
+    End(u64),
+    Open,
+    /// Changes nothing, and fails if the grant's application has another id.
+    Use(Grant),
+    /// A plain client's `CONFIG SET maxmemory-policy allkeys-lru`.
+    EvictPlainKeys,
+}
+
+impl World {
+    /// Makes a change in the settings that an operation has just read.
+    pub(super) fn apply_change(
+        &self,
+        settings: &mut Settings,
+        operation: &mut Operation,
+        change: &Change,
+    ) -> Result<(), Error> {
+        let name = &operation.name;
+        let new_id = changes::next_id(settings);
+        let is_empty = &mut |database| {
+            !(names::DATABASE_COUNT..FIRST_FREE_DATABASE).contains(&database)
+                && self.is_empty(database)
+        };
+        let pinned = self.ecs.map.forms().pinned;
+        let facts = &mut Facts { new_id, pinned, event_letters: "", is_empty };
+        settings.give_own_rules();
+        match change {
+            Change::Reserve(options) => changes::reserve(settings, name, options, facts),
+            Change::AddPassword => changes::add_password(settings, name, &format!("{new_id:064x}")),
+            Change::BeginRemoval => {
+                operation.removal = Some(Removal::begin(settings, name, new_id)?);
+                Ok(())
+            }
+            Change::FinishRemoval => operation.removal.as_ref().unwrap().finish(settings),
+            Change::Begin(task) => work::begin(settings, name, task, facts),
+            Change::Closing(change) => {
+                operation.closing.as_mut().unwrap().apply(*change, settings, facts)
+            }
+            Change::End(work_id) => work::end(settings, name, *work_id, new_id),
+            Change::Open => work::open(settings, name, new_id),
+            Change::Use(grant) => {
+                work::id_to_enter(settings, &grant.name, Some(grant.id)).map(drop)
+            }
+            Change::EvictPlainKeys => {
+                settings.cluster.policy = eviction::Policy::AllkeysLru;
+                Ok(())
+            }
+        }
+    }
+}

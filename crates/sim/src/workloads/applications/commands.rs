@@ -1,0 +1,163 @@
+//! The commands that operators give, and the steps that `kvclient` and a server take for them.
+//!
+//! The order of the steps comes from the shipped [`work::steps`], [`Closing`] and `Removal`. This
+//! file adds what their hosts do: they enter applications, and delete, copy and store keys.
+
+use applications::work::{self, Progress};
+use applications::{
+    Application, Closing, Description, Grant, Kind, Moment, Needed, Options, Restored, Stage, Task,
+};
+use fastrand::Rng;
+
+use super::KEYS;
+use super::changes::Change;
+use super::ledger::Content;
+use super::operators::Step;
+use crate::world::World;
+
+/// The plain databases that are adopted. Plain clients use others, because they cannot be closed.
+const ADOPTED_DATABASES: [u8; 2] = [2, 3];
+
+/// One in so many requests for a closing is sent twice, as after a lost reply.
+const REPEAT_EVERY: u8 = 8;
+
+impl World {
+    /// Returns the application of an operator's next command, and the command's first steps.
+    /// `number` is for a new application or moment.
+    pub(super) fn draw_command(&mut self, node: usize, number: u32) -> Option<(String, Vec<Step>)> {
+        let rng = &mut self.applications.rng.fork();
+        let known = self.application_server(node).settings.applications.clone();
+        let moment = Moment { time_ms: number.into(), at: None };
+        // With more than two applications, few databases are left for siblings.
+        let is_addition = rng.u8(..8) < [8, 4, 1, 0][known.len().min(3)];
+        let Some((name, entry)) = rng.choice(&known).filter(|_| !is_addition) else {
+            return Some((format!("a{number}"), draw_addition(moment, rng)));
+        };
+
+        // Most commands that come between would only make the other one fail.
+        let servers = self.applications.servers.iter();
+        let mut running = servers.flat_map(|server| server.operations.iter().flatten());
+        if running.any(|it| it.name == *name) && rng.u8(..8) > 0 {
+            return None;
+        }
+        let is_useless = entry.stage != Stage::Ready || entry.passwords.is_empty();
+        let steps = match &entry.work {
+            Some(work) if rng.u8(..4) > 0 => beginning(work.task.clone()),
+            _ if is_useless && rng.u8(..4) > 0 => removal(),
+            _ if entry.is_closed && rng.u8(..3) > 0 => opening(),
+            _ => {
+                let others: Vec<_> = known.keys().filter(|other| *other != name).collect();
+                draw_for_existing(name, entry, rng.choice(others).unwrap_or(name), moment, rng)
+            }
+        };
+        Some((name.clone(), steps))
+    }
+}
+
+/// Returns the steps of `app add`, or of a restore that adds an application or follows its addition.
+fn draw_addition(moment: Moment, rng: &mut Rng) -> Vec<Step> {
+    let mut options = Options { kind: Some(Kind::Store), ..Options::default() };
+    if rng.u8(..6) == 0 {
+        options.adopted = rng.choice(ADOPTED_DATABASES).map(|database| vec![database]);
+    }
+    options.database_count = Some(if rng.u8(..3) == 0 { 2 } else { 1 });
+    let has_restore = rng.u8(..4) == 0;
+    if has_restore && rng.bool() {
+        options.restored = Some(Restored { moment: moment.clone(), ..Restored::default() });
+    }
+    let mut steps = vec![Step::Change(Change::Reserve(options)), Step::Change(Change::AddPassword)];
+    if has_restore {
+        steps.extend(beginning(Task::Restore(moment)));
+    }
+    steps
+}
+
+fn draw_for_existing(
+    name: &str,
+    entry: &Application,
+    other: &str,
+    moment: Moment,
+    rng: &mut Rng,
+) -> Vec<Step> {
+    match rng.u8(..20) {
+        0..4 => removal(),
+        4..9 => beginning(Task::Swap(other.to_owned())),
+        9..12 => beginning(Task::Rewind { moment, database_count: 1 }),
+        12..16 => beginning(Task::Reshape { is_pinned: !entry.is_pinned() }),
+        16 => beginning(Task::Restore(moment)),
+        17 => vec![Step::Change(Change::EvictPlainKeys)],
+        _ => closing(Closing::close(name, None)),
+    }
+}
+
+/// `APP REMOVE`.
+pub(super) fn removal() -> Vec<Step> {
+    vec![Step::Change(Change::BeginRemoval), Step::PlanRemoval]
+}
+
+/// `APP BEGIN`, and then the task.
+fn beginning(task: Task) -> Vec<Step> {
+    vec![Step::Change(Change::Begin(task)), Step::Await(Needed::Members), Step::PlanWork]
+}
+
+/// `APP OPEN`.
+fn opening() -> Vec<Step> {
+    vec![Step::Change(Change::Open), Step::Await(Needed::Serving), Step::RemoveLeftover]
+}
+
+/// `APP CLOSE` or `APP SWAP`.
+fn closing(closing: Closing) -> Vec<Step> {
+    let shipped = closing.steps();
+    let mut steps = vec![Step::BeginClosing(closing)];
+    for step in shipped {
+        steps.push(Step::Change(Change::Closing(step.change)));
+        steps.extend(step.needed.map(Step::Await));
+    }
+    steps.push(Step::EndClosing);
+    steps
+}
+
+/// `APP USE` with an id.
+fn entering(application: &Description) -> Vec<Step> {
+    let grant = Grant { name: application.name.clone(), id: application.id.unwrap(), digest: None };
+    vec![Step::Change(Change::Use(grant.clone())), Step::Enter(grant)]
+}
+
+/// Returns what `kvclient` does for a step of a task.
+pub(super) fn steps_of(step: work::Step, progress: &Progress, rng: &mut Rng) -> Vec<Step> {
+    let Progress { work, application, partner } = progress;
+    let target = partner.as_ref().unwrap_or(application);
+    let keys = target.databases.iter().flat_map(|database| KEYS.map(|key| (*database, key)));
+    let mut repeated = |steps: Vec<Step>| match rng.u8(..REPEAT_EVERY) {
+        0 => [steps.clone(), steps].concat(),
+        _ => steps,
+    };
+    let mut steps = entering(target);
+    match (step, work.task.moment()) {
+        (work::Step::Close, _) => {
+            return repeated(closing(Closing::close(&application.name, Some(work.id))));
+        }
+        (work::Step::Swap, _) => {
+            return repeated(closing(Closing::swap(&application.name, work.id)));
+        }
+        (work::Step::End, _) => {
+            let end = Step::Change(Change::End(work.id));
+            return vec![end, Step::Await(Needed::Serving), Step::RemoveLeftover];
+        }
+        (work::Step::Prepare, _) => {
+            steps.extend(keys.map(|(database, key)| Step::Delete { database, key }));
+        }
+        (work::Step::Fill, Some(moment)) => {
+            let content = Content::Saved(moment.time_ms);
+            steps.extend(keys.map(|(database, key)| Step::Store { database, key, content }));
+        }
+        (work::Step::Fill, None) => {
+            steps.extend(entering(application));
+            for (&from, &to) in application.databases.iter().zip(&target.databases) {
+                steps.extend(KEYS.map(|key| Step::Copy { from, to, key }));
+            }
+        }
+    }
+    steps.push(Step::Leave);
+    steps
+}
