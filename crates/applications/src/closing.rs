@@ -53,15 +53,17 @@ pub struct Closing {
     /// The id of the work that it is a step of. `None` for an operator's `app close`.
     work_id: Option<u64>,
     is_swap: bool,
-    /// The identity of the entry, if an operator's closing has found it open.
+    /// The id of the entry, if an operator's closing has found it open.
     open_id: Option<u64>,
+    /// The id that this closing has given it then, unless another command had given it one first.
+    fenced_id: Option<u64>,
 }
 
 impl Closing {
     /// Returns the closing of an application, for an operator or for the work that has `work_id`.
     #[must_use]
     pub fn close(name: &str, work_id: Option<u64>) -> Self {
-        Self { name: name.to_owned(), work_id, is_swap: false, open_id: None }
+        Self { name: name.to_owned(), work_id, is_swap: false, open_id: None, fenced_id: None }
     }
 
     /// Returns the swap of the work that has `work_id`.
@@ -109,16 +111,21 @@ impl Closing {
         check_is_free(settings, &self.name)?;
         let entry = entry_mut(settings, &self.name)?;
         match change {
-            ClosingChange::Close if !entry.is_closed => {
+            // The host makes a change again if another has come between, so each try notes anew.
+            ClosingChange::Close => {
+                self.open_id = (!entry.is_closed).then_some(entry.id);
                 entry.is_closed = true;
-                self.open_id = Some(entry.identity());
             }
             ClosingChange::Fence if !entry.is_closed => {
                 return Err(Error::TakenOver(self.name.clone()));
             }
-            ClosingChange::Fence => fence(settings, &self.name, new_id)?,
-            ClosingChange::Undo if self.open_id == Some(entry.identity()) => {
-                entry.is_closed = false
+            ClosingChange::Fence => {
+                self.fenced_id = (self.open_id == Some(entry.id)).then_some(new_id);
+                fence(settings, &self.name, new_id)?;
+            }
+            // With any other id, another operator may have been told that it is closed.
+            ClosingChange::Undo if [self.open_id, self.fenced_id].contains(&Some(entry.id)) => {
+                entry.is_closed = false;
             }
             _ => {}
         }

@@ -171,3 +171,27 @@ fn a_restore_needs_an_application_that_is_empty_after_its_closing_r162() {
     site.end("shop", &work).unwrap();
     assert!(!site.entry("shop").is_closed);
 }
+
+#[test]
+fn a_closing_that_fails_opens_the_application_unless_another_has_succeeded_r157() {
+    use ClosingChange::{Close, Fence, Undo};
+    // The changes of the closing that fails, and before which of them the other one runs.
+    for (changes, other_at) in [
+        (&[Close, Undo][..], None),
+        (&[Close, Fence, Undo], None),
+        (&[Close, Undo], Some(0)),
+        (&[Close, Undo], Some(1)),
+        (&[Close, Fence, Undo], Some(1)),
+        (&[Close, Fence, Undo], Some(2)),
+    ] {
+        let mut site = Site::new();
+        let mut failing = Closing::close("shop", None);
+        for (index, change) in changes.iter().enumerate() {
+            if other_at == Some(index) {
+                site.run(Closing::close("shop", None)).unwrap();
+            }
+            site.change(|settings, facts| failing.apply(*change, settings, facts)).unwrap();
+        }
+        assert_eq!(site.entry("shop").is_closed, other_at.is_some(), "{changes:?} {other_at:?}");
+    }
+}
