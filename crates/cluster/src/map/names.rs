@@ -30,7 +30,7 @@ pub struct Names {
     /// Its `--advertise`, if that has a host name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub own: Option<Endpoint>,
-    /// Its `--redis-advertise`.
+    /// Its `--redis-advertise`, which servers of 0.1.15 show to cluster clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub for_redis: Option<Endpoint>,
 }

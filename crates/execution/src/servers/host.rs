@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use cluster::ServerId;
 use cluster::feed::Classes;
 use names::{Pinned, token_of};
 use node::request_counts::Kind;
 use redis::cache::HotKey;
-use redis::host::{Caches, HostPort, MemoryUsage, Servers, Status, Unconfirmed};
-use redis::{Exchange, Facts, Failure, KeyPage, Member, Request};
+use redis::host::{Caches, MemoryUsage, Servers, Status, Unconfirmed};
+use redis::{Exchange, Facts, Failure, KeyPage, Request};
 
 use super::handle::ServerHandle;
 use super::{copy_counts, exact_count, key_counts, questions, scans, sync_waits};
@@ -136,25 +135,6 @@ impl Status for ServerHandle {
 
     fn peer_count(&self) -> usize {
         self.node.map().servers().count().saturating_sub(1)
-    }
-
-    fn members(&self) -> Vec<Member> {
-        let map = self.node.map();
-        let member = |id: ServerId| {
-            Some(Member { id: id.0, address: map.known_servers().get(&id)?.address.parse().ok()? })
-        };
-        self.node.live_primaries().into_keys().filter_map(member).collect()
-    }
-
-    fn name_of(&self, member: &Member) -> Option<HostPort> {
-        let map = self.node.map();
-        let id = ServerId(member.id);
-        // A standalone server's map has no names.
-        let is_own = id == self.node.identity().0;
-        let names =
-            if is_own { &self.context.facts.names } else { &map.known_servers().get(&id)?.names };
-        let endpoint = names.for_redis.as_ref().or(names.own.as_ref())?;
-        Some(HostPort { host: endpoint.host.clone(), port: endpoint.port })
     }
 
     fn unavailable_slots(&self) -> (usize, usize) {

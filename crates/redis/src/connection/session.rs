@@ -50,6 +50,8 @@ pub struct Session {
     /// The version of the server's applications and channels that `cx` goes by.
     pub(crate) directory_version: u64,
     pub(crate) reply_mode: ReplyMode,
+    /// Whether the client has sent `READONLY`. It refuses no write.
+    pub(crate) is_readonly: bool,
     pub(crate) queue: Queue,
     /// The memory of the transactions that the server is executing.
     pub(crate) executing: Vec<Claim>,
@@ -119,6 +121,7 @@ impl Session {
             selection: Selection::FIRST,
             directory_version: 0,
             reply_mode: ReplyMode::On,
+            is_readonly: false,
             queue: Queue::default(),
             executing: Vec::new(),
             names_claim: Claim::default(),

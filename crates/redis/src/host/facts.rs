@@ -1,6 +1,5 @@
 //! The values that a host gives to commands.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 /// The cursor after the last key. Cursors fit into the numbers of all clients.
@@ -13,15 +12,6 @@ pub struct KeyPage {
     pub keys: Vec<Vec<u8>>,
     /// The cursor of the next page; zero is the end.
     pub next: u64,
-}
-
-/// A server of the cluster that takes commands.
-#[derive(Clone, Copy, Debug)]
-pub struct Member {
-    /// Its id.
-    pub id: u128,
-    /// Its address for clients.
-    pub address: SocketAddr,
 }
 
 /// What a server says about itself.

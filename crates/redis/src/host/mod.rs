@@ -30,8 +30,8 @@ use crate::run_state::request::Request;
 use crate::waiters::clients::Alarm;
 
 pub use facts::{
-    AwaitedKey, CURSOR_END, ConnectionRoom, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes,
-    Report, ServerSettings, Traffic, Unconfirmed,
+    AwaitedKey, CURSOR_END, ConnectionRoom, Facts, KeyPage, MemoryUsage, ProcessorTimes, Report,
+    ServerSettings, Traffic, Unconfirmed,
 };
 
 pub use crate::sentinel::address::HostPort;
@@ -194,12 +194,6 @@ pub trait Status {
 
     /// Returns how many other servers the cluster has, running or not.
     fn peer_count(&self) -> usize;
-
-    /// Returns the servers that take commands now.
-    fn members(&self) -> Vec<Member>;
-
-    /// Returns where Redis clients reach a member, if not at its IP address.
-    fn name_of(&self, member: &Member) -> Option<HostPort>;
 
     /// Returns how many slots cannot take writes, and how many slots there are.
     fn unavailable_slots(&self) -> (usize, usize);

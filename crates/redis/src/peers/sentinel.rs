@@ -3,7 +3,7 @@
 //! The `--sentinel-name`s have one master (R72), and each application has its own (R125).
 //!
 //! Each look-up asks all servers, so a killed master is not named again. A cluster that has had no
-//! Sentinel client sends nothing.
+//! Sentinel or cluster client sends nothing.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,6 +25,7 @@ use crate::sentinel::application_master::{Homes, Interest};
 use crate::sentinel::channels::{CHANNELS, is_for_sentinels};
 use crate::sentinel::choices::{Choices, ClusterFacts, LookUp, MasterName, Switch};
 use crate::sentinel::master::{Candidate, Readiness, choose};
+use crate::sentinel::shard::Shard;
 use crate::shared::Shared;
 
 /// The subscriptions of plain clients and of applications.
@@ -163,6 +164,15 @@ impl Exchange {
         all.extend(self.shared.candidate());
         let masters = self.shared.take_answers(&all, begun_at, asked);
         Found { all, peer_count, masters, has_listeners: self.shared.has_sentinel_listeners() }
+    }
+
+    /// Returns the shard for cluster clients. `home` is that of their application. Unlike Sentinel
+    /// clients they are not sent past a full master, because all must take the same one for it.
+    pub(crate) fn look_up_shard(&self, home: Option<u8>) -> Option<Shard> {
+        let names = self.shared.master_names(home);
+        let name = names.iter().find(|name| name.home == home).or(names.first());
+        let found = self.look_up_masters(name.cloned().as_slice());
+        Shard::of(name.and_then(|name| found.masters.get(name.key())), &found.all)
     }
 
     /// Looks the masters up if the cluster has Sentinel clients, so that this server knows the

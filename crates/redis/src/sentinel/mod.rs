@@ -1,10 +1,12 @@
-//! Decides what Sentinel clients are told, without I/O. `peers/sentinel.rs` asks the servers.
+//! Decides what Sentinel and cluster clients are told, without I/O. `peers/sentinel.rs` asks the
+//! servers.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `master` | chooses a server for Sentinel clients |
 //! | `application_master` | does the same for an application's name |
 //! | `choices` | keeps each choice until its server fails, and makes all servers agree on it |
+//! | `shard` | shows cluster clients that master, and the other servers as its replicas |
 //! | `address` | the addresses that clients are told |
 //! | `channels` | the channels to which they subscribe |
 //!
@@ -17,3 +19,4 @@ pub(crate) mod application_master;
 pub(crate) mod channels;
 pub(crate) mod choices;
 pub(crate) mod master;
+pub(crate) mod shard;

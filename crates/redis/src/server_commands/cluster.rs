@@ -1,9 +1,11 @@
 //! `CLUSTER`: what Redis's cluster clients want to know.
 //!
-//! A key's server depends on its MD5 here, and in Redis on its CRC-16. So these clients cannot know it. They are told that Redis's 16,384 hash slots are
-//! spread evenly over the servers, so they load all of them, and each server forwards what is not its own. No reply ever sends them elsewhere.
+//! Cluster clients send `SCAN`, `FUNCTION LOAD` and their like to each master, and join the replies.
+//! Here each server answers for the whole cluster. So they are shown one shard (R163): Sentinel's
+//! master has all of Redis's 16,384 hash slots, and the other servers are its replicas. Any server
+//! takes any command, and no reply ever sends a client elsewhere.
 
-use std::ops::{ControlFlow, Range};
+use std::ops::ControlFlow;
 
 use crc::{CRC_16_XMODEM, Crc};
 use resp::{Writer, parse_integer};
@@ -18,17 +20,19 @@ use crate::command::{Command, command};
 use crate::connection::session::Context;
 use crate::queries::keys::{PAGE_COUNT, walk};
 use crate::sentinel::address::HostPort;
+use crate::sentinel::master::Candidate;
+use crate::sentinel::shard::Shard;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("asking", 1, &[Fast], (0, 0, 0), Session(ok), Group::Cluster.since("3.0.0"), "Has no effect").with(Flag::Cluster),
-    command("readonly", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(ok), Group::Cluster.since("3.0.0"), "Has no effect").with(Flag::Cluster),
-    command("readwrite", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(ok), Group::Cluster.since("3.0.0"), "Has no effect").with(Flag::Cluster),
+    command("readonly", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(readonly), Group::Cluster.since("3.0.0"), "Says that the client takes the server for a replica. Writes still work").with(Flag::Cluster),
+    command("readwrite", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(readwrite), Group::Cluster.since("3.0.0"), "Takes READONLY back").with(Flag::Cluster),
     command("cluster|countkeysinslot", 3, &[Stale], (0, 0, 0), Session(countkeysinslot), Group::Cluster.since("3.0.0"), "Counts the keys of a hash slot").with_all(&[Flag::Cluster, Flag::NeedsRead]),
     command("cluster|info", 2, &[Stale], (0, 0, 0), Session(info), Group::Cluster.since("3.0.0"), "Describes the cluster").with(Flag::Cluster),
     command("cluster|keyslot", 3, &[Stale], (0, 0, 0), Session(keyslot), Group::Cluster.since("3.0.0"), "Returns the hash slot of a key").with(Flag::Cluster),
     command("cluster|myid", 2, &[Stale], (0, 0, 0), Session(myid), Group::Cluster.since("3.0.0"), "Returns the id of the server").with(Flag::Cluster),
-    command("cluster|myshardid", 2, &[Stale], (0, 0, 0), Session(myid), Group::Cluster.since("7.2.0"), "Returns the id of the server, which is a shard of its own").with(Flag::Cluster),
+    command("cluster|myshardid", 2, &[Stale], (0, 0, 0), Session(myshardid), Group::Cluster.since("7.2.0"), "Returns the id of the only shard").with(Flag::Cluster),
     command("cluster|nodes", 2, &[Stale], (0, 0, 0), Session(nodes), Group::Cluster.since("3.0.0"), "Describes the servers").with(Flag::Cluster),
     command("cluster|shards", 2, &[Stale], (0, 0, 0), Session(shards), Group::Cluster.since("7.0.0"), "Returns which server has which hash slots").with(Flag::Cluster),
     command("cluster|slots", 2, &[Stale], (0, 0, 0), Session(slots), Group::Cluster.since("3.0.0"), "Returns which server has which hash slots").with(Flag::Cluster),
@@ -37,27 +41,44 @@ pub(super) static COMMANDS: &[Command] = &[
 /// Redis's number of hash slots.
 const HASH_SLOT_COUNT: usize = 16_384;
 
-/// A server as Redis's clients see it.
-struct Share {
-    /// 40 hexadecimal digits.
+/// A server as cluster clients see it.
+struct Node {
+    /// The `run_id` of its `INFO`, in 40 hexadecimal digits.
     id: String,
     address: HostPort,
-    hash_slots: Range<usize>,
+    /// `None` for the master itself.
+    master_id: Option<String>,
 }
 
-/// Returns the servers that take commands. One that has been replaced is left out, so clients leave it.
-fn shares(cx: &Context<'_>) -> Vec<Share> {
-    let members = cx.status().members();
-    let start = |index: usize| index * HASH_SLOT_COUNT / members.len();
-    let shares = members.iter().enumerate().map(|(index, member)| Share {
-        id: redis_id(member.id),
-        address: cx.reachable(cx.status().name_of(member).unwrap_or_else(|| member.address.into())),
-        hash_slots: start(index)..start(index + 1),
-    });
-    shares.collect()
+fn look_up_shard(cx: &Context<'_>) -> Option<Shard> {
+    cx.servers().exchange().look_up_shard(cx.session.cx.numbering.home())
 }
 
-/// Returns a server's id as Redis shows it.
+/// Returns the master, and then its replicas.
+fn look_up_nodes(cx: &Context<'_>) -> Outcome<Vec<Node>> {
+    let shard = look_up_shard(cx).ok_or("CLUSTERDOWN no server takes clients yet")?;
+    let master_id = shard.master.run_id;
+    let node = |server: &Candidate| Node {
+        id: redis_id(server.run_id),
+        address: cx.reachable(server.addresses.server.clone()),
+        master_id: (server.run_id != master_id).then(|| redis_id(master_id)),
+    };
+    Ok(shard.servers().map(node).collect())
+}
+
+/// Returns whether this is a cluster client's connection to a replica. Plain clients use the same
+/// servers, so only `READONLY` tells them apart. Some clients send that to the master too.
+pub(super) fn is_at_replica(cx: &Context<'_>) -> bool {
+    cx.session.is_readonly
+        && look_up_shard(cx).is_some_and(|shard| shard.master.run_id != own_id(cx))
+}
+
+fn own_id(cx: &Context<'_>) -> u128 {
+    let facts = cx.status().facts();
+    facts.id ^ u128::from(facts.run_id)
+}
+
+/// Returns an id as Redis shows it.
 fn redis_id(id: u128) -> String {
     format!("{id:040x}")
 }
@@ -67,34 +88,44 @@ fn ok(_: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     Ok(())
 }
 
+fn readonly(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    cx.session.is_readonly = true;
+    ok(call, cx, out)
+}
+
+fn readwrite(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    cx.session.is_readonly = false;
+    ok(call, cx, out)
+}
+
 fn slots(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    write_slots(&shares(cx), out);
+    write_slots(&look_up_nodes(cx)?, out);
     Ok(())
 }
 
 fn shards(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    write_shards(&shares(cx), out);
+    write_shards(&look_up_nodes(cx)?, out);
     Ok(())
 }
 
 fn nodes(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let own_id = redis_id(cx.status().facts().id);
-    out.verbatim(&shares(cx).iter().map(|share| node_line(share, &own_id)).collect::<String>());
+    let own_id = redis_id(own_id(cx));
+    let lines: String = look_up_nodes(cx)?.iter().map(|node| node_line(node, &own_id)).collect();
+    out.verbatim(&lines);
     Ok(())
 }
 
 /// `CLUSTER INFO`: as large a share of the hash slots has failed as of Ringcask's own slots.
 fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let ((unavailable_count, slot_count), size) =
-        (cx.status().unavailable_slots(), shares(cx).len());
+    let (unavailable_count, slot_count) = cx.status().unavailable_slots();
     let failed_count = (unavailable_count * HASH_SLOT_COUNT).div_ceil(slot_count.max(1));
     let fields = [
         ("slots_assigned", HASH_SLOT_COUNT),
         ("slots_ok", HASH_SLOT_COUNT - failed_count),
         ("slots_pfail", 0),
         ("slots_fail", failed_count),
-        ("known_nodes", size),
-        ("size", size),
+        ("known_nodes", cx.status().peer_count() + 1),
+        ("size", 1),
     ];
     let lines = fields.map(|(name, value)| format!("cluster_{name}:{value}\r\n")).concat();
     let state = if failed_count == 0 { "ok" } else { "fail" };
@@ -103,7 +134,13 @@ fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
 }
 
 fn myid(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.bulk(redis_id(cx.status().facts().id));
+    out.bulk(redis_id(own_id(cx)));
+    Ok(())
+}
+
+fn myshardid(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let status = cx.status();
+    out.bulk(redis_id(status.settings().cluster_id.unwrap_or(status.facts().id)));
     Ok(())
 }
 
@@ -126,12 +163,12 @@ fn countkeysinslot(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) 
     Ok(())
 }
 
-fn write_slots(members: &[Share], writer: &mut Writer<'_>) {
-    writer.array(members.len());
-    for Share { id, address, hash_slots } in members {
-        writer.array(3);
-        writer.integer(count(hash_slots.start));
-        writer.integer(count(hash_slots.end) - 1);
+fn write_slots(nodes: &[Node], writer: &mut Writer<'_>) {
+    writer.array(1);
+    writer.array(2 + nodes.len());
+    writer.integer(0);
+    writer.integer(count(HASH_SLOT_COUNT - 1));
+    for Node { id, address, .. } in nodes {
         writer.array(4);
         writer.bulk(&address.host);
         writer.integer(i64::from(address.port));
@@ -140,24 +177,23 @@ fn write_slots(members: &[Share], writer: &mut Writer<'_>) {
     }
 }
 
-fn write_shards(members: &[Share], writer: &mut Writer<'_>) {
-    writer.array(members.len());
-    for Share { id, address, hash_slots } in members {
-        writer.map(2);
-        writer.bulk("slots");
-        writer.array(2);
-        writer.integer(count(hash_slots.start));
-        writer.integer(count(hash_slots.end) - 1);
-        writer.bulk("nodes");
-        writer.array(1);
+fn write_shards(nodes: &[Node], writer: &mut Writer<'_>) {
+    writer.array(1);
+    writer.map(2);
+    writer.bulk("slots");
+    writer.array(2);
+    writer.integer(0);
+    writer.integer(count(HASH_SLOT_COUNT - 1));
+    writer.bulk("nodes");
+    writer.array(nodes.len());
+    for Node { id, address, master_id } in nodes {
+        let role = if master_id.is_some() { "replica" } else { "master" };
         writer.map(7);
         writer.bulk("id");
         writer.bulk(id);
         writer.bulk("port");
         writer.integer(i64::from(address.port));
-        for (name, value) in
-            [("ip", &*address.host), ("endpoint", &address.host), ("role", "master")]
-        {
+        for (name, value) in [("ip", &*address.host), ("endpoint", &address.host), ("role", role)] {
             writer.bulk(name);
             writer.bulk(value);
         }
@@ -169,11 +205,14 @@ fn write_shards(members: &[Share], writer: &mut Writer<'_>) {
 }
 
 /// Returns the line of `CLUSTER NODES`.
-fn node_line(member: &Share, own_id: &str) -> String {
-    let Share { id, address, hash_slots } = member;
-    let flags = if id == own_id { "myself,master" } else { "master" };
-    let (first, last) = (hash_slots.start, hash_slots.end - 1);
-    format!("{id} {address}@0 {flags} - 0 0 1 connected {first}-{last}\n")
+fn node_line(node: &Node, own_id: &str) -> String {
+    let Node { id, address, master_id } = node;
+    let myself = if id == own_id { "myself," } else { "" };
+    let last = HASH_SLOT_COUNT - 1;
+    match master_id {
+        None => format!("{id} {address}@0 {myself}master - 0 0 1 connected 0-{last}\n"),
+        Some(master_id) => format!("{id} {address}@0 {myself}slave {master_id} 0 0 1 connected\n"),
+    }
 }
 
 /// Returns the hash slot of a key in Redis: the CRC-16 of the key, or of what stands in its first braces.
@@ -194,12 +233,9 @@ mod tests {
 
     #[test]
     fn an_address_of_ipv6_has_no_brackets() {
-        let share = Share {
-            id: "a".into(),
-            address: HostPort { host: "::1".into(), port: 7000 },
-            hash_slots: 0..9,
-        };
-        assert_eq!(node_line(&share, "a"), "a ::1:7000@0 myself,master - 0 0 1 connected 0-8\n");
+        let address = HostPort { host: "::1".into(), port: 7000 };
+        let node = Node { id: "a".into(), address, master_id: None };
+        assert_eq!(node_line(&node, "a"), "a ::1:7000@0 myself,master - 0 0 1 connected 0-16383\n");
     }
 
     #[test]

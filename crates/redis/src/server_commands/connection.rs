@@ -68,6 +68,7 @@ fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()
     session.set_database(0);
     session.selection = Selection::FIRST;
     (session.queue, session.reply_mode) = (Default::default(), ReplyMode::On);
+    session.is_readonly = false;
     session.login.log_out();
     session.leave_application();
     session.names_claim.shrink(session.registration.info.name.len());

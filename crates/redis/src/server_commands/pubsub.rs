@@ -1,9 +1,15 @@
 //! `PUBLISH`, `SUBSCRIBE`, `PUBSUB` and their like. Channels belong to no slot. The databases
 //! share them, except for those that have their own (R104).
+//!
+//! `PUBSUB` counts the whole cluster. Cluster clients add up the replies of all nodes, so a replica
+//! tells them of no subscriber (R163).
+
+use std::iter;
 
 use access::Need;
 use resp::{Arg, Writer};
 
+use super::cluster::is_at_replica;
 use crate::base::digits::count;
 use crate::base::failure::Outcome;
 use crate::base::flag::Flag::{Fast, Loading, NoScript, PubSub, Stale};
@@ -30,11 +36,11 @@ const LISTENS: &[Flag] = &[Flag::ForSubscribers];
 pub(super) static COMMANDS: &[Command] = &[
     command("psubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Listens to the channels that match patterns").with_all(LISTENS),
     command("publish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("2.0.0"), "Sends a message to a channel").publishes(Channel),
-    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &listing(cx)?, out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers").query(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Channel), call, keyspace, out)),
-    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numpat(call, &listing(cx)?, out)), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers").query(|view, call, keyspace, out| view.reply(numpat, call, keyspace, out)),
-    command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, &cx.inquiry(), out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels").query(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Channel), call, keyspace, out)),
-    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &listing(cx)?, out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers").query(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Shard), call, keyspace, out)),
-    command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, &cx.inquiry(), out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels").query(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Shard), call, keyspace, out)),
+    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| client_channels(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers").query(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Channel), call, keyspace, out)),
+    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(client_numpat), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers").query(|view, call, keyspace, out| view.reply(numpat, call, keyspace, out)),
+    command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| client_numsub(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels").query(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Channel), call, keyspace, out)),
+    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| client_channels(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers").query(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Shard), call, keyspace, out)),
+    command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| client_numsub(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels").query(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Shard), call, keyspace, out)),
     command("punsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Stops listening to patterns").with_all(LISTENS),
     command("spublish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("7.0.0"), "Sends a message to a shard channel").publishes(Shard),
     command("ssubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Shard)), Group::PubSub.since("7.0.0"), "Listens to shard channels").with_all(LISTENS),
@@ -158,6 +164,43 @@ fn unsubscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()>
 fn listing<'c>(cx: &'c mut Context<'_>) -> Outcome<Inquiry<'c>> {
     cx.reserve(cx.session.shared.client_held_len())?;
     Ok(cx.inquiry())
+}
+
+/// `PUBSUB CHANNELS` outside scripts and transactions.
+fn client_channels(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+    kind: Kind,
+) -> Outcome<()> {
+    if is_at_replica(cx) {
+        out.array(0);
+        return Ok(());
+    }
+    channels(call, &listing(cx)?, out, kind)
+}
+
+/// `PUBSUB NUMPAT` outside scripts and transactions.
+fn client_numpat(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    if is_at_replica(cx) {
+        out.integer(0);
+        return Ok(());
+    }
+    numpat(call, &listing(cx)?, out)
+}
+
+/// `PUBSUB NUMSUB` outside scripts and transactions.
+fn client_numsub(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+    kind: Kind,
+) -> Outcome<()> {
+    if is_at_replica(cx) {
+        write_counts(call.args_from(1), iter::repeat(0), out);
+        return Ok(());
+    }
+    numsub(call, &cx.inquiry(), out, kind)
 }
 
 /// `PUBSUB CHANNELS [pattern]`. It leaves out the channels that the user may not read.
