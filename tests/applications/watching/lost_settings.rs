@@ -77,7 +77,8 @@ fn recover_says_that_it_loses_the_settings_and_an_adoption_takes_the_keys_back_r
         let left = cluster.status().databases.into_iter().find(DatabaseStatus::has_unowned_keys)?;
         let notes = kvclient_succeeds(servers[0], &["app", "list"]).stderr;
         let start = format!("database 16 has keys ({}) and no owner", left.keys);
-        (notes.contains(&start) && notes.contains(advice)).then_some(left.keys as usize)
+        (notes.contains(&start) && notes.contains(advice))
+            .then_some(usize::try_from(left.keys).unwrap())
     });
     let shown = kvclient_succeeds(servers[0], &["cluster", "status"]).stdout;
     assert!(shown.contains("16 (no owner)") && shown.contains(advice), "{shown}");
