@@ -153,6 +153,7 @@ pub fn begin(
     let work = entry_mut(settings, name)?.work.as_mut();
     if let Some(work) = work.filter(|work| work.task.is_same(task)) {
         work.id = facts.new_id;
+        work.task = task.clone();
         return fence(settings, name, facts.new_id);
     }
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 use eviction::{Databases, Policy, Pool, Rule, Rules};
 use names::STORED_DATABASE_COUNT;
 
+use crate::application::Application;
 use crate::stored::Settings;
 
 /// How long a server may evict by the settings that it has read, from before that read. A change
@@ -76,11 +77,15 @@ impl Settings {
     }
 
     /// Returns the rules by which servers evict and refuse at a time. A closed application has no
-    /// limit and loses no key, so that all its data can be restored or copied (R157).
+    /// limit and loses no key, so that all its data can be restored or copied (R157). Plain clients
+    /// go on writing to adopted databases, so those keep their rule except during a task.
     #[must_use]
     pub fn rules(&self, now_ms: u64) -> Rules {
-        let closed = self.applications.values().filter(|entry| entry.is_closed);
-        let closed: Databases = closed.flat_map(|entry| entry.mask().iter()).collect();
+        let is_at_rest = |(name, entry): &(&String, &Application)| {
+            entry.is_closed && (!entry.has_adopted() || self.work_with(name).is_some())
+        };
+        let closed = self.applications.iter().filter(is_at_rest);
+        let closed: Databases = closed.flat_map(|(_, entry)| entry.mask().iter()).collect();
         let mut pools = self.pools();
         for pool in pools.iter_mut().filter(|pool| pool.within(closed).is_some()) {
             pool.rule = Rule::default();
@@ -203,7 +208,7 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Application, Kind};
+    use crate::Kind;
 
     fn with_policy(policy: Policy) -> Settings {
         Settings { cluster: Rule { len_max: 0, policy }, ..Settings::default() }
@@ -270,5 +275,7 @@ mod tests {
         settings.applications.insert("pages".into(), Application { is_closed: true, ..entry });
         assert_eq!(evicting(&settings), 0xffff);
         assert_eq!(settings.rule_of(17), Rule::default());
+        settings.applications.get_mut("pages").unwrap().databases = vec![3];
+        assert_eq!(evicting(&settings), 0xffff);
     }
 }

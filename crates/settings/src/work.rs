@@ -12,6 +12,10 @@ pub struct Moment {
     pub time_ms: u64,
     /// The words by which the operator has asked for it, such as `10m`.
     pub at: Option<String>,
+    /// The options that say which of its keys are stored, and how. Empty for a whole restore into an
+    /// empty store.
+    #[serde(default)]
+    pub options: String,
 }
 
 /// What a command is to achieve.

@@ -1,5 +1,8 @@
 //! `app close`, `app open` and `app swap` (R157, R158).
 
+use std::thread;
+use std::time::Duration;
+
 use harness::{Setup, eventually};
 
 use super::{Site, load_library, push_during, pushed, write};
@@ -30,6 +33,26 @@ fn a_closed_application_has_no_client_and_a_new_login_waits_for_its_opening_r157
         assert_eq!(waiting.last_of(&format!("EVALSHA {sha} 0")), ":7");
         assert_eq!(neighbour.last_of("PING"), "+PONG");
     }
+}
+
+#[test]
+fn a_worker_takes_no_job_after_the_closing_and_gets_each_that_it_has_taken_r157() {
+    const JOB_COUNT: i64 = 20_000;
+    let site = Site::cluster();
+    let worker = &mut site.log_in(&site.add("shop --queue"));
+    write(worker, &format!("RPUSH jobs{}", " job".repeat(JOB_COUNT.try_into().unwrap())));
+    let mut popped_count = 0;
+    thread::scope(|scope| {
+        scope.spawn(|| site.run("app close shop"));
+        while let Ok(reply) = worker.try_ask(&["BLPOP", "jobs", "0"]) {
+            assert!(reply.starts_with(b"*2"), "{}", reply.escape_ascii());
+            popped_count += 1;
+            thread::sleep(Duration::from_millis(2));
+        }
+    });
+    let admin = &mut site.plain();
+    write(admin, "APP USE shop");
+    assert_eq!(admin.number("LLEN jobs"), Some(JOB_COUNT - popped_count));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use harness::tool::Group;
 use harness::{eventually, has_command, skip};
+use rustix::process::Signal;
 
 use super::{Site, fill, load_library, push_during, pushed, write};
 use crate::applications::cli::crashes::is_killed_after;
@@ -69,6 +70,20 @@ fn a_cache_may_begin_empty_and_adopted_databases_stay_beside_their_copy_r159() {
         [site.log_in(&old).last_of("GET k"), site.plain().last_of("SELECT 3,GET k")],
         ["v"; 2]
     );
+}
+
+#[test]
+fn an_interrupted_change_of_form_opens_its_application_again_r160() {
+    let site = Site::cluster();
+    let password = site.add("shop --store");
+    fill(&mut site.log_in(&password), 20_000, 20);
+    let mut set = Group::spawn(site.command("app set shop --pinned --yes").stderr(Stdio::null()));
+    let admin = &mut site.plain();
+    eventually("it is closed", || !admin.words("APP LIST").contains(r#""is_closed":false"#));
+    set.signal(Signal::INT);
+    eventually("it ends", || set.ended().is_some());
+    assert_eq!((site.names().len(), are_pinned(&site, "shop")), (1, vec![false]));
+    assert_eq!(site.log_in(&password).last_of("DBSIZE"), ":20000");
 }
 
 /// Kills `app set` at one step after the other, until it has once

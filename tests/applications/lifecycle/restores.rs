@@ -8,6 +8,7 @@ use harness::eventually;
 use harness::resp::Resp;
 
 use super::{Site, fill, write};
+use crate::applications::assert_closed;
 
 #[test]
 fn a_client_that_keeps_trying_finds_all_keys_or_waits_and_keeps_its_write_r162() {
@@ -47,14 +48,17 @@ fn a_client_that_keeps_trying_finds_all_keys_or_waits_and_keeps_its_write_r162()
 fn a_restore_that_ends_early_leaves_its_application_closed_and_is_finished_by_a_repetition_r162() {
     let site = Site::standalone();
     let password = site.add("shop --store");
-    let chat = &mut site.log_in(&site.add("chat --store"));
+
     fill(&mut site.log_in(&password), 2000, 1000);
+    let plain = &mut site.plain();
+    write(plain, "CACHE SET 0 9mb noeviction");
+    fill(plain, 2000, 1000);
     site.run("backup --to file");
-    write(&mut site.log_in(&password), "FLUSHALL");
+    write(plain, "FLUSHALL, CACHE RESET 0");
     site.run("app remove shop --yes");
 
     let file = fs::read(site.path("file")).unwrap();
-    let mut restore = site.command("restore --cluster - --app shop");
+    let mut restore = site.command("restore --cluster -");
     restore.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut restore = restore.spawn().unwrap();
     restore.stdin.take().unwrap().write_all(&file[..file.len() / 2]).unwrap();
@@ -62,9 +66,28 @@ fn a_restore_that_ends_early_leaves_its_application_closed_and_is_finished_by_a_
     let said = String::from_utf8_lossy(&cut.stderr);
     assert!(cut.status.code() == Some(1) && said.contains("shop stays closed"), "{said}");
     site.refuses("app open shop", "the restore of shop is not finished");
+    assert!(plain.number("DBSIZE") > Some(0));
+    for options in ["--app shop --prefix k1", "--keep-existing"] {
+        site.refuses(
+            &format!("restore --cluster file {options}"),
+            "a restore of shop is under way",
+        );
+    }
     site.run("restore --cluster file");
+    assert!(plain.last_of("CACHE STATUS").contains(":0 :9437184 noeviction"));
     assert_eq!(site.log_in(&password).last_of("DBSIZE"), ":2000");
-    // It has no keys in the backup, so it was never closed.
+}
+
+#[test]
+fn a_restore_closes_no_application_for_which_it_has_no_keys_r162() {
+    let site = Site::standalone();
+    let [shop, chat] =
+        &mut ["shop", "chat"].map(|name| site.log_in(&site.add(&format!("{name} --store"))));
+    write(shop, "SET k v");
+    site.run("backup --to file");
+    write(shop, "FLUSHALL");
+    site.run("restore --cluster file");
+    assert_closed(shop);
     assert_eq!(chat.last_of("PING"), "+PONG");
 }
 

@@ -62,10 +62,10 @@ pub(crate) fn conclude(
         Ok(report) => report,
         Err(answer) => return Ok(fail(answer)),
     };
-    let status = report.write(is_json);
+    let status = report.write(is_json)?;
     match report.worker.map(|worker| worker.end(admin)) {
         Some(Err(answer)) => Ok(fail(answer)),
-        Some(Ok(())) | None => status,
+        Some(Ok(())) | None => Ok(status),
     }
 }
 
@@ -87,6 +87,6 @@ fn execute(admin: &mut Admin<'_>, verb: &Verb) -> Result<Report, Answer> {
 }
 
 /// Returns the answer for a command that is refused.
-fn refused(message: impl Into<String>) -> Answer {
+pub(crate) fn refused(message: impl Into<String>) -> Answer {
     Answer::failed(Status::Refused, message)
 }

@@ -10,7 +10,7 @@ use client::Client;
 use indicatif::HumanDuration;
 use terminal::exit_status::complain;
 use terminal::show;
-use terminal::signals::Signals;
+
 use transfer::compare::copies;
 use transfer::connections::routes::Routes;
 use transfer::connections::scope::Scope;
@@ -56,10 +56,8 @@ pub(super) fn run_if_needed(
         ask(admin, present, &task, copying)?;
     }
 
-    let signals = Signals::take_all(admin.client.config().interrupt.clone().unwrap_or_default())?;
     let fill = |client: &mut Client, worker: &Worker| copy(client, worker, copying);
-    let (outcome, _) = signals.during(|| Worker::run(admin, name, &task, fill));
-    let worker = outcome?;
+    let worker = Worker::run(admin, name, &task, fill)?;
     worker.end(admin)?;
     let sibling = worker.target();
     if !sibling.adopted().is_empty() {

@@ -10,7 +10,7 @@ use client::Client;
 use terminal::exit_status::complain;
 use transfer::connections::redis_connection::RedisConnection;
 
-use super::restore_plan::{Wanted, adopted};
+use super::restore_plan::{Wanted, adopted_first};
 use crate::answer::Answer;
 use crate::app::{Added, Passwords, add};
 
@@ -29,10 +29,10 @@ pub(super) fn provide(
     moment: Option<&Moment>,
 ) -> Result<Description, String> {
     let Wanted { saved, name, present } = wanted;
-    let adopted_before = adopted(&saved.databases);
+    let adopted_before = adopted_first(&saved.databases);
     let adopted = match present {
         Some(present) if present.stage == Stage::Ready => return Ok(present.clone()),
-        Some(half_added) => adopted(&half_added.databases),
+        Some(half_added) => adopted_first(&half_added.databases),
         None if adopted_before.iter().all(|it| free.contains(it)) => adopted_before.clone(),
         None => Vec::new(),
     };

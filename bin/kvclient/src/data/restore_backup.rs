@@ -67,7 +67,13 @@ impl Request<'_> {
 
     /// Returns the moment of an open backup, as an application's entry has it.
     pub(super) fn moment_of(&self, backup: &Backup) -> Moment {
-        Moment { time_ms: backup.time_ms, at: self.selection.at.clone() }
+        let mut options = self.selection.words();
+        options.extend(self.application.map(|name| format!("--app {name}")));
+        Moment {
+            time_ms: backup.time_ms,
+            at: self.selection.at.clone(),
+            options: options.join(" "),
+        }
     }
 
     pub(super) fn unreadable(&self, error: &io::Error) -> String {

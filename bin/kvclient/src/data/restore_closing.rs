@@ -1,20 +1,30 @@
 //! Keeps clients out of the applications that a restore takes for empty, until their keys are there
 //! (R162). Otherwise a client finds nothing and writes, and the restore overwrites that.
 
-use applications::{Description, Error, Moment, Stage, Task};
+use applications::{Description, Error, Milestone, Moment, Stage, Task};
 use client::Client;
 use terminal::exit_status::{Status, complain};
 use transfer::connections::scope::Scope;
 
 use super::restore_cluster::WITH_DATA;
 use super::restore_plan::{Plan, Wanted};
+use super::selection::Selection;
+use crate::answer::Answer;
 use crate::app::admin::Admin;
 use crate::app::worker::Worker;
 
-/// Checks that no other command works on an application that gets keys.
-pub(super) fn check_are_free(plan: &Plan, moment: &Moment) -> Result<(), String> {
-    let task = Task::Restore(moment.clone());
-    let is_own = |it: &Description| it.work.iter().all(|(_, work)| work.task.is_same(&task));
+/// Checks that no other command works on an application that gets keys. An unfinished restore of the
+/// same moment is taken over if it had the same options, or if this one stores all keys anew.
+pub(super) fn check_are_free(
+    plan: &Plan,
+    moment: &Moment,
+    selection: &Selection,
+) -> Result<(), String> {
+    let is_finished_by_this = |task: &Task| {
+        matches!(task, Task::Restore(earlier) if earlier.time_ms == moment.time_ms
+            && (earlier.options == moment.options || selection.replaces_all()))
+    };
+    let is_own = |it: &Description| it.work.iter().all(|(_, work)| is_finished_by_this(&work.task));
     let mut others =
         plan.wanted.iter().filter_map(|it| it.present.as_ref()).filter(|it| !is_own(it));
     if let Some(why) = others.find_map(Description::busy) {
@@ -23,6 +33,13 @@ pub(super) fn check_are_free(plan: &Plan, moment: &Moment) -> Result<(), String>
     let scopes = plan.routes.scopes();
     let busy = scopes.iter().find_map(|scope| scope.application()?.busy());
     busy.map_or(Ok(()), |why| Err(why.to_string()))
+}
+
+/// Returns whether a restore with the same options has ended early. It had found the target empty.
+pub(super) fn is_repetition(plan: &Plan, moment: &Moment) -> bool {
+    let work = plan.wanted.iter().filter_map(|it| it.present.as_ref()?.work.as_ref());
+    let mut moments = work.filter_map(|(_, work)| work.task.moment());
+    moments.any(|earlier| earlier.options == moment.options)
 }
 
 /// Returns the wanted applications of the target that have no keys, or only those of an earlier
@@ -73,9 +90,7 @@ impl Closed {
     ) -> Result<(), String> {
         for wanted in plan.wanted.iter_mut().filter(|it| names.contains(&it.name)) {
             let name = &wanted.name;
-            if !wanted.is_begun() {
-                self.untouched.push(name.clone());
-            }
+
             wanted.present = match self.take(client, name, moment) {
                 Ok(closed) => Some(closed),
                 Err(why) if why != Error::NotEmpty(name.clone()).to_string() => {
@@ -97,9 +112,13 @@ impl Closed {
         moment: &Moment,
     ) -> Result<Description, String> {
         let admin = &mut Admin::new(client);
-        let begun = Worker::begin(admin, name, &Task::Restore(moment.clone()));
-        let closed = begun.and_then(|mut worker| worker.advance(admin).map(|_| worker));
-        let worker = closed.map_err(|answer| answer.lines.join("; "))?;
+        let failed = |answer: Answer| answer.lines.join("; ");
+        let mut worker =
+            Worker::begin(admin, name, &Task::Restore(moment.clone())).map_err(failed)?;
+        if worker.progress.work.milestone == Milestone::Begun {
+            self.untouched.push(name.to_owned());
+        }
+        worker.advance(admin).map_err(failed)?;
         let application = worker.target().clone();
         self.workers.push(worker);
         Ok(application)

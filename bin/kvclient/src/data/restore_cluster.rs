@@ -44,7 +44,7 @@ pub(crate) fn run(client: &mut Client, request: &Request<'_>) -> io::Result<Stat
         return rewind::run(client, request, signals);
     }
     let mut restore = Restore { request, signals, closed: Closed::default() };
-    let Prepared { source, amount, rules, admission, plain } = match restore.prepare(client) {
+    let Prepared { source, amount, rules, admission, mut plain } = match restore.prepare(client) {
         Ok(prepared) => prepared,
         Err(why) => {
             complain(&why);
@@ -96,13 +96,17 @@ impl Restore<'_> {
         let contents = backup.contents.clone();
         let mut plan = Plan::new(contents, application, selection, &present).map_err(nothing)?;
         let moment = request.moment_of(&backup);
-        restore_closing::check_are_free(&plan, &moment).map_err(nothing)?;
+        restore_closing::check_are_free(&plan, &moment, selection).map_err(nothing)?;
 
         let must_be_empty = selection.needs_empty_cluster() && from_part <= 1;
-        let has_plain_keys = plan.is_whole && has_plain_keys(client, must_be_empty)?;
+        let is_continued = selection.needs_empty_cluster()
+            && (from_part > 1 || restore_closing::is_repetition(&plan, &moment));
+        let is_into_empty_store =
+            plan.is_whole && (is_continued || !has_plain_keys(client, must_be_empty)?);
         let empty = restore_closing::find_empty(client, &plan, must_be_empty)?;
         // Below format level 9 a restore closes nothing.
-        let moment = Some(moment).filter(|_| server_info::has_complete_settings(client));
+        let may_close = server_info::has_complete_settings(client).map_err(nothing)?;
+        let moment = Some(moment).filter(|_| may_close);
         let to_close = match moment {
             Some(_) => self.with_saved_keys(&mut backup, &plan, empty)?,
             None => Vec::new(),
@@ -118,7 +122,7 @@ impl Restore<'_> {
         if let Some(moment) = &moment {
             self.closed.close(client, &mut plan, &to_close, moment, must_be_empty)?;
         }
-        let is_into_empty_store = !has_plain_keys || from_part > 1;
+
         let saved = backup.contents.plain_settings.clone();
         let mut plain = PlainRestore::default();
         if plan.is_whole {

@@ -201,8 +201,8 @@ impl Plan {
     }
 }
 
-/// Returns the databases below 16 among an application's, which it has adopted.
-pub(super) fn adopted(databases: &[u8]) -> Vec<u8> {
+/// Returns the plain databases with which an application's begin. Only those can be adopted again.
+pub(super) fn adopted_first(databases: &[u8]) -> Vec<u8> {
     databases.iter().copied().take_while(|database| *database < DATABASE_COUNT).collect()
 }
 

@@ -12,6 +12,7 @@ use settings::PlainSettings;
 use terminal::exit_status::{Status, complain};
 use transfer::connections::redis_connection::RedisConnection;
 
+use super::restore_cluster::applications_of;
 use crate::answer::Answer;
 use crate::app::admin::Admin;
 use crate::app::forms;
@@ -35,13 +36,21 @@ struct Difference {
 
 impl PlainRestore {
     /// Returns the restore of `saved` into a target that has the applications `present`.
-    pub(super) fn new(mut saved: PlainSettings, present: &[Description], may_change: bool) -> Self {
-        let is_plain = |database: &u8| present.iter().all(|it| !it.databases.contains(database));
+    pub(super) fn new(saved: PlainSettings, present: &[Description], may_change: bool) -> Self {
+        let mut restore = Self { saved, may_change };
+        restore.leave_out_adopted(present);
+        restore
+    }
+
+    /// Drops the settings of the databases that have those of an application.
+    fn leave_out_adopted(&mut self, applications: &[Description]) {
+        let is_plain =
+            |database: &u8| applications.iter().all(|it| !it.databases.contains(database));
+        let saved = &mut self.saved;
         saved.databases.retain(|database, _| is_plain(database));
         for databases in [&mut saved.own_channels, &mut saved.relaxed, &mut saved.pinned] {
             databases.retain(is_plain);
         }
-        Self { saved, may_change }
     }
 
     /// Sets all but the limits.
@@ -72,7 +81,9 @@ impl PlainRestore {
     }
 
     /// Sets the limits if all keys are stored, and names the settings that the target still lacks.
-    pub(super) fn finish(&self, client: &mut Client, has_all_keys: bool) -> Status {
+    pub(super) fn finish(&mut self, client: &mut Client, has_all_keys: bool) -> Status {
+        // The restore may have added applications that adopt databases again.
+        self.leave_out_adopted(&applications_of(client).unwrap_or_default());
         let may_change = self.may_change && has_all_keys;
         match apply(client, &self.saved, may_change) {
             Ok(left) => {

@@ -17,9 +17,9 @@ use super::restore_plan::{Plan, Wanted};
 use super::selection::Selected;
 use crate::answer::Answer;
 use crate::app::admin::Admin;
-use crate::app::conclude;
 use crate::app::report::Report;
 use crate::app::worker::{Worker, check_exchangeable, has_swapped};
+use crate::app::{conclude, refused};
 use crate::cluster::confirmation::confirm;
 
 /// Makes an application what it was at the moment of a backup.
@@ -31,10 +31,6 @@ pub(super) fn run(
     let admin = &mut Admin::new(client);
     let outcome = rewind(admin, request, signals);
     conclude(admin, outcome, request.selection.json)
-}
-
-fn refused(message: impl Into<String>) -> Answer {
-    Answer::failed(Status::Refused, message)
 }
 
 fn rewind(

@@ -79,6 +79,28 @@ impl Selection {
         mapped.chain(self.database.map(|database| (database, database))).collect()
     }
 
+    /// Returns the options that say which keys are stored, and how.
+    pub(super) fn words(&self) -> Vec<String> {
+        let pairs =
+            self.named_databases().into_iter().map(|(from, to)| format!("--map-db {from}:{to}"));
+        let mut words: Vec<String> = pairs.collect();
+        let prefix = self.prefix.as_ref().map(|it| it.as_encoded_bytes().escape_ascii());
+        words.extend(prefix.map(|prefix| format!("--prefix {prefix}")));
+        for (is_given, flag) in
+            [(self.keep_existing, "--keep-existing"), (self.replace, "--replace")]
+        {
+            if is_given {
+                words.push(flag.to_owned());
+            }
+        }
+        words
+    }
+
+    /// Returns whether all keys of an application are stored, in place of any that it has.
+    pub(super) fn replaces_all(&self) -> bool {
+        !self.is_partial() && self.existing() == Existing::Replace
+    }
+
     /// Returns the number that a database gets, if it is selected.
     pub(super) fn target_of(&self, database: u8) -> Option<u8> {
         let named = self.named_databases();

@@ -14,7 +14,7 @@ struct Site {
 }
 
 fn rewind(time_ms: u64) -> Task {
-    Task::Rewind { moment: Moment { time_ms, at: None }, database_count: 1 }
+    Task::Rewind { moment: Moment { time_ms, ..Moment::default() }, database_count: 1 }
 }
 
 impl Site {

@@ -15,7 +15,7 @@ use settings::Settings;
 use crate::context::server_context::ServerContext;
 use crate::request::job::Job;
 use crate::request::level::present_context;
-use crate::request::reads::read_apart;
+use crate::request::reads::run_apart;
 
 /// Stores what the settings lack, which the server has just read from the bytes `stored`. After a
 /// failure, the next read finds the same lack.
@@ -47,5 +47,5 @@ pub(super) fn complete(
     let request = Request::exchange_settings(stored.unwrap_or_default(), &new, cx);
     // It only selects links and counters, so clients may have the same.
     let connection_number = 0;
-    read_apart(node, connection_number, &mut [Job::new(node, None, request)]);
+    run_apart(node, connection_number, &mut [Job::new(node, None, request)]);
 }

@@ -45,11 +45,11 @@ pub(crate) fn peek(
     // It only selects links and counters, so clients may have the same.
     let connection_number = 0;
     let reads = &mut [Job::new(node, None, Request::peek(database, key, cx))];
-    redis::peeked_value(&read_apart(node, connection_number, reads).pop().ok_or(CHANGING)??)
+    redis::peeked_value(&run_apart(node, connection_number, reads).pop().ok_or(CHANGING)??)
 }
 
 /// Executes requests whose short replies no client gets, and returns these in their order.
-pub(crate) fn read_apart(
+pub(crate) fn run_apart(
     node: &Arc<Node>,
     connection_number: u64,
     reads: &mut [impl AnyWay],

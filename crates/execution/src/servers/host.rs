@@ -16,7 +16,7 @@ use crate::cache;
 use crate::context::process_usage::{peak_resident_len, processor_times, resident_len};
 use crate::context::server_context::ServerContext;
 use crate::request::job::Job;
-use crate::request::reads::read_apart;
+use crate::request::reads::run_apart;
 use crate::wire::errors::error;
 
 const _: () = assert!(node::CURSOR_END == redis::CURSOR_END);
@@ -61,7 +61,7 @@ impl Servers for ServerHandle {
     fn read(&self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
         let job_of = |request| Job::new(&self.node, None, request);
         let mut reads: Vec<_> = requests.into_iter().map(job_of).collect();
-        let replies = read_apart(&self.node, self.number, &mut reads).into_iter();
+        let replies = run_apart(&self.node, self.number, &mut reads).into_iter();
         replies.map(|reply| reply.unwrap_or_else(|Failure(text)| error(&text))).collect()
     }
 

@@ -15,7 +15,7 @@ use resp::{Arg, Protocol, read_reply};
 use super::answers::{PeerAnswer, answer_question, number};
 use super::handle::ServerHandle;
 use crate::context::server_context::ServerContext;
-use crate::request::reads::read_apart;
+use crate::request::reads::run_apart;
 use crate::wire::link_requests::{Tag, write_request};
 use crate::wire::reply_codes::read_outcome;
 
@@ -106,11 +106,7 @@ pub(crate) fn ask(
     words: &[Arg<'_>],
 ) -> Vec<redis::Outcome<Vec<u8>>> {
     let question = |slot| Question { context: &server.context, slot, words };
-    read_apart(
-        &server.node,
-        server.number,
-        &mut slots.into_iter().map(question).collect::<Vec<_>>(),
-    )
+    run_apart(&server.node, server.number, &mut slots.into_iter().map(question).collect::<Vec<_>>())
 }
 
 /// Parses the answer to `scan`.

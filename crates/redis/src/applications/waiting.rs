@@ -25,7 +25,7 @@ pub(crate) struct AwaitedOpening {
     application: Arc<LocalApplication>,
     digest: String,
     /// The connection counts for its application's share meanwhile.
-    _place: Option<Place>,
+    place: Option<Place>,
 }
 
 impl Session {
@@ -53,7 +53,7 @@ impl Session {
             place = Some(self.take_place(&application).ok_or_else(|| self.turn_away())?);
         }
         self.registration.change(|info| info.user.clone_from(&application.name));
-        self.awaited_opening = Some(AwaitedOpening { application, digest, _place: place });
+        self.awaited_opening = Some(AwaitedOpening { application, digest, place });
         Ok(())
     }
 
@@ -71,13 +71,15 @@ impl Session {
         if command.is_some_and(|command| command.is(Flag::NoAuth)) {
             return Ok(());
         }
-        let Some(AwaitedOpening { application, digest, .. }) = self.awaited_opening.take() else {
+        let Some(AwaitedOpening { application, digest, place }) = self.awaited_opening.take()
+        else {
             return Ok(());
         };
         let shared = Arc::clone(&self.shared);
         let directory = &shared.applications;
         self.cx.now_ms =
             connection.wait(&mut || directory.await_opening(&digest, OPENING_WAIT_MAX));
+        drop(place);
         // If the password is gone, the command needs another login.
         let Some(grant) = directory.grant_for(&digest) else { return Ok(()) };
         if self.enter_application(grant).is_err() {

@@ -41,16 +41,19 @@ pub fn figure<T: FromStr>(info: &[(String, String)], name: &str) -> Option<T> {
     info.iter().find(|(found, _)| found == name)?.1.parse().ok()
 }
 
-/// Returns whether the client's store is known to close applications, and to have all settings of
-/// plain databases (R156, R157). A standalone server has no format level, and goes by its version.
-pub fn has_complete_settings(client: &mut Client) -> bool {
-    let info = client.info().unwrap_or_default();
-    match figure(&info, "format_level") {
+/// Returns whether the client's store closes applications, and has all settings of plain databases
+/// (R156, R157). A standalone server has no format level, and goes by its version. For a user with
+/// `deny=info` the answer is yes, so that nothing is left out silently.
+///
+/// # Errors
+/// The server cannot be asked.
+pub fn has_complete_settings(client: &mut Client) -> Result<bool, String> {
+    let info = ask_limits(client).map_err(|error| explain(&error))?;
+    let version = figure::<String>(&info, "version");
+    Ok(match figure(&info, "format_level") {
         Some(level) => Level(level).allows(Feature::CompleteSettings),
-        None => {
-            figure::<String>(&info, "version").is_some_and(|it| numbers_in(&it).gt(OLDEST_VERSION))
-        }
-    }
+        None => version.is_none_or(|it| numbers_in(&it).gt(OLDEST_VERSION)),
+    })
 }
 
 fn numbers_in(version: &str) -> impl Iterator<Item = u32> {

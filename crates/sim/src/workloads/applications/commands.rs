@@ -27,7 +27,7 @@ impl World {
     pub(super) fn draw_command(&mut self, node: usize, number: u32) -> Option<(String, Vec<Step>)> {
         let rng = &mut self.applications.rng.fork();
         let known = self.application_server(node).settings.applications.clone();
-        let moment = Moment { time_ms: number.into(), at: None };
+        let moment = Moment { time_ms: number.into(), ..Moment::default() };
         // With more than two applications, few databases are left for siblings.
         let is_addition = rng.u8(..8) < [8, 4, 1, 0][known.len().min(3)];
         let Some((name, entry)) = rng.choice(&known).filter(|_| !is_addition) else {

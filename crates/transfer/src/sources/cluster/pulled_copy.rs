@@ -106,7 +106,7 @@ impl PulledCopy {
         let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
         let shares = share_out(&whole).ok_or_else(|| problems.join("\n"))?;
         let mut contents = read_contents(&mut holders, &shares, extent)?;
-        if contents.has_later_settings() && !server_info::has_complete_settings(client) {
+        if contents.has_later_settings() && !server_info::has_complete_settings(client)? {
             // The last release must be able to read the backup (R48).
             contents.plain_settings = PlainSettings::default();
         }
