@@ -82,6 +82,9 @@ pub fn key_of(name: &[u8]) -> &[u8] {
     key_in(name).map_or(name, |(_, key)| key)
 }
 
+/// The key in [`SYSTEM_DATABASE`] that has the settings which all servers share.
+pub const SETTINGS_KEY: &[u8] = b"e";
+
 /// Does the same as [`key_in`], except for the keys that servers keep in [`SYSTEM_DATABASE`].
 #[must_use]
 #[inline]

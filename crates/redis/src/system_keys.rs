@@ -26,7 +26,7 @@ use crate::run_state::keyspace::Keyspace;
 use crate::run_state::request::Request;
 
 /// The key of the settings of eviction.
-pub const EVICTION_KEY: &[u8] = b"e";
+pub const EVICTION_KEY: &[u8] = names::SETTINGS_KEY;
 pub(crate) const LIBRARIES_KEY: &[u8] = b"f";
 const LIBRARIES_VERSION_KEY: &[u8] = b"v";
 

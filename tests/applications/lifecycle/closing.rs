@@ -3,7 +3,8 @@
 use std::thread;
 use std::time::Duration;
 
-use harness::{Setup, eventually};
+use harness::{Server, Setup, eventually};
+use rustix::process::Signal;
 
 use super::{Site, load_library, push_during, pushed, write};
 use crate::applications::assert_closed;
@@ -146,4 +147,36 @@ fn a_dead_server_prevents_no_rewind_of_a_pinned_application_r157() {
     site.run("restore --cluster file --app shop --rewind --yes");
     assert_eq!(site.log_in(&password).last_of("LLEN jobs"), ":2");
     site.run("app remove shop-before --yes");
+}
+
+#[test]
+fn a_subscriber_at_a_server_that_has_missed_a_swap_gets_no_message_of_the_other_r158() {
+    let site = Site::of(Setup::of(3).with_servers(&["--sync=never"]).start_with_past());
+    let [shop, next] = ["shop", "next"].map(|name| site.add(&format!("{name} --store")));
+    let paused = &site.cluster.as_ref().unwrap().servers[2];
+    let subscriber = &mut harness::applications::log_in(paused.address(), &shop);
+    write(subscriber, "SUBSCRIBE room");
+    paused.pause();
+    eventually("they are swapped", || {
+        harness::run(&mut site.command("app swap shop next")).code() == 0
+    });
+    write(&mut site.log_in(&next), "PUBLISH room secret");
+    paused.signal(Signal::CONT);
+    assert_closed(subscriber);
+}
+
+#[test]
+fn an_application_is_opened_while_the_memory_is_too_full_for_any_other_write_r160() {
+    let server = Server::start(&["--sync=never", "--max-memory=64MiB"]);
+    let site = Site { standalone: Some(server), cluster: None, folder: harness::folder() };
+    let password = site.add("shop --store");
+    site.run("app close shop");
+    // A script that begins with a delete counts as a drain, and may add keys to a full memory.
+    let script = "redis.call('del', 'none') for i = 1, 200 do \
+                  redis.call('set', string.rep('k', 900) .. ARGV[1] .. i, 1) end";
+    let plain = &mut site.plain();
+    let mut numbers = (0..).map(|number| format!("{number}:"));
+    assert!(numbers.any(|number| plain.ask(&["EVAL", script, "0", &number]).starts_with(b"-OOM")));
+    site.run("app open shop");
+    assert_eq!(site.log_in(&password).last_of("DBSIZE"), ":0");
 }

@@ -145,3 +145,20 @@ fn a_moment_of_a_history_is_rewound_unless_it_lacks_the_keys_r159() {
     }
     site.refuses("restore --cluster past --app pages --rewind --yes", "a rewind would empty it");
 }
+
+#[test]
+fn a_rewind_or_a_swap_gives_no_keys_to_a_rule_that_would_lose_them_r159() {
+    let site = Site::standalone();
+    let password = site.add("shop --store");
+    fill(&mut site.log_in(&password), 1000, 1000);
+    site.run("backup --to file");
+    let rewind = "restore --cluster file --app shop --rewind --yes";
+    site.run("app set shop --policy volatile-lru");
+    site.refuses(rewind, "may evict keys that it kept");
+    site.run("app set shop --policy noeviction --maxmemory 100KiB");
+    site.refuses(rewind, "so it would refuse writes");
+    assert_eq!(site.names(), ["shop"]);
+    site.add("small --store --maxmemory 1KiB");
+    site.refuses("app swap small shop", "small would get");
+    site.run(&format!("{rewind} --accept-risks"));
+}

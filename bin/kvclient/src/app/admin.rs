@@ -121,6 +121,15 @@ impl<'c> Admin<'c> {
         began_at.elapsed() < self.client.config().timeout && !self.is_interrupted()
     }
 
+    /// Runs requests that an earlier Ctrl-C must not prevent, because clients wait for them.
+    pub(super) fn despite_interrupt<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        let interrupt = self.client.config().interrupt.clone().filter(Interrupt::is_raised);
+        interrupt.iter().for_each(Interrupt::clear);
+        let outcome = work(self);
+        interrupt.iter().for_each(Interrupt::raise);
+        outcome
+    }
+
     fn is_interrupted(&self) -> bool {
         self.client.config().interrupt.as_ref().is_some_and(Interrupt::is_raised)
     }

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::admin::Admin;
 use super::refused;
 use super::report::Report;
-use super::worker::{Worker, check_exchangeable, has_swapped, remove_leftovers};
+use super::worker::{Worker, check_exchangeable, excess_for, has_swapped, remove_leftovers};
 use crate::answer::Answer;
 use crate::cluster::confirmation::confirm;
 
@@ -60,21 +60,34 @@ pub(super) fn swap(
     let task = Task::Swap(other.to_owned());
     let both = [admin.get_ready(name)?, admin.get_ready(other)?];
     let [own, partner] = &both;
-    if !has_swapped(own, &task) {
+    let was_swapped = has_swapped(own, &task);
+    if !was_swapped {
         let mut warnings = Vec::new();
         for present in &both {
             warnings.extend(check_exchangeable(admin.client, present, &task)?);
         }
         for [taker, giver] in [[own, partner], [partner, own]] {
             warnings.extend(risks_for(taker, giver));
+            if !taker.is_closed && taker.rule.len_max != giver.rule.len_max {
+                warnings.extend(excess_for(admin.client, taker, &giver.name)?);
+            }
         }
         if !warnings.is_empty() && !is_agreed {
             confirm(&warnings, &format!("This swaps {name} and {other}."))?;
         }
     }
     let worker = Worker::run(admin, name, &task, |_, _| Err(refused("a swap stores no keys")))?;
-    let line = format!("{name} and {other} have swapped their data; the same command swaps back");
-    let report = Report::new(vec![line], json!({ "name": name, "other": other }));
+    let line = if was_swapped {
+        format!(
+            "an earlier command has swapped {name} and {other}, and this one has only finished it; the same command swaps back"
+        )
+    } else {
+        format!("{name} and {other} have swapped their data; the same command swaps back")
+    };
+    let report = Report::new(
+        vec![line],
+        json!({ "name": name, "other": other, "was_swapped_before": was_swapped }),
+    );
     Ok(Report { worker: Some(worker), ..report })
 }
 

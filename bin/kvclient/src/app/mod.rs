@@ -63,7 +63,7 @@ pub(crate) fn conclude(
         Err(answer) => return Ok(fail(answer)),
     };
     let status = report.write(is_json)?;
-    match report.worker.map(|worker| worker.end(admin)) {
+    match report.worker.map(|worker| admin.despite_interrupt(|admin| worker.end(admin))) {
         Some(Err(answer)) => Ok(fail(answer)),
         Some(Ok(())) | None => Ok(status),
     }

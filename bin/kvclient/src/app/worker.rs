@@ -1,15 +1,18 @@
 //! Takes the [steps](applications::work::steps) of a swap, a rewind, a change of form or a restore
 //! (R160). The caller stores the keys.
 
+use std::time::Instant;
+
 use applications::work::{self, Progress, Step};
 use applications::{Description, Milestone, Stage, Task};
-use client::{Client, Config};
+use client::Client;
 use terminal::exit_status::Status;
 use transfer::connections::scope::Scope;
 use transfer::moves::unfinished::Unfinished;
 
 use super::admin::Admin;
-use super::{change, forms, refused};
+use super::report::size;
+use super::{change, forms, listing, refused};
 use crate::answer::Answer;
 use crate::inside::link::explain;
 
@@ -85,12 +88,17 @@ impl Worker {
         Ok(false)
     }
 
-    fn prepare(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
-        let Progress { work, application, .. } = &self.progress;
+    fn flush_sibling(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         let mut connection = Scope::from(self.target().clone()).beside(admin.client)?;
         for words in [&[&b"FLUSHALL"[..]][..], &[b"FUNCTION", b"FLUSH"]] {
             connection.call(words, |_| Some(())).map_err(explain)?;
         }
+        Ok(())
+    }
+
+    fn prepare(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
+        let Progress { work, application, .. } = &self.progress;
+        self.flush_sibling(admin)?;
         let keeps_forms = !matches!(work.task, Task::Reshape { .. });
         forms::prepare_sibling(admin, self.target(), Some(application).filter(|_| keeps_forms))
     }
@@ -104,24 +112,32 @@ impl Worker {
         remove_leftovers(admin, name)
     }
 
+    /// Ends the work before its swap. A sibling that has filled a server's memory leaves no room for
+    /// a change of the settings, so its keys go first.
+    fn end_unfinished(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
+        if matches!(self.progress.work.task, Task::Rewind { .. } | Task::Reshape { .. }) {
+            // After a takeover or a swap the sibling has another id, and refuses this.
+            drop(self.flush_sibling(admin));
+        }
+        let began_at = Instant::now();
+        loop {
+            match self.end(admin) {
+                Err(why) if why.lines.concat().starts_with("OOM") && admin.may_retry(began_at) => {}
+                outcome => return outcome,
+            }
+        }
+    }
+
     /// Gives the work up after a failure, unless it may have swapped. Returns what to report.
     pub(crate) fn give_up(&self, admin: &mut Admin<'_>, mut answer: Answer) -> Answer {
         let name = self.name();
         if answer.status == Status::Unknown {
             return with_advice(answer, name);
         }
-        // Clients must get in again after an interruption too.
-        let config = Config { interrupt: None, ..admin.client.config().clone() };
-        let servers = admin.client.server().map(str::to_owned).into_iter().collect();
-        let ended = match admin.client.config().interrupt.as_ref().is_some_and(|it| it.is_raised())
-        {
-            true => self.end(&mut Admin::new(&mut Client::new(servers, config))),
-            false => self.end(admin),
-        };
-        match ended {
+        match admin.despite_interrupt(|admin| self.end_unfinished(admin)) {
             Ok(()) => {
                 let task = self.progress.work.task.name();
-                answer.lines.push(format!("the {task} is given up, and has not changed {name}"));
+                answer.lines.push(format!("this {task} of {name} is given up"));
                 answer
             }
             Err(failure) => {
@@ -145,6 +161,27 @@ pub(super) fn remove_leftovers(admin: &mut Admin<'_>, name: &str) -> Result<(), 
     let mut all = admin.list()?;
     all.retain(|it| it.stage == Stage::Removing && it.sibling_of.as_deref() == Some(name));
     all.iter().try_for_each(|sibling| change::remove_now(admin, sibling))
+}
+
+/// Returns what the rule of `taker` would do to the keys that `giver` has now, if they are over its
+/// limit.
+pub(crate) fn excess_for(
+    client: &mut Client,
+    taker: &Description,
+    giver: &str,
+) -> Result<Option<String>, Answer> {
+    let Description { name, rule, .. } = taker;
+    let counted = listing::gather(&mut Admin::new(client))?.items;
+    let len = counted.iter().find(|it| it.name == giver).map_or(0, |it| it.bytes);
+    if rule.len_max == 0 || len <= rule.len_max {
+        return Ok(None);
+    }
+    let effect = if rule.policy.evicts() { "evict keys" } else { "refuse writes" };
+    Ok(Some(format!(
+        "{name} would get {} and has a limit of {}, so it would {effect}; `kvclient app set {name} --maxmemory` raises that",
+        size(len),
+        size(rule.len_max)
+    )))
 }
 
 /// Returns whether an earlier command has swapped for this task, so that only its end is left.

@@ -97,6 +97,7 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
         forecast,
         scope,
         routes,
+        is_resumable: true,
         libraries: Vec::new(),
     };
     let status = store(client, source, amount, &args.file, rules)?;

@@ -44,14 +44,15 @@ pub(crate) fn run(client: &mut Client, request: &Request<'_>) -> io::Result<Stat
         return rewind::run(client, request, signals);
     }
     let mut restore = Restore { request, signals, closed: Closed::default() };
-    let Prepared { source, amount, rules, admission, mut plain } = match restore.prepare(client) {
-        Ok(prepared) => prepared,
-        Err(why) => {
-            complain(&why);
-            restore.closed.give_up(client);
-            return Ok(Status::Refused);
-        }
-    };
+    let Prepared { source, amount, rules, admission, mut plain, omissions } =
+        match restore.prepare(client) {
+            Ok(prepared) => prepared,
+            Err(why) => {
+                complain(&why);
+                restore.closed.give_up(client);
+                return Ok(Status::Refused);
+            }
+        };
     // The move may have come with an earlier part of this restore, so it is no reason to refuse.
     for scope in &rules.routes.scopes() {
         let moves = Unfinished::find(client, scope);
@@ -65,6 +66,9 @@ pub(crate) fn run(client: &mut Client, request: &Request<'_>) -> io::Result<Stat
         let has_all_keys = !matches!(stored, Ok(status) if status != Status::Done);
         let mut status = plain.finish(client, has_all_keys);
         status = status.max(restore.closed.finish(client, has_all_keys));
+        for omission in &omissions {
+            status = status.max(refuse(&format!("not restored: {omission}")));
+        }
         Ok(stored?.max(status).max(admission.confirm(client)))
     })
 }
@@ -83,6 +87,8 @@ struct Prepared {
     rules: Rules,
     admission: Admission,
     plain: PlainRestore,
+    /// The applications that are left out, one line each.
+    omissions: Vec<String>,
 }
 
 impl Restore<'_> {
@@ -138,13 +144,21 @@ impl Restore<'_> {
             libraries,
             moves: Unfinished::default(),
             from: from_part,
+            is_resumable: true,
             keep_going: false,
             existing: selection.existing(),
             clock: Clock::beside(client),
             forecast,
         };
         let source = Box::new(Selected::new(source, selection, &plan));
-        Ok(Prepared { source, amount: backup.amount, rules, admission, plain })
+        Ok(Prepared {
+            source,
+            amount: backup.amount,
+            rules,
+            admission,
+            plain,
+            omissions: plan.omissions,
+        })
     }
 
     /// Returns those of the `empty` applications that get keys. One that only carries messages is

@@ -54,6 +54,8 @@ pub(super) struct Plan {
     /// Whether all of a backup of all data is restored.
     pub(super) is_whole: bool,
     pub(super) notes: Vec<String>,
+    /// The applications that a whole restore leaves out, one line each.
+    pub(super) omissions: Vec<String>,
 }
 
 impl Plan {
@@ -72,6 +74,7 @@ impl Plan {
         let mut plan = Self::default();
         if let Some(name) = application {
             let saved = find_saved(&contents, name, selection)?;
+            check_is_complete(saved, selection)?;
             plan.want(saved, selection.new_name.as_deref().unwrap_or(name), present)?;
             return Ok(plan);
         }
@@ -88,7 +91,10 @@ impl Plan {
         plan.is_whole = !selection.is_partial();
         if plan.is_whole {
             for saved in &contents.applications {
-                plan.want(saved, &saved.name, present)?;
+                match check_is_complete(saved, selection) {
+                    Ok(()) => plan.want(saved, &saved.name, present)?,
+                    Err(why) => plan.omissions.push(why),
+                }
             }
         } else if named.is_empty() && !contents.applications.is_empty() {
             plan.notes.push(format!(
@@ -204,6 +210,17 @@ impl Plan {
 /// Returns the plain databases with which an application's begin. Only those can be adopted again.
 pub(super) fn adopted_first(databases: &[u8]) -> Vec<u8> {
     databases.iter().copied().take_while(|database| *database < DATABASE_COUNT).collect()
+}
+
+/// Checks that the backup has all keys of an application.
+fn check_is_complete(saved: &SavedApplication, selection: &Selection) -> Result<(), String> {
+    if saved.later.is_half_restored && !selection.accept_risks {
+        return Err(format!(
+            "{0} was half restored at the backup, and may lack keys; --app {0} --accept-risks restores those that are there",
+            saved.name
+        ));
+    }
+    Ok(())
 }
 
 fn names_in(contents: &Contents) -> String {

@@ -1,6 +1,6 @@
 //! `restore --rewind`: restores an application into a sibling while it serves, and swaps (R159).
 
-use std::io;
+use std::{io, thread};
 
 use applications::Task;
 use client::Client;
@@ -10,6 +10,7 @@ use terminal::signals::Signals;
 use transfer::connections::scope::Scope;
 use transfer::formats::backup_contents::SavedApplication;
 use transfer::histories::times::Now;
+use transfer::preflight::admission::MEASURING_TIME;
 use transfer::writer::store::{Rules, store_all};
 
 use super::restore_backup::{Backup, Pass, Request};
@@ -18,7 +19,7 @@ use super::selection::Selected;
 use crate::answer::Answer;
 use crate::app::admin::Admin;
 use crate::app::report::Report;
-use crate::app::worker::{Worker, check_exchangeable, has_swapped};
+use crate::app::worker::{Worker, check_exchangeable, excess_for, has_swapped};
 use crate::app::{conclude, refused};
 use crate::cluster::confirmation::confirm;
 
@@ -64,7 +65,15 @@ fn rewind(
     let moment = request.moment_of(&backup);
     let task = Task::Rewind { moment, database_count: saved.databases.len() };
     let [present] = &present;
+    let accepts_risks = request.selection.accept_risks;
     if !has_swapped(present, &task) {
+        if saved.policy.protects_more_than(present.rule.policy) && !accepts_risks {
+            return Err(refused(format!(
+                "nothing was restored: {name} had the policy {}, and {} may evict keys that it kept; change that with `kvclient app set {name} --policy`, or add --accept-risks",
+                saved.policy.name(),
+                present.rule.policy.name()
+            )));
+        }
         let mut lines = Vec::from_iter(check_exchangeable(admin.client, present, &task)?);
         lines.push(format!(
             "{name} will be as it was at {time}. What has been written since will be only in a closed application beside it"
@@ -73,8 +82,17 @@ fn rewind(
             confirm(&lines, &format!("This rewinds {name}."))?;
         }
     }
+    // Data that had overshot its limit comes back under the same limit, and a cache may lose keys.
+    let must_fit =
+        saved.len_max != present.rule.len_max && !present.is_disposable() && !accepts_risks;
     let fill = |client: &mut Client, worker: &Worker| {
-        fill(client, request, &mut backup, plan, saved, worker.target().clone().into())
+        fill(client, request, &mut backup, plan, saved, worker.target().clone().into())?;
+        if !must_fit {
+            return Ok(());
+        }
+        thread::sleep(MEASURING_TIME);
+        let excess = excess_for(client, present, &worker.target().name)?;
+        excess.map_or(Ok(()), |why| Err(refused(format!("{why}, and --accept-risks accepts it"))))
     };
     let (outcome, _) = signals.during(|| Worker::run(admin, name, &task, fill));
     let worker = outcome?;
@@ -83,7 +101,7 @@ fn rewind(
     let lines = vec![
         format!("{name} is as it was at {time}, and {sibling} has what was there"),
         format!("  `kvclient app swap {name} {sibling}` takes the rewind back"),
-        format!("  `kvclient app remove {sibling}` frees its space"),
+        format!("  `kvclient app remove {sibling}` deletes what was there"),
     ];
     let json =
         json!({ "name": name, "sibling": sibling, "moment": time, "moment_ms": backup.time_ms });

@@ -57,7 +57,8 @@ pub(super) fn check(file: &File) -> io::Result<String> {
 /// Returns how the line of an application in a backup begins.
 pub(super) fn shown_application(application: &SavedApplication) -> String {
     let SavedApplication { name, databases, libraries, .. } = application;
-    let databases = show::count(databases.len(), "database");
+    let state = if application.later.is_half_restored { "half restored, " } else { "" };
+    let databases = format!("{state}{}", show::count(databases.len(), "database"));
     match libraries.len() {
         0 => format!("application {name}: {databases}"),
         1 => format!("application {name}: {databases}, 1 library of functions"),

@@ -12,7 +12,7 @@ use crossbeam_channel::{Sender, bounded};
 use eviction::{Admissions, Databases, Plan, Planner, Tightness};
 use names::{Numbering, SYSTEM_DATABASE};
 use node::{Node, wall_clock};
-use redis::{EVICTION_KEY, OwnChannels};
+use redis::{EVICTION_KEY, LocalApplication, OwnChannels};
 use settings::{LEASE, Settings};
 
 use super::application_events::ApplicationEvents;
@@ -149,6 +149,13 @@ impl Rounds {
         // The events and the durability come first, because the server then confirms the settings.
         self.application_events.follow(settings, &self.node);
         self.node.set_relaxed_databases(settings.relaxed_databases());
+        let has_other_databases = |application: &Arc<LocalApplication>| {
+            let entry = settings.applications.get(&application.name);
+            entry.is_some_and(|entry| entry.home() != application.entry().home())
+        };
+        if self.context.redis.applications.all().iter().any(has_other_databases) {
+            self.node.end_subscribers_of_servers_without_slots();
+        }
         self.context.redis.apply_settings(settings, OwnChannels::of(settings));
     }
 

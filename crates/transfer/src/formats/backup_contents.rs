@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use applications::{Application, Kind, Stage, Task};
+use applications::{Application, Kind, Milestone, Stage};
 use eviction::Policy;
 use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
@@ -57,6 +57,9 @@ pub struct LaterSettings {
     /// Whether the application is to stay closed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
+    /// Whether a restore was still storing its keys.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_half_restored: bool,
     /// The application beside which a command has made this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sibling_of: Option<String>,
@@ -72,13 +75,12 @@ impl fmt::Debug for SavedApplication {
 
 impl SavedApplication {
     /// Adopted databases may have different policies. Their application then gets the one that
-    /// evicts least. Work under way is not saved, so what it has closed is open, unless it has only
-    /// a part of its keys (R160).
+    /// evicts least. Work under way is not saved, so what it has closed is open (R160).
     fn of(name: &str, entry: &Application, settings: &Settings) -> Self {
         let rule = settings.merged_rule(&entry.databases);
-        let is_closed_for_a_while = settings.work_with(name).is_some_and(|(_, work)| {
-            !matches!(work.task, Task::Restore(_)) && work.closed.iter().any(|it| it == name)
-        });
+        let is_closed_for_a_while = settings
+            .work_with(name)
+            .is_some_and(|(_, work)| work.closed.iter().any(|it| it == name));
         Self {
             name: name.to_owned(),
             kind: entry.kind,
@@ -94,6 +96,10 @@ impl SavedApplication {
                 denied: entry.denied.clone(),
                 read_only_digest: entry.read_only_password.clone(),
                 is_closed: entry.is_closed && !is_closed_for_a_while,
+                is_half_restored: entry
+                    .work
+                    .as_ref()
+                    .is_some_and(|it| it.milestone == Milestone::FoundEmpty),
                 sibling_of: entry.sibling_of.clone(),
             },
             libraries: Vec::new(),

@@ -40,7 +40,7 @@ const BATCH_KEY_COUNT: usize = 1000;
 const BATCH_LEN_MAX: usize = 1 << 20;
 
 /// Servers measure their data ten times a second, and then add up their figures.
-const MEASURING_TIME: Duration = Duration::from_millis(400);
+pub const MEASURING_TIME: Duration = Duration::from_millis(400);
 
 /// Which keys of a source an import stores.
 #[derive(Clone, Copy, Debug)]

@@ -62,6 +62,8 @@ pub struct Rules {
     pub moves: Unfinished,
     /// The number of the first place that is not skipped.
     pub from: u64,
+    /// Whether a later command can go on where this one ends early.
+    pub is_resumable: bool,
     /// Whether the import continues after an entry that is invalid or refused.
     pub keep_going: bool,
     /// What happens to keys that the cluster has already.
@@ -87,6 +89,7 @@ impl Rules {
             libraries: vec![Libraries { scope: scope.clone(), sources: libraries }],
             moves: Unfinished::default(),
             from: 1,
+            is_resumable: false,
             keep_going: false,
             existing: Existing::Replace,
             clock: Clock::beside(client),
@@ -159,6 +162,7 @@ pub fn store_all(
         forecast: rules.forecast,
         skew: Skew::between(rules.clock, Clock::LOCAL),
         from: rules.from,
+        is_resumable: rules.is_resumable,
         interrupt,
         places: VecDeque::new(),
         counts: Counts::default(),
@@ -225,6 +229,7 @@ struct Import<'c> {
     /// From the server's clock to this machine's.
     skew: Skew,
     from: u64,
+    is_resumable: bool,
     interrupt: Interrupt,
     /// Where the requests that wait for answers were found, and their keys if they may be kept.
     places: VecDeque<(Place, Option<Vec<u8>>)>,
@@ -582,7 +587,7 @@ impl Import<'_> {
             let count = show::count(counts.skipped, thing);
             summary += &format!(", skipped {count} (blank, a comment or a header)");
         }
-        if let Some((number, option)) = self.continue_at {
+        if let Some((number, option)) = self.continue_at.filter(|_| self.is_resumable) {
             summary += &format!("; {option} {number} continues there");
             if self.existing == Existing::Keep {
                 summary += " with the same options, and overwrites existing keys without them";

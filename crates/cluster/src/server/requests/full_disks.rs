@@ -138,8 +138,14 @@ impl Server {
             if purpose != Purpose::Drain && self.would_grow(changes.clone(), storage) {
                 return Err(self.refusal_of_growth());
             }
+            let settings = Some((names::SYSTEM_DATABASE, names::SETTINGS_KEY));
+            let changes_only_settings =
+                changes.clone().map(|change| names::key_in(change.key)).eq([settings]);
             let len = (extra_len + changes.map(ChangeSize::record_len).sum::<usize>()) as u64;
-            if len > left_len {
+            // Full memory leaves drains no bytes. A new value of the settings takes no memory, and
+            // may be what lets an application's clients in again (R160).
+            let is_exempt = left_len == 0 && changes_only_settings;
+            if len > left_len && !is_exempt {
                 return Err(self.note_shortage(slot));
             }
             self.charge_drain(slot, len);
