@@ -119,7 +119,12 @@ fn primary_of(cluster: &Cluster, database: u8) -> usize {
 }
 
 /// Adds pinned applications until one has a primary that is wanted.
-fn add_queue(cluster: &Cluster, prefix: &str, is_wanted: impl Fn(usize) -> bool) -> Queue {
+fn add_queue(
+    cluster: &Cluster,
+    prefix: &str,
+    address_of: fn(&Server) -> SocketAddr,
+    is_wanted: impl Fn(usize) -> bool,
+) -> Queue {
     let server = &cluster.servers[0];
     let add_one = |number| {
         let name = format!("{prefix}{number}");
@@ -128,9 +133,13 @@ fn add_queue(cluster: &Cluster, prefix: &str, is_wanted: impl Fn(usize) -> bool)
         super::pin(cluster, database);
         Queue { name, password, primary: primary_of(cluster, database) }
     };
-    // A server is no candidate in its first moments, and the first choice of a master lasts.
-    let is_named =
-        |queue: &Queue| agreed_master(cluster, &queue.name, Server::address) == queue.primary;
+    // A server is no candidate in its first moments, and the first choice of a master lasts. It is
+    // asked for with the password, or plain subscribers would hear of the application.
+    let is_named = |queue: &Queue| {
+        let sentinel = &mut connect(address_of(server), &format!("AUTH {}", queue.password));
+        let port = eventually_some("a master is named", || master_port(sentinel, &queue.name));
+        port == cluster.servers[queue.primary].address().port()
+    };
     (0..).map(add_one).find(|queue| is_wanted(queue.primary) && is_named(queue)).unwrap()
 }
 
@@ -156,7 +165,7 @@ fn an_application_is_sent_to_its_primary_also_when_its_pool_has_grown_there_r125
     let flags = ["--sentinel-port=0", "--max-connections=100", "--sync=never"];
     let cluster = Setup::steady(3).with_servers(&flags).start_with_past();
     let oldest = agreed_master(&cluster, "mymaster", sentinel_address);
-    let queue = add_queue(&cluster, "shop", |primary| primary != oldest);
+    let queue = add_queue(&cluster, "shop", sentinel_address, |primary| primary != oldest);
     add(&cluster.servers[0], "spread", "store");
     let await_master = |name, index| {
         eventually(&format!("server {index} is the master of {name}"), || {
@@ -179,7 +188,7 @@ fn an_application_is_sent_to_its_primary_also_when_its_pool_has_grown_there_r125
 #[test]
 fn all_servers_go_on_naming_the_master_when_the_primary_returns_r125() {
     let mut cluster = Setup::steady(3).with_servers(&["--sync=never"]).start();
-    let shop = add_queue(&cluster, "shop", |_| true);
+    let shop = add_queue(&cluster, "shop", Server::address, |_| true);
     let database = stored_database(&cluster.servers[0], &shop.name);
     cluster.wait_until_level();
     let first = agreed_master(&cluster, &shop.name, Server::address);
@@ -220,8 +229,8 @@ fn heard(listener: &mut Resp) -> Vec<String> {
 #[test]
 fn an_application_hears_only_of_its_own_masters_failure_r125() {
     let mut cluster = Setup::of(3).with_servers(&["--sync=never"]).start_with_past();
-    let shop = add_queue(&cluster, "shop", |_| true);
-    let blog = add_queue(&cluster, "blog", |primary| primary == shop.primary);
+    let shop = add_queue(&cluster, "shop", Server::address, |_| true);
+    let blog = add_queue(&cluster, "blog", Server::address, |primary| primary == shop.primary);
     // Nobody asks for this one's name without its password.
     let unasked = add(&cluster.servers[0], "unasked", "store");
     eventually("it is named", || {
@@ -276,7 +285,7 @@ fn sentinel_clients_of_an_application_use_its_primary_and_outlive_it_r125() {
     let mut cluster =
         Setup::of(3).with_servers(&["--sentinel-port=0", "--sync=never"]).start_with_past();
     let oldest = agreed_master(&cluster, "mymaster", sentinel_address);
-    let shop = add_queue(&cluster, "shop", |primary| primary != oldest);
+    let shop = add_queue(&cluster, "shop", sentinel_address, |primary| primary != oldest);
     eventually("it is named", || {
         agreed_master(&cluster, &shop.name, sentinel_address) == shop.primary
     });
