@@ -63,11 +63,17 @@ run 'kvclient backup --to all.backup'
 run 'kvclient verify all.backup' 'no damage'
 run 'kvclient restore --cluster all.backup --keep-existing' 'kept 1 existing key'
 run 'kvclient restore --cluster all.backup --replace' 'stored 1 record'
+# No settings are lost here. tests/applications/watching/lost_settings.rs loses them.
+echo rca_0123456789abcdefghijklmnopq >shop.password
+run '! kvclient app add shop --adopt 18,19 --password-file shop.password 2>&1' 'have keys and no owner'
 run 'kvclient app add shop --store' 'shop is ready'
 run 'kvclient --app shop put order 1'
 run 'kvclient backup --to all.backup'
 run 'kvclient restore --cluster all.backup --app shop --as shop-monday' 'shop-monday is ready'
 run 'kvclient --app shop-monday get order' 1
+run 'kvclient restore --cluster all.backup --app shop --rewind --yes' 'shop-before has what was there'
+run 'kvclient app list' shop-before
+run 'kvclient app show shop' 'keys: 1'
 run 'kvclient app password shop' 'rca_'
 run 'kvclient app add mail --queue'
 run 'kvclient --app mail put job 1'

@@ -695,5 +695,5 @@ fn len_of(batch: &[Ready]) -> usize {
 }
 
 #[cfg(test)]
-#[path = "outbox_tests.rs"]
+#[path = "tests/outbox.rs"]
 mod tests;

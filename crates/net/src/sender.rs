@@ -291,5 +291,5 @@ impl fmt::Debug for Sender {
 }
 
 #[cfg(test)]
-#[path = "sender_tests.rs"]
+#[path = "tests/sender.rs"]
 mod tests;

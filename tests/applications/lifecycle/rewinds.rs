@@ -1,8 +1,8 @@
 //! `restore --rewind` (R159, R160).
 
 use std::fs::{self, File};
-use std::thread;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use harness::eventually;
 use harness::tool::Group;
@@ -127,10 +127,7 @@ fn a_moment_of_a_history_is_rewound_unless_it_lacks_the_keys_r159() {
     // `--at` has whole seconds here.
     let second = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     let at_s = second() + 1;
-    eventually("the time has passed", || {
-        thread::sleep(Duration::from_millis(50));
-        second() > at_s
-    });
+    eventually("the time has passed", || second() > at_s);
     let at = format!("{:02}:{:02}:{:02}", at_s / 3600 % 24, at_s / 60 % 60, at_s % 60);
 
     for (name, password) in [("shop", &password), ("kept", &kept)] {

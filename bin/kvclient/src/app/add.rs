@@ -130,7 +130,7 @@ fn add_new(
         Description { stage: Stage::Ready, password_count: passwords.count(), ..reserved };
     let mut report = Report::of(
         &description,
-        if description.is_closed { "is added" } else { "is ready" },
+        if description.password_count == 0 { "is added" } else { "is ready" },
         is_cluster,
     );
     if description.password_count > 0 {

@@ -15,7 +15,8 @@
 //!
 //! **Owns** the flags of these commands.
 //!
-//! **May call** the crates `transfer` and `history`, and `app/` to add, close and swap the applications of a restore.
+//! **May call** the crates `transfer` and `history`, `app/` to add, close and swap the applications of a
+//! restore, and `cluster/` for questions and the settings of plain databases.
 
 pub(crate) mod audit;
 pub(crate) mod compare;

@@ -77,6 +77,7 @@ impl RespSession {
             Port::OpenSentinel => access::Login::open(peer.remote),
             Port::Data | Port::Sentinel => context.security.login(peer.remote),
         };
+        // Until its login, a connection gets little memory and time.
         replies.limit_stranger(login.is_pending());
         replies.mark_client();
         let endpoints = Endpoints {

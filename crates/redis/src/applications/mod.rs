@@ -17,7 +17,7 @@
 //! **Owns** this server's copy of the applications, and which connection belongs to which.
 //!
 //! **May call** `connection/` for the session, `functions/`, `pubsub/` and `script/` for what each
-//! application has of its own, and `base/`.
+//! application has of its own, and `base/`. It waits through `host/`.
 
 mod directory;
 mod endings;

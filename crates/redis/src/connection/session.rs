@@ -109,6 +109,7 @@ impl Session {
     /// Returns the session of a new connection.
     #[must_use]
     pub fn new(shared: &Arc<Shared>, login: Login, cx: CallContext, endpoints: Endpoints) -> Self {
+        // From here on `CLIENT LIST` has the connection, with the id that its calls carry.
         let id_base = shared.appearance.client_id_base;
         let registration = Registration::new(&shared.clients, id_base, endpoints, cx.table);
         Self {
