@@ -5,7 +5,7 @@ use std::thread;
 use harness::{Server, Setup, eventually};
 use rustix::process::Signal;
 
-use super::{Site, load_library, pace, push_during, pushed, write};
+use super::{Site, load_library, push_during, pushed, write};
 use crate::applications::assert_closed;
 use crate::applications::cli::crashes::is_killed_after;
 
@@ -47,7 +47,6 @@ fn a_worker_takes_no_job_after_the_closing_and_gets_each_that_it_has_taken_r157(
         while let Ok(reply) = worker.try_ask(&["BLPOP", "jobs", "0"]) {
             assert!(reply.starts_with(b"*2"), "{}", reply.escape_ascii());
             popped_count += 1;
-            pace();
         }
     });
     let admin = &mut site.plain();

@@ -131,11 +131,6 @@ fn load_library(connection: &mut Resp, owner: &str) {
     assert_eq!(connection.ask(&["FUNCTION", "LOAD", "REPLACE", &source]), b"$3\r\nlib\r\n");
 }
 
-/// Keeps a client that sends in a loop from taking all of a processor.
-fn pace() {
-    thread::sleep(std::time::Duration::from_millis(2));
-}
-
 /// Runs `work` while a client at each server pushes rising numbers to the list `log:SERVER`. Returns
 /// how many each has pushed. A client connects again when its connection ends, and repeats the push
 /// that had no reply. So a push that is executed without a reply shows as a repeated number.
@@ -173,7 +168,8 @@ fn push_during(site: &Site, password: &str, work: impl FnOnce()) -> Vec<u64> {
                         }
                         _ => client = harness::applications::log_in(address, password),
                     }
-                    pace();
+                    // A worker's poll keeps the lists short. After a failure the next push fails too.
+                    drop(client.try_ask(&["BLPOP", "none", "0.002"]));
                 }
             });
         }
