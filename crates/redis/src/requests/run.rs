@@ -32,7 +32,7 @@ pub use crate::base::refusals::refusal_text;
 pub use crate::run_state::run_records::RunSettings;
 
 /// Writes the clearing of a slot (R50): `clear <its key> <one of 4,096 positions on the ring>`. It is not in the
-/// table, so only servers can send it. [`Request::run`] executes it.
+/// table, so only servers can send it. [`Request::run_on`] executes it.
 pub(crate) static CLEAR: Command = command(
     "clear",
     3,

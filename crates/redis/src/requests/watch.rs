@@ -28,7 +28,7 @@ const HAS_EXPIRED: &str = "!";
 /// So many expired fields are removed by one request, as in a sweep.
 pub(super) const FIELD_COUNT_MAX: u16 = 256;
 
-/// Returns the version of a key, for `WATCH`. Clients cannot send it, and [`Request::run`](crate::Request::run) answers it.
+/// Returns the version of a key, for `WATCH`. Clients cannot send it, and [`Request::run_on`](crate::Request::run_on) answers it.
 /// Replicas drop tombstones at their own times, so only the primary's version can be compared.
 pub(crate) static VERSION: Command = command(
     "version",

@@ -415,7 +415,7 @@ impl<'a> Request<'a> {
     }
 
     /// Appends the reply to a request that [`is_read`](Self::is_read). Returns `false` instead if it
-    /// needs the pages of a string, and so must be [run](Self::run).
+    /// needs the pages of a string, and so must be [run](Self::run_on).
     pub fn read(&self, current: Option<PresentValue<'_>>, out: &mut Vec<u8>) -> bool {
         !matches!(self.call.change(current, out), Change::NeedsPages)
     }
