@@ -60,9 +60,9 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("request table not moved", 2),
     ("tombstone floor ignored", 2),
     ("tombstone floor not moved", 2),
-    ("a learner's floor that a crash takes back", 416),
+    ("a learner's floor that a crash takes back", 8),
     ("heartbeats not counted as signs of life", 60),
-    ("a hung disk not accused", 71),
+    ("a hung disk not accused", 239),
     ("a stuck server not accused", 84),
     ("a dead data connection not accused", 31),
     ("a value on its way taken for a stall", 20),
@@ -70,7 +70,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a lost write sent with a new number", 45),
     ("a run that overlaps the one before it", 3),
     ("a series across slots", 3),
-    ("an overtaken command tried again", 402),
+    ("an overtaken command tried again", 102),
     ("a pipeline called repeatable after a write", 24),
 ];
 

@@ -14,7 +14,7 @@ const FOUND: &[(&str, u64, &str)] = &[
     ("a message sent before its commit", 22, "a write that was lost"),
     ("a slow subscriber skipped", 14, "waits for ever"),
     ("subscribers kept after a gap", 6, "waits for ever"),
-    ("a gap told only once", 116, "waits for ever"),
+    ("a gap told only once", 690, "waits for ever"),
     ("a push without a hint", 2, "sleeps beside"),
     ("waiters that rely on hints", 13, "sleeps beside"),
     ("a turn that is not passed on", 2, "sleeps beside"),

@@ -45,10 +45,11 @@ impl Plan {
 
     fn eviction_settings(&self, now: Nanos) -> Settings {
         let is_protected = self.protected_at_ms().is_some_and(|at_ms| at_ms <= now / MS);
-        let protected = [0].into_iter().chain(is_protected.then(|| self.shared_database()));
-        let protected = protected.map(|database| (database, Rule::default()));
-        let cluster = Rule { len_max: 1, policy: Policy::AllkeysRandom };
-        Settings { cluster, databases: protected.collect(), ..Settings::default() }
+        let evicting = Rule { len_max: 1, policy: Policy::AllkeysRandom };
+        // Only plain databases inherit the cluster's rule.
+        let shared = if is_protected { Rule::default() } else { evicting };
+        let databases = [(0, Rule::default()), (self.shared_database(), shared)].into();
+        Settings { cluster: evicting, databases, ..Settings::default() }
     }
 }
 
