@@ -533,12 +533,14 @@ pub const HISTORY_MUTANTS: &[(&str, &str)] = &[
     ("a page below the floor", "R132"),
     ("a floor that waits for ever", "R132"),
     ("a floor that does not wait", "R132"),
+    ("a floor that passes a recorder which is on time", "R132"),
     ("a chain that goes on after a loss", "R133"),
     ("a chain that goes on after a forced recovery", "R133"),
     ("a chain that goes on after a standalone server's restart", "R133"),
     ("a chain that goes on with an unconfirmed only member", "R133"),
     ("a base that counts one moment early", "R134"),
     ("the only base deleted", "R134"),
+    ("a jump of the clock counted as time", "R134"),
     ("a reader that skips a gap", "R135"),
 ];
 

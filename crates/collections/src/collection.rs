@@ -80,7 +80,7 @@ fn put_cuts(keyspace: &mut dyn Keys, id: PagesId, subtrees: &[Subtree]) -> Outco
         return Ok(());
     }
     subtrees.chunks(Cut::SUBTREE_COUNT_MAX).try_for_each(|subtrees| {
-        let anchor = PagesId::new(&id.anchor(), fastrand::u128(..)).anchor();
+        let anchor = PagesId::new(&id.anchor(), fastrand::u128(..) | 1).anchor();
         keyspace.put(&anchor, Some((Cut { id, subtrees: subtrees.to_vec() }.to_bytes(), None)))
     })
 }
@@ -364,12 +364,16 @@ impl<'k> Database<'k> {
     }
 
     /// Gives the collection of the name `from` to the name `to` as well. If it `is_moved`, the caller
-    /// deletes `from`, and pages stay where they are unless the slot changes.
+    /// deletes `from`, and pages stay where they are unless the slot changes, or they leave a cache.
     pub fn copy(&self, from: &[u8], to: &[u8], is_moved: bool) -> Outcome<()> {
         let Some((head, expires_at_ms)) = self.head(from)? else { return Ok(()) };
         let mut collection = self.collection(to, head, expires_at_ms);
+        let database = names::key_in(to).map(|(database, _)| database);
         let is_there = |id: &PagesId| {
-            id.slot() == token_of(to).slot() || mutant!("pages left in another slot")
+            let is_in_slot = id.slot() == token_of(to).slot();
+            // A history lacks the pages of a cache, so another database needs new ones (R131).
+            let leaves_cache = id.cache_database().is_some_and(|cache| Some(cache) != database);
+            (is_in_slot || mutant!("pages left in another slot")) && !leaves_cache
         };
         let Some(old_id) = collection.id else { return self.save(collection) };
         let id = if is_moved && is_there(&old_id) { old_id } else { self.copy_pages(&collection)? };

@@ -23,6 +23,8 @@ mod files;
 mod reading;
 mod recorder;
 
-pub use files::{Draft, End, FileName, Flaw, Folder, Head, Kind, Link, MemoryFolder, frames};
-pub use reading::{Audit, Catalog, Fault, Moment, Plan, Replay, Search, Span, live_records};
+pub use files::{
+    Draft, End, FileName, Flaw, Folder, Head, Kind, Link, MemoryFolder, frames, store_of,
+};
+pub use reading::{Audit, Catalog, Fault, Moment, Plan, Replay, Search, Span, Store, live_records};
 pub use recorder::{Action, Config, Event, Notice, Recorder, Ticket, Trouble};

@@ -7,19 +7,21 @@ use std::time::Duration;
 
 use bitcask::reserved::CLEARING;
 use cluster::history::{
-    ChainEnd, Edit, Moment, MomentId, Name, Page, Read, RecorderId, Refusal, Reply, Request,
-    SlotPage, SlotPoint, SourceId,
+    ChainEnd, Edit, Moment, MomentId, Name, Page, Read, Refusal, Reply, Request, SlotPage,
+    SlotPoint, SourceId,
 };
 use cluster::{Bytes, Epoch, Forms, Level, Lsn, Record, ServerId, SlotId, Time};
 use history::{
-    Action, Audit, Config, Event, FileName, Folder as _, MemoryFolder, Notice, Recorder, Search,
-    Ticket, Trouble, live_records,
+    Action, Audit, Config, Draft, Event, FileName, Folder as _, MemoryFolder, Notice, Recorder,
+    Search, Ticket, Trouble, live_records,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The wall clock's time at the start.
-const START_MS: u64 = 1_000_000;
+const START_MS: u64 = 1_000_000_000;
+
+const DAY_MS: i64 = 86_400_000;
 
 type Table = BTreeMap<(SlotId, Bytes), Record>;
 
@@ -28,7 +30,16 @@ struct World {
     now: Time,
     table: Table,
     lsn: Lsn,
+    store: u128,
     life: u64,
+    /// How far the server's clock is ahead, and how long a round trip between servers takes.
+    clock_ahead_ms: i64,
+    round_trip_ms: u64,
+    has_other_recorder: bool,
+    /// The longest pause that was asked for last, and the time that the recorder has reported.
+    pause_max_ms: u64,
+    reported_ms: Option<u64>,
+    config: Config,
     /// Whether moments count, and whether the server answers at all.
     is_exact: bool,
     is_up: bool,
@@ -53,18 +64,25 @@ fn slots() -> impl Iterator<Item = SlotId> {
 
 impl World {
     fn new() -> Self {
-        let mut folder = MemoryFolder::default();
+        let folder = MemoryFolder::default();
         Self {
             now: Time::default(),
             table: Table::new(),
             lsn: Lsn::new(1, 0),
+            store: 7,
             life: 1,
+            clock_ahead_ms: 0,
+            round_trip_ms: 0,
+            has_other_recorder: false,
+            pause_max_ms: 0,
+            reported_ms: None,
+            config: config(),
             is_exact: true,
             is_up: true,
             vote: None,
             kept: Table::new(),
             truth: BTreeMap::new(),
-            recorder: Recorder::open(config(), 1, &mut folder).unwrap(),
+            recorder: Recorder::open(config(), 1, &folder).unwrap(),
             folder,
             asked: VecDeque::new(),
             notices: Vec::new(),
@@ -82,7 +100,7 @@ impl World {
 
     fn restart(&mut self) {
         self.asked.clear();
-        self.recorder = Recorder::open(config(), self.now.0, &mut self.folder).unwrap();
+        self.recorder = Recorder::open(self.config.clone(), self.now.0, &self.folder).unwrap();
     }
 
     fn step(&mut self, event: Event) {
@@ -113,14 +131,20 @@ impl World {
     }
 
     fn time_ms(&self) -> u64 {
-        START_MS + self.now.0 / 1_000_000
+        (START_MS + self.now.0 / 1_000_000).strict_add_signed(self.clock_ahead_ms)
     }
 
     fn answer(&mut self, request: Request) -> Reply {
         match request {
+            Request::Take(_) if self.has_other_recorder => Reply::Refused(Refusal::OtherRecorder),
             Request::Take(take) => {
-                assert_eq!(take.recorder, Some(RecorderId(1)));
+                self.pause_max_ms = take.pause_max_ms;
                 Reply::Moment(self.take(take.id))
+            }
+            Request::StoredFor(store, stored) => {
+                assert_eq!(store, self.store);
+                self.reported_ms = stored.restorable_at_ms.or(self.reported_ms);
+                Reply::Done
             }
             Request::Read(read) if read.source.life != self.life => {
                 Reply::Refused(Refusal::ChainEnded(ChainEnd::OtherSource))
@@ -145,14 +169,14 @@ impl World {
             commit: self.lsn,
             lost_in: Epoch(0),
             has_votes: self.vote.is_some(),
-            is_exact: self.is_exact,
+            is_exact: self.is_exact && self.round_trip_ms < self.pause_max_ms,
         };
         Moment {
             id,
-            source: SourceId { cluster: 0, life: self.life },
+            source: SourceId { store: self.store, life: self.life },
             level: Level::OWN,
             at_ms: self.time_ms(),
-            pause_us: 0,
+            pause_us: (self.round_trip_ms.min(self.pause_max_ms) + self.round_trip_ms) * 1000,
             forms: Forms::default(),
             slot_count: 2,
             slots: slots().map(point).collect(),
@@ -256,7 +280,7 @@ fn a_key_that_is_overwritten_before_the_base_reads_it_is_in_each_moment_r134() {
 }
 
 #[test]
-fn a_recorder_that_crashes_at_any_step_goes_on_with_its_chain_and_its_id_r135() {
+fn a_recorder_that_crashes_at_any_step_goes_on_with_its_chain_r135() {
     let mut world = World::new();
     world.run(1, busy);
     for period in (3..120).step_by(7) {
@@ -334,7 +358,7 @@ fn a_full_disk_costs_no_older_moment_and_the_chain_goes_on_after_it_r134() {
 }
 
 #[test]
-fn another_source_ends_the_chain_and_the_time_between_the_chains_is_a_gap_r133() {
+fn a_restarted_source_ends_the_chain_and_the_time_between_the_chains_is_a_gap_r133() {
     let mut world = World::new();
     world.run(5, busy);
     let last_ms = *world.check().last().unwrap();
@@ -430,8 +454,126 @@ fn a_database_that_is_no_longer_left_out_is_lacking_until_a_new_base_has_it_r131
 }
 
 #[test]
+fn the_pause_follows_the_round_trip_and_not_a_void_moment_r128() {
+    let mut world = World::new();
+    for (round_trip_ms, pause_max_ms) in [(60, 120), (400, 800), (1, 50)] {
+        world.round_trip_ms = round_trip_ms;
+        world.run(8, busy);
+        world.check_recent();
+        assert_eq!(world.pause_max_ms, pause_max_ms);
+    }
+    world.is_exact = false;
+    world.run(8, busy);
+    assert_eq!(world.pause_max_ms, 50);
+}
+
+#[test]
+fn another_store_is_recorded_only_when_it_is_named_also_after_a_restart_r133() {
+    let mut world = World::new();
+    world.run(5, busy);
+    world.restart();
+    (world.store, world.life) = (8, 2);
+    let files = world.folder.files.clone();
+    for named in [None, Some(7), Some(9)] {
+        world.run(40, busy);
+        assert!(world.folder.files == files);
+        world.config.store = named;
+        world.restart();
+    }
+    let other = Trouble::OtherStore { server: "a".to_owned(), store: 8 };
+    assert!(world.notices.contains(&Notice::Trouble(other)));
+    for named in [Some(8), None] {
+        world.config.store = named;
+        world.restart();
+        world.run(5, busy);
+        world.check_recent();
+    }
+    let stores = Audit::begin(&world.folder).unwrap().stores();
+    assert_eq!(stores.iter().map(|store| store.id).collect::<Vec<_>>(), [7, 8]);
+}
+
+#[test]
+fn a_refused_recorder_leaves_the_folder_alone_and_later_goes_on_from_its_newest_file_r132() {
+    let mut world = World::new();
+    world.run(5, busy);
+    let waiting = Recorder::open(config(), 2, &world.folder).unwrap();
+    world.run(3, busy);
+    world.folder.append(Draft::Base, b"the other recorder's").unwrap();
+    let len = world.folder.used_len();
+    world.asked.clear();
+    (world.recorder, world.has_other_recorder) = (waiting, true);
+    world.run(5, busy);
+    assert_eq!(world.folder.used_len(), len);
+    world.has_other_recorder = false;
+    world.run(3, busy);
+    world.check_recent();
+    assert_eq!(world.chain_count(), 1);
+}
+
+#[test]
+fn a_clock_that_jumps_deletes_and_hides_no_moment_r134() {
+    for ahead_ms in [8 * DAY_MS, -8 * DAY_MS, -5_025] {
+        let mut world = World::new();
+        world.run(35, busy);
+        let recent = world.check().split_off(22);
+        world.clock_ahead_ms = ahead_ms;
+        world.run(2, busy);
+        world.clock_ahead_ms = 0;
+        world.run(3, busy);
+        let times_ms = world.check();
+        assert!(world.base_count() == 2 && recent.iter().all(|it| times_ms.contains(it)));
+        let mut audit = Audit::begin(&world.folder).unwrap();
+        let newest_ms = *times_ms.last().unwrap();
+        let wishes = times_ms.iter().map(|it| (*it, *it)).chain([(newest_ms + 1, newest_ms)]);
+        for (wish_ms, time_ms) in wishes {
+            match audit.search(Some(wish_ms)) {
+                Search::Found(plan) => assert_eq!(plan.moment.time_ms(), time_ms),
+                Search::Doubtful(times_ms) if ahead_ms == -5_025 && wish_ms != time_ms => {
+                    assert!(times_ms.contains(&time_ms));
+                }
+                other => panic!("{ahead_ms}, {wish_ms}: {other:?}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn chains_that_keep_ending_bring_four_bases_and_then_one_in_a_quarter_of_an_hour_r134() {
+    let mut world = World::new();
+    world.config = Config::new(vec!["a".to_owned()], SECOND, 100_000 * SECOND);
+    world.restart();
+    for _ in 0..50 {
+        world.life += 1;
+        world.run(20, idle);
+    }
+    assert_eq!(world.base_count(), 5);
+    assert!(world.notices.contains(&Notice::Trouble(Trouble::BaseDelayed)));
+}
+
+#[test]
+fn a_moment_that_is_meant_for_a_remote_is_reported_when_it_is_there_r166() {
+    let mut world = World::new();
+    world.config.has_remote = true;
+    world.restart();
+    world.run(6, busy);
+    assert_eq!(world.reported_ms, None);
+    let shipped = *world.names().last().unwrap();
+    world.step(Event::Shipped(shipped));
+    world.run(3, busy);
+    assert_eq!(world.reported_ms, Some(shipped.time_ms()));
+
+    // The last file stands for the moments of an idle source.
+    world.run(2, idle);
+    let last = *world.names().last().unwrap();
+    world.step(Event::Shipped(last));
+    world.run(2, idle);
+    assert!(world.reported_ms > Some(last.time_ms()));
+}
+
+#[test]
 fn each_planted_defect_fails_one_of_these_tests() {
-    let tests: [fn(); 3] = [
+    let tests: [fn(); 4] = [
+        a_clock_that_jumps_deletes_and_hides_no_moment_r134,
         a_key_that_is_overwritten_before_the_base_reads_it_is_in_each_moment_r134,
         void_moments_and_a_silent_server_cost_no_chain_and_no_older_moment_r134,
         a_bad_file_is_named_with_the_last_moment_before_it_r135,

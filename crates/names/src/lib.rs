@@ -155,6 +155,10 @@ impl Deref for PageName {
     }
 }
 
+/// The last byte but one of the id of a cache's pages. The last is twice the database, and so it is
+/// even. The ids of all other collections are odd.
+const CACHE_MARK: u8 = 0xca;
+
 /// Names the pages of one collection. It is never used for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PagesId(pub u128);
@@ -164,6 +168,21 @@ impl PagesId {
     #[must_use]
     pub fn new(owner: &[u8], random: u128) -> Self {
         Self(in_slot(token_of(owner).slot(), random).0)
+    }
+
+    /// Returns this id with the mark of a cache's database, by which a history leaves its pages out.
+    /// Such pages never become another database's (R131).
+    #[must_use]
+    pub fn of_cache(self, database: u8) -> Self {
+        let mark = u16::from_be_bytes([CACHE_MARK, database << 1]);
+        Self(self.0 & !u128::from(u16::MAX) | u128::from(mark))
+    }
+
+    /// Returns the database in the id's mark, if it has one.
+    #[must_use]
+    pub fn cache_database(self) -> Option<u8> {
+        let [.., mark, last] = self.0.to_be_bytes();
+        (mark == CACHE_MARK && last & 1 == 0).then_some(last >> 1)
     }
 
     /// Returns the id in the name of a page or an anchor.

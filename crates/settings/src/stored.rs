@@ -114,6 +114,13 @@ impl Settings {
         let relaxed = entries.filter(|entry| entry.durability == Durability::Relaxed);
         Databases(relaxed.fold(plain.0, |bits, entry| bits | entry.mask().0))
     }
+
+    /// Returns the databases that are only caches: they are relaxed, and may evict any key (R131).
+    #[must_use]
+    pub fn disposable_databases(&self) -> Databases {
+        let relaxed = self.relaxed_databases().iter();
+        relaxed.filter(|database| self.rule_of(*database).policy.evicts_any_key()).collect()
+    }
 }
 
 #[cfg(test)]

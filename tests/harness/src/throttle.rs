@@ -1,4 +1,5 @@
-//! A slow network in front of a server: a relay whose connections share one limit of bytes a second.
+//! A slow network in front of a server: a relay whose connections share one limit of bytes a second,
+//! or have a delay.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -16,6 +17,15 @@ pub struct Throttle {
 impl Throttle {
     /// Starts a relay that passes `rate` bytes a second.
     pub fn new(rate: u32) -> Self {
+        Self::start(rate, Duration::ZERO)
+    }
+
+    /// Starts a relay that makes each round trip last at least so long.
+    pub fn with_round_trip(round_trip: Duration) -> Self {
+        Self::start(u32::MAX, round_trip / 2)
+    }
+
+    fn start(rate: u32, delay: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let address = listener.local_addr().expect("it listens");
         let (target, free_at) = (Arc::new(OnceLock::new()), Arc::new(Mutex::new(Instant::now())));
@@ -26,7 +36,7 @@ impl Throttle {
                 let ends = [Arc::new(near), Arc::new(far)];
                 for (from, to) in [(0, 1), (1, 0)] {
                     let (ends, free_at) = (ends.clone(), Arc::clone(&free_at));
-                    thread::spawn(move || pass(&ends[from], &ends[to], rate, &free_at));
+                    thread::spawn(move || pass(&ends[from], &ends[to], rate, delay, &free_at));
                 }
             }
         });
@@ -44,7 +54,13 @@ impl Throttle {
     }
 }
 
-fn pass(mut from: &TcpStream, mut to: &TcpStream, rate: u32, free_at: &Mutex<Instant>) {
+fn pass(
+    mut from: &TcpStream,
+    mut to: &TcpStream,
+    rate: u32,
+    delay: Duration,
+    free_at: &Mutex<Instant>,
+) {
     to.set_nodelay(true).unwrap_or_default();
     let mut bytes = vec![0; 64 << 10];
     while let Ok(len @ 1..) = from.read(&mut bytes) {
@@ -52,7 +68,7 @@ fn pass(mut from: &TcpStream, mut to: &TcpStream, rate: u32, free_at: &Mutex<Ins
         *free = Instant::now().max(*free) + Duration::from_secs(len as u64) / rate;
         let sent_at = *free;
         drop(free);
-        wait_out(sent_at);
+        wait_out(sent_at + delay);
         if to.write_all(&bytes[..len]).is_err() {
             break;
         }

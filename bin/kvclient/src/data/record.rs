@@ -14,9 +14,11 @@ use terminal::show;
 use terminal::signals::Signals;
 use transfer::histories::disk_folder::DiskFolder;
 use transfer::histories::ending::end_history;
-use transfer::histories::recording::{Caches, Recording};
+use transfer::histories::recording::{FindCaches, Recording};
 use transfer::histories::times::Now;
 use units::{Bare, DurationError, YEAR, parse_duration_within};
+
+use crate::cluster::history_note::databases_of_caches;
 
 /// The range of `--every`. Beyond it, servers could not keep a moment's records (R130) or its
 /// age would raise the alert.
@@ -47,9 +49,17 @@ pub(crate) struct RecordArgs {
     /// With --follow: for how long moments are kept, such as 12h or 30d [default: 7d].
     #[arg(long, value_name = "TIME", requires = "follow", value_parser = parse_keep)]
     keep: Option<Duration>,
-    /// With --follow: also record the keys of applications that are caches.
+    /// With --follow: also record caches: the databases that are relaxed and may evict any key.
     #[arg(long, requires = "follow")]
     with_caches: bool,
+    /// With --follow: record the store of this id, although the history is of another. The log names the id.
+    #[arg(long, value_name = "ID", requires = "follow", value_parser = parse_store)]
+    store: Option<u128>,
+}
+
+fn parse_store(text: &str) -> Result<u128, &'static str> {
+    let store = u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32);
+    store.ok_or("a store's id has 32 hexadecimal digits; the recorder's log names it")
 }
 
 fn parse_every(text: &str) -> Result<Duration, DurationError> {
@@ -74,8 +84,10 @@ pub(crate) fn run(
     }
     let every = args.every.unwrap_or(EVERY_MAX);
     let keep = args.keep.unwrap_or(KEEP_USUAL);
-    let caches = if args.with_caches { Caches::Recorded } else { Caches::LeftOut };
-    let settings = history::Config::new(servers, every, keep);
+    let caches: Option<FindCaches> =
+        if args.with_caches { None } else { Some(databases_of_caches) };
+    let settings =
+        history::Config { store: args.store, ..history::Config::new(servers, every, keep) };
     Signals::take_for_good(config.interrupt.clone().unwrap_or_default())?;
     let mut log = Log::new();
     let opened = DiskFolder::lock(path)
@@ -87,9 +99,9 @@ pub(crate) fn run(
             HumanDuration(every),
             HumanDuration(keep)
         ));
-        // It is ready without the servers, because it waits for them for as long as it takes.
-        process::report_ready().map_err(|error| format!("cannot tell systemd: {error}"))?;
-        recording.run(|notice| log.tell(notice))
+        let report_ready =
+            || process::report_ready().map_err(|error| format!("cannot tell systemd: {error}"));
+        recording.run(report_ready, |notice| log.tell(notice))
     });
     if let Err(why) = outcome {
         complain(&format!("cannot keep a history in {}: {why}", path.display()));
@@ -159,6 +171,7 @@ impl Log {
                 self.increment_count += 1;
                 self.increments_len += len;
             }
+            Notice::Store(store) => self.write(&format!("the store is {store:032x}")),
             Notice::Restorable(time_ms) => self.tell_moment(time_ms),
             Notice::BaseBegun => self.write("reading a base: all records, beside the increments"),
             Notice::Deleted(count) => {

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use client::Interrupt;
 use eviction::Databases;
-use history::{Audit, Catalog, Fault, Plan, Search, Span};
+use history::{Audit, Catalog, Fault, Plan, Search, Span, Store};
 use indicatif::HumanDuration;
 use names::DATABASE_COUNT;
 use settings::Durability;
 
 use terminal::exit_status::complain;
 use terminal::{progress, show};
+use transfer::connections::clock::Clock;
 use transfer::formats::backup_contents::Contents;
 use transfer::histories::disk_folder::DiskFolder;
 use transfer::histories::moment_source::{MomentSource, time_of_part};
@@ -50,11 +51,13 @@ pub(crate) fn join_time(words: &mut Vec<OsString>) {
 pub(super) fn open(
     request: &Request<'_>,
     stored_time_ms: Option<u64>,
+    target_clock: Clock,
     interrupt: Interrupt,
 ) -> Result<Backup, String> {
     let Request { path, from_part, application, .. } = *request;
     let folder = DiskFolder::at(path);
-    let now = Now::local();
+    // An age such as 10m must not depend on this machine's clock.
+    let now = Now::local().by(target_clock);
     let sign = progress::bar(progress::WAIT, "checking the history", None);
     sign.enable_steady_tick(Duration::from_millis(100));
     let at = stored_time_ms.map(|it| now.show(it)).or(request.selection.at.clone());
@@ -98,11 +101,35 @@ fn find(
     if from_part > 1 {
         time_ms = Some(time_of_part(from_part));
     }
+    let stores = audit.stores();
+    if time_ms.is_none() && stores.len() > 1 {
+        let lines = stores.iter().map(|store| shown_store(store, now));
+        return Err(format!(
+            "it has moments of {} stores, so --at must say which is meant:\n  {}",
+            stores.len(),
+            Vec::from_iter(lines).join("\n  ")
+        ));
+    }
     match audit.search(time_ms) {
         Search::Found(plan) if from_part <= 1 || Some(plan.moment.time_ms()) == time_ms => {
             let faults =
                 audit.faults().into_iter().map(|it| format!("{it}. This moment does not need it"));
-            Ok((plan, faults.chain(foreign_files(&audit.catalog)).collect()))
+            let mut notes: Vec<String> = faults.chain(foreign_files(&audit.catalog)).collect();
+            let id = audit.store_of(plan.moment.increment);
+            if let Some(store) = stores.iter().find(|it| stores.len() > 1 && Some(it.id) == id) {
+                let store = shown_store(store, now);
+                notes.push(format!("the history has several stores; this moment is of {store}"));
+            }
+            Ok((plan, notes))
+        }
+        Search::Doubtful(times_ms) => {
+            let options = times_ms.iter().map(|time_ms| format!("--at {}", now.show(*time_ms)));
+            Err(format!(
+                "the store's clock has jumped, so this time may mean another instant than it seems. \
+                 Name the moment exactly: {}\n{}",
+                Vec::from_iter(options).join(" or "),
+                nearest_times(&audit.catalog, now, time_ms.unwrap_or(u64::MAX))
+            ))
         }
         Search::Lost { faults, last_ms } => {
             let mut lines: Vec<String> = faults.iter().map(Fault::to_string).collect();
@@ -135,6 +162,13 @@ pub(super) fn foreign_files(catalog: &Catalog) -> impl Iterator<Item = String> {
     catalog.foreign.iter().map(line)
 }
 
+/// Returns the line for one of a history's stores.
+pub(super) fn shown_store(store: &Store, now: &Now) -> String {
+    let first = now.show(store.first_ms);
+    let last = now.show(store.last_ms);
+    format!("the store {:032x}, recorded from {first}; its newest moment is --at {last}", store.id)
+}
+
 /// Returns the line for a span of moments.
 pub(super) fn shown_span(span: &Span, now: &Now) -> String {
     let count = show::number(span.count);
@@ -148,7 +182,7 @@ fn nearest_times(catalog: &Catalog, now: &Now, time_ms: u64) -> String {
         return "the history has no moment; its first one follows when a base is complete"
             .to_owned();
     }
-    let next = spans.partition_point(|span| span.last_ms < time_ms);
+    let next = spans.iter().position(|span| span.last_ms >= time_ms).unwrap_or(spans.len());
     let first_max = spans.len().saturating_sub(SHOWN_SPAN_COUNT_MAX);
     let first = next.saturating_sub(SHOWN_SPAN_COUNT_MAX / 2).min(first_max);
     let mut lines = vec!["the history has these times:".to_owned()];
@@ -179,8 +213,13 @@ pub(super) fn left_out(contents: &Contents, mask: u64, only: Option<&str>) -> Ve
         }
     });
     let plain = (0..DATABASE_COUNT).filter(|it| only.is_none() && contents.plain.contains(it));
-    let plain = plain
-        .filter(is_left_out)
-        .map(|it| format!("this moment lacks the keys of database {it}: {UNTIL_BASE}"));
+    let plain = plain.filter(is_left_out).map(|database| {
+        let settings = &contents.plain_settings;
+        if settings.relaxed.contains(&database) && settings.rule_of(database).policy.evicts_any_key() {
+            format!("this moment lacks the keys of database {database}, which is a cache; a recorder with --with-caches keeps those")
+        } else {
+            format!("this moment lacks the keys of database {database}: {UNTIL_BASE}")
+        }
+    });
     applications.chain(plain).collect()
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bitcask::reserved::PREFIX;
+use names::PagesId;
 
 use super::messages::{Read, Reply, Settle};
 use crate::map::slot_set::SlotSet;
@@ -61,9 +62,9 @@ pub struct Limits {
     pub silence_max: Duration,
     /// How long a position that does not advance holds its slot's floor.
     pub hold_max: Duration,
-    /// The same while a server is full.
+    /// The same while a server lacks space. A recorder that is on time advances well within that.
     pub full_hold_max: Duration,
-    /// No floor is held while tombstones take more bytes of memory.
+    /// A server lacks space too while tombstones take more bytes of memory.
     pub tombstones_len_max: u64,
 }
 
@@ -110,8 +111,15 @@ pub fn is_recorded(name: &[u8], left_out: u64) -> bool {
     if name.is_empty() || matches!(name.strip_prefix(&PREFIX), Some([VOTE | COMMIT | REPLY, ..])) {
         return false;
     }
-    let is_left_out = |database: u8| left_out.checked_shr(database.into()).unwrap_or(0) & 1 == 1;
-    !names::users_key_in(name).is_some_and(|(database, _)| is_left_out(database))
+    !is_left_out(name, left_out)
+}
+
+/// Returns whether a name is that of a key or a marked page of one of these databases.
+#[must_use]
+pub fn is_left_out(name: &[u8], left_out: u64) -> bool {
+    let of_key = names::users_key_in(name).map(|(database, _)| database);
+    let database = of_key.or_else(|| PagesId::in_name(name)?.cache_database());
+    database.and_then(|it| left_out.checked_shr(it.into())).is_some_and(|bits| bits & 1 == 1)
 }
 
 /// Returns the changes of a slot's open votes whose attempts are among the sorted `committed` ones

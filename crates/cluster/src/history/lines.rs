@@ -70,6 +70,7 @@ wire!(enum Request {
     4 => Pause(take),
     5 => Release(id),
     6 => HoldReplies(id),
+    7 => StoredFor(store, stored),
 });
 wire!(enum Reply {
     0 => Done,
@@ -99,7 +100,7 @@ wire!(struct Page { slots, rest_ms });
 wire!(struct SlotPage { slot, records, upto, is_readable, is_exact });
 wire!(struct Settle { moment, left_out, slots, committed });
 wire!(struct Stored { recorder, positions, restorable_at_ms, chain_ended_at_ms });
-wire!(struct SourceId { cluster, life });
+wire!(struct SourceId { store, life });
 wire!(struct Position { epoch, lsn });
 wire!(struct SlotPoint { slot, primary, epoch, commit, lost_in, has_votes, is_exact });
 wire!(struct Report { version, forms, slots, committed });

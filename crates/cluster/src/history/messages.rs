@@ -19,6 +19,8 @@ pub enum Request {
     Settle(Settle),
     /// Tells a server what the recorder has on disk. The answer is [`Reply::Done`].
     Stored(Stored),
+    /// The same, for the servers of this store only. Another store may have taken an address.
+    StoredFor(u128, Stored),
     /// From the server that takes a moment: stop committing. The answer is [`Reply::Done`].
     Pause(Take),
     /// From the same server: go on. The answer is [`Reply::Released`].
@@ -26,6 +28,17 @@ pub enum Request {
     /// From the same server, before the pause: answer no relaxed write before its commit (R146). The
     /// answer is [`Reply::Committed`] or [`Reply::Uncommitted`].
     HoldReplies(MomentId),
+}
+
+impl Request {
+    /// Returns the recorder's report, if the request is one.
+    #[must_use]
+    pub fn report(&self) -> Option<&Stored> {
+        match self {
+            Self::Stored(stored) | Self::StoredFor(_, stored) => Some(stored),
+            _ => None,
+        }
+    }
 }
 
 /// A request for a moment (R128).
@@ -157,7 +170,7 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::OtherRecorder => {
-                "another recorder keeps a history of this store; stop it, and wait for a minute"
+                "another recorder keeps a history of this store; stop it first. If its machine has failed, wait for a minute"
             }
             Self::Unavailable => "the server is starting, stopping or busy",
             Self::Void => "the server no longer has this moment",

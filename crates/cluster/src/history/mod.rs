@@ -30,7 +30,9 @@ mod messages;
 pub(crate) mod moment;
 mod taker;
 
-pub use jobs::{Answer, Job, Kept, Limits, Status, is_below_floor, is_recorded, settled_edits};
+pub use jobs::{
+    Answer, Job, Kept, Limits, Status, is_below_floor, is_left_out, is_recorded, settled_edits,
+};
 pub use lines::{END_REQUEST, REPLY_PREFIX, REQUEST_PREFIX};
 pub use messages::{Page, Range, Read, Refusal, Reply, Request, Settle, SlotPage, Stored, Take};
 pub use moment::{

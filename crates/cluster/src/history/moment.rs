@@ -9,17 +9,17 @@ use crate::map::level::Level;
 use crate::txn::steps::Name;
 use crate::types::{Epoch, Lsn, ServerId, SlotId, Version};
 
-/// The longest pause of commits for a recorder's moment, and for a backup's first try.
+/// The longest pause of commits for the first try of a moment. Servers that answer later get more.
 pub const PAUSE_USUAL: Duration = Duration::from_millis(50);
 
 /// How long a moment waits for the commit of the writes that were answered early (R146). That takes
 /// two syncs, and early replies stop by themselves when those take 0.2 s.
 pub(crate) const HOLD_MAX: Duration = Duration::from_millis(500);
 
-/// The longest pause of commits for a backup. Clients' requests wait several times as long.
+/// The longest pause of commits for any moment. Clients' requests wait several times as long.
 pub const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// A random number that names one history. A recorder keeps it over its restarts.
+/// A random number that names one process of a recorder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecorderId(pub u64);
 
@@ -30,10 +30,19 @@ pub struct MomentId(pub u64);
 /// Names the store whose lsns a chain counts. A chain ends when that changes (R133).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SourceId {
-    /// The cluster's id, or zero for a standalone server.
-    pub cluster: u128,
+    /// The id of the cluster, or of a standalone server's folder. Both last over restarts. A
+    /// standalone server of version 0.1.15 has zero.
+    pub store: u128,
     /// The random number of a standalone server's process, or zero for a cluster.
     pub life: u64,
+}
+
+impl SourceId {
+    /// Returns whether the source is a standalone server.
+    #[must_use]
+    pub fn is_standalone(self) -> bool {
+        self.life != 0
+    }
 }
 
 /// How far a recorder has a slot's records.
@@ -161,7 +170,7 @@ impl fmt::Display for ChainEnd {
                 slot.index()
             ),
             Self::OtherSource => {
-                f.write_str("this is another cluster, or a standalone server that has restarted")
+                f.write_str("this is another store, or a standalone server that has restarted")
             }
         }
     }

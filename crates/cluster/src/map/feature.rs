@@ -29,6 +29,10 @@ pub enum Feature {
     CompleteSettings,
     /// Servers ask each other for the databases that have keys and no owner (R165).
     UnownedDatabases,
+    /// The ids of a cache's pages have a mark (R131).
+    CachePages,
+    /// A recorder's report names its store (R133).
+    ReportsForStores,
 }
 
 impl Level {
@@ -52,6 +56,8 @@ impl Level {
             | Feature::GuardedLeaves
             | Feature::NarrowGaps
             | Feature::UnownedDatabases
+            | Feature::CachePages
+            | Feature::ReportsForStores
             | Feature::CompleteSettings => Self::SAFE_DEFAULTS,
         }
     }

@@ -149,6 +149,7 @@ impl Rounds {
         // The events and the durability come first, because the server then confirms the settings.
         self.application_events.follow(settings, &self.node);
         self.node.set_relaxed_databases(settings.relaxed_databases());
+        self.node.set_disposable_databases(settings.disposable_databases());
         let has_other_databases = |application: &Arc<LocalApplication>| {
             let entry = settings.applications.get(&application.name);
             entry.is_some_and(|entry| entry.home() != application.entry().home())

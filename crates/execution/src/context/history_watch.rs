@@ -96,7 +96,8 @@ impl HistoryWatch {
     /// Returns the fields of `info`. There are none without a history.
     pub(crate) fn fields(&self, now_ms: u64) -> Vec<(&'static str, u64)> {
         let Some(Times { first_heard_at_ms, told }) = *lock(&self.times) else { return Vec::new() };
-        let age_s = |at_ms: u64| now_ms.saturating_sub(at_ms) / 1000;
+        // A time in the future is that of a wrong clock, and must not silence the alarm until then.
+        let age_s = |at_ms: u64| now_ms.abs_diff(at_ms) / 1000;
         let fields = [
             ("history_age_s", Some(age_s(told.restorable_at_ms.unwrap_or(first_heard_at_ms)))),
             ("history_restorable_at_ms", told.restorable_at_ms),

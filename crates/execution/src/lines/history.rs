@@ -3,12 +3,25 @@
 use std::sync::Arc;
 
 use access::Login;
-use cluster::history::{END_REQUEST, Limits, Reply, Request, Status, Take};
+use cluster::history::{END_REQUEST, Limits, RecorderId, Reply, Request, Status, Take};
 use node::Node;
 
 use super::backups::Backup;
 use super::pulls::at_low_priority;
 use crate::context::server_context::ServerContext;
+
+/// Tells the server when a recorder's connection ends, so that its successor is admitted at once.
+#[derive(Debug)]
+pub(super) struct RecorderLink {
+    node: Arc<Node>,
+    id: RecorderId,
+}
+
+impl Drop for RecorderLink {
+    fn drop(&mut self) {
+        self.node.note_recorder_hung_up(self.id);
+    }
+}
 
 /// Executes a request, and returns the line of its reply.
 pub(super) fn answer(
@@ -16,6 +29,7 @@ pub(super) fn answer(
     login: &Login,
     node: &Arc<Node>,
     context: &ServerContext,
+    link: &mut Option<RecorderLink>,
 ) -> Result<String, String> {
     let request = Request::from_line(line);
     // A recorder sees all keys, as a backup that is pulled does. A backup's moment shows no key.
@@ -36,7 +50,10 @@ pub(super) fn answer(
         Some(request) => request,
     };
     let keys_len_max = context.memory.read().keys_len_max;
-    let is_report = matches!(request, Request::Stored(_));
+    let is_report = request.report().is_some();
+    if let Some(stored) = request.report() {
+        link.get_or_insert_with(|| RecorderLink { node: Arc::clone(node), id: stored.recorder });
+    }
     let is_recorders_moment = matches!(&request, Request::Take(take) if take.recorder.is_some());
     if is_report && keys_len_max > 0 {
         node.limit_history(Limits::for_memory(keys_len_max));

@@ -22,6 +22,7 @@ use protocol::{Condition, Error, Framer, Limits, Range, Reply, Request, With, wr
 use spare::{LargeValue, SPARE};
 
 use super::backups::Backup;
+use super::history::{self, RecorderLink};
 use super::info;
 use super::requests::{ClientRequest, ClientRequests, Kind, NO_MEMORY_REASON, answer, refuse};
 use super::scan::{Scanner, Source};
@@ -88,6 +89,7 @@ pub struct LineSession {
     pinned: Pinned,
     scanner: Scanner,
     backup: Backup,
+    recorder: Option<RecorderLink>,
     unsettled_writes: UnsettledKeys,
     unsettled_reads: UnsettledKeys,
     /// The last batch, which is reused when it is answered.
@@ -126,6 +128,7 @@ impl LineSession {
             pinned: Pinned::NONE,
             scanner: Scanner::default(),
             backup: Backup::None,
+            recorder: None,
             unsettled_writes: UnsettledKeys::default(),
             unsettled_reads: UnsettledKeys::default(),
             batch: Arc::default(),
@@ -321,7 +324,13 @@ impl LineSession {
             return Ok(format!("cut_success {json}"));
         }
         if line.starts_with(HISTORY_REQUEST) {
-            return super::history::answer(line, &self.login, &self.node, &self.context);
+            return history::answer(
+                line,
+                &self.login,
+                &self.node,
+                &self.context,
+                &mut self.recorder,
+            );
         }
         if let Some(step) = line.strip_prefix(VERIFY_REQUEST) {
             self.login.check(Need::Admin).map_err(|denial| denial.to_string())?;

@@ -77,6 +77,8 @@ pub struct Job<'a> {
     event_classes: Classes,
     /// The databases that take no more data (R93).
     refused: Databases,
+    /// The databases whose new pages are marked as a cache's (R131).
+    disposable: Databases,
     /// The longest reply of its present try as a short write (R78).
     reply_len_max: AtomicUsize,
     /// The time that its batch has fixed, and when. Any other run takes its own.
@@ -140,7 +142,7 @@ impl<'a> Job<'a> {
         request: Request<'a>,
     ) -> Self {
         let (route, choice) = route_of(&request, server, budget);
-        let WriteRules { event_classes, refused, has_full_disk } = server.write_rules();
+        let WriteRules { event_classes, refused, disposable, has_full_disk } = server.write_rules();
         // A put must read the value that it replaces on a full disk (R65), while clients are blocked
         // on keys of its slot (R90), and where only a run knows what to refuse or to announce.
         let may_put_blindly = route.access == Access::Write
@@ -153,6 +155,7 @@ impl<'a> Job<'a> {
             request,
             route,
             refused,
+            disposable,
             is_retry: false,
             was_forwarded: false.into(),
             choice,
@@ -197,6 +200,7 @@ impl<'a> Job<'a> {
             servers: self.servers.clone(),
             event_classes: self.event_classes,
             refused: self.refused,
+            disposable: self.disposable,
             reply_len_max: self.reply_len_max.load(Relaxed).into(),
             fixed_time: None,
             locked_at: None,
@@ -311,6 +315,7 @@ impl<'a> Job<'a> {
             deletable_until_ms: wall_clock::merge_ms,
             event_classes: self.event_classes,
             refused: self.refused,
+            disposable: self.disposable,
             noloop_client: noloop_client.as_bytes(),
             servers: self.servers.as_deref(),
             locked_at: self.locked_at,

@@ -22,6 +22,9 @@ pub trait Folder {
     /// Opens a file for reading.
     fn open(&self, name: FileName) -> io::Result<Box<dyn Read + '_>>;
 
+    /// Says that these files are about to be read, so that a distant folder can get them at once.
+    fn prefetch(&self, _names: &[FileName]) {}
+
     /// Appends to a draft, which is created if there is none.
     fn append(&mut self, draft: Draft, bytes: &[u8]) -> io::Result<()>;
 

@@ -14,7 +14,7 @@
 
 use std::io::{self, Read};
 
-use cluster::history::Position;
+use cluster::history::{Position, SourceId};
 use cluster::{Epoch, Forms, Level, Lsn, Record, SlotId};
 use names::varint::{put_bytes, put_number, take_bytes, take_len, take_number};
 use serde::{Deserialize, Serialize};
@@ -50,9 +50,9 @@ pub struct Link {
 pub struct Head {
     /// The source's format level.
     pub level: Level,
-    /// The cluster, or the incarnation of the standalone server.
+    /// The store, and the incarnation of a standalone server.
     pub source: String,
-    /// The recorder's id, which it keeps over its restarts.
+    /// The id of the recorder that has begun the chain.
     pub recorder: u64,
     /// The file's chain, as in its name.
     pub chain: u64,
@@ -68,6 +68,24 @@ pub struct Head {
     pub incomplete: u64,
     /// The forms of the databases at the increment's moment.
     pub forms: Forms,
+}
+
+impl Head {
+    /// Returns the id of the store. Version 0.1.15 had none for a standalone server.
+    pub(crate) fn store(&self) -> Option<u128> {
+        let (digits, _) = self.source.split_once('-')?;
+        u128::from_str_radix(digits, 16).ok().filter(|store| *store != 0)
+    }
+}
+
+/// Returns a source's id as a head has it.
+pub(crate) fn source_name(source: SourceId) -> String {
+    format!("{:032x}-{:016x}", source.store, source.life)
+}
+
+/// Returns the id of the store whose records a file has, if its head can be read and tells.
+pub fn store_of(folder: &dyn Folder, name: FileName) -> Option<u128> {
+    FileReader::open(folder, name).ok()?.head.store()
 }
 
 /// The first frame. Its `head` is read only if the format is known.

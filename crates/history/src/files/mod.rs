@@ -12,6 +12,6 @@ mod name;
 
 pub use flaw::Flaw;
 pub use folder::{Draft, Folder, MemoryFolder};
-pub(crate) use format::{Body, FileReader, FileWriter};
-pub use format::{End, Head, Link};
+pub(crate) use format::{Body, FileReader, FileWriter, source_name};
+pub use format::{End, Head, Link, store_of};
 pub use name::{FileName, Kind};

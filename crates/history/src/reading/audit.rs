@@ -2,12 +2,13 @@
 //!
 //! A file with a flaw leaves the catalog, which then has only the moments that do not need it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 
 use super::catalog::{Catalog, GAP_MS, Moment};
 use super::replay::Plan;
+use super::timeline::{Place, place_of};
 use crate::files::{FileName, FileReader, Flaw, Folder, Head, Kind, Link};
 
 /// A file that is damaged, missing or foreign.
@@ -34,6 +35,9 @@ pub enum Search {
     Found(Plan),
     /// The time is before the first moment, well after the last, or in a gap.
     Outside,
+    /// The clock has jumped, so the time may mean another instant than it seems. The moments of
+    /// these times are the last until it.
+    Doubtful(Vec<u64>),
     /// The moment of that time is lost.
     Lost {
         /// The files that it needs.
@@ -41,6 +45,17 @@ pub enum Search {
         /// The time of the last moment before it whose files are whole.
         last_ms: Option<u64>,
     },
+}
+
+/// A store of which a history has moments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Store {
+    /// Its id.
+    pub id: u128,
+    /// The time of its first moment.
+    pub first_ms: u64,
+    /// The time of its newest moment.
+    pub last_ms: u64,
 }
 
 /// The files of a folder, as far as they have been checked.
@@ -54,6 +69,8 @@ pub struct Audit<'f> {
     faults: BTreeMap<FileName, Flaw>,
     /// The files that were read to their ends, with their checksums.
     checked: BTreeMap<FileName, (Head, u32)>,
+    /// The store of each chain, as far as it is known.
+    stores: BTreeMap<u64, u128>,
 }
 
 impl<'f> Audit<'f> {
@@ -70,17 +87,47 @@ impl<'f> Audit<'f> {
             catalog,
             faults: BTreeMap::new(),
             checked: BTreeMap::new(),
+            stores: BTreeMap::new(),
         };
-        // The files at both ends of an unbroken row name what it lacks.
+        // The files at both ends of an unbroken row name what it lacks. A base at its start has
+        // nothing to name: all that lies before one may have been deleted.
+        let mut ends = Vec::new();
         for row in names.chunk_by(|one, next| next.follows(*one)) {
-            for &name in row.first().into_iter().chain(row.last()) {
-                match FileReader::open(folder, name) {
-                    Ok(reader) => audit.look_for_missing(name, &reader.head),
-                    Err(flaw) => audit.reject(name, flaw),
-                }
+            let is_oldest = |first: &&FileName| audit.chain_until(**first).count() == 1;
+            let first = row.first().filter(|first| !(first.is_base() && is_oldest(first)));
+            ends.extend(first.into_iter().chain(row.last()));
+        }
+        let increments: Vec<FileName> =
+            ends.iter().copied().filter(|it: &FileName| !it.is_base()).collect();
+        folder.prefetch(&increments);
+        for name in ends {
+            match FileReader::open(folder, name) {
+                Ok(reader) => audit.note_head(name, &reader.head),
+                Err(flaw) => audit.reject(name, flaw),
             }
         }
         Ok(audit)
+    }
+
+    /// Returns the store whose records a file has, if that is known.
+    #[must_use]
+    pub fn store_of(&self, name: FileName) -> Option<u128> {
+        self.stores.get(&name.chain).copied()
+    }
+
+    /// Returns the stores of which the folder has moments, in the order of their first ones.
+    #[must_use]
+    pub fn stores(&self) -> Vec<Store> {
+        let mut stores: Vec<Store> = Vec::new();
+        for moment in self.listed.newest_moments() {
+            let Some(id) = self.store_of(moment.increment) else { continue };
+            let time_ms = moment.time_ms();
+            match stores.iter_mut().find(|store| store.id == id) {
+                Some(store) => store.last_ms = time_ms,
+                None => stores.push(Store { id, first_ms: time_ms, last_ms: time_ms }),
+            }
+        }
+        stores
     }
 
     /// Returns the faults that have been found, in the order of their files.
@@ -100,8 +147,9 @@ impl<'f> Audit<'f> {
         self.listed.files.range(start..=last).map(|(name, _)| *name)
     }
 
-    /// Notes the files that a head names, and that the folder lacks.
-    fn look_for_missing(&mut self, needed_by: FileName, head: &Head) {
+    /// Notes a head's store, and the files that it names and the folder lacks.
+    fn note_head(&mut self, needed_by: FileName, head: &Head) {
+        self.stores.extend(head.store().map(|store| (head.chain, store)));
         // The recorder deletes all that lies before a base.
         let kept_from = self.chain_until(needed_by).next().filter(|first| first.is_base());
         for name in head.previous.map(|link| link.name).into_iter().chain(head.base) {
@@ -125,7 +173,7 @@ impl<'f> Audit<'f> {
         }
         match FileReader::open(self.folder, name).and_then(FileReader::check) {
             Ok((head, end)) if self.continues(name, head.previous) => {
-                self.look_for_missing(name, &head);
+                self.note_head(name, &head);
                 self.checked.insert(name, (head, end.link.checksum));
                 return true;
             }
@@ -155,6 +203,7 @@ impl<'f> Audit<'f> {
     /// Checks the files of a moment, and returns how to read it if they are whole.
     pub fn plan(&mut self, moment: Moment) -> Option<Plan> {
         let files = self.catalog.files_of(moment);
+        self.folder.prefetch(&files);
         if !files.iter().all(|name| self.check(*name)) {
             return None;
         }
@@ -171,18 +220,29 @@ impl<'f> Audit<'f> {
     /// Finds the last moment until `time_ms`, or else the newest. If its base has a flaw, an older
     /// base is tried. It never takes an earlier moment in place of one that is lost.
     pub fn search(&mut self, time_ms: Option<u64>) -> Search {
-        let until_ms = time_ms.unwrap_or(u64::MAX);
+        // The name of a missing increment is known from the file after it.
+        let missing = self.faults.keys().copied().filter(|name| !name.is_base());
+        let known: BTreeSet<FileName> = self.listed.increments().chain(missing).collect();
+        let known = Vec::from_iter(known);
+        let place = match time_ms {
+            Some(time_ms) => place_of(&known, time_ms),
+            None => known.last().copied().map_or(Place::Before, Place::After),
+        };
+        let until = match place {
+            Place::After(increment) => Some(increment),
+            Place::Before => None,
+            Place::Doubtful(increments) => return self.doubt(&increments),
+        };
         let plan = loop {
-            let moments = self.catalog.newest_moments();
-            let Some(&moment) = moments.iter().rfind(|it| it.time_ms() <= until_ms) else {
-                break None;
-            };
+            let Some(moment) = self.last_moment_until(until) else { break None };
             if let Some(plan) = self.plan(moment) {
                 break Some(plan);
             }
         };
         let found = plan.as_ref().map(|plan| plan.moment.increment);
-        let faults = self.faults_between(found, until_ms);
+        let next = known.iter().copied().find(|name| Some(*name) > until);
+        let is_exact = until.map(FileName::time_ms) == time_ms;
+        let faults = self.faults_between(found, until, next.filter(|_| !is_exact));
         match plan {
             _ if !faults.is_empty() => {
                 Search::Lost { faults, last_ms: found.map(FileName::time_ms) }
@@ -194,11 +254,29 @@ impl<'f> Audit<'f> {
         }
     }
 
-    /// Returns the faults that may hide a moment after `found` and until `until_ms`.
-    fn faults_between(&self, found: Option<FileName>, until_ms: u64) -> Vec<Fault> {
+    fn last_moment_until(&self, until: Option<FileName>) -> Option<Moment> {
+        self.catalog.newest_moments().into_iter().rfind(|it| Some(it.increment) <= until)
+    }
+
+    /// Returns the moments that a doubtful time may mean.
+    fn doubt(&self, increments: &[FileName]) -> Search {
+        let moments = increments.iter().filter_map(|it| self.last_moment_until(Some(*it)));
+        let mut times_ms: Vec<u64> = moments.map(Moment::time_ms).collect();
+        times_ms.dedup();
+        if times_ms.is_empty() { Search::Outside } else { Search::Doubtful(times_ms) }
+    }
+
+    /// Returns the faults that may hide a moment after `found`. The wanted time lies between the
+    /// increments `until` and `next`.
+    fn faults_between(
+        &self,
+        found: Option<FileName>,
+        until: Option<FileName>,
+        next: Option<FileName>,
+    ) -> Vec<Fault> {
         let is_wanted =
-            |name: &&FileName| matches!(name.kind, Kind::Moment { time_ms } if time_ms <= until_ms);
-        let wanted = self.listed.files.keys().rfind(is_wanted).copied();
+            |name: &FileName| matches!(name.kind, Kind::Moment { .. }) && Some(*name) <= until;
+        let wanted = self.listed.increments().rfind(is_wanted);
         let mut faults = self.faults();
         faults.retain(|Fault { file, flaw }| match flaw {
             _ if file.is_base() => {
@@ -206,20 +284,18 @@ impl<'f> Audit<'f> {
             }
             _ if Some(*file) < found => false,
             // Only the last of the missing increments has a known time.
-            Flaw::Missing { earlier_count: 1.., .. } => self
-                .chain_until(*file)
-                .rfind(|it| !it.is_base())
-                .is_none_or(|it| it.time_ms() < until_ms),
-            _ => file.time_ms() <= until_ms,
+            Flaw::Missing { earlier_count: 1.., .. } if Some(*file) == next => true,
+            _ => Some(*file) <= until,
         });
         faults
     }
 
     /// Returns whether a moment is near enough to a later time, and no chain begins after it.
     fn stands_for(&self, moment: Moment, time_ms: u64) -> bool {
-        let next = self.catalog.newest_moments().into_iter().find(|it| it.time_ms() > time_ms);
+        let moments = self.catalog.newest_moments();
+        let next = moments.iter().find(|it| it.increment > moment.increment);
         let is_chain_end = next.is_some_and(|next| next.increment.chain != moment.increment.chain);
-        let age_ms = time_ms.saturating_sub(moment.time_ms());
+        let age_ms = time_ms.abs_diff(moment.time_ms());
         age_ms == 0 || (age_ms <= GAP_MS && !is_chain_end)
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use super::timeline::{recorded_ms, runs_on};
 use crate::files::{FileName, Folder, Kind};
 
 /// The longest time between two moments that is no gap. An idle source gets a moment each minute.
@@ -49,13 +50,19 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Lists a folder. Of two increments with one number the later counts, and the other is foreign.
+    /// Lists a folder.
     ///
     /// # Errors
     /// Those of the disk.
     pub fn read(folder: &dyn Folder) -> io::Result<Self> {
+        folder.list().map(Self::from_listing)
+    }
+
+    /// Takes the names and lengths of files. Of two increments with one number the later counts,
+    /// and the other is foreign.
+    #[must_use]
+    pub fn from_listing(mut listed: Vec<(String, u64)>) -> Self {
         let mut catalog = Self::default();
-        let mut listed = folder.list()?;
         listed.sort();
         let mut before: Option<FileName> = None;
         for (text, len) in listed {
@@ -71,11 +78,27 @@ impl Catalog {
             catalog.files.insert(name, len);
             before = Some(name);
         }
-        Ok(catalog)
+        catalog
+    }
+
+    /// Returns the increments in the order in which they were taken.
+    pub(crate) fn increments(&self) -> impl DoubleEndedIterator<Item = FileName> {
+        self.files.keys().copied().filter(|name| !name.is_base())
+    }
+
+    /// Returns the increments from the newest on, each with its age: for how long a recorder has run
+    /// since. No clock of today is asked, and no jump of a clock counts (R134).
+    pub(crate) fn ages_ms(&self) -> impl Iterator<Item = (FileName, u64)> {
+        let mut later: Option<FileName> = None;
+        let mut age_ms = 0;
+        self.increments().rev().map(move |name| {
+            age_ms += later.replace(name).map_or(0, |later| recorded_ms(name, later));
+            (name, age_ms.try_into().unwrap_or(0))
+        })
     }
 
     /// Returns each moment once for each base from which it can be restored. They are in the order
-    /// of their times, and then of their bases.
+    /// in which they were taken, and then in that of their bases.
     #[must_use]
     pub fn moments(&self) -> Vec<Moment> {
         let mut moments = Vec::new();
@@ -85,7 +108,7 @@ impl Catalog {
         moments
     }
 
-    /// Returns each moment with its newest base, in the order of their times.
+    /// Returns each moment with its newest base, in the order in which they were taken.
     #[must_use]
     pub fn newest_moments(&self) -> Vec<Moment> {
         let mut moments = Vec::new();
@@ -158,7 +181,7 @@ impl Catalog {
             let increment_count = between.filter(|(name, _)| !name.is_base()).count() as u64;
             one.increment.chain == next.increment.chain
                 && one.increment.number + increment_count == next.increment.number
-                && next.time_ms().saturating_sub(one.time_ms()) <= GAP_MS
+                && runs_on(one.increment, next.increment)
         };
         let span = |moments: &[Moment]| {
             Some(Span {
@@ -177,15 +200,17 @@ impl Catalog {
         between.filter(|name| *name == moment.base || !name.is_base()).collect()
     }
 
-    /// Returns the files that no moment from `since_ms` on needs, the oldest first. They lie before
-    /// a base that restores an earlier moment, so the last good chain always stays (R134).
+    /// Returns the files that no moment of the last `keep_ms` needs, the oldest first. They lie before
+    /// a base that restores an older moment, so the last good chain always stays (R134).
     #[must_use]
-    pub fn obsolete(&self, since_ms: u64) -> Vec<FileName> {
-        let moments = self.newest_moments();
-        let mut kept = moments.iter().rfind(|it| it.time_ms() <= since_ms).map(|it| it.base);
+    pub fn obsolete(&self, keep_ms: u64) -> Vec<FileName> {
+        let Some((old, _)) = self.ages_ms().find(|(_, age_ms)| *age_ms >= keep_ms) else {
+            return Vec::new();
+        };
+        let mut kept =
+            self.newest_moments().iter().rfind(|it| it.increment <= old).map(|it| it.base);
         if mutant!("the only base deleted") {
-            let is_recent = |name: &&FileName| name.time_ms() > since_ms;
-            kept = self.files.keys().find(is_recent).copied();
+            kept = self.increments().find(|name| *name > old);
         }
         self.files.keys().copied().take_while(|name| Some(*name) < kept).collect()
     }

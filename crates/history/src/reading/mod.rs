@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `catalog` | tells from the files' names which moments exist, and which files are obsolete |
 //! | `audit` | checks files, and finds the moment for a time |
+//! | `timeline` | places a time among the files, although clocks may have jumped |
 //! | `replay` | reads the records of a moment |
 //!
 //! **Owns** what is known of a folder's files.
@@ -13,7 +14,8 @@
 mod audit;
 mod catalog;
 mod replay;
+mod timeline;
 
-pub use audit::{Audit, Fault, Search};
+pub use audit::{Audit, Fault, Search, Store};
 pub use catalog::{Catalog, Moment, Span};
 pub use replay::{Plan, Replay, live_records};

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bitcask::reserved::{clearing_over, is_clearing};
+use cluster::history::is_left_out;
 use cluster::{Bytes, Forms, Lsn, Record, SlotId};
 
 use super::audit::Fault;
@@ -54,10 +55,7 @@ impl Plan {
     /// Returns whether the moment has the records of this name.
     #[must_use]
     pub fn has(&self, name: &[u8]) -> bool {
-        let bit = |(database, _): (u8, _)| 1_u64.checked_shl(database.into());
-        let is_left_out =
-            names::key_in(name).and_then(bit).is_some_and(|it| self.left_out & it != 0);
-        !is_left_out && !self.forms.is_left_over(name)
+        !is_left_out(name, self.left_out) && !self.forms.is_left_over(name)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::history::{Position, SourceId};
+use cluster::history::Position;
 
 use super::interface::Config;
 use crate::files::{FileName, FileReader, Folder, Head, Kind, Link};
@@ -15,11 +15,6 @@ pub(super) struct Chain {
     /// Its head. `incomplete` is that of the newest base, also if that is newer.
     pub(super) head: Head,
     pub(super) positions: Vec<Position>,
-}
-
-/// Returns a source's id as a head has it.
-pub(super) fn source_name(source: SourceId) -> String {
-    format!("{:032x}-{:016x}", source.cluster, source.life)
 }
 
 pub(super) fn millis(duration: Duration) -> u64 {
@@ -41,12 +36,6 @@ impl Chain {
         Ok(Some(Self { last: end.link, head, positions: end.positions }))
     }
 
-    /// Returns the recorder's id in the newest file that has a whole head.
-    pub(super) fn recorder_in(folder: &dyn Folder, catalog: &Catalog) -> Option<u64> {
-        let mut names = catalog.files.keys().rev();
-        names.find_map(|name| Some(FileReader::open(folder, *name).ok()?.head.recorder))
-    }
-
     /// Returns the number of the next increment.
     pub(super) fn next_number(&self) -> u64 {
         self.last.name.number + 1
@@ -66,8 +55,8 @@ impl Chain {
         }
         let mut files = catalog.files.range(base..);
         let base_len = files.next().map_or(0, |(_, len)| *len);
-        let begun_at_ms = files.clone().next().map_or(u64::MAX, |(name, _)| name.time_ms());
-        let age_ms = self.last.name.time_ms().saturating_sub(begun_at_ms);
+        let since_base = catalog.ages_ms().take_while(|(increment, _)| *increment > base);
+        let age_ms = since_base.last().map_or(0, |(_, age_ms)| age_ms);
         let is_outweighed = files.map(|(_, len)| len).sum::<u64>() > base_len;
         self.head.incomplete & !left_out != 0
             || age_ms >= millis(config.base_every_max)

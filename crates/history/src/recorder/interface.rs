@@ -16,6 +16,10 @@ const HOUR: Duration = Duration::from_secs(60 * 60);
 pub struct Config {
     /// The servers that are asked until one names the others.
     pub servers: Vec<String>,
+    /// The store that an operator has named. Otherwise only that of the newest files is recorded.
+    pub store: Option<u128>,
+    /// Whether a moment counts for the servers only when a remote has it.
+    pub has_remote: bool,
     /// The time from one moment to the next.
     pub every: Duration,
     /// For how long moments can be restored, at least.
@@ -40,6 +44,8 @@ impl Config {
     pub fn new(servers: Vec<String>, every: Duration, keep: Duration) -> Self {
         Self {
             servers,
+            store: None,
+            has_remote: false,
             every,
             keep,
             idle_every: Duration::from_secs(60),
@@ -66,6 +72,8 @@ pub enum Event {
     Answer(Ticket, Result<Reply, String>),
     /// These databases, a bit for each, are to be left out from the next moment on.
     LeaveOut(u64),
+    /// The remote can restore the moment of this increment.
+    Shipped(FileName),
 }
 
 /// An action for the host to execute.
@@ -87,6 +95,8 @@ pub enum Action {
 /// What the operator is told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
+    /// The servers of this store have given the recorder its first moment.
+    Store(u128),
     /// An increment or a base of so many bytes has its name.
     Written(FileName, u64),
     /// The moment of this time can be restored. An idle source's is that of the last file.
@@ -112,6 +122,15 @@ pub enum Trouble {
     Unreadable(String, SlotId),
     /// The source cannot continue the chain.
     ChainEnded(ChainEnd),
+    /// A server is of another store than the history.
+    OtherStore {
+        /// The server.
+        server: String,
+        /// The id of its store.
+        store: u128,
+    },
+    /// So many bases have begun lately that the next one waits.
+    BaseDelayed,
     /// The chain cannot go on from its last file.
     BadFile(Fault),
     /// The folder cannot be written or listed.
@@ -131,6 +150,16 @@ impl fmt::Display for Trouble {
                 write!(f, "{server} cannot read slot {} now; the base waits for it", slot.index())
             }
             Self::ChainEnded(end) => write!(f, "the chain has ended: {end}. {NEW_CHAIN}"),
+            Self::OtherStore { server, store } => write!(
+                f,
+                "{server} is of another store than this history, and is not recorded. If that store \
+                 has replaced the recorded one, restore into it first. Then start the recorder with \
+                 --store {store:032x}"
+            ),
+            Self::BaseDelayed => f.write_str(
+                "several bases have begun in a short time, so the next one waits. A chain that \
+                 has none gets no moment until then",
+            ),
             Self::BadFile(fault) => write!(f, "the chain has ended: {fault}. {NEW_CHAIN}"),
             Self::Disk(why) => {
                 write!(f, "cannot write the history: {why}. Its older moments stay")

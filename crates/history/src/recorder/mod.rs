@@ -10,6 +10,9 @@
 //! remember is in its files, so after a crash it goes on from the last increment. A file that cannot
 //! be written is dropped, and its records are read again in a later round.
 //!
+//! It changes nothing in the folder before the servers have given it a moment, because another
+//! recorder may be at work there (R132).
+//!
 //! **Owns** the folder's drafts, and the open requests.
 //!
 //! **May call** `files/` and `reading/`.
@@ -18,6 +21,7 @@ mod base;
 mod chain;
 mod increment;
 mod interface;
+mod pace;
 mod requests;
 
 use std::collections::BTreeMap;
@@ -28,25 +32,31 @@ use cluster::history::{
     ChainEnd, Moment, MomentId, PAUSE_USUAL, Read, RecorderId, Refusal, Reply, Request, SourceId,
     Stored, Take,
 };
-use cluster::{ServerId, SlotId, Time};
+use cluster::{Feature, ServerId, SlotId, Time};
 
-use crate::files::{Draft, FileName, FileWriter, Flaw, Folder, Head, Kind};
+use crate::files::{Draft, FileName, FileWriter, Flaw, Folder, Head, Kind, source_name, store_of};
 use crate::reading::{Catalog, Fault};
 use base::Base;
-use chain::{Chain, millis, source_name};
+use chain::{Chain, millis};
 use increment::{Changes, Increment};
 pub use interface::{Action, Config, Event, Notice, Ticket, Trouble};
+use pace::{BaseBudget, PauseLimit};
 use requests::{Open, Purpose, Requests};
 
-/// A moment that seems so much older than the last one shows that a clock was wrong, and keeps its
-/// time. Below that, times are made to rise.
-const CLOCK_STEP_MS: u64 = 60_000;
+/// A moment that seems older than the last one by less than this gets a later time, because the
+/// servers' clocks differ a little. Beyond that the clock has jumped, and its time is kept.
+const CLOCK_STEP_MS: u64 = 1_000;
 
 /// Keeps a history.
 #[derive(Debug)]
 pub struct Recorder {
     config: Config,
     id: RecorderId,
+    /// The only store that is recorded, if that is decided.
+    store: Option<u128>,
+    /// Whether the last answer about a moment was no refusal in favour of another recorder.
+    is_admitted: bool,
+    pause_limit: PauseLimit,
     last_moment_id: u64,
     requests: Requests,
     /// The server that is asked for moments.
@@ -61,6 +71,7 @@ pub struct Recorder {
     base: Option<Base>,
     /// No base begins before this time, because the last one could not be written.
     base_at: Time,
+    base_budget: BaseBudget,
     /// When the next round begins, and how long the pause after a failed one is.
     round_at: Time,
     retry_after: Duration,
@@ -71,6 +82,8 @@ pub struct Recorder {
     /// A bit for each database whose keys are not wanted.
     left_out: u64,
     restorable_at_ms: Option<u64>,
+    /// The newest moment that the remote has.
+    shipped: Option<FileName>,
 }
 
 impl Recorder {
@@ -79,36 +92,57 @@ impl Recorder {
     ///
     /// # Errors
     /// The folder cannot be listed.
-    pub fn open(config: Config, random: u64, folder: &mut dyn Folder) -> io::Result<Self> {
-        folder.discard(Draft::Increment);
-        folder.discard(Draft::Base);
+    pub fn open(config: Config, random: u64, folder: &dyn Folder) -> io::Result<Self> {
         let catalog = Catalog::read(folder)?;
-        let mut requests = Requests::new(config.timeout);
-        let chain = Chain::resume(folder, &catalog).unwrap_or_else(|fault| {
-            requests.complain(Trouble::BadFile(fault));
-            None
-        });
-        let id = Chain::recorder_in(folder, &catalog).unwrap_or(random);
+        let recorded_store = || catalog.files.keys().rev().find_map(|it| store_of(folder, *it));
         Ok(Self {
-            id: RecorderId(id),
+            id: RecorderId(random),
+            store: config.store.or_else(recorded_store),
+            is_admitted: false,
+            pause_limit: PauseLimit(PAUSE_USUAL),
             last_moment_id: random,
-            requests,
+            requests: Requests::new(config.timeout),
             taker: config.servers.first().cloned().unwrap_or_default(),
             list_at: Time::default(),
+            chain: None,
             increment: None,
             base: None,
             base_at: Time::default(),
+            base_budget: BaseBudget::new(config.base_every_min),
             round_at: Time::default(),
             retry_after: config.retry_after,
             source: SourceId::default(),
-            time_ms: catalog.files.keys().rfind(|it| !it.is_base()).map_or(0, |it| it.time_ms()),
+            time_ms: 0,
             primaries: BTreeMap::new(),
-            left_out: chain.as_ref().map_or(0, |chain| chain.head.left_out),
-            restorable_at_ms: catalog.newest_moments().last().map(|moment| moment.time_ms()),
-            chain,
+            left_out: 0,
+            restorable_at_ms: None,
+            shipped: None,
             catalog,
             config,
         })
+    }
+
+    /// Takes the folder over as the recorder before has left it.
+    fn resume(&mut self, folder: &mut dyn Folder) -> io::Result<()> {
+        folder.discard(Draft::Increment);
+        folder.discard(Draft::Base);
+        self.catalog = Catalog::read(folder)?;
+        self.chain = Chain::resume(folder, &self.catalog).unwrap_or_else(|fault| {
+            self.requests.complain(Trouble::BadFile(fault));
+            None
+        });
+        self.time_ms = self.catalog.increments().next_back().map_or(0, FileName::time_ms);
+        self.restorable_at_ms = self.catalog.newest_moments().last().map(|it| it.time_ms());
+        self.is_admitted = true;
+        Ok(())
+    }
+
+    /// Deletes the drafts, unless they may be another recorder's. The host calls this at its end.
+    pub fn close(self, folder: &mut dyn Folder) {
+        if self.is_admitted {
+            folder.discard(Draft::Increment);
+            folder.discard(Draft::Base);
+        }
     }
 
     /// Returns when the recorder needs a tick.
@@ -142,6 +176,7 @@ impl Recorder {
                 }
             }
             Event::LeaveOut(databases) => self.left_out = databases,
+            Event::Shipped(increment) => self.shipped = Some(increment),
         }
         if !self.requests.has(Purpose::is_of_increment) {
             self.finish_increment(folder);
@@ -162,7 +197,7 @@ impl Recorder {
         self.round_at = self.requests.now + self.config.every;
         self.last_moment_id = self.last_moment_id.wrapping_add(1);
         let id = MomentId(self.last_moment_id);
-        let take = Take { id, recorder: Some(self.id), pause_max_ms: millis(PAUSE_USUAL) };
+        let take = Take { id, recorder: Some(self.id), pause_max_ms: millis(self.pause_limit.0) };
         let taker = self.taker.clone();
         self.requests.ask_at(taker, Purpose::Take, Request::Take(take), self.config.timeout);
     }
@@ -186,11 +221,21 @@ impl Recorder {
 
     fn take_answer(&mut self, open: Open, answer: Result<Reply, String>, folder: &mut dyn Folder) {
         let Open { purpose, server, .. } = open;
+        let is_foreign = |moment: &Moment| self.store.is_some_and(|it| it != moment.source.store);
         let increment = self.increment.as_mut().map(|(increment, _)| increment);
         let written = match (purpose, answer, increment, &mut self.base) {
             (Purpose::Stored, ..) => Ok(()),
-            (_, Ok(Reply::Refused(Refusal::ChainEnded(end))), ..) => {
+            // Another store may have taken one server's address, so only a moment can tell of that.
+            (_, Ok(Reply::Refused(Refusal::ChainEnded(end))), ..)
+                if end != ChainEnd::OtherSource =>
+            {
                 return self.end_chain(Trouble::ChainEnded(end), folder);
+            }
+            (Purpose::Take, Ok(Reply::Moment(moment)), ..) if is_foreign(&moment) => {
+                let store = moment.source.store;
+                self.requests.complain(Trouble::OtherStore { server, store });
+                self.change_taker();
+                return self.retry_soon();
             }
             (Purpose::Take, Ok(Reply::Moment(moment)), ..) => self.take_moment(&moment, folder),
             (Purpose::Increment(id), Ok(Reply::Page(page)), Some(increment), _) => increment
@@ -217,6 +262,12 @@ impl Recorder {
     }
 
     fn take_failure(&mut self, purpose: Purpose, server: String, answer: Result<Reply, String>) {
+        if answer == Ok(Reply::Refused(Refusal::OtherRecorder)) {
+            // The other one may be writing to this folder, and may be deleting the drafts.
+            self.requests.cancel(Purpose::is_of_base);
+            self.base = None;
+            self.is_admitted = false;
+        }
         self.requests.complain(match answer {
             Ok(Reply::Refused(refusal)) => Trouble::Refused(server, refusal),
             Ok(_) => Trouble::NoAnswer(server, "its reply does not fit the request".to_owned()),
@@ -237,6 +288,9 @@ impl Recorder {
 
     /// Begins to read a moment's increment, unless it needs no file.
     fn take_moment(&mut self, moment: &Moment, folder: &mut dyn Folder) -> io::Result<()> {
+        if !self.is_admitted {
+            self.resume(folder)?;
+        }
         self.note_moment(moment);
         self.list_if_due(folder)?;
         let source = source_name(moment.source);
@@ -268,7 +322,12 @@ impl Recorder {
     fn note_moment(&mut self, moment: &Moment) {
         self.requests.learn_servers(moment, &self.taker);
         self.primaries.extend(moment.slots.iter().map(|point| (point.slot, point.primary)));
+        if self.source == SourceId::default() {
+            self.requests.tell(Notice::Store(moment.source.store));
+        }
         self.source = moment.source;
+        self.store = Some(moment.source.store).filter(|store| *store != 0);
+        self.pause_limit.follow(moment);
         self.time_ms = match self.time_ms.checked_sub(moment.at_ms) {
             Some(..CLOCK_STEP_MS) => self.time_ms + 1,
             _ => moment.at_ms,
@@ -388,14 +447,29 @@ impl Recorder {
         let stored = Stored {
             recorder: self.id,
             positions: chain.positions.clone(),
-            restorable_at_ms: self.restorable_at_ms,
+            restorable_at_ms: self.safe_at_ms(),
             chain_ended_at_ms: is_successor.then_some(began_at_ms),
+        };
+        let report = if chain.head.level.allows(Feature::ReportsForStores) {
+            Request::StoredFor(self.source.store, stored)
+        } else {
+            Request::Stored(stored)
         };
         // A server that is down must not hold up the next round for long.
         let timeout = self.config.timeout.min(self.config.retry_after * 4);
         for server in self.requests.addresses.values().cloned().collect::<Vec<_>>() {
-            self.requests.ask_at(server, Purpose::Stored, Request::Stored(stored.clone()), timeout);
+            self.requests.ask_at(server, Purpose::Stored, report.clone(), timeout);
         }
+    }
+
+    /// Returns the time of the newest moment that is where it is meant to be. The last file also
+    /// stands for the later moments of an idle source.
+    fn safe_at_ms(&self) -> Option<u64> {
+        let last = self.chain.as_ref().map(|chain| chain.last.name);
+        if self.config.has_remote && self.shipped != last {
+            return self.shipped.map(FileName::time_ms);
+        }
+        self.restorable_at_ms
     }
 
     fn end_chain(&mut self, cause: Trouble, folder: &mut dyn Folder) {
@@ -410,12 +484,17 @@ impl Recorder {
     fn begin_base(&mut self) -> io::Result<()> {
         let is_possible = self.base.is_none() && self.requests.now >= self.base_at;
         let Some(chain) = self.chain.as_ref().filter(|_| is_possible) else { return Ok(()) };
-        if chain.needs_base(&self.catalog, self.left_out, &self.config) {
-            let head = Head { base: None, ..self.next_head() };
-            let writer = FileWriter::new(Draft::Base, &head)?;
-            self.base = Some(Base::new(writer, head.number, &chain.positions, self.read(None)));
-            self.requests.tell(Notice::BaseBegun);
+        if !chain.needs_base(&self.catalog, self.left_out, &self.config) {
+            return Ok(());
         }
+        if !self.base_budget.spend(self.requests.now) {
+            self.requests.complain(Trouble::BaseDelayed);
+            return Ok(());
+        }
+        let head = Head { base: None, ..self.next_head() };
+        let writer = FileWriter::new(Draft::Base, &head)?;
+        self.base = Some(Base::new(writer, head.number, &chain.positions, self.read(None)));
+        self.requests.tell(Notice::BaseBegun);
         Ok(())
     }
 
@@ -473,14 +552,14 @@ impl Recorder {
 
     /// Deletes the files that no moment within `keep` needs.
     fn delete_obsolete(&mut self, folder: &mut dyn Folder) {
-        let since_ms = self.time_ms.saturating_sub(millis(self.config.keep));
-        if self.catalog.obsolete(since_ms).is_empty() {
+        let keep_ms = millis(self.config.keep);
+        if self.catalog.obsolete(keep_ms).is_empty() {
             return;
         }
         // The files that take their place must really be there.
         let deleted = Catalog::read(folder).and_then(|catalog| {
             self.catalog = catalog;
-            let obsolete = self.catalog.obsolete(since_ms);
+            let obsolete = self.catalog.obsolete(keep_ms);
             for name in &obsolete {
                 folder.delete(*name)?;
                 self.catalog.files.remove(name);

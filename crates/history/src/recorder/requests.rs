@@ -58,7 +58,7 @@ impl Requests {
     pub(super) fn learn_servers(&mut self, moment: &Moment, asked: &str) {
         self.addresses = moment.servers.iter().cloned().collect();
         // A standalone server does not know the address under which others reach it.
-        if moment.source.cluster == 0 {
+        if moment.source.is_standalone() {
             self.addresses.values_mut().for_each(|address| asked.clone_into(address));
         }
     }

@@ -36,4 +36,6 @@ pub(crate) struct Cache {
     hot_keys: HotKeys,
     /// A bit for each relaxed database.
     relaxed: AtomicU64,
+    /// A bit for each database whose new pages are marked as a cache's.
+    disposable: AtomicU64,
 }

@@ -5,7 +5,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use cluster::{Epoch, SlotId};
+use cluster::{Epoch, Feature, SlotId};
 use eviction::Databases;
 
 use crate::clock;
@@ -24,6 +24,19 @@ impl Node {
     #[inline]
     pub fn relaxed_databases(&self) -> Databases {
         Databases(self.cache.relaxed.load(Relaxed))
+    }
+
+    /// Sets the databases that a history leaves out, so that their new pages are marked (R131).
+    pub fn set_disposable_databases(&self, databases: Databases) {
+        // An older server would move marked pages into another database.
+        if self.map().allows(Feature::CachePages) {
+            self.cache.disposable.store(databases.0, Relaxed);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn disposable_databases(&self) -> Databases {
+        Databases(self.cache.disposable.load(Relaxed))
     }
 
     pub(crate) fn has_relaxed_databases(&self) -> bool {

@@ -18,7 +18,7 @@ mod moments;
 
 use std::sync::Arc;
 
-use cluster::history::{Answer, Limits, Refusal, Reply, Request, Status};
+use cluster::history::{Answer, Limits, RecorderId, Refusal, Reply, Request, Status};
 
 use crate::node::Node;
 use jobs::Prepared;
@@ -43,6 +43,11 @@ impl Node {
     /// Sets the limits on what this server keeps for a recorder, and for how long.
     pub fn limit_history(&self, limits: Limits) {
         self.with_core(|core| core.limit_history(limits));
+    }
+
+    /// Notes that a connection on which a recorder has reported has ended.
+    pub fn note_recorder_hung_up(&self, id: RecorderId) {
+        self.with_core(|core| core.note_recorder_hung_up(id));
     }
 
     /// Returns what a recorder has last told this server.

@@ -158,6 +158,10 @@ impl Core {
         self.machine.limit_history(limits);
     }
 
+    pub(crate) fn note_recorder_hung_up(&mut self, id: history::RecorderId) {
+        self.machine.note_recorder_hung_up(id);
+    }
+
     pub(crate) fn note_evictable(&mut self, can_evict: bool) {
         self.machine.note_evictable(can_evict);
     }

@@ -28,6 +28,8 @@ pub struct WriteRules {
     pub event_classes: Classes,
     /// The databases that refuse writes which add data (R93).
     pub refused: Databases,
+    /// The databases whose new pages are marked as a cache's (R131).
+    pub disposable: Databases,
     /// Whether this server is full, or one that shares slots with it (R65).
     pub has_full_disk: bool,
 }
@@ -155,6 +157,7 @@ impl ServerView for Node {
         WriteRules {
             event_classes: self.classes_to_announce(),
             refused: self.refused_databases(),
+            disposable: self.disposable_databases(),
             has_full_disk: self.knows_of_full_disk(),
         }
     }

@@ -549,7 +549,12 @@ impl Keys for Keyspace<'_> {
     }
 
     fn new_pages_id(&mut self, owner: &[u8]) -> PagesId {
-        let id = PagesId::new(owner, fastrand::u128(..) | 1);
+        let mut id = PagesId::new(owner, fastrand::u128(..) | 1);
+        if let Some((database, _)) = names::users_key_in(owner)
+            && self.source.records.settings.disposable.has(database)
+        {
+            id = id.of_cache(database);
+        }
         self.new_ids.insert(id);
         id
     }

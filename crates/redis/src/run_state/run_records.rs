@@ -27,6 +27,8 @@ pub struct RunSettings<'a> {
     pub event_classes: Classes,
     /// The databases that take no more data (R93).
     pub refused: Databases,
+    /// The databases whose new pages are marked, so that a history can leave them out (R131).
+    pub disposable: Databases,
     /// The client's number as text, if its cache needs to hear nothing of this run (R95).
     pub noloop_client: &'a [u8],
     /// The other servers, if the request's client is at this one.
@@ -47,6 +49,7 @@ impl RunSettings<'_> {
             deletable_until_ms: || u64::MAX,
             event_classes: Classes::default(),
             refused: Databases::default(),
+            disposable: Databases::default(),
             noloop_client: b"",
             servers: None,
             locked_at: None,

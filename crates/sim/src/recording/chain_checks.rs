@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::history::{ChainEnd, Request, Stored};
 use cluster::{Lsn, SlotId};
 
-use super::servers::CLUSTER;
 use crate::faults::restarts::Restarts;
 use crate::queue::Nanos;
 use crate::world::World;
@@ -46,22 +45,19 @@ impl Chains {
 impl World {
     /// Notes a request that the recorder sends.
     pub(super) fn note_request(&mut self, request: &Request) {
-        match request {
-            Request::Take(take) => self.recording.moments.note_asked(take.id.0),
-            Request::Stored(stored) => {
-                self.recording.chains.positions =
-                    stored.positions.iter().map(|it| it.lsn).collect();
-            }
-            _ => {}
+        if let Request::Take(take) = request {
+            self.recording.moments.note_asked(take.id.0);
+            self.recording.host.id = take.recorder;
+        }
+        if let Some(report) = request.report() {
+            self.recording.chains.positions = report.positions.iter().map(|it| it.lsn).collect();
         }
     }
 
-    /// Notes the positions that a server is about to be told.
+    /// Notes the positions that a server has been told.
     pub(super) fn note_stored(&mut self, node: usize, stored: &Stored) {
         let host = &self.servers[node];
-        if host.machine.as_ref().unwrap().history_source(CLUSTER).is_err() {
-            return;
-        }
+
         for (slot, position) in SlotId::all().zip(&stored.positions) {
             let new = (position.lsn, self.now);
             let hold = self.recording.chains.holds.entry((node, slot)).or_insert(new);
@@ -81,7 +77,7 @@ impl World {
         chains.restarted.extend(held.map(|(slot, _)| slot));
     }
 
-    /// Returns whether a running server's tombstones take more memory than it spends on a recorder.
+    /// Returns whether a running server's tombstones take more memory than it spends on a recorder that is late.
     pub fn has_many_tombstones(&self, node: usize) -> bool {
         let host = &self.servers[node];
         let len_max = self.plan.recorder.as_ref().map(|plan| plan.limits.tombstones_len_max);
@@ -105,15 +101,16 @@ impl World {
             }
             chains.floors.insert(slot, floor);
             let limits = plan.limits;
-            let hold_max = if chains.was_any_full { limits.full_hold_max } else { limits.hold_max };
+            let lacks_space = chains.was_any_full
+                || plan.is_memory_short
+                || had_many_tombstones
+                || disk.tombstones_len() > limits.tombstones_len_max;
+            let hold_max = if lacks_space { limits.full_hold_max } else { limits.hold_max };
             // The server's clock may be 1 % fast.
             let lasts = |&(_, since): &(Lsn, Nanos)| {
                 (self.now - since) * 102 / 100 < hold_max.as_nanos() as Nanos
             };
-            let must_hold = chains.holds.get(&(node, slot)).is_some_and(lasts)
-                && !had_many_tombstones
-                && disk.tombstones_len() <= limits.tombstones_len_max;
-            if !must_hold {
+            if !chains.holds.get(&(node, slot)).is_some_and(lasts) {
                 chains.free_floors.insert(slot, floor);
             }
         }

@@ -50,8 +50,8 @@ pub struct Recording {
     tasks: Vec<Option<Task>>,
     /// The moments that are being taken, by their ids.
     takings: BTreeMap<u64, Taking>,
-    /// When each server has last begun a pause.
-    paused_at: BTreeMap<usize, Nanos>,
+    /// Until when each server's pauses may last.
+    paused_until: BTreeMap<usize, Nanos>,
     moments: Moments,
     chains: Chains,
 }
@@ -64,7 +64,7 @@ impl Recording {
             host: RecorderHost::default(),
             tasks: Vec::new(),
             takings: BTreeMap::new(),
-            paused_at: BTreeMap::new(),
+            paused_until: BTreeMap::new(),
             moments: Moments::default(),
             chains: Chains::default(),
         }

@@ -6,6 +6,7 @@
 //! | so has a moment that needs no file (R135) | the recorder calls it restorable |
 //! | no write was answered early and not committed at its instant (R146) | the same |
 //! | a folder that lacks a file has no wrong moment (R135) | now and then |
+//! | each moment is found by its time, whatever the clock has shown (R136) | a file gets its name |
 //! | no file is missing, and a moment older than `keep` stays (R134) | files are deleted |
 //!
 //! A moment's *instant* is when its taker sends the first release. The changes of an open vote count
@@ -16,10 +17,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use cluster::history::{Moment, is_recorded};
+use cluster::history::is_recorded;
 use cluster::txn::committed_edits;
 use cluster::{Bytes, Record, Role, SlotId};
-use history::{Audit, Catalog, FileName, Kind, MemoryFolder, Plan, live_records};
+use history::{Audit, Catalog, FileName, Kind, MemoryFolder, Plan, Search, live_records};
 
 use crate::queue::{MS, Nanos};
 use crate::world::World;
@@ -61,10 +62,9 @@ pub(super) struct Moments {
     /// The pairs of a base and an increment that have been checked.
     checked: BTreeSet<(FileName, FileName)>,
     pub(super) restorable: Option<Restorable>,
-    /// The latest time of day that a moment has had.
-    latest_ms: u64,
+
     /// A bit for each database that has been a cache.
-    ever_left_out: u64,
+    pub(super) ever_left_out: u64,
     /// Whether the recorder has died among its deletions, and not yet done the rest.
     has_unfinished_deletion: bool,
 }
@@ -163,13 +163,6 @@ impl World {
         truth.newest_records().filter(|it| truth.newest(&it.key) == Some(it.lsn)).cloned().collect()
     }
 
-    /// Notes a moment that the recorder gets, and the databases that it is told to leave out.
-    pub(super) fn note_moment(&mut self, moment: &Moment, left_out: u64) {
-        let moments = &mut self.recording.moments;
-        moments.latest_ms = moments.latest_ms.max(moment.at_ms);
-        moments.ever_left_out |= left_out;
-    }
-
     /// Checks the moments that a new increment or base has made restorable.
     pub(super) fn check_new_files(&mut self) {
         let checked = self.check_new_moments().and_then(|()| self.check_folder_with_gap());
@@ -198,6 +191,13 @@ impl World {
                 }
                 let expected = &moments.expected[&moment.increment];
                 expected.check(folder, &plan)?;
+                let found = audit.search(Some(moment.time_ms()));
+                if !matches!(&found, Search::Found(it) if it.moment.increment == moment.increment) {
+                    return Err(format!(
+                        "R136: the time of {} leads to {found:?}",
+                        moment.increment
+                    ));
+                }
                 moments.restorable = Some(Restorable { at: expected.at, left_out: plan.left_out });
                 self.tally.restored_moments += 1;
             }
@@ -245,9 +245,10 @@ impl World {
         let recording = &mut self.recording;
         recording.moments.has_unfinished_deletion = is_unfinished;
         let keep_ms = recording.plan.config(Vec::new()).keep.as_millis() as u64;
-        let since_ms = recording.moments.latest_ms + TIME_AHEAD_MAX_MS - keep_ms;
         let moments = Catalog::read(&recording.host.folder).unwrap().newest_moments();
-        if moments.iter().all(|moment| moment.time_ms() > since_ms) {
+        let age_ms =
+            |it: &history::Moment| (self.now - recording.moments.expected[&it.increment].at) / MS;
+        if moments.iter().all(|moment| age_ms(moment) + TIME_AHEAD_MAX_MS < keep_ms) {
             self.fail("R134: the recorder deletes a moment that it must keep".to_owned());
         }
     }

@@ -28,6 +28,10 @@ pub struct RecorderPlan {
     pub has_caches: bool,
     /// When it goes away. It comes back after the faults, when the floors have passed it.
     pub leaves_at: Option<Nanos>,
+    /// Whether the clock of its moments jumps.
+    pub has_clock_jumps: bool,
+    /// Whether a cache evicts for lack of memory, so that the floors rise soon.
+    pub is_memory_short: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +76,8 @@ impl RecorderPlan {
             fault_every: one_of(rng, &[None, Some(3 * SECOND), Some(SECOND)]),
             has_caches: rng.u8(..3) == 0,
             leaves_at,
+            has_clock_jumps: rng.u8(..4) == 0,
+            is_memory_short: false,
         }
     }
 
@@ -94,8 +100,14 @@ impl RecorderPlan {
 impl Plan {
     /// Returns this plan with a recorder beside its workload.
     pub fn with_recorder(mut self) -> Self {
-        let recorder = RecorderPlan::draw(&mut self.rng(129), self.faulty_for);
-        if recorder.leaves_at.is_some() {
+        let mut rng = self.rng(129);
+        let mut recorder = RecorderPlan::draw(&mut rng, self.faulty_for);
+        if recorder.leaves_at.is_none() && (self.has_caches || rng.u8(..8) == 0) {
+            recorder.is_memory_short = true;
+            recorder.limits.tombstones_len_max = 200;
+            recorder.limits.full_hold_max = Duration::from_secs(2);
+        }
+        if recorder.leaves_at.is_some() || recorder.is_memory_short {
             self.config.tombstone_age = Duration::from_millis(200);
         }
         Self { recorder: Some(recorder), ..self }

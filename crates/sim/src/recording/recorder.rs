@@ -5,7 +5,7 @@
 //! so it also hears from a primary that has been replaced.
 
 use cluster::Time;
-use cluster::history::{Reply, Request};
+use cluster::history::{RecorderId, Reply, Request};
 use history::{Action, Event, MemoryFolder, Notice, Recorder, Ticket, Trouble};
 
 use super::folder::WatchedFolder;
@@ -15,6 +15,14 @@ use crate::plan::FAULTS_FROM;
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
+
+const HOUR_MS: i64 = 3_600_000;
+
+/// The time of day at the start, so that a clock can jump back.
+const CLOCK_START_MS: i64 = 1_000 * HOUR_MS;
+
+/// What a clock that jumps may be wrong by.
+const CLOCK_ERRORS_MS: [i64; 6] = [0, 0, HOUR_MS, -HOUR_MS, 192 * HOUR_MS, -192 * HOUR_MS];
 
 /// What happens to the recorder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,7 +51,10 @@ struct Answer {
 #[derive(Debug, Default)]
 pub(super) struct RecorderHost {
     machine: Option<Recorder>,
-    boot: u32,
+    pub(super) boot: u32,
+    pub(super) id: Option<RecorderId>,
+    /// How much later than in truth the moments seem, beyond [`CLOCK_START_MS`].
+    clock_error_ms: i64,
     pub(super) folder: MemoryFolder,
     answers: Vec<Option<Answer>>,
     /// When it is woken next.
@@ -81,13 +92,17 @@ impl World {
             Happening::Wake if host.wake_at == self.now => self.step_recorder(Event::Tick),
             Happening::Wake => {}
             Happening::Answer(index) => {
-                let Answer { boot, ticket, reply } = host.answers[index].take().unwrap();
+                let Answer { boot, ticket, mut reply } = host.answers[index].take().unwrap();
                 if boot != host.boot {
                     return;
                 }
-                if let Ok(Reply::Moment(moment)) = &reply {
+                if let Ok(Reply::Moment(moment)) = &mut reply {
+                    if self.recording.plan.has_clock_jumps && self.recording.rng.u8(..4) == 0 {
+                        host.clock_error_ms = *self.recording.rng.choice(&CLOCK_ERRORS_MS).unwrap();
+                    }
+                    moment.at_ms += (CLOCK_START_MS + host.clock_error_ms).cast_unsigned();
                     let left_out = host.left_out;
-                    self.note_moment(moment, left_out);
+                    self.recording.moments.ever_left_out |= left_out;
                     self.step_recorder(Event::LeaveOut(left_out));
                 }
                 self.step_recorder(Event::Answer(ticket, reply));
@@ -108,7 +123,7 @@ impl World {
         let mut servers: Vec<String> = (0..self.servers.len()).map(host_name).collect();
         recording.rng.shuffle(&mut servers);
         let config = recording.plan.config(servers);
-        let opened = Recorder::open(config, recording.rng.u64(..), &mut recording.host.folder);
+        let opened = Recorder::open(config, recording.rng.u64(..), &recording.host.folder);
         recording.host.machine = Some(opened.unwrap());
         tell!(self, "the recorder starts");
         self.step_recorder(Event::Tick);
@@ -119,6 +134,10 @@ impl World {
         host.machine = None;
         host.boot += 1;
         host.dies_after = None;
+        if let Some(id) = host.id.take() {
+            let servers = self.servers.iter_mut().filter_map(|server| server.machine.as_mut());
+            servers.for_each(|server| server.note_recorder_hung_up(id));
+        }
         let after = self.recording.rng.u64(..SECOND) >> self.recording.rng.u8(..4);
         self.queue.push(self.now + after, What::Recorder(Happening::Start));
         self.note("the recorder is killed".to_owned());
@@ -189,6 +208,9 @@ impl World {
             Notice::Restorable(_) => self.check_restorable(),
             Notice::Trouble(Trouble::Void) => self.tally.void_moments += 1,
             Notice::Trouble(Trouble::ChainEnded(end)) => self.check_chain_end(*end),
+            Notice::Trouble(other @ Trouble::OtherStore { .. }) => {
+                self.fail(format!("R133: {other}"))
+            }
             Notice::Trouble(Trouble::BadFile(fault)) => self.fail(format!("R135: {fault}")),
             _ => {}
         }

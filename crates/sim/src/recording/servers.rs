@@ -3,10 +3,10 @@
 //! As in a real server, the state machine admits a read, the storage chooses its entries a little
 //! later, and reads them later still. Writes and merges come between these steps.
 //!
-//! No commit may wait for a moment longer than 50 ms (R128). A simulated server usually ticks half as
+//! No commit may wait for a moment longer than it asks for (R128). A simulated server usually ticks half as
 //! often as a real one, so during a pause it gets the real one's ticks.
 
-use cluster::history::{Answer, Job, PAUSE_USUAL, Reply, Request, TakerEvent};
+use cluster::history::{Answer, Job, Reply, Request, TakerEvent};
 use history::Ticket;
 use node::PreparedHistory;
 
@@ -95,21 +95,35 @@ impl World {
         tell!(self, "s{} ◀ {asker:?}: {request:?}", node + 1);
         let boot = self.servers[node].boot;
         let limits = self.recording.plan.limits;
-        let is_pause = matches!(request, Request::Pause(_));
-        if let Request::Stored(stored) = &request {
-            self.note_stored(node, stored);
-        }
+        let is_memory_short = self.recording.plan.is_memory_short;
+        let pause_max =
+            if let Request::Pause(take) = request { Some(take.pause_max_ms * MS) } else { None };
+        let report = request.report().cloned();
+        let has_hung_up =
+            matches!(asker, Asker::Recorder { boot, .. } if boot != self.recording.host.boot);
         let mut answer = None;
         self.run_machine(node, |machine, now, storage, actions| {
             machine.limit_history(limits);
+            if is_memory_short {
+                machine.note_memory_short(true);
+            }
             answer = Some(machine.answer_history(now, request, CLUSTER, storage, actions));
+            if let Some(report) = report.as_ref().filter(|_| has_hung_up) {
+                machine.note_recorder_hung_up(report.recorder);
+            }
         });
+        if let (Some(report), Some(Answer::Later(_))) = (&report, &answer)
+            && self.is_alive(node, boot)
+        {
+            self.note_stored(node, report);
+        }
         self.check_permits(node);
         match answer.filter(|_| self.is_alive(node, boot)) {
             None => self.send_history_reply(node, asker, None),
             Some(Answer::Now(reply)) => {
-                if is_pause && reply == Reply::Done {
-                    self.recording.paused_at.insert(node, self.now);
+                if let Some(pause_max) = pause_max.filter(|_| reply == Reply::Done) {
+                    let until = self.recording.paused_until.entry(node).or_default();
+                    *until = (*until).max(self.now + pause_max);
                     let at = self.now + self.recording.rng.u64(..TICK);
                     self.plan_work(at, node, Work::TickOfPause);
                 }
@@ -152,9 +166,13 @@ impl World {
         }
         // Its clock may be 1 % slow.
         let next_at = self.now + TICK * 94 / 100;
-        let waited = next_at - self.recording.paused_at[&node];
-        if waited > PAUSE_USUAL.as_nanos() as Nanos {
-            self.fail(format!("R128: the commits of s{} wait {} µs", node + 1, waited / 1_000));
+        let excess = next_at.saturating_sub(self.recording.paused_until[&node]);
+        if excess > 0 {
+            self.fail(format!(
+                "R128: the commits of s{} wait {} µs too long",
+                node + 1,
+                excess / 1_000
+            ));
         }
         self.plan_work(next_at, node, Work::TickOfPause);
     }

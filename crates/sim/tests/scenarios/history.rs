@@ -31,7 +31,7 @@ fn each_moment_has_what_was_committed_at_its_instant_r128() {
 
 /// The planted defects that seeds of `--history` find, each with such a seed, the storage
 /// that it needs, and the rule that the violation names.
-const SEEDS: [(&str, u64, Under, &str); 16] = [
+const SEEDS: [(&str, u64, Under, &str); 18] = [
     ("a release before all have answered", 28, Under::Model, "R130"),
     ("a slot that counts after its pause", 28, Under::Model, "R130"),
     ("a pause without an end", 9, Under::Model, "R128"),
@@ -45,6 +45,8 @@ const SEEDS: [(&str, u64, Under, &str); 16] = [
     ("a page below the floor", 30, Under::Model, "R130"),
     ("a floor that waits for ever", 2, Under::Model, "R132"),
     ("a floor that does not wait", 2, Under::Model, "R132"),
+    ("a floor that passes a recorder which is on time", 1, Under::Model, "R132"),
+    ("a jump of the clock counted as time", 1, Under::Model, "R134"),
     ("a base that counts one moment early", 26, Under::Model, "R130"),
     ("the only base deleted", 1, Under::Model, "R134"),
     ("a reader that skips a gap", 3, Under::Model, "R130"),

@@ -63,7 +63,7 @@ impl DiskFolder {
             TryLockError::WouldBlock => io::Error::other("another recorder is writing to it"),
             TryLockError::Error(error) => error,
         })?;
-        let mut folder = Self { locked: Some(locked), ..Self::at(path) };
+        let folder = Self { locked: Some(locked), ..Self::at(path) };
         let catalog = Catalog::read(&folder)?;
         if let Some(other) = catalog.foreign.first().filter(|_| catalog.files.is_empty()) {
             let other = other.escape_debug();
@@ -72,10 +72,8 @@ impl DiskFolder {
             )));
         }
         // A full disk may get space again, so only missing permissions are a reason to give up.
-        folder.discard(Draft::Increment);
-        let tried = folder.append(Draft::Increment, &[]);
-        folder.discard(Draft::Increment);
-        match tried {
+        // The drafts are left alone: on a network disk the lock may not keep another recorder out.
+        match tempfile::tempfile_in(path) {
             Err(error) if error.kind() != io::ErrorKind::StorageFull => Err(error),
             _ => Ok(folder),
         }

@@ -94,7 +94,7 @@ impl Differences {
                             && (&twin.value, twin.expires_at_ms)
                                 != (&record.value, record.expires_at_ms)
                     }
-                    // A page does not tell whether it is of a database that is left out.
+                    // Version 0.1.15 left no mark on the pages of a database that is left out.
                     None => plan.left_out == 0 || !names::is_page(&record.key),
                 };
                 if differs {

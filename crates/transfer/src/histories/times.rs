@@ -12,6 +12,8 @@ use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 use units::{Bare, parse_duration};
 
+use crate::connections::clock::Clock;
+
 /// A time of day without a date can be yesterday's only if that is so recent. Otherwise it is more
 /// likely a mistake, or meant in another zone.
 const YESTERDAY_AGE_MAX: SignedDuration = SignedDuration::from_hours(12);
@@ -32,6 +34,13 @@ impl Now {
         let is_named = std::env::var_os("TZ").is_some_and(|name| !name.is_empty());
         let zone = TimeZone::try_system().ok().filter(|zone| !zone.is_unknown());
         Self { time: Timestamp::now(), zone: zone.or((!is_named).then_some(TimeZone::UTC)) }
+    }
+
+    /// Returns the present time by another clock, in the same zone.
+    #[must_use]
+    pub fn by(self, clock: Clock) -> Self {
+        let time = self.time.checked_add(SignedDuration::from_millis(clock.ahead_ms));
+        Self { time: time.unwrap_or(self.time), ..self }
     }
 
     /// Returns the present time in Unix milliseconds.

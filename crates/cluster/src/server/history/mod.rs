@@ -83,9 +83,10 @@ impl Server {
             Err(Refusal::Unavailable)
         } else if self.config.is_standalone {
             let is_forgotten = mutant!("a chain that goes on after a standalone server's restart");
-            Ok(SourceId { cluster: 0, life: if is_forgotten { 0 } else { self.identity.life } })
+            let life = if is_forgotten { 1 } else { self.identity.life.max(1) };
+            Ok(SourceId { store: self.me().0, life })
         } else {
-            Ok(SourceId { cluster, life: 0 })
+            Ok(SourceId { store: cluster, life: 0 })
         }
     }
 
@@ -112,7 +113,12 @@ impl Server {
             }
             Request::Read(read) => self.admit_read(now, source, read).map(Answer::Later),
             Request::Settle(settle) => Ok(Answer::Later(Job::Settle(settle))),
-            Request::Stored(stored) => self.note_stored(now, &stored, storage).map(Answer::Later),
+            Request::StoredFor(store, _) if store != source.store => {
+                Err(Refusal::ChainEnded(ChainEnd::OtherSource))
+            }
+            Request::Stored(stored) | Request::StoredFor(_, stored) => {
+                self.note_stored(now, &stored, storage).map(Answer::Later)
+            }
         });
         answer.unwrap_or_else(|refusal| Answer::Now(Reply::Refused(refusal)))
     }

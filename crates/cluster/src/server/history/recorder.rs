@@ -4,6 +4,8 @@
 //! A primary keeps the tombstones above that position, within limits (R132). Replicas hear of the
 //! positions too, so a failover changes nothing.
 
+use std::time::Duration;
+
 use super::History;
 use crate::history::{Job, RecorderId, Refusal, Status, Stored};
 use crate::server::server_machine::Server;
@@ -17,6 +19,8 @@ pub(super) struct Recorder {
     heard_at: Time,
     /// Whether the storage lists changes for the recorder.
     is_followed: bool,
+    /// Whether the connection of its last report has ended. Its successor need not wait then.
+    has_hung_up: bool,
     /// The recorder's position in each slot, by the slot's number.
     holds: Vec<Hold>,
 }
@@ -32,10 +36,10 @@ struct Hold {
 impl History {
     /// Refuses a recorder while another one is at work.
     pub(super) fn admit_recorder(&self, now: Time, id: RecorderId) -> Result<(), Refusal> {
+        let is_at_work =
+            |it: &Recorder| !it.has_hung_up && now.since(it.heard_at) < self.limits.silence_max;
         match &self.recorder {
-            Some(it) if it.id != id && now.since(it.heard_at) < self.limits.silence_max => {
-                Err(Refusal::OtherRecorder)
-            }
+            Some(it) if it.id != id && is_at_work(it) => Err(Refusal::OtherRecorder),
             _ => Ok(()),
         }
     }
@@ -59,13 +63,16 @@ impl History {
         storage: &dyn Storage,
     ) -> impl Fn(SlotId) -> Lsn + use<'_> {
         let limits = self.limits;
-        let hold_max = if is_full { limits.full_hold_max } else { limits.hold_max };
-        let has_memory =
-            self.recorder.is_some() && storage.tombstones_len() <= limits.tombstones_len_max;
+        let has_many_tombstones =
+            self.recorder.is_some() && storage.tombstones_len() > limits.tombstones_len_max;
+        let hold_max = match is_full || has_many_tombstones {
+            true if mutant!("a floor that passes a recorder which is on time") => Duration::ZERO,
+            true => limits.full_hold_max,
+            false => limits.hold_max,
+        };
         move |slot| {
             let is_held = |hold: &Hold| {
-                has_memory && now.since(hold.advanced_at) < hold_max
-                    || mutant!("a floor that waits for ever")
+                now.since(hold.advanced_at) < hold_max || mutant!("a floor that waits for ever")
             };
             match self.hold(slot).filter(is_held) {
                 Some(hold) if !mutant!("a floor that does not wait") => {
@@ -95,7 +102,8 @@ impl Server {
         let holds: Vec<Hold> = holds.collect();
         let positions = holds.iter().map(|hold| hold.position).collect();
         let Stored { recorder: id, restorable_at_ms, chain_ended_at_ms, .. } = *stored;
-        self.history.recorder = Some(Recorder { id, heard_at: now, is_followed: true, holds });
+        self.history.recorder =
+            Some(Recorder { id, heard_at: now, is_followed: true, has_hung_up: false, holds });
         if restorable_at_ms != self.history.status.restorable_at_ms {
             self.history.moves_wait.end();
         }
@@ -103,6 +111,13 @@ impl Server {
         self.history.kept_since = None;
         storage.end_moment();
         Ok(Job::Follow(positions))
+    }
+
+    /// Notes that a connection on which a recorder has reported has ended. Its positions stay.
+    pub fn note_recorder_hung_up(&mut self, id: RecorderId) {
+        if let Some(recorder) = self.history.recorder.as_mut().filter(|it| it.id == id) {
+            recorder.has_hung_up = true;
+        }
     }
 
     /// Frees the kept records of a slow recorder, and the lists of changes of an absent one.

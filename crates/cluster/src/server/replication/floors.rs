@@ -21,7 +21,7 @@
 //! missing, for [`WAITS_MAX`] ages at most.
 //!
 //! The floor also waits until the recorder of incremental backups has stored the tombstones, unless
-//! the recorder stalls or the tombstones take too much memory (R132).
+//! the recorder stalls (R132).
 //!
 //! A full server can free the memory of a deleted key only below the floor. So the tombstones' age
 //! is shorter while any server is known to be full. The primary then also appends a *filler*, a

@@ -127,7 +127,7 @@ fn no_increment_is_read_from_a_copy_that_may_lack_records_r130() {
     assert_holds_unless_planted("an increment read from an unverified copy", || {
         let Host { machine, storage, actions, now, .. } = &mut unverified(held(1, B, &[ME], None));
         let range = Range { slot: slot(0), epoch: Epoch(1), above: Lsn(0), upto: Epoch(1).lsn(2) };
-        let source = SourceId { cluster: CLUSTER, life: 0 };
+        let source = SourceId { store: CLUSTER, life: 0 };
         let moment = Some(TAKE.id);
         let read = Read { source, moment, left_out: 0, len_max: 1, ranges: vec![range] };
         let answer = machine.answer_history(*now, Request::Read(read), CLUSTER, storage, actions);
@@ -196,7 +196,7 @@ fn a_position_from_before_a_loss_or_of_another_cluster_is_refused_r133() {
         (CLUSTER + 1, 2, ended(ChainEnd::OtherSource)),
     ] {
         let range = Range { slot: slot(0), epoch: Epoch(epoch), above: Lsn(0), upto: Lsn(1) };
-        let source = SourceId { cluster, life: 0 };
+        let source = SourceId { store: cluster, life: 0 };
         let read = Read { source, moment: None, left_out: 0, len_max: 1, ranges: vec![range] };
         assert_eq!(ask(&mut host, Request::Read(read)), expected);
     }

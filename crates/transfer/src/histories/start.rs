@@ -1,0 +1,55 @@
+//! Decides whether a recorder has started, or will never get its first moment.
+//!
+//! One refusal decides nothing: the next address may be of the right store, and a server may not
+//! have noticed yet that the recorder before has ended. So the tries are judged in rounds.
+
+/// The fewest tries of a round. They take about a second.
+const TRY_COUNT_MIN: usize = 3;
+
+/// What a round of tries without a moment means.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// The recorder waits for its servers, for as long as it takes.
+    Wait,
+    /// It is refused for this reason, until an operator changes something.
+    GiveUp(String),
+}
+
+/// The tries of a recorder that has had no moment yet.
+#[derive(Debug)]
+pub(super) struct Start {
+    try_count: usize,
+    tries_per_round: usize,
+    refusal: Option<String>,
+}
+
+impl Start {
+    pub(super) fn new(server_count: usize) -> Self {
+        Self { try_count: 0, tries_per_round: server_count.max(TRY_COUNT_MIN), refusal: None }
+    }
+
+    /// Counts a try that has given no moment, and returns the verdict at the end of a round.
+    pub(super) fn note_failure(&mut self, refusal: Option<String>) -> Option<Verdict> {
+        self.try_count += 1;
+        self.refusal = refusal.or(self.refusal.take());
+        if !self.try_count.is_multiple_of(self.tries_per_round) {
+            return None;
+        }
+        Some(self.refusal.take().map_or(Verdict::Wait, Verdict::GiveUp))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_ends_the_start_only_when_all_servers_are_tried() {
+        let mut start = Start::new(4);
+        let tries = [None, None, None, None, Some("no".to_owned()), None, None, None];
+        let verdicts = tries.map(|refusal| start.note_failure(refusal));
+        assert_eq!(verdicts[3], Some(Verdict::Wait));
+        assert_eq!(verdicts[7], Some(Verdict::GiveUp("no".to_owned())));
+        assert_eq!(verdicts.iter().flatten().count(), 2);
+    }
+}

@@ -1,0 +1,165 @@
+//! A history belongs to one store, and a store has one recorder (R132, R133).
+
+use std::os::unix::net::UnixDatagram;
+use std::process::Command;
+
+use harness::binaries::binary;
+use harness::cluster::free_address;
+use harness::secrets::Secrets;
+use harness::tool::Group;
+use harness::wait::eventually_some;
+use harness::{Launch, Server, Setup, eventually, run};
+
+use super::site::{FLAGS, FOLLOW, Site, execute, stop, text};
+
+/// Waits until the log has named another store so many times, and returns its id.
+fn other_store(site: &Site, count: usize) -> String {
+    eventually_some("the recorder names the other store", || {
+        Some(site.log().split("--store ").nth(count)?.get(..32)?.to_owned())
+    })
+}
+
+#[test]
+fn a_store_that_is_deployed_anew_is_recorded_only_when_an_operator_says_so_r133() {
+    let address = free_address();
+    let mut old = Launch::new(&FLAGS).at(address).start();
+    let site = Site::new();
+    execute(&old, "SET text old");
+    let follow = format!("{FOLLOW} --keep 1s");
+    let recorder = site.record(&old, &follow);
+    site.moment(&old);
+    old.kill();
+    let mut new = Launch::new(&FLAGS).at(address).start();
+    let store = other_store(&site, 1);
+    let files = site.files("");
+    stop(recorder);
+    let recorder = site.record(&new, &follow);
+    assert_eq!(other_store(&site, 2), store);
+    assert_eq!(site.files(""), files);
+    site.run(&new, "restore --cluster past");
+    assert_eq!(text(&new, "GET text").unwrap(), "old");
+    stop(recorder);
+
+    let recorder = site.record(&new, &format!("{FOLLOW} --store {store}"));
+    execute(&new, "SET text new");
+    site.moment(&new);
+    stop(recorder);
+    let target = &Server::start(&FLAGS);
+    let refused = run(&mut site.command(target, "restore --cluster past"));
+    assert!(refused.code() == 1 && refused.stderr.contains("moments of 2 stores"), "{refused:?}");
+    let times = refused.stderr.lines().filter_map(|line| line.split_once("moment is --at "));
+    let restored = times.map(|(_, time)| {
+        let said = site.run(target, &format!("restore --cluster past --replace --at {time}"));
+        assert!(said.stderr.contains("this moment is of the store"), "{said:?}");
+        text(target, "GET text").unwrap()
+    });
+    assert_eq!(restored.collect::<Vec<_>>(), ["old", "new"]);
+
+    // Its folder keeps the id, so the option is needed only once.
+    new.terminate();
+    new.start_again();
+    let _recorder = site.record(&new, FOLLOW);
+    site.moment(&new);
+    site.fails(&new, &format!("{FOLLOW} --store 12"), 2, &["32 hexadecimal digits"]);
+}
+
+#[test]
+fn another_store_at_the_address_of_a_lost_server_costs_no_chain_and_gets_no_report_r133() {
+    let mut cluster = Setup::of(3).with_servers(&FLAGS).start_with_past();
+    let site = Site::new();
+    let recorder = site.record(&cluster.servers[0], FOLLOW);
+    site.moment(&cluster.servers[1]);
+    cluster.servers[0].kill();
+    let other = Launch::new(&FLAGS).at(cluster.servers[0].address()).start();
+    execute(&other, "SET text other");
+    let server = &cluster.servers[1];
+    site.moment(server);
+    stop(recorder);
+    let _recorder = site.record(&other, &format!("-s {} {FOLLOW}", server.address()));
+    other_store(&site, 1);
+    site.moment(server);
+    execute(server, "SET text own");
+    site.moment(server);
+
+    let target = &Server::start(&FLAGS);
+    site.run(target, "restore --cluster past");
+    assert_eq!(text(target, "GET text").unwrap(), "own");
+    assert_eq!(site.files(".base").len(), 1, "{}", site.log());
+    assert!(!other.ask("info").contains("history_restorable_at_ms"));
+}
+
+#[test]
+fn a_cluster_is_the_same_store_after_its_ecs_is_rebuilt_and_after_a_recovery_r133() {
+    let mut cluster = Setup::of(3).with_servers(&FLAGS).start();
+    let site = Site::new();
+    let _recorder = site.record(&cluster.servers[2], FOLLOW);
+    site.moment(&cluster.servers[2]);
+
+    cluster.ecs.kill();
+    let rebuilt = site.path("rebuilt");
+    let mut rebuild = Command::new(binary("ecs"));
+    rebuild.args(["rebuild", "--from", &cluster.addresses().join(","), "--dir"]).arg(&rebuilt);
+    run(&mut rebuild).succeeded();
+    let ecs = Launch::new(&[]).of("ecs").on(&rebuilt);
+    cluster.ecs = ecs.at(cluster.ecs.given_address()).start();
+    cluster.wait_until_settled();
+    site.moment(&cluster.servers[2]);
+
+    let lost = [0, 1].map(|index| cluster.servers[index].address().to_string()).join(" ");
+    cluster.servers.iter_mut().for_each(Server::kill);
+    cluster.servers[2].start_again();
+    let server = &cluster.servers[2];
+    let recover = format!("cluster recover --yes {lost}");
+    eventually("it is recovered", || run(&mut site.command(server, &recover)).code() == 0);
+    site.moment(server);
+    assert!(site.log().contains("the chain has ended") && !site.log().contains("--store"));
+    site.run(&Server::start(&FLAGS), "restore --cluster past");
+}
+
+#[test]
+fn a_recorder_on_a_copy_of_the_folder_is_refused_until_the_first_is_killed_r132() {
+    let cluster = Setup::steady(3).with_servers(&FLAGS).start_with_past();
+    let server = &cluster.servers[0];
+    let site = Site::new();
+    let mut recorder = site.record(server, FOLLOW);
+    site.moment(server);
+    let copy = Site::new();
+    std::fs::create_dir(copy.path("past")).unwrap();
+    for file in site.files("").iter().filter(|name| !name.starts_with('.')) {
+        std::fs::copy(site.path("past").join(file), copy.path("past").join(file)).unwrap();
+    }
+    // On a network disk this would be the first recorder's draft.
+    std::fs::write(copy.path("past/.base.part"), "").unwrap();
+    let files = copy.files("");
+    copy.fails(server, FOLLOW, 1, &["another recorder keeps a history"]);
+    assert_eq!(copy.files(""), files);
+    site.moment(server);
+
+    recorder.kill();
+    let _recorder = copy.record(server, FOLLOW);
+    copy.moment(server);
+}
+
+#[test]
+fn a_recorder_with_a_wrong_password_does_not_tell_systemd_that_it_is_ready() {
+    let secrets = Secrets::new(&["saver admin read"]);
+    let server = Launch::new(&FLAGS).with_flags(secrets.flags("TLS USERS")).start();
+    let site = Site::new();
+    let systemd = UnixDatagram::bind(site.path("notify")).unwrap();
+    systemd.set_nonblocking(true).unwrap();
+    let command = |address, password: &str| {
+        let access = format!("-s {address} --tls-ca certs/ca.pem --user saver");
+        let mut command = secrets.command(&format!("kvclient {access} {FOLLOW}"));
+        command.env("RINGCASK_PASSWORD", password).env("NOTIFY_SOCKET", site.path("notify"));
+        command
+    };
+    let is_ready = || systemd.recv(&mut [0; 64]).is_ok();
+    assert_eq!((run(&mut command(server.address(), "wrong")).code(), is_ready()), (1, false));
+
+    // It is ready without its servers too, because it waits for them.
+    for address in [server.address(), free_address()] {
+        let recorder = Group::spawn(&mut command(address, "saver-word"));
+        eventually("it is ready", is_ready);
+        stop(recorder);
+    }
+}
