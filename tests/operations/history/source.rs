@@ -182,7 +182,21 @@ fn a_standalone_server_serves_one_recorder_whose_chain_ends_with_a_restart_r132_
     let moment = exact_moment(server.address());
     assert_eq!(balances(&Follower::begin(server.address(), &moment).values), [5]);
     assert_eq!(figure(&server.ask("info"), "history_restorable_at_ms"), moment.at_ms);
-    assert_eq!(ask(server.address(), &take(RecorderId(8))), Reply::Refused(Refusal::OtherRecorder));
+    let mut link = server.connect();
+    let report = Stored {
+        recorder: RECORDER,
+        positions: Vec::new(),
+        restorable_at_ms: None,
+        chain_ended_at_ms: None,
+    };
+    let refused = Reply::Refused(Refusal::OtherRecorder);
+    // The server may notice the end of an earlier connection only now.
+    eventually("a second recorder is refused", || {
+        link.ask(&Request::Stored(report.clone()).to_line());
+        ask(server.address(), &take(RecorderId(8))) == refused
+    });
+    drop(link);
+    eventually("it is admitted", || ask(server.address(), &take(RecorderId(8))) != refused);
     assert!(server.ask("history nonsense").contains("no request of a recorder"));
 
     server.kill();

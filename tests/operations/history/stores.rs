@@ -69,8 +69,9 @@ fn another_store_at_the_address_of_a_lost_server_costs_no_chain_and_gets_no_repo
     let site = Site::new();
     let recorder = site.record(&cluster.servers[0], FOLLOW);
     site.moment(&cluster.servers[1]);
+    let address = cluster.servers[0].address();
     cluster.servers[0].kill();
-    let other = Launch::new(&FLAGS).at(cluster.servers[0].address()).start();
+    let other = Launch::new(&FLAGS).at(address).start();
     execute(&other, "SET text other");
     let server = &cluster.servers[1];
     site.moment(server);
@@ -90,7 +91,8 @@ fn another_store_at_the_address_of_a_lost_server_costs_no_chain_and_gets_no_repo
 
 #[test]
 fn a_cluster_is_the_same_store_after_its_ecs_is_rebuilt_and_after_a_recovery_r133() {
-    let mut cluster = Setup::of(3).with_servers(&FLAGS).start();
+    let survivor = Launch::new(&[]).at(free_address());
+    let mut cluster = Setup::of(3).with_servers(&FLAGS).with_launch(2, survivor).start();
     let site = Site::new();
     let _recorder = site.record(&cluster.servers[2], FOLLOW);
     site.moment(&cluster.servers[2]);

@@ -145,7 +145,7 @@ mod tests {
         let right = [DAY, DAY + 10, DAY + 500, DAY + 510];
         let ahead = [DAY, DAY + 10, 9 * DAY, DAY + 30, DAY + 40];
         let behind = [DAY, DAY + 10, 20, DAY + 30, DAY + 40];
-        let set_back = [DAY, DAY + 10, DAY + 20, DAY + 2, DAY + 12, DAY + 200];
+        let set_back = [DAY, DAY + 10, DAY + 20, DAY + 2, DAY + 12, DAY + 300];
         let far_back = [DAY, DAY + 10, 20, 30];
         for (times_s, time_s, indexes, is_certain) in [
             (&right[..], DAY - 1, &[][..], true),
@@ -161,7 +161,7 @@ mod tests {
             (&set_back, DAY + 1, &[0], true),
             (&set_back, DAY + 15, &[1, 4], false),
             (&set_back, DAY + 12, &[4], true),
-            (&set_back, DAY + 201, &[5], true),
+            (&set_back, DAY + 301, &[5], true),
             (&far_back, DAY + 5, &[0], true),
             (&far_back, 25, &[2], false),
             (&far_back, 30, &[3], true),

@@ -246,9 +246,10 @@ impl World {
         recording.moments.has_unfinished_deletion = is_unfinished;
         let keep_ms = recording.plan.config(Vec::new()).keep.as_millis() as u64;
         let moments = Catalog::read(&recording.host.folder).unwrap().newest_moments();
-        let age_ms =
-            |it: &history::Moment| (self.now - recording.moments.expected[&it.increment].at) / MS;
-        if moments.iter().all(|moment| age_ms(moment) + TIME_AHEAD_MAX_MS < keep_ms) {
+        let instants =
+            moments.iter().filter_map(|it| recording.moments.expected.get(&it.increment));
+        let age_max_ms = instants.map(|instant| (self.now - instant.at) / MS).max();
+        if age_max_ms.unwrap_or(0) + TIME_AHEAD_MAX_MS < keep_ms {
             self.fail("R134: the recorder deletes a moment that it must keep".to_owned());
         }
     }
