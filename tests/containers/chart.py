@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -292,40 +293,32 @@ class Backups(unittest.TestCase):
         values = {"backup": {**BACKUP, "rclone": rclone}}
         return {it["name"]: it for it in containers_of(pod_of(render(values)["CronJob/r-ringcask-backup"]))}
 
-    def assert_kept(self, made, kept, warning):
-        """Runs the job for backups of these days and lengths in turn, with a remote and without."""
-        name_of = "r-ringcask-backup-3000000{}-abcde".format
-        for has_remote in [True, False]:
-            with tempfile.TemporaryDirectory() as claim, tempfile.TemporaryDirectory() as remote:
-                container = self.containers({"remote": remote if has_remote else "", "keepCount": 2})["rclone"]
-                place = Path(remote if has_remote else claim)
-                (place / "before-upgrade.backup").touch()
-                (Path(claim) / f"{name_of(0)}.backup.inconsistent").touch()
-                for day, length in made:
-                    (Path(claim) / f"{name_of(day)}.backup").write_text("x" * length)
-                    variables = {**os.environ, **variables_of(container), "POD_NAME": name_of(day)}
-                    ended = subprocess.run(container["command"], cwd=claim, env=variables, check=True, capture_output=True, text=True)
-                self.assertEqual(sorted(it.stem for it in place.iterdir()), ["before-upgrade", *map(name_of, kept)])
-                self.assertEqual([warning in line for line in ended.stderr.splitlines() if "warning" in line], [True] if warning else [])
+    def test_the_job_is_one_command_that_stores_confirms_and_deletes(self):
+        retention = ["--keep-count=2", "--series=r-ringcask-backup-"]
+        for rclone, words in [
+            ({}, ["--to=/backups/$(POD_NAME).backup"]),
+            ({"keepCount": 2}, ["--to=/backups/$(POD_NAME).backup", *retention]),
+            ({"remote": "s3:b"}, ["--remote=s3:b", "--no-encryption", "--name=$(POD_NAME)"]),
+            ({"remote": "s3:b", "recipient": "age1x", "keepCount": 2}, ["--remote=s3:b", "--recipient=age1x", "--name=$(POD_NAME)", *retention]),
+        ]:
+            self.assertEqual(self.containers(rclone)["backup"]["command"], ["kvclient", "backup", *words])
 
-    def test_rclone_moves_a_complete_backup_and_keeps_the_newest(self):
-        self.assert_kept([(0, 20), (1, 20), (2, 10), (3, 10)], [2, 3], None)
+    def test_rclone_comes_from_its_image_unless_that_is_empty(self):
+        containers = self.containers({"remote": "s3:b", "existingSecret": "keys"})
+        self.assertEqual(list(containers), ["rclone", "backup"])
+        self.assertEqual(containers["backup"]["envFrom"], [{"secretRef": {"name": "keys"}}])
+        variables = variables_of(containers["backup"])
+        with tempfile.TemporaryDirectory() as volume:
+            subprocess.run([re.sub("/rclone$", volume, word) for word in containers["rclone"]["command"]], check=True)
+            self.assertTrue(Path(variables["SSL_CERT_FILE"].replace("/rclone", volume)).is_file())
+            self.assertEqual(shutil.which("rclone", path=variables["PATH"].replace("/rclone", volume)), f"{volume}/rclone")
+        containers = self.containers({"remote": "s3:b", "image": ""})
+        self.assertEqual(list(containers), ["backup"])
+        self.assertNotIn("SSL_CERT_FILE", variables_of(containers["backup"]))
 
-    def test_the_last_backup_before_the_store_was_emptied_stays(self):
-        self.assert_kept([(0, 21), (1, 21), (2, 10), (3, 10), (4, 10)], [1, 3, 4], "over twice as large")
-
-    def test_the_new_backup_stays_although_the_others_have_later_names(self):
-        self.assert_kept([(8, 10), (9, 10), (1, 10)], [1, 9], "later than")
-
-    def test_the_servers_learn_of_a_backup_only_after_its_upload(self):
-        containers = self.containers({"remote": "s3:bucket"})
-        self.assertEqual(list(containers), ["backup", "rclone", "confirm"])
-        self.assertEqual(containers["backup"]["command"][-1], "--no-confirm")
-        self.assertEqual(containers["confirm"]["command"], ["kvclient", "backup", "--confirm"])
-        self.assertLessEqual({"RINGCASK_SERVERS", "RINGCASK_PASSWORD"}, set(variables_of(containers["confirm"])))
-        containers = self.containers({"keepCount": 2})
-        self.assertEqual(list(containers), ["backup", "rclone"])
-        self.assertNotIn("--no-confirm", containers["backup"]["command"])
+    def test_an_image_that_cannot_send_or_delete_is_refused(self):
+        for rclone in [{"remote": "s3:b"}, {"keepCount": 2}]:
+            self.assertIn("0.1.16 or later", helm({"image": {"tag": "0.1.15"}, "backup": {**BACKUP, "rclone": rclone}}).stderr)
 
 
 class History(unittest.TestCase):
@@ -347,13 +340,22 @@ class History(unittest.TestCase):
         self.assertTrue(any(it["podSelector"]["matchLabels"].items() <= labels for it in own))
         self.assertFalse(any(it["spec"]["selector"].items() <= labels for it in things.values() if it["kind"] == "Service"))
 
+    def test_the_recorder_sends_its_files_to_a_remote(self):
+        rclone = {"remote": "s3:b/history", "recipient": "age1x", "existingSecret": "keys"}
+        pod = pod_of(render({"history": {"enabled": True, "store": "7f" * 16, "rclone": rclone}})[self.NAME])["spec"]
+        (container,) = pod["containers"]
+        self.assertEqual(container["args"][2:], ["--store=" + "7f" * 16, "--remote=s3:b/history", "--recipient=age1x"])
+        self.assertEqual(container["envFrom"], [{"secretRef": {"name": "keys"}}])
+        self.assertEqual([it["name"] for it in pod["initContainers"]], ["rclone"])
+        self.assertEqual({it["name"] for it in container["volumeMounts"]}, {"data", *(it["name"] for it in pod["volumes"])})
+
     def test_an_upgrade_that_reuses_older_values_gets_the_defaults(self):
-        lacking = dict.fromkeys(["keep", "every", "withCaches", "storage"])
+        lacking = dict.fromkeys(["keep", "every", "withCaches", "storage", "store", "rclone"])
         older, usual = (render({"history": {"enabled": True, **values}})[self.NAME] for values in [lacking, {}])
         self.assertEqual(older, usual)
 
     def test_values_that_cannot_work_are_refused_with_their_reason(self):
-        for history, reason in [({"keep": "7"}, "keep"), ({"every": "11s"}, "every")]:
+        for history, reason in [({"keep": "7"}, "keep"), ({"every": "11s"}, "every"), ({"rclone": {"remote": "s3:b"}}, "recipient")]:
             refusal = helm({"history": {"enabled": True, **history}})
             self.assertNotEqual(refusal.returncode, 0, reason)
             self.assertIn(reason, refusal.stderr)
@@ -365,6 +367,13 @@ class Image(unittest.TestCase):
     def test_both_dockerfiles_end_in_the_same_image(self):
         plain, source = ((self.FOLDER / name).read_text().split("FROM scratch")[1] for name in ["Dockerfile", "source.Dockerfile"])
         self.assertEqual(source.replace("--from=build ", "").replace("/image/", ""), plain)
+
+    def test_the_image_gets_rclone_and_root_certificates(self):
+        with tempfile.TemporaryDirectory() as root:
+            (Path(root) / "bin").mkdir()
+            subprocess.run([self.FOLDER / "add-libraries.sh", root], check=True)
+            subprocess.run([Path(root) / "bin/rclone", "version"], check=True, capture_output=True)
+            self.assertIn("BEGIN CERTIFICATE", (Path(root) / "volume/etc/ssl/certs/ca-certificates.crt").read_text())
 
     def test_a_glibc_that_would_resolve_no_names_is_refused(self):
         for version, code in [("2.9", 1), ("2.33", 1), ("2.34", 0), ("2.100", 0)]:

@@ -20,6 +20,7 @@ mod page;
 mod programs;
 mod pulled_backups;
 mod redis_dumps;
+mod remotes;
 mod settings;
 mod shown_keys;
 mod three_machines;

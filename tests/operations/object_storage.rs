@@ -1,4 +1,4 @@
-//! The guide's recipes for backups and histories in object storage, with a local folder as rclone's remote.
+//! `scripts/back-up.sh` as the manual has it, with a local folder as rclone's remote. `remotes/` tests S3.
 
 use harness::binaries::{binary, top};
 use harness::resp::Resp;
@@ -12,9 +12,10 @@ use tempfile::TempDir;
 const OLD_BACKUPS: [&str; 2] =
     ["20010101T000000Z.backup.zst.age", "20020101T000000Z.backup.zst.age"];
 
-/// Returns the guide's command that begins so, for the folder `remote`.
+/// Returns the manual's command that begins so, for the folder `remote`.
 fn from_guide(start: &str) -> String {
-    let guide = fs::read_to_string(top().join("docs/guide/back-up.md")).unwrap();
+    let pages = ["docs/guide/back-up.md", "docs/reference/remotes.md"];
+    let guide = pages.map(|page| fs::read_to_string(top().join(page)).unwrap()).concat();
     let line =
         guide.lines().filter_map(|it| it.strip_prefix("$ ")).find(|it| it.starts_with(start));
     let line = line.unwrap().replace("s3:bucket/ringcask", "remote").replace(" 14", " 2");
@@ -29,7 +30,7 @@ fn shell(home: &Path, server: &Server, line: &str) -> Command {
     command.args(["-o", "pipefail", "-c", line]).current_dir(home);
     command.env("PATH", format!("{}:{programs}:{}", home.display(), env::var("PATH").unwrap()));
     command.env("RINGCASK_SERVERS", server.address().to_string());
-    command.env("RCLONE_CONFIG", "/dev/null").env("RETRY_SECONDS", "0");
+    command.env("RCLONE_CONFIG", "/dev/null");
     command
 }
 
@@ -149,11 +150,12 @@ fn a_backup_comes_back_and_one_that_fails_half_way_replaces_and_deletes_nothing(
     run(&mut shell(home, &server, &from_guide("age-keygen"))).succeeded();
     let back_up = from_guide("scripts/back-up.sh");
 
-    let broken = home.join("kvclient");
-    write_script(&broken, &format!("{} \"$@\" | head -c 60\nexit 1", binary("kvclient").display()));
+    let broken = home.join("rclone");
+    let real = "PATH=${PATH#*:} exec rclone \"$@\"";
+    write_script(&broken, &format!("[ $1 != rcat ] || {{ head -c 60 >$3; exit 1; }}\n{real}"));
     let before = names_in(&remote);
     let failed = run(&mut shell(home, &server, &back_up));
-    assert!(failed.code() == 1 && failed.stderr.contains("no new backup"), "{failed:?}");
+    assert!(failed.code() == 1 && failed.stderr.contains("no backup was saved"), "{failed:?}");
     assert_eq!(names_in(&remote), before);
 
     fs::remove_file(broken).unwrap();
@@ -168,22 +170,21 @@ fn a_backup_comes_back_and_one_that_fails_half_way_replaces_and_deletes_nothing(
     assert_eq!(client.last_of("SELECT 3,LRANGE jobs 0 -1"), "a b");
 }
 
-/// The time of a moment that is years old, and of one that is still to come.
-const LONG_AGO_MS: u64 = 1_000_000_000_000;
-const RECENT_MS: u64 = 9_000_000_000_000;
+/// The time of the first moment. Later ones follow each minute.
+const FIRST_MS: u64 = 1_000_000_000_000;
 
-/// Returns the names of a history's files. In `1-4-b5`, `1-4-m`, `1-4-r` and `1-4-v`, file 4 of chain 1
-/// is a base that counts from 5, an old moment, a recent one, or void.
+/// Returns the names of a history's files. In `1-4-b5`, `1-4-m` and `1-4-v`, file 4 of chain 1 is a
+/// base that counts from 5, a moment, or void.
 fn history_names(files: &str) -> Vec<String> {
     let name_of = |file: &str| {
         let [chain, number, kind] = file.split('-').collect::<Vec<_>>()[..] else {
             panic!("{file}")
         };
+        let time_ms = FIRST_MS + number.parse::<u64>().unwrap() * 60_000;
         let (last, ending) = match kind.split_at(1) {
             ("b", first) => (first.parse().unwrap(), "base"),
-            ("m", _) => (LONG_AGO_MS, "moment"),
-            ("r", _) => (RECENT_MS, "moment"),
-            _ => (LONG_AGO_MS, "void"),
+            ("m", _) => (time_ms, "moment"),
+            _ => (time_ms, "void"),
         };
         format!("{chain:0>13}-{number:0>13}-{last:013}.{ending}")
     };
@@ -207,7 +208,7 @@ impl Site {
 
     fn send_history(&self) -> Ended {
         let start = "scripts/back-up.sh --history";
-        let line = from_guide(start).replace("--history", "--history --once");
+        let line = from_guide(start).replace("--history", "--history --once") + " 0";
         run(&mut shell(self.home.path(), &self.server, &line))
     }
 }
@@ -219,13 +220,11 @@ fn a_remote_history_loses_files_only_before_a_base_with_an_old_moment_r134() {
     for (local, is_old_deleted) in [
         ("", false),
         ("1-2-b3 1-2-m", false),
-        ("1-2-b3 1-2-m 1-3-v", false),
-        ("1-2-b3 1-3-m", false),
-        ("1-2-b2 2-2-m", false),
-        ("2-1-b1 2-1-r", false),
-        ("1-1-b1 1-1-m 1-2-b2 1-2-m", false),
-        ("1-2-b3 1-2-m 1-3-v 1-4-m", true),
-        ("2-1-b1 2-1-m", true),
+        ("1-2-b3 1-2-m 1-3-v 1-4-v", false),
+        ("1-2-b3 1-3-m 1-4-m", false),
+        ("1-2-b2 1-2-m", false),
+        ("1-1-b1 1-1-m 1-2-b2 1-2-m 1-3-m", false),
+        ("1-2-b3 1-2-m 1-3-v 1-4-m 1-5-m", true),
     ] {
         let Some(site) = Site::with_backups(&[(2001, 1)]) else { return };
         for name in encrypted_names(OLD) {
@@ -245,14 +244,16 @@ fn a_remote_history_loses_files_only_before_a_base_with_an_old_moment_r134() {
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
 fn a_history_is_sent_encrypted_and_without_a_gap_and_a_damaged_file_is_named() {
-    const FILES: &str = "1-1-b1 1-1-r 1-2-v 1-3-r";
+    const FILES: &str = "1-1-b1 1-1-m 1-2-v 1-3-m";
     let Some(site) = Site::with_backups(&[]) else { return };
     assert!(site.run("scripts/back-up.sh --fetch").stderr.contains("found no history"));
     site.record(FILES);
-    site.wrap_rclone("case $1$2 in rcat*.void.*.part) echo half >$2; exit 1; esac");
+    site.wrap_rclone("case $1$5 in copyto*.void.*.part) echo half >$5; exit 1; esac");
     let failed = site.send_history();
-    assert!(failed.code() == 1 && failed.stderr.contains(".void is not stored"), "{failed:?}");
-    assert_eq!(names_in(&site.remote()), encrypted_names("1-1-b1 1-1-r"));
+    assert!(failed.code() == 1 && failed.stderr.contains("lacks 2 files"), "{failed:?}");
+    let mut whole = names_in(&site.remote());
+    whole.retain(|name| !name.ends_with(".part"));
+    assert_eq!(whole, encrypted_names("1-1-b1 1-1-m"));
 
     site.wrap_rclone("");
     let leftover = format!("{}.4711.part", history_names(FILES)[2]);
@@ -267,10 +268,10 @@ fn a_history_is_sent_encrypted_and_without_a_gap_and_a_damaged_file_is_named() {
     fs::remove_dir_all(&past).unwrap();
     let failed = site.run("scripts/back-up.sh --fetch");
     assert!(
-        failed.code() == 1 && failed.stderr.contains(".moment.zst.age is damaged"),
+        failed.code() == 1 && failed.stderr.contains(".moment.zst.age was not fetched"),
         "{failed:?}"
     );
-    assert_eq!(names_in(&past), history_names("1-1-b1 1-1-r 1-2-v"));
+    assert_eq!(names_in(&past), history_names("1-1-b1 1-1-m 1-2-v"));
 
     fs::write(&last, whole).unwrap();
     site.run("scripts/back-up.sh --fetch").succeeded();

@@ -264,9 +264,8 @@ fn every_command_for_operators_is_tried() {
             let is_command = ["kv", "ecs", "redis", "scripts", "target"]
                 .iter()
                 .any(|start| command.starts_with(start));
-            // object_storage.rs takes this one from its page.
-            let is_tried =
-                OPERATIONS.contains(&command) || command.starts_with("scripts/back-up.sh ");
+            // The recipes of backups and histories take these from their page.
+            let is_tried = OPERATIONS.contains(&command) || command.contains(" s3:bucket/");
             assert!(!is_command || is_tried, "{name}: {command} is not tried");
         }
     }

@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 35] = [
+const FLOORS: [(&str, i8); 36] = [
     ("mutant", -1),
     ("budget", 0),
     ("spare", 0),
@@ -34,6 +34,7 @@ const FLOORS: [(&str, i8); 35] = [
     ("node", 4),
     ("applications", 4),
     ("redis", 5),
+    ("remote", 5),
     ("execution", 6),
     ("transfer", 6),
     ("sim", 7),

@@ -13,7 +13,10 @@ use crate::data::compare::CompareArgs;
 use crate::data::export::ExportArgs;
 use crate::data::import::ImportArgs;
 use crate::data::record::RecordArgs;
+use crate::data::remote_backup::RemoteArgs;
+use crate::data::retention::KeepArgs;
 use crate::data::selection::Selection;
+use crate::data::ship::{FetchArgs, ShipArgs};
 use crate::inside::entry::is_address;
 use crate::keys::parse_database;
 use terminal::server_address::{join, parse_server};
@@ -173,7 +176,7 @@ pub(crate) enum OneShot {
         #[arg(value_name = "COMMAND", trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<OsString>,
     },
-    /// Pull a backup of all data with --to, keep a history with --follow, or make the server copy its data to a new folder on its own machine.
+    /// Pull a backup of all data with --to or --remote, keep a history with --follow, or make the server copy its data to a new folder on its own machine.
     Backup {
         /// Make every server of the cluster do so at one moment, each in a folder inside this one, and write down what is where. Without it, the server must hold all slots.
         #[arg(long)]
@@ -192,8 +195,12 @@ pub(crate) enum OneShot {
         end_history: bool,
         #[command(flatten)]
         recording: RecordArgs,
+        #[command(flatten)]
+        sending: RemoteArgs,
+        #[command(flatten)]
+        keeping: KeepArgs,
         /// The folder to create: a full path on the server's machine.
-        #[arg(required_unless_present_any = ["to", "confirm", "end_history"])]
+        #[arg(required_unless_present_any = ["to", "remote", "confirm", "end_history"])]
         folder: Option<String>,
     },
     /// Check a backup, and create a server's folder from it; with --cluster, store its data in a running cluster.
@@ -208,7 +215,10 @@ pub(crate) enum OneShot {
         from_part: u64,
         #[command(flatten)]
         selection: Selection,
-        /// The backup: a folder, a file, or - for standard input.
+        /// Read the backup or the history from a remote, with the secret key in this file from age-keygen.
+        #[arg(long, value_name = "KEY_FILE", requires = "cluster")]
+        identity: Option<PathBuf>,
+        /// The backup: a folder, a file, - for standard input, or a remote such as s3:bucket/history.
         backup: PathBuf,
         /// The folder to create. It must be empty or not exist.
         #[arg(required_unless_present = "cluster")]
@@ -216,10 +226,17 @@ pub(crate) enum OneShot {
     },
     /// Check all checksums and collections of a server's folder, its backup, the backup of a cluster, or a history, whose times it lists. No server may be using it.
     Verify {
-        /// The folder, the file of `backup --to`, or - for standard input.
+        /// Read the backup or the history from a remote, with the secret key in this file from age-keygen.
+        #[arg(long, value_name = "KEY_FILE")]
+        identity: Option<PathBuf>,
+        /// The folder, the file of `backup --to`, - for standard input, or a remote such as s3:bucket/history.
         #[arg(value_name = "BACKUP")]
         folder: PathBuf,
     },
+    /// Send the folder of a history to a remote, until it is stopped. It needs no server, so no alert watches it: prefer `backup --follow --remote`.
+    Ship(ShipArgs),
+    /// Copy the files of a remote's history that a folder lacks into it. A restore needs no such copy.
+    Fetch(FetchArgs),
     /// Store the entries of a file (`put` lines, CSV, TSV, JSON Lines, a Redis dump), or all keys of a running Redis.
     Import(ImportArgs),
     /// Write all keys to a file as JSON Lines or a Redis dump, or the strings of database 0 as `put` lines, CSV or TSV.
@@ -247,7 +264,9 @@ impl OneShot {
             Self::Put { .. } | Self::Get { .. } | Self::Delete { .. } | Self::Ping => true,
             Self::Show { .. } | Self::Keys { .. } | Self::Ttl { .. } => true,
             Self::Import(_) | Self::Compare(_) | Self::Export(_) => true,
-            Self::Backup { to, recording, .. } => to.is_some() && !recording.follow,
+            Self::Backup { to, recording, sending, .. } => {
+                (to.is_some() || sending.remote.is_some()) && !recording.follow
+            }
             Self::Restore { cluster, .. } => *cluster,
             _ => false,
         }
@@ -266,6 +285,7 @@ impl OneShot {
     pub(crate) fn uses_servers(&self) -> bool {
         match self {
             Self::Local { .. } | Self::Verify { .. } | Self::Passwd { .. } => false,
+            Self::Ship(_) | Self::Fetch(_) => false,
             Self::Restore { cluster, .. } => *cluster,
             _ => true,
         }

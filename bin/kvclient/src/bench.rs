@@ -38,7 +38,7 @@ pub(crate) fn answer(flags: &[OsString], session: &mut Session) -> Answer {
 /// Returns the command. The server comes after the flags, because subcommands accept it there too.
 fn command(flags: &[OsString], session: &mut Session) -> Result<Command, Answer> {
     let mut command = Command::new(program());
-    command.args(flags).envs(session.flags.environment(session.config().credentials.as_ref()));
+    command.args(flags).envs(session.flags.environment(session.config().login().as_ref()));
     if !flags.iter().any(|flag| flag == "--help" || flag == "-h") {
         let server = session.client()?.server().unwrap_or_default().to_owned();
         command.args([OsStr::new("-s"), OsStr::new(&server)]);

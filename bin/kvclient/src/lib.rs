@@ -42,7 +42,7 @@ use std::io::{self, BufReader, IsTerminal as _, Write as _};
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser as _};
-use client::{Config, Interrupt};
+use client::{Config, Interrupt, RenewedPassword};
 use log::LevelFilter;
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
@@ -89,6 +89,7 @@ fn run(args: Args) -> io::Result<Status> {
         ..Config::default()
     };
     let uses_servers = args.command.as_ref().is_none_or(OneShot::uses_servers);
+    let files = args.access.files();
     if uses_servers {
         match args.access.load() {
             Ok(access) => (config.tls, config.credentials) = (access.tls, access.credentials),
@@ -100,6 +101,12 @@ fn run(args: Args) -> io::Result<Status> {
             }
         }
     }
+    let password = RenewedPassword::default();
+    config.renewed_password = Some(password.clone());
+    let following = files.follow(config.tls.clone(), move |new| password.set(new));
+    let Ok(_reloader) = following.inspect_err(|error| complain(error)) else {
+        return Ok(Status::Refused);
+    };
     let Ok(mut servers) = args.servers().inspect_err(|why| complain(why)) else {
         return Ok(Status::Usage);
     };
@@ -132,7 +139,7 @@ fn run(args: Args) -> io::Result<Status> {
 /// Sends the log of this program and the library to standard error, at first only warnings.
 fn start_log() {
     let mut builder = env_logger::Builder::new();
-    for name in ["client", "kvclient"] {
+    for name in ["access", "client", "kvclient"] {
         builder.filter_module(name, LevelFilter::Trace);
     }
     builder.format(|out, record| {

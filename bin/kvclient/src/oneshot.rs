@@ -27,8 +27,11 @@ use crate::data::follow;
 use crate::data::import;
 use crate::data::pull::{self, Confirming};
 use crate::data::record;
+use crate::data::remote_backup::{self, RemoteArgs};
+use crate::data::remote_source::is_remote;
 use crate::data::restore_backup::Request;
 use crate::data::restore_cluster;
+use crate::data::ship;
 use crate::data::verify_cluster;
 use crate::data::verify_file;
 use crate::keys;
@@ -116,9 +119,12 @@ fn run_with_files(
         }
     }
     match command {
-        OneShot::Backup { .. } | OneShot::Verify { .. } | OneShot::Restore { .. } => {
-            run_with_backups(command, session, application, interrupt)
+        OneShot::Backup { .. } => back_up(command, session, application, interrupt),
+        OneShot::Verify { .. } | OneShot::Restore { .. } => {
+            read_backup(command, session, application)
         }
+        OneShot::Ship(args) => ship::ship(args, interrupt),
+        OneShot::Fetch(args) => ship::fetch(&args, interrupt),
         OneShot::Import(args) if args.dry_run => {
             let is_known =
                 session.client().is_ok_and(|client| server_info::adopt_limits(client).is_ok());
@@ -149,8 +155,8 @@ fn run_with_files(
     }
 }
 
-/// Runs a command that makes, checks or restores a backup or a history.
-fn run_with_backups(
+/// Runs a command that makes a backup or a history.
+fn back_up(
     command: OneShot,
     session: &mut Session,
     application: Option<&str>,
@@ -163,13 +169,29 @@ fn run_with_backups(
         OneShot::Backup { end_history: true, .. } => {
             with_client(session, |client| Ok(record::end(client)))
         }
-        OneShot::Backup { to: Some(folder), recording, .. } if recording.follow => {
-            record::run(session.servers.clone(), session.config(), &folder, &recording)
+        OneShot::Backup { to: Some(folder), recording, sending, .. } if recording.follow => {
+            record::run(session.servers.clone(), session.config(), &folder, &recording, sending)
         }
-        OneShot::Backup { to: Some(file), no_confirm, .. } => {
+        OneShot::Backup {
+            to,
+            sending: ref sending @ RemoteArgs { remote: Some(ref folder), .. },
+            keeping,
+            ..
+        } => {
+            if to.is_some() {
+                complain(&"a backup goes either to --to or to --remote; only --follow takes both");
+                return Ok(Status::Usage);
+            }
+            let send = |client: &mut Client| {
+                remote_backup::run(client, folder, application, sending, &keeping)
+            };
+            let status = with_client(session, send)?;
+            Ok(note_moves(session, status))
+        }
+        OneShot::Backup { to: Some(file), no_confirm, keeping, .. } => {
             let confirming = if no_confirm { Confirming::Later } else { Confirming::AtOnce };
-            let status =
-                with_client(session, |client| pull::run(client, &file, application, confirming))?;
+            let pull = |client: &mut Client| pull::run(client, &file, application, confirming);
+            let status = keeping.around(&file, || with_client(session, pull))?;
             Ok(note_moves(session, status))
         }
         OneShot::Backup { folder: Some(folder), .. } => {
@@ -179,7 +201,26 @@ fn run_with_backups(
                 Ok(note_moves(session, status))
             })
         }
-        OneShot::Verify { folder } => verify_cluster::run(&folder, &mut io::stdout().lock()),
+        other => unreachable!("{other:?} is run by the caller"),
+    }
+}
+
+/// Runs a command that checks or restores a backup or a history.
+fn read_backup(
+    command: OneShot,
+    session: &mut Session,
+    application: Option<&str>,
+) -> io::Result<Status> {
+    match command {
+        OneShot::Verify { folder, identity } => {
+            verify_cluster::run(&folder, identity.as_deref(), &mut io::stdout().lock())
+        }
+        OneShot::Restore { backup, folder: Some(_), .. } if is_remote(&backup, None) => {
+            complain(
+                &"a remote is restored into running servers: `kvclient restore --cluster REMOTE`",
+            );
+            Ok(Status::Refused)
+        }
         OneShot::Restore { backup, folder: Some(_), .. } if verify_file::is_file(&backup) => {
             complain(&"a file is restored into running servers: `kvclient restore --cluster FILE`");
             Ok(Status::Refused)
@@ -193,8 +234,9 @@ fn run_with_backups(
         OneShot::Restore { backup, folder: Some(folder), .. } => {
             offline::restore(&backup, &folder, &mut io::stdout().lock())
         }
-        OneShot::Restore { backup, folder: None, from_part, selection, .. } => {
-            let request = Request { path: &backup, from_part, application, selection };
+        OneShot::Restore { backup, folder: None, from_part, selection, identity, .. } => {
+            let identity = identity.as_deref();
+            let request = Request { path: &backup, identity, from_part, application, selection };
             with_client(session, |client| restore_cluster::run(client, &request))
         }
         other => unreachable!("{other:?} is run by the caller"),

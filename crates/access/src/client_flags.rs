@@ -10,6 +10,7 @@ use clap::Args;
 use protocol::Credentials;
 use tls::Connector;
 
+use crate::client_files::ClientFiles;
 use crate::error::Error;
 use crate::password_input::{PASSWORD_VARIABLE, read_application_password, read_password};
 use crate::server_flags::{HEADING, TlsFiles};
@@ -69,6 +70,13 @@ impl ClientFlags {
                 .map(|password| Credentials { user: String::new(), password }),
         };
         Ok(ClientAccess { tls, credentials })
+    }
+
+    /// Notes the state of the files. Call it before [`load`](Self::load), so that no change is missed.
+    #[must_use]
+    pub fn files(&self) -> ClientFiles {
+        let Self { tls_ca, tls_cert, tls_key, password_file, .. } = self.clone();
+        ClientFiles::new([tls_ca, tls_cert, tls_key].into_iter().flatten().collect(), password_file)
     }
 
     /// Returns the environment variables that give another program these flags and the password in `credentials`.

@@ -12,6 +12,7 @@
 
 pub mod application_password;
 mod checker;
+mod client_files;
 mod client_flags;
 mod description;
 mod error;
@@ -30,6 +31,7 @@ mod text_file;
 mod users;
 mod users_file;
 
+pub use client_files::{ClientFiles, ClientReloader};
 pub use client_flags::{ClientAccess, ClientFlags};
 pub use description::Description;
 pub use error::Error;

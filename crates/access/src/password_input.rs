@@ -31,6 +31,17 @@ pub(crate) fn read_password(user: &str, file: Option<&Path>) -> Result<Vec<u8>, 
     }
 }
 
+/// Returns the password in a file that has changed.
+///
+/// # Errors
+/// The file cannot be read, or has no password, as while it is being written.
+pub(crate) fn read_changed_password(path: &Path) -> Result<Vec<u8>, Error> {
+    match first_line(&text_file::read(path)?) {
+        "" => Err(Error::Invalid(format!("the first line of {} is empty", path.display()))),
+        password => Ok(password.into()),
+    }
+}
+
 /// Returns the password of a client that names no user. Only an application's needs none.
 ///
 /// # Errors

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use protocol::{Condition, Credentials, Limits};
 
-use crate::Interrupt;
+use crate::{Interrupt, RenewedPassword};
 
 /// The default time limit of an operation, including retries. A cluster replaces a crashed server in about a second, so
 /// this leaves room for several attempts.
@@ -53,6 +53,20 @@ pub struct Config {
     pub tls: Option<tls::Connector>,
     /// The user as whom every connection logs in.
     pub credentials: Option<Credentials>,
+    /// Replaces the password of `credentials` for new connections, when it is set.
+    pub renewed_password: Option<RenewedPassword>,
+}
+
+impl Config {
+    /// Returns the user and the password with which a new connection logs in.
+    #[must_use]
+    pub fn login(&self) -> Option<Credentials> {
+        let mut credentials = self.credentials.clone()?;
+        if let Some(password) = self.renewed_password.as_ref().and_then(RenewedPassword::get) {
+            credentials.password = password;
+        }
+        Some(credentials)
+    }
 }
 
 impl Default for Config {
@@ -68,6 +82,7 @@ impl Default for Config {
             interrupt: None,
             tls: None,
             credentials: None,
+            renewed_password: None,
         }
     }
 }

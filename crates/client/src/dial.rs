@@ -75,7 +75,7 @@ fn open_once(server: &str, config: &Config, deadline: &Deadline) -> Result<Conne
         tls.connect(&socket, server, left).map_err(unreachable)?;
     }
     let mut connection = Connection::new(socket, config.reply_len_max);
-    match (&config.credentials, &config.tls) {
+    match (config.login(), &config.tls) {
         (Some(credentials), _) => connection.queue(|out| credentials.encode_into(out)),
         // Only an answer shows that the server accepts our certificate.
         (None, Some(_)) => connection.queue(|out| Request::Ping.encode_into(out)),

@@ -124,8 +124,13 @@ fn restore(
 ) -> Vec<(Vec<u8>, Vec<u8>, u64)> {
     let folder = DiskFolder::at(path);
     let survey = Survey::with_pass_len(&folder, plan, pass_len).unwrap();
-    let mut source =
-        MomentSource::new(folder, plan.clone(), survey, from_part, Interrupt::default());
+    let mut source = MomentSource::new(
+        std::sync::Arc::new(folder),
+        plan.clone(),
+        survey,
+        from_part,
+        Interrupt::default(),
+    );
     let mut found = Vec::new();
     loop {
         match source.next().unwrap() {

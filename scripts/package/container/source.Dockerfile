@@ -3,6 +3,8 @@
 #   docker build --tag ringcask --file scripts/package/container/source.Dockerfile .
 ARG RUST_IMAGE=docker.io/library/rust:1-bookworm
 FROM $RUST_IMAGE AS build
+# Without a network the image gets no rclone, and add-libraries.sh says so.
+RUN command -v rclone || (apt-get update && apt-get install --yes --no-install-recommends rclone ca-certificates) || true
 WORKDIR /source
 COPY . .
 RUN cargo build --release --locked --bins

@@ -136,11 +136,13 @@ backup:
   existingClaim: ""
   # A backup that takes longer is stopped, so that the next one can begin.
   deadlineSeconds: 21600
-  # With `remote` or `keepCount`, rclone runs after each complete backup.
   rclone:
+    # The pod takes rclone and the root certificates from this image. With "" it uses those of Ringcask's image.
     image: rclone/rclone:1.71
-    # A folder as rclone names it, such as s3:bucket/ringcask. Without a claim, the pod's host needs space for one backup.
+    # A folder as rclone names it, such as s3:bucket/ringcask. The backup is streamed there, and needs no claim.
     remote: ""
+    # A public key from age-keygen, for which backups at the remote are encrypted. Without it they are stored as they are.
+    recipient: ""
     # A secret of yours with rclone's settings as variables, such as RCLONE_CONFIG_S3_TYPE. A remote of the type `crypt` encrypts.
     existingSecret: ""
     # How many of the newest backups stay, at the remote or else on the claim. 0 keeps all.
@@ -154,6 +156,14 @@ history:
   keep: 7d
   every: 10s
   withCaches: false
+  # The id of another store that the recorder may turn to, as its log names it.
+  store: ""
+  # With `remote` and `recipient`, the recorder sends its files there. The values are those of `backup.rclone`.
+  rclone:
+    image: rclone/rclone:1.71
+    remote: ""
+    recipient: ""
+    existingSecret: ""
   # Plan for two copies of the data and more, and for the changes of `keep` and up to a week besides.
   storage:
     size: 50Gi

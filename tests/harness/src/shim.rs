@@ -5,6 +5,7 @@ use super::server::Launch;
 use super::tool::run;
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
+use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -33,6 +34,12 @@ impl Shim {
         let variables =
             [format!("LD_PRELOAD={folder}/shim.so"), format!("RINGCASK_SHIM={folder}/settings")];
         Launch::new(&[]).wrapped_by(&["env", &variables[0], &variables[1]])
+    }
+
+    /// Returns the environment variables that give the library to any program.
+    pub fn variables(&self) -> [(&'static str, PathBuf); 2] {
+        let folder = self.folder.path();
+        [("LD_PRELOAD", folder.join("shim.so")), ("RINGCASK_SHIM", folder.join("settings"))]
     }
 
     /// Makes each sync take so many milliseconds longer.

@@ -19,8 +19,7 @@ pub(super) fn back_up_and_restore(site: &mut Site) {
     let mut shell = site.production.shell();
     let commands = &mut page.section("Back up").commands();
     commands.extend(page.section("Back up to object storage").commands());
-    let names = shell.run_through(commands, "rclone lsf");
-    let name = names.lines().rfind(|name| name.ends_with(".age")).unwrap();
+    shell.run_until(commands, "kvclient restore");
     site.wait_for_neighbours();
 
     for keys in site.protected() {
@@ -31,7 +30,7 @@ pub(super) fn back_up_and_restore(site: &mut Site) {
     // The reader goes on in the same folder, with the variables of a new cluster.
     let new = Production::start();
     new.log_in(&mut shell);
-    shell.run_all(commands.drain(..).map(|command| command.replace("NAME", name)));
+    shell.run_all(commands.drain(..));
     assert_restored(site, &new);
 
     let admin = &mut new.connect(0, "alice", 0);

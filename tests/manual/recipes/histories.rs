@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::fs::symlink;
 
 use harness::addresses::Address;
 use harness::binaries::top;
@@ -64,17 +65,21 @@ pub(super) fn take_back_a_flush_and_survive_the_site(site: &mut Site) {
 
     shell.run_through(&mut page.section("Back up to object storage").commands(), "age-keygen");
     let mut commands = page.section("The site is lost").commands();
-    let shipper = shell.start(&commands.pop_front().unwrap());
+    recorder.stop();
+    let recorder = shell.start(&format!("{} --every 1s", commands.pop_front().unwrap()));
+    let recorder = recorder.says("the remote has");
     take_back_a_flush(site, &mut shell, &page);
 
-    // Only the key and the remote are left, and the upload ends at any point.
+    // Another machine has only the key and the remote. The old recorder goes on sending.
     let last_jobs = waiting_jobs(&mut site.production.connect_to(Home::Application("mail")));
     wait_for_moment(&shell, "bucket/history");
-    drop((shipper, recorder));
-    fs::remove_dir_all(shell.path("past")).unwrap();
     let new = Production::start();
-    new.log_in(&mut shell);
-    shell.run_all(commands);
+    let mut new_shell = new.shell();
+    for name in ["backup.key", "bucket"] {
+        symlink(shell.path(name), new_shell.path(name)).unwrap();
+    }
+    new_shell.run_all(commands);
+    drop(recorder);
     assert_restored(site, &new);
     let restored_jobs = waiting_jobs(&mut new.connect_to(Home::Application("mail")));
     // The killed producer's last push and the worker's last pop may have come after the reading.

@@ -1,9 +1,16 @@
 //! Histories: moments, the recorder, and restores to a time.
 
+mod clocks;
 mod crashes;
+mod expiry;
+mod left_out_note;
 mod limits;
+mod neighbours;
 mod one_file;
+mod past_jobs;
 mod recorder;
+mod renewals;
 mod site;
 mod source;
+mod stores;
 pub(crate) mod watching;

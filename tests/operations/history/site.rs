@@ -29,7 +29,7 @@ impl Site {
         self.0.path().join(name)
     }
 
-    fn command(&self, server: &Server, words: &str) -> Command {
+    pub(super) fn command(&self, server: &Server, words: &str) -> Command {
         let mut command = Command::new(binary("kvclient"));
         command.args(["-s", &server.address().to_string()]);
         command.args(["--timeout", &DEADLINE.as_secs().to_string()]);

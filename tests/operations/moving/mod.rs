@@ -63,6 +63,12 @@ impl Running {
         });
     }
 
+    /// Sends SIGTERM, and waits until it has ended with success.
+    pub(crate) fn stop(self) {
+        self.group.signal(rustix::process::Signal::TERM);
+        self.ends(0, "");
+    }
+
     pub(crate) fn ends(mut self, code: i32, text: &str) {
         let status = eventually_some("the program ends", || self.group.ended());
         assert_eq!(status.code(), Some(code), "{}", self.output());

@@ -160,7 +160,7 @@ fn agrees(present: &Description, options: &Options) -> bool {
 fn has_passwords(client: &Client, present: &Description, passwords: &[String]) -> bool {
     let logs_in = |password: &String| {
         let credentials = Some(Credentials::new(&present.name, password.as_bytes()));
-        let config = Config { credentials, ..client.config().clone() };
+        let config = Config { credentials, renewed_password: None, ..client.config().clone() };
         RedisConnection::to(client.server().unwrap_or_default(), &config).is_ok()
     };
     present.password_count == passwords.len() && passwords.iter().all(logs_in)

@@ -32,6 +32,7 @@ use std::io;
 use client::Client;
 
 use crate::answer::Answer;
+use crate::cluster::history_note;
 use admin::Admin;
 use args::{AppArgs, Verb};
 use report::Report;
@@ -42,9 +43,15 @@ pub(crate) use passwords::Passwords;
 
 /// Runs one command, and writes its result.
 pub(crate) fn run(client: &mut Client, args: &AppArgs) -> io::Result<Status> {
-    let admin = &mut Admin::new(client);
-    let outcome = execute(admin, &args.verb);
-    conclude(admin, outcome, args.json)
+    let command = |client: &mut Client| {
+        let admin = &mut Admin::new(client);
+        let outcome = execute(admin, &args.verb);
+        conclude(admin, outcome, args.json)
+    };
+    match args.verb {
+        Verb::List | Verb::Show { .. } => command(client),
+        _ => history_note::around(client, command),
+    }
 }
 
 /// Writes the result of a command, and only then ends its work. So an operator who has not seen the

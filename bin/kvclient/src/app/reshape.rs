@@ -112,7 +112,8 @@ fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), An
     let sources = connection.libraries().map_err(failed)?;
     let database_count = if copying.empty { 0 } else { original.database_count() };
     let databases: Vec<u8> = (0..database_count).collect();
-    let keys = RedisKeys::of_own_databases(connection, &databases, Wanted::All, b"");
+    let keys =
+        RedisKeys::of_own_databases(connection, &databases, Wanted::All, b"").map_err(failed)?;
     let rules = Rules::for_sibling(client, &sibling, Routes::within(&sibling), sources);
     let source_name = Path::new(&worker.progress.application.name);
     store_all(client, Box::new(keys), Amount::Unknown, source_name, rules)

@@ -11,7 +11,7 @@ use resp::Reply;
 use settings::{Durability, PlainSettings};
 
 use super::table::{add_part, bytes, table};
-use super::{is_cluster, printable};
+use super::{history_note, is_cluster, printable};
 use crate::answer::Answer;
 use crate::keys::parse_database;
 use terminal::exit_status;
@@ -192,6 +192,10 @@ fn lines(report: &Report) -> Vec<String> {
 
 /// Makes the change that the arguments ask for, and shows all limits and policies.
 pub(crate) fn answer(client: &mut Client, args: &CacheArgs) -> Answer {
+    history_note::around(client, |client| change_and_show(client, args))
+}
+
+fn change_and_show(client: &mut Client, args: &CacheArgs) -> Answer {
     let shown = RedisConnection::beside(client).and_then(|mut connection| {
         let mut report = read_report(&mut connection)?;
         let changes = [durability_change_of(args), rule_change_of(args, &report)];

@@ -12,6 +12,7 @@ pub(crate) mod cache;
 pub(crate) mod confirmation;
 mod discard;
 mod health;
+pub(crate) mod history_note;
 mod leave;
 mod members;
 mod nodes;

@@ -485,7 +485,7 @@ fn export_pieces(
     };
     let opened = form.scope.beside(client).and_then(|mut own| {
         let databases = usable_databases(&mut own, form.scope)?;
-        let keys = RedisKeys::of_own_databases(own, &databases, wanted, form.prefix);
+        let keys = RedisKeys::of_own_databases(own, &databases, wanted, form.prefix)?;
         Ok(if is_plain { keys } else { keys.with_entries() })
     });
     let mut keys = match opened {

@@ -25,7 +25,7 @@ pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::R
     let mut copy = PulledCopy::open(client, extent, form.prefix).map_err(io::Error::other)?;
     let application = copy.contents.applications.first().cloned();
     let progress = progress::bar(progress::RECORDS, "exporting", Some(copy.key_count));
-    let mut sink = RdbSink::new(file, form.loader)?;
+    let mut sink = RdbSink::new(file, form.loader, copy.cut_at)?;
     let mut omissions = Vec::new();
     let libraries = match &application {
         _ if !form.wants_functions() => Vec::new(),

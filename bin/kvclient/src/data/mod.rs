@@ -5,6 +5,8 @@
 //!   import --follow, --finish        `follow`
 //!   export, backup --to              a cluster ──▶ a sink (`export`, `export_dump`, `pull`)
 //!   backup --follow                  `record` keeps a history; `restore_history` and `verify_history` read it
+//!   backup --remote, --keep-count    `remote_backup`, `retention`; `remote_source` finds what is read at a remote
+//!   ship, fetch                      `ship` copies a history to and from a remote
 //!   backup --cluster FOLDER          `copy_cluster` has each server copy its data to its own disk (`copy_standalone`)
 //!   backup FOLDER                    `copy_server` has one server do so
 //!   restore --cluster                `restore_backup` ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go,
@@ -15,7 +17,7 @@
 //!
 //! **Owns** the flags of these commands.
 //!
-//! **May call** the crates `transfer` and `history`, `app/` to add, close and swap the applications of a
+//! **May call** the crates `transfer`, `history` and `remote`, `app/` to add, close and swap the applications of a
 //! restore, and `cluster/` for questions and the settings of plain databases.
 
 pub(crate) mod audit;
@@ -31,6 +33,8 @@ pub(crate) mod follow;
 pub(crate) mod import;
 pub(crate) mod pull;
 pub(crate) mod record;
+pub(crate) mod remote_backup;
+pub(crate) mod remote_source;
 mod restore_applications;
 pub(crate) mod restore_backup;
 mod restore_closing;
@@ -38,8 +42,10 @@ pub(crate) mod restore_cluster;
 pub(crate) mod restore_history;
 mod restore_plan;
 mod restore_settings;
+pub(crate) mod retention;
 mod rewind;
 pub(crate) mod selection;
+pub(crate) mod ship;
 pub(crate) mod verify_cluster;
 pub(crate) mod verify_file;
 mod verify_history;

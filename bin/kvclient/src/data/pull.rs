@@ -88,23 +88,28 @@ pub(crate) fn run(
         ));
     }
     let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
-    signals
-        .finish(|| Ok(report(replace_file_with_retries(client, extent, path), &name, confirming)))
+    signals.finish(|| {
+        let is_server_lost = |error: &io::Error| error.kind() == SERVER_LOST;
+        let pulled =
+            with_retries(client, is_server_lost, |client| replace_file(client, extent, path));
+        Ok(report(pulled, &name, confirming))
+    })
 }
 
 /// A backup that is written.
-struct Pulled {
+pub(super) struct Pulled {
     copy: PulledCopy,
     len: u64,
 }
 
-fn replace_file_with_retries(
+/// Makes a backup, and begins again after a failure that `is_passing`.
+pub(super) fn with_retries<T>(
     client: &mut Client,
-    extent: Extent<'_>,
-    path: &Path,
-) -> io::Result<Pulled> {
-    let mut error = match replace_file(client, extent, path) {
-        Err(error) if error.kind() == SERVER_LOST => error,
+    is_passing: impl Fn(&io::Error) -> bool,
+    attempt: impl Fn(&mut Client) -> io::Result<T>,
+) -> io::Result<T> {
+    let mut error = match attempt(client) {
+        Err(error) if is_passing(&error) => error,
         pulled => return pulled,
     };
     for _ in 0..RETRY_COUNT {
@@ -112,7 +117,7 @@ fn replace_file_with_retries(
             break;
         }
         complain(&format!("{error}; the backup begins again"));
-        error = match replace_file(client, extent, path) {
+        error = match attempt(client) {
             Err(error) => error,
             pulled => return pulled,
         };
@@ -150,20 +155,26 @@ fn pull_to_pipe(client: &mut Client, extent: Extent<'_>, output: &File) -> io::R
     pull(PulledCopy::open(client, extent, b"").map_err(io::Error::other)?, output)
 }
 
-fn pull(mut copy: PulledCopy, output: &File) -> io::Result<Pulled> {
+fn pull(copy: PulledCopy, mut output: &File) -> io::Result<Pulled> {
+    let pulled = write(copy, &mut output)?;
+    if output.metadata()?.is_file() {
+        output.sync_all()?;
+    }
+    Ok(pulled)
+}
+
+/// Writes the backup of the servers' copy.
+pub(super) fn write(mut copy: PulledCopy, output: &mut dyn Write) -> io::Result<Pulled> {
     let progress = progress::bar(progress::RECORDS, "pulling", Some(copy.key_count));
     let buffered = BufWriter::with_capacity(WRITE_LEN, output);
     let mut writer = BackupWriter::new(buffered, copy.cut_at, &copy.contents, &copy.libraries())?;
     copy.save(&mut writer, &progress)?;
     let len = writer.finish()?;
-    if output.metadata()?.is_file() {
-        output.sync_all()?;
-    }
     Ok(Pulled { copy, len })
 }
 
 /// Tells the servers and the user the outcome. A pipe that was closed early is a failure too.
-fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) -> Status {
+pub(super) fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) -> Status {
     let Pulled { mut copy, len } = match pulled {
         Ok(pulled) => pulled,
         Err(error) => {

@@ -6,8 +6,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use client::{Client, Config};
-use history::{Notice, Trouble};
+use history::Notice;
 use indicatif::{HumanBytes, HumanDuration};
+use remote::{Destination, Report, Shipping};
 
 use terminal::exit_status::{Status, complain};
 use terminal::show;
@@ -18,6 +19,8 @@ use transfer::histories::recording::{FindCaches, Recording};
 use transfer::histories::times::Now;
 use units::{Bare, DurationError, YEAR, parse_duration_within};
 
+use super::remote_backup::RemoteArgs;
+use super::ship;
 use crate::cluster::history_note::databases_of_caches;
 
 /// The range of `--every`. Beyond it, servers could not keep a moment's records (R130) or its
@@ -57,7 +60,7 @@ pub(crate) struct RecordArgs {
     store: Option<u128>,
 }
 
-fn parse_store(text: &str) -> Result<u128, &'static str> {
+pub(super) fn parse_store(text: &str) -> Result<u128, &'static str> {
     let store = u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32);
     store.ok_or("a store's id has 32 hexadecimal digits; the recorder's log names it")
 }
@@ -67,7 +70,7 @@ fn parse_every(text: &str) -> Result<Duration, DurationError> {
 }
 
 /// A number without a unit is refused, because `7` would delete a week after seven seconds.
-fn parse_keep(text: &str) -> Result<Duration, DurationError> {
+pub(super) fn parse_keep(text: &str) -> Result<Duration, DurationError> {
     parse_duration_within(text, Bare::Refused, EVERY_MIN..=KEEP_MAX)
 }
 
@@ -77,6 +80,7 @@ pub(crate) fn run(
     config: &Config,
     path: &Path,
     args: &RecordArgs,
+    sending: RemoteArgs,
 ) -> io::Result<Status> {
     if path == Path::new("-") {
         complain(&"a history needs a folder; `backup --to -` without --follow writes one backup");
@@ -86,13 +90,30 @@ pub(crate) fn run(
     let keep = args.keep.unwrap_or(KEEP_USUAL);
     let caches: Option<FindCaches> =
         if args.with_caches { None } else { Some(databases_of_caches) };
-    let settings =
-        history::Config { store: args.store, ..history::Config::new(servers, every, keep) };
+    let destination = sending.remote.zip(sending.recipient);
+    let destination = destination.map(|(remote, recipient)| Destination {
+        remote,
+        recipient,
+        keep,
+        store: args.store,
+    });
+    let has_remote = destination.is_some();
+    let mut shipping = None;
+    let settings = history::Config {
+        store: args.store,
+        has_remote,
+        ..history::Config::new(servers, every, keep)
+    };
     Signals::take_for_good(config.interrupt.clone().unwrap_or_default())?;
     let mut log = Log::new();
     let opened = DiskFolder::lock(path)
         .and_then(|folder| Recording::open(folder, settings, config.clone(), caches));
     let outcome = opened.map_err(|error| error.to_string()).and_then(|recording| {
+        if let Some(destination) = destination {
+            shipping = Some(
+                start_shipping(path, destination, &recording).map_err(|error| error.to_string())?,
+            );
+        }
         log.write(&format!(
             "recording into {}: a moment every {}, kept for {}",
             path.display(),
@@ -101,15 +122,35 @@ pub(crate) fn run(
         ));
         let report_ready =
             || process::report_ready().map_err(|error| format!("cannot tell systemd: {error}"));
-        recording.run(report_ready, |notice| log.tell(notice))
+        recording.run(report_ready, |notice| {
+            shipping.iter().for_each(|shipping| shipping.tell(&notice));
+            log.tell(notice);
+        })
     });
+    let waiting_count = shipping.map_or(0, Shipping::stop);
     if let Err(why) = outcome {
         complain(&format!("cannot keep a history in {}: {why}", path.display()));
         return Ok(Status::Refused);
     }
     let newest = log.newest_ms.map(|it| format!("; the newest moment is {}", log.zone.show(it)));
     log.write(&format!("stopped{}", newest.unwrap_or_default()));
-    Ok(Status::Done)
+    Ok(ship::conclude(waiting_count))
+}
+
+/// Begins to send the history's files, and has the recorder hear of the moments that have arrived (R167).
+fn start_shipping(
+    path: &Path,
+    destination: Destination,
+    recording: &Recording,
+) -> io::Result<Shipping> {
+    let note_shipped = recording.shipped_listener();
+    let mut log = Log::new();
+    Shipping::start(ship::source_at(path), destination, move |report| {
+        if let Report::Restorable(increment) = report {
+            note_shipped(increment);
+        }
+        log.tell_of_remote(&report);
+    })
 }
 
 /// Has all servers stop watching the history. It fails unless each of them has.
@@ -128,7 +169,7 @@ pub(crate) fn end(client: &mut Client) -> Status {
 }
 
 /// Turns notices into lines. While all is well, it writes one an hour.
-struct Log {
+pub(super) struct Log {
     zone: Now,
     /// The newest moment of this run, and whether a trouble has been written since.
     newest_ms: Option<u64>,
@@ -142,7 +183,7 @@ struct Log {
 }
 
 impl Log {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             zone: Now::local(),
             newest_ms: None,
@@ -180,7 +221,7 @@ impl Log {
                     show::count(count, "file")
                 ));
             }
-            Notice::Trouble(trouble) => self.tell_trouble(&trouble),
+            Notice::Trouble(trouble) => self.warn(trouble.to_string()),
         }
     }
 
@@ -197,8 +238,35 @@ impl Log {
         }
     }
 
-    fn tell_trouble(&mut self, trouble: &Trouble) {
-        let text = trouble.to_string();
+    /// Writes what has happened at a remote. Of its moments it names the first, and the first after a trouble.
+    pub(super) fn tell_of_remote(&mut self, report: &Report) {
+        match report {
+            Report::Restorable(increment) => {
+                let time_ms = increment.time_ms();
+                if self.newest_ms.replace(time_ms).is_none() || self.has_trouble {
+                    self.has_trouble = false;
+                    self.write(&format!("the remote has the moment {}", self.zone.show(time_ms)));
+                }
+            }
+            Report::Deleted(count) => {
+                self.write(&format!("deleted {} at the remote", show::count(*count, "file")))
+            }
+            Report::NotSent(why) => {
+                self.warn(format!("the remote lacks the newest moments: {why}"))
+            }
+            Report::NotDeleted(why) => self.warn(format!("old files stay at the remote: {why}")),
+            Report::OtherHistory(store) => {
+                let step = store.map(|it| {
+                    format!(
+                        ", or add `--store {it:032x}`, and that history is deleted after --keep"
+                    )
+                });
+                self.warn(format!("nothing is sent, because the remote has a history that may be another store's: name another remote folder{}", step.unwrap_or_default()));
+            }
+        }
+    }
+
+    fn warn(&mut self, text: String) {
         self.troubles.retain(|_, written_at| written_at.elapsed() < REPEAT_EVERY);
         if !self.troubles.contains_key(&text) {
             self.write(&format!("warning: {text}"));

@@ -3,21 +3,25 @@
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read, Seek as _, SeekFrom};
 use std::path::Path;
+use std::sync::Arc;
 
 use applications::{Description, Moment, Task};
 use client::Client;
 use eviction::Databases;
+use history::Folder;
 use terminal::exit_status::complain;
 use terminal::show;
+use transfer::connections::clock::Clock;
 use transfer::formats::backup_contents::Contents;
 use transfer::formats::backup_file::BackupReader;
 use transfer::formats::backup_manifest::{self, Manifest, Slots};
-use transfer::histories::disk_folder::is_history;
+use transfer::histories::disk_folder::{DiskFolder, is_history};
 use transfer::sources::cluster::backup_source::{self, BackupSource, Chosen};
 use transfer::sources::cluster::saved_applications;
 use transfer::sources::pipe_copy;
 use transfer::sources::source::{Amount, Source};
 
+use super::remote_source::{RemoteSource, is_remote};
 use super::selection::Selection;
 use super::{restore_history, verify_file};
 use crate::offline;
@@ -27,6 +31,8 @@ use crate::offline;
 pub(crate) struct Request<'a> {
     /// The backup or the history.
     pub(crate) path: &'a Path,
+    /// The file with the key of a remote.
+    pub(crate) identity: Option<&'a Path>,
     /// The first part that is stored.
     pub(crate) from_part: u64,
     /// The only application that is restored.
@@ -36,18 +42,47 @@ pub(crate) struct Request<'a> {
 
 impl Request<'_> {
     /// Checks the backup, and opens it. `present` are the target's applications.
-    pub(super) fn open(&self, client: &Client, present: &[Description]) -> Result<Backup, String> {
+    pub(super) fn open(
+        &self,
+        client: &mut Client,
+        present: &[Description],
+    ) -> Result<Backup, String> {
         let path = self.path;
-        if is_history(path) {
-            let interrupt = client.config().interrupt.clone().unwrap_or_default();
-            restore_history::open(self, self.stored_time_ms(present), interrupt)
+        let interrupt = client.config().interrupt.clone().unwrap_or_default();
+        let mut remote_backup = None;
+        let mut history: Option<Arc<dyn Folder + Send + Sync>> = None;
+        if is_remote(path, self.identity) {
+            let source = RemoteSource::open(path, self.identity, interrupt.clone());
+            match source.map_err(|error| self.unreadable(&error))? {
+                RemoteSource::History(folder) => history = Some(Arc::new(folder)),
+                RemoteSource::Backup(backup) => remote_backup = Some(backup),
+            }
+        } else if is_history(path) {
+            history = Some(Arc::new(DiskFolder::at(path)));
+        }
+        if let Some(folder) = history {
+            restore_history::open(
+                self,
+                folder,
+                self.stored_time_ms(present),
+                Clock::beside(client),
+                interrupt,
+            )
         } else if self.selection.at.is_some() {
             Err(format!(
                 "nothing was restored: --at needs the folder of `backup --follow`, and {} has no history",
                 path.display()
             ))
+        } else if let Some(backup) = remote_backup {
+            if backup.is_newest && self.from_part > 1 {
+                return Err(format!(
+                    "nothing was restored: a newer backup may have arrived, so --from-part needs the backup's name after {}",
+                    path.display()
+                ));
+            }
+            backup.fetch().and_then(open_file).map_err(|error| self.unreadable(&error))
         } else if verify_file::is_file(path) {
-            open_file(path).map_err(|error| self.unreadable(&error))
+            verify_file::open(path).and_then(open_file).map_err(|error| self.unreadable(&error))
         } else {
             open_folder(path, self.from_part)
         }
@@ -107,8 +142,7 @@ pub(super) struct Backup {
 
 /// Opens a pulled backup. A plain file is checked first. A pipe can be read only once, so it waits in
 /// a temporary file if it must be measured.
-fn open_file(path: &Path) -> io::Result<Backup> {
-    let mut file = verify_file::open(path)?;
+fn open_file(mut file: File) -> io::Result<Backup> {
     let metadata = file.metadata()?;
     let mut is_pipe = !metadata.is_file();
     let mut amount = Amount::Unknown;

@@ -16,7 +16,7 @@ use transfer::connections::clock::Clock;
 use transfer::connections::redis_connection::{RedisConnection, unless_refused};
 use transfer::connections::scope::{self, Scope};
 use transfer::connections::server_info;
-use transfer::keys::entry::Found;
+use transfer::keys::entry::{End, Found};
 use transfer::moves::unfinished::Unfinished;
 use transfer::preflight::admission::{Admission, Intake};
 use transfer::sources::source::{Amount, Source};
@@ -31,11 +31,17 @@ use super::restore_settings::PlainRestore;
 use super::selection::Selected;
 use super::{restore_applications, rewind};
 use crate::answer;
+use crate::cluster::history_note;
 
 pub(super) const WITH_DATA: &str = "--keep-existing restores the keys that it lacks, and --replace also overwrites those that it has";
 
 /// Checks a backup, and stores its selected keys.
 pub(crate) fn run(client: &mut Client, request: &Request<'_>) -> io::Result<Status> {
+    // A restore adds applications, and gives plain databases their settings.
+    history_note::around(client, |client| check_and_store(client, request))
+}
+
+fn check_and_store(client: &mut Client, request: &Request<'_>) -> io::Result<Status> {
     if let Err(why) = server_info::adopt_limits(client) {
         return Ok(refuse(&why));
     }
@@ -114,7 +120,7 @@ impl Restore<'_> {
         let may_close = server_info::has_complete_settings(client).map_err(nothing)?;
         let moment = Some(moment).filter(|_| may_close);
         let to_close = match moment {
-            Some(_) => self.with_saved_keys(&mut backup, &plan, empty)?,
+            Some(_) => self.with_saved_keys(client, &mut backup, &plan, empty)?,
             None => Vec::new(),
         };
 
@@ -165,6 +171,7 @@ impl Restore<'_> {
     /// always empty, and must not be closed for the restore of its neighbours (R162).
     fn with_saved_keys(
         &self,
+        client: &mut Client,
         backup: &mut Backup,
         plan: &Plan,
         mut empty: Vec<String>,
@@ -178,6 +185,7 @@ impl Restore<'_> {
         }
         let look = || {
             let mut source = (backup.read)(Pass::Measuring)?;
+            source.set_target_time(End::now_on(Clock::beside(client)));
             while !unseen.is_empty() {
                 let found = source.next()?;
                 match found.key() {

@@ -3,11 +3,12 @@
 use std::ffi::OsString;
 use std::io::{self, Write as _};
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::Interrupt;
 use eviction::Databases;
-use history::{Audit, Catalog, Fault, Plan, Search, Span, Store};
+use history::{Audit, Catalog, Fault, Folder, Plan, Search, Span, Store};
 use indicatif::HumanDuration;
 use names::DATABASE_COUNT;
 use settings::Durability;
@@ -16,7 +17,7 @@ use terminal::exit_status::complain;
 use terminal::{progress, show};
 use transfer::connections::clock::Clock;
 use transfer::formats::backup_contents::Contents;
-use transfer::histories::disk_folder::DiskFolder;
+
 use transfer::histories::moment_source::{MomentSource, time_of_part};
 use transfer::histories::moment_store::Survey;
 use transfer::histories::times::Now;
@@ -50,19 +51,20 @@ pub(crate) fn join_time(words: &mut Vec<OsString>) {
 /// goes on at a part has the moment of that part, and a repeated one has `stored_time_ms`.
 pub(super) fn open(
     request: &Request<'_>,
+    folder: Arc<dyn Folder + Send + Sync>,
     stored_time_ms: Option<u64>,
     target_clock: Clock,
     interrupt: Interrupt,
 ) -> Result<Backup, String> {
     let Request { path, from_part, application, .. } = *request;
-    let folder = DiskFolder::at(path);
+
     // An age such as 10m must not depend on this machine's clock.
     let now = Now::local().by(target_clock);
     let sign = progress::bar(progress::WAIT, "checking the history", None);
     sign.enable_steady_tick(Duration::from_millis(100));
     let at = stored_time_ms.map(|it| now.show(it)).or(request.selection.at.clone());
-    let found = find(&folder, &now, at.as_deref(), from_part).and_then(|(plan, notes)| {
-        let survey = Survey::of(&folder, &plan).map_err(|error| error.to_string())?;
+    let found = find(&*folder, &now, at.as_deref(), from_part).and_then(|(plan, notes)| {
+        let survey = Survey::of(&*folder, &plan).map_err(|error| error.to_string())?;
         Ok((plan, survey, notes))
     });
     sign.finish_and_clear();
@@ -77,9 +79,9 @@ pub(super) fn open(
     }
     let amount = Amount::Keys(survey.key_count_max);
     let left_out = Databases(plan.left_out);
-    let path = path.to_owned();
+
     let read = Box::new(move |_| -> io::Result<Box<dyn Source>> {
-        let folder = DiskFolder::at(&path);
+        let folder = Arc::clone(&folder);
         let interrupt = interrupt.clone();
         Ok(Box::new(MomentSource::new(folder, plan.clone(), survey.clone(), from_part, interrupt)))
     });
@@ -88,7 +90,7 @@ pub(super) fn open(
 
 /// Returns the moment, and notes on the bad files that it does not need.
 fn find(
-    folder: &DiskFolder,
+    folder: &dyn Folder,
     now: &Now,
     at: Option<&str>,
     from_part: u64,

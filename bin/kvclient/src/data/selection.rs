@@ -12,7 +12,7 @@ use terminal::show;
 use transfer::connections::redis_databases::DatabaseMap;
 use transfer::connections::routes::Routes;
 use transfer::connections::scope::Scope;
-use transfer::keys::entry::{Found, Place};
+use transfer::keys::entry::{End, Found, Place};
 use transfer::moves::unfinished::Unfinished;
 use transfer::sources::source::Source;
 use transfer::writer::pieces::Existing;
@@ -181,6 +181,10 @@ impl Source for Selected {
         }
         self.moves.count_shifted(&mut found);
         Ok(found)
+    }
+
+    fn set_target_time(&mut self, now: End) {
+        self.source.set_target_time(now);
     }
 
     fn place(&self) -> Place {

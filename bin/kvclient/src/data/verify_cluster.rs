@@ -5,10 +5,13 @@
 use std::io::{self, Write};
 use std::path::Path;
 
+use client::Interrupt;
+
 use crate::offline;
 use terminal::exit_status::{Status, complain};
 use terminal::show::count;
 
+use super::remote_source::{RemoteSource, is_remote};
 use super::{verify_file, verify_history};
 use transfer::formats::backup_manifest::{
     self, Manifest, NAME, Slots, copy_names, is_store, label_of, slot_of,
@@ -17,7 +20,14 @@ use transfer::histories::disk_folder::is_history;
 use transfer::sources::cluster::saved_applications;
 
 /// Checks a server's folder or any backup, and reports the result.
-pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
+pub(crate) fn run(
+    folder: &Path,
+    identity: Option<&Path>,
+    out: &mut impl Write,
+) -> io::Result<Status> {
+    if is_remote(folder, identity) {
+        return run_for_remote(folder, identity, out);
+    }
     if verify_file::is_file(folder) {
         return verify_file::run(folder, out);
     }
@@ -41,6 +51,24 @@ pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
     }
     writeln!(out, "{text}")?;
     Ok(if is_whole { Status::Done } else { Status::Refused })
+}
+
+fn run_for_remote(
+    path: &Path,
+    identity: Option<&Path>,
+    out: &mut impl Write,
+) -> io::Result<Status> {
+    let interrupt = Interrupt::default();
+    match RemoteSource::open(path, identity, interrupt.clone()) {
+        Ok(RemoteSource::History(folder)) => {
+            verify_history::run_remote(folder, path, &interrupt, out)
+        }
+        Ok(RemoteSource::Backup(backup)) => verify_file::run_remote(&backup, path, out),
+        Err(error) => {
+            complain(&format!("{}: {error}", path.display()));
+            Ok(Status::Refused)
+        }
+    }
 }
 
 /// Writes a line for each application that these copies have in their whole slots.

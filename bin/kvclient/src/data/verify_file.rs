@@ -1,7 +1,7 @@
 //! Opens the file of a pulled backup, and checks it.
 
 use std::fs::File;
-use std::io::{self, BufReader, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::os::fd::AsFd as _;
 use std::path::Path;
 
@@ -14,6 +14,8 @@ use transfer::sources::source::Source as _;
 
 use transfer::formats::backup_contents::SavedApplication;
 use transfer::formats::backup_file::BackupReader;
+
+use super::remote_source::RemoteBackup;
 
 /// Returns whether `path` names a file, a pipe or standard input, and not a folder.
 pub(crate) fn is_file(path: &Path) -> bool {
@@ -30,11 +32,16 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 
 /// Reads a backup to its end, and returns what it holds as lines.
 pub(super) fn check(file: &File) -> io::Result<String> {
-    let progress = match file.metadata()?.len() {
+    check_stream(file, file.metadata()?.len())
+}
+
+/// Does the same for any input of `len` bytes, or of an unknown length if that is 0.
+fn check_stream(input: impl Read, len: u64) -> io::Result<String> {
+    let progress = match len {
         0 => progress::bar(progress::BYTES_SO_FAR, "checking", None),
         len => progress::bar(progress::BYTES, "checking", Some(len)),
     };
-    let mut reader = BackupReader::open(BufReader::new(file))?;
+    let mut reader = BackupReader::open(BufReader::new(input))?;
     let mut pace = progress::Pace::default();
     while reader.check_next()? {
         pace.advance(&progress, reader.position());
@@ -68,7 +75,20 @@ pub(super) fn shown_application(application: &SavedApplication) -> String {
 
 /// Checks a backup, and reports the result.
 pub(super) fn run(path: &Path, out: &mut impl Write) -> io::Result<Status> {
-    match open(path).and_then(|file| check(&file)) {
+    report(open(path).and_then(|file| check(&file)), path, out)
+}
+
+/// Checks the backup that `path` names at a remote, and reports the result.
+pub(super) fn run_remote(
+    backup: &RemoteBackup,
+    path: &Path,
+    out: &mut impl Write,
+) -> io::Result<Status> {
+    report(backup.read().and_then(|input| check_stream(input, 0)), path, out)
+}
+
+fn report(checked: io::Result<String>, path: &Path, out: &mut impl Write) -> io::Result<Status> {
+    match checked {
         Ok(text) => writeln!(out, "{text}").map(|()| Status::Done),
         Err(error) => {
             complain(&format!("{}: {error}", path.display()));

@@ -4,8 +4,9 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use client::Interrupt;
-use history::{Audit, Catalog, FileName, Moment};
+use history::{Audit, Catalog, FileName, Folder, Moment};
 use indicatif::HumanBytes;
+use remote::RemoteFolder;
 
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
@@ -15,7 +16,7 @@ use transfer::histories::moment_store::Survey;
 use transfer::histories::proof;
 use transfer::histories::times::Now;
 
-use super::restore_history::{foreign_files, left_out, shown_span};
+use super::restore_history::{foreign_files, left_out, shown_span, shown_store};
 use super::verify_file::shown_application;
 
 /// How often a check begins, if the recorder deletes old files under it.
@@ -30,29 +31,48 @@ pub(super) fn run(path: &Path, out: &mut impl Write) -> io::Result<Status> {
         let mut try_count = 0;
         let (lines, problems) = loop {
             let oldest_before = oldest();
-            let (lines, problems) = check(&folder, &interrupt)
+            let (lines, problems) = Check::begin(&folder, &interrupt)
+                .and_then(Check::run)
                 .unwrap_or_else(|error| (Vec::new(), vec![error.to_string()]));
             try_count += 1;
             if problems.is_empty() || oldest() == oldest_before || try_count == TRY_COUNT {
                 break (lines, problems);
             }
         };
-        lines.iter().try_for_each(|line| writeln!(out, "{line}"))?;
-        problems.iter().for_each(|problem| complain(&format!("{}: {problem}", path.display())));
-        Ok(if problems.is_empty() { Status::Done } else { Status::Refused })
+        report(&lines, &problems, path, out)
     })
 }
 
-/// Returns the lines of the report, and the problems.
-fn check(folder: &DiskFolder, interrupt: &Interrupt) -> io::Result<(Vec<String>, Vec<String>)> {
-    let audit = Audit::begin(folder)?;
-    let now = Now::local();
-    Check { folder, audit, now, interrupt, lines: Vec::new(), problems: Vec::new() }.run()
+/// Checks the newest moment of a history at a remote, and fetches no other file (R169).
+pub(super) fn run_remote(
+    folder: RemoteFolder,
+    path: &Path,
+    interrupt: &Interrupt,
+    out: &mut impl Write,
+) -> io::Result<Status> {
+    // The folder is dropped before a signal ends the program, which deletes its copies.
+    Signals::take_all(interrupt.clone())?.finish(move || {
+        let checked = Check::begin(&folder, interrupt).and_then(Check::run_for_newest);
+        let (lines, problems) =
+            checked.unwrap_or_else(|error| (Vec::new(), vec![error.to_string()]));
+        report(&lines, &problems, path, out)
+    })
+}
+
+fn report(
+    lines: &[String],
+    problems: &[String],
+    path: &Path,
+    out: &mut impl Write,
+) -> io::Result<Status> {
+    lines.iter().try_for_each(|line| writeln!(out, "{line}"))?;
+    problems.iter().for_each(|problem| complain(&format!("{}: {problem}", path.display())));
+    Ok(if problems.is_empty() { Status::Done } else { Status::Refused })
 }
 
 /// A check that is under way.
 struct Check<'f> {
-    folder: &'f DiskFolder,
+    folder: &'f dyn Folder,
     audit: Audit<'f>,
     now: Now,
     interrupt: &'f Interrupt,
@@ -60,7 +80,34 @@ struct Check<'f> {
     problems: Vec<String>,
 }
 
-impl Check<'_> {
+impl<'f> Check<'f> {
+    fn begin(folder: &'f dyn Folder, interrupt: &'f Interrupt) -> io::Result<Self> {
+        let audit = Audit::begin(folder)?;
+        let now = Now::local();
+        Ok(Self { folder, audit, now, interrupt, lines: Vec::new(), problems: Vec::new() })
+    }
+
+    /// Checks the files of the newest moment. Returns the lines of the report, and the problems.
+    fn run_for_newest(mut self) -> io::Result<(Vec<String>, Vec<String>)> {
+        let mut files = Vec::new();
+        let mut newest = None;
+        while let Some(&moment) = self.audit.catalog.newest_moments().last() {
+            files = self.audit.catalog.files_of(moment);
+            if self.audit.plan(moment).is_some() {
+                newest = Some(moment);
+                break;
+            }
+        }
+        self.report_files();
+        if let Some(moment) = newest {
+            self.examine(moment)?;
+        }
+        let len = files.iter().filter_map(|name| self.audit.catalog.files.get(name)).sum();
+        let files = show::count(files.len(), "file");
+        Ok(self.conclude(&format!("the newest moment, {files}, {}", HumanBytes(len)), newest))
+    }
+
+    /// Checks all files. Returns the lines of the report, and the problems.
     fn run(mut self) -> io::Result<(Vec<String>, Vec<String>)> {
         let files = self.audit.catalog.files.clone();
         let len = files.values().sum();
@@ -84,15 +131,23 @@ impl Check<'_> {
         if let Some(&[old, new]) = moments.windows(2).rfind(is_pair) {
             self.compare([old, new])?;
         }
+        let files = show::count(files.len(), "file");
+        Ok(self.conclude(&format!("the history, {files}, {}", HumanBytes(len)), newest))
+    }
+
+    /// Adds the times, and the verdict on what was `checked`.
+    fn conclude(mut self, checked: &str, newest: Option<Moment>) -> (Vec<String>, Vec<String>) {
         let spans = self.audit.catalog.spans();
         self.lines.extend(spans.iter().map(|span| shown_span(span, &self.now)));
+        let stores = self.audit.stores();
+        if stores.len() > 1 {
+            self.lines.extend(stores.iter().map(|store| shown_store(store, &self.now)));
+        }
         let verdict = match self.problems.len() {
             0 => "no damage".to_owned(),
             count => show::count(count, "problem"),
         };
-        let file_count = show::count(files.len(), "file");
-        self.lines
-            .push(format!("checked the history, {file_count}, {}: {verdict}", HumanBytes(len)));
+        self.lines.push(format!("checked {checked}: {verdict}"));
         match newest.map(|moment| self.now.show(moment.time_ms())) {
             None => self.problems.push(
                 "no moment can be restored; the first one follows when a base is complete"
@@ -105,7 +160,7 @@ impl Check<'_> {
             }
             Some(_) => {}
         }
-        Ok((self.lines, self.problems))
+        (self.lines, self.problems)
     }
 
     /// Names the bad files, and the chains that have no moment.

@@ -54,6 +54,7 @@ impl Entry {
                 return Err("rediss:// needs --tls-ca, with the authorities to trust".to_owned());
             }
             config.credentials = Some(address.credentials);
+            config.renewed_password = None;
             *server = address.server;
         }
         let Some(own) = config.credentials.as_mut().filter(|it| has_shape(&it.password)) else {

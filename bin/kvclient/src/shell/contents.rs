@@ -1,7 +1,6 @@
 //! `show`: the type, the time to live and the elements of a key of any type and database.
 
 use std::io::{self, Write};
-use std::time::Duration;
 
 use resp::Reply;
 
@@ -9,6 +8,7 @@ use crate::answer::Answer;
 use crate::session::Session;
 use terminal::exit_status::Status;
 use terminal::show;
+use transfer::connections::clock::Clock;
 use transfer::keys::entry::End;
 use transfer::keys::piece::{Part, Row, shown_key};
 use transfer::keys::walk::Walk;
@@ -84,11 +84,12 @@ fn read(
         take(connection.call(&[b"GET", key], text)?.ok_or_else(not_found)?);
         return Ok(());
     };
+    let clock = Clock::of(&mut connection)?.unwrap_or(Clock::LOCAL);
     loop {
         while let Some(words) = walk.request() {
             connection.add(&words.iter().map(Vec::as_slice).collect::<Vec<_>>());
             connection.send()?;
-            connection.reply(|reply| walk.take(reply, End::after(Duration::ZERO)))?;
+            connection.reply(|reply| walk.take(reply, End::now_on(clock)))?;
         }
         let Some(piece) = walk.pop().transpose().map_err(io::Error::other)? else { return Ok(()) };
         if !piece.rows.iter().all(|row| take(line_of(piece.part, row))) {

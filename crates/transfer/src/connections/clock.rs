@@ -27,7 +27,7 @@ impl Clock {
     pub const LOCAL: Self = Self { ahead_ms: 0, error_ms: 0 };
 
     /// Reads a server's clock. Returns `None` if neither `TIME` nor `INFO` tells it.
-    pub(crate) fn of(connection: &mut RedisConnection) -> io::Result<Option<Self>> {
+    pub fn of(connection: &mut RedisConnection) -> io::Result<Option<Self>> {
         let mut readings = Vec::new();
         while readings.len() < READING_COUNT_MAX {
             let asked_at = Instant::now();

@@ -87,7 +87,7 @@ impl RedisConnection {
     /// Connects to a Ringcask server with the TLS and the user of `config`.
     pub fn to(server: &str, config: &Config) -> io::Result<Self> {
         let open =
-            || Self::open(server, config.timeout, config.tls.as_ref(), config.credentials.as_ref());
+            || Self::open(server, config.timeout, config.tls.as_ref(), config.login().as_ref());
         let mut connection = match open() {
             Err(why) if client::has_learnt_name(server, &why, config) => open()?,
             opened => opened?,

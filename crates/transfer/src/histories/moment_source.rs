@@ -2,16 +2,16 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 
 use client::Interrupt;
 use cluster::SlotId;
-use history::Plan;
+use history::{Folder, Plan};
 use tempfile::TempDir;
 
-use super::disk_folder::DiskFolder;
-use super::moment_store::{Survey, build};
+use super::moment_store::{Survey, build_live_at};
 use crate::formats::backup_manifest::all_slots;
-use crate::keys::entry::{Found, Place};
+use crate::keys::entry::{End, Found, Place};
 use crate::sources::cluster::backup_source::{BackupSource, Chosen};
 use crate::sources::source::Source;
 
@@ -26,9 +26,11 @@ pub fn time_of_part(part: u64) -> u64 {
 
 /// Reads one temporary store after the other.
 pub struct MomentSource {
-    folder: DiskFolder,
+    folder: Arc<dyn Folder + Send + Sync>,
     plan: Plan,
     interrupt: Interrupt,
+    /// The time on the target's clock, or 0 until that is told.
+    target_time: End,
     /// The passes that have not begun.
     passes: VecDeque<Vec<SlotId>>,
     /// The pass that is being read, and its store.
@@ -44,7 +46,7 @@ pub struct MomentSource {
 impl MomentSource {
     /// Returns a source that begins with part `from_part`.
     pub fn new(
-        folder: DiskFolder,
+        folder: Arc<dyn Folder + Send + Sync>,
         plan: Plan,
         survey: Survey,
         from_part: u64,
@@ -60,6 +62,7 @@ impl MomentSource {
             folder,
             plan,
             interrupt,
+            target_time: End(0),
             passes,
             current: None,
             libraries: survey.libraries,
@@ -85,10 +88,16 @@ impl Source for MomentSource {
                 self.current = None;
             }
             let Some(slots) = self.passes.pop_front() else { return Ok(Found::End) };
-            let built = build(&self.folder, &self.plan, &slots, &self.interrupt)?;
+            // The moment's own time may be wrong, and must not end a key that the target would keep.
+            let time_ms = self.plan.moment.time_ms().min(self.target_time.0);
+            let built = build_live_at(time_ms, &*self.folder, &self.plan, &slots, &self.interrupt)?;
             let copy = Chosen { index: 0, folder: built.path().to_owned(), slots: all_slots() };
             self.current = Some((BackupSource::new(vec![copy], self.first_part, self.part), built));
         }
+    }
+
+    fn set_target_time(&mut self, now: End) {
+        self.target_time = now;
     }
 
     fn place(&self) -> Place {

@@ -1,23 +1,24 @@
 //! Builds a moment in temporary stores, some slots at a time (R136).
 //!
-//! A store keeps the newest record of each name and executes clearings, as a server's does. Each
-//! *pass* reads all files of the moment, and takes the records of its own slots.
+//! Each *pass* reads all files of the moment twice. It first finds the live records of its own
+//! slots, and then stores only those. So a store's memory follows the keys that the moment has.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 
-use bitcask::{Config, Op, Store, SyncPolicy, Write};
+use bitcask::{Op, Store, Write};
 use client::Interrupt;
 use cluster::{Bytes, Record, SlotId};
 use history::{Folder, Plan};
 use names::SYSTEM_DATABASE;
-use node::copies;
+
 use tempfile::TempDir;
 
+use super::live_records::Sieve;
 use crate::formats::backup_contents::Contents;
-use crate::sources::cluster::saved_applications;
+use crate::sources::cluster::{saved_applications, stored};
 
 /// A pass gets no further slot when it has about so many bytes. That is its space on the disk, and
 /// limits the memory for its keys.
@@ -102,6 +103,17 @@ pub(super) fn build(
     slots: &[SlotId],
     interrupt: &Interrupt,
 ) -> io::Result<TempDir> {
+    build_live_at(plan.moment.time_ms(), folder, plan, slots, interrupt)
+}
+
+/// Builds slots like [`build`], with all values that expire after `time_ms`.
+pub(super) fn build_live_at(
+    time_ms: u64,
+    folder: &dyn Folder,
+    plan: &Plan,
+    slots: &[SlotId],
+    interrupt: &Interrupt,
+) -> io::Result<TempDir> {
     let failed = |error: &dyn std::fmt::Display| {
         let place = std::env::temp_dir();
         let place = place.display();
@@ -109,19 +121,36 @@ pub(super) fn build(
             "cannot build the moment in {place}: {error}; TMPDIR names another place"
         ))
     };
+    let is_wanted = |slot| slots.binary_search(&slot).is_ok();
+    let replay = || {
+        plan.replay(folder, &is_wanted).map(|item| {
+            if interrupt.is_raised() {
+                return Err(io::Error::other("interrupted"));
+            }
+            item.map_err(io::Error::other)
+        })
+    };
+
+    let mut sieve = Sieve::new(time_ms);
+    for item in replay() {
+        let (slot, records) = item?;
+        for record in &records {
+            sieve.add(slot, record).map_err(|error| failed(&error))?;
+        }
+    }
+    let live = sieve.finish().map_err(|error| failed(&error))?;
+
     let mut builder = tempfile::Builder::new();
     builder.prefix("ringcask-moment-").permissions(Permissions::from_mode(0o700));
     let built = builder.tempdir().map_err(|error| failed(&error))?;
-    let config = Config { sync: SyncPolicy::Never, ..copies::config() };
-    let (store, _) = Store::open(built.path(), config).map_err(|error| failed(&error))?;
+    let (store, _) = Store::open(built.path(), stored::config()).map_err(|error| failed(&error))?;
     let created: Vec<_> =
         slots.iter().filter_map(|slot| bitcask::SlotId::new(slot.index())).collect();
     store.create_slots(&created).map_err(|error| failed(&error))?;
-    for item in plan.replay(folder, &|slot| slots.binary_search(&slot).is_ok()) {
-        let (slot, records) = item.map_err(io::Error::other)?;
-        if interrupt.is_raised() {
-            return Err(io::Error::other("interrupted"));
-        }
+    let mut indexes = 0..;
+    for item in replay() {
+        let (slot, mut records) = item?;
+        records.retain(|_| indexes.next().is_some_and(|index| live.has(index)));
         apply(&store, slot, &records).map_err(|error| failed(&error))?;
     }
     store.close().map_err(|error| failed(&error))?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use client::{Config, Coordinator, Interrupt};
 use cluster::Time;
 use cluster::history::{Refusal, Reply, Request};
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use history::{Action, Event, Notice, Recorder, Ticket};
+use history::{Action, Event, FileName, Notice, Recorder, Ticket};
 use terminal::advice::{explain, is_turned_away};
 
 use super::disk_folder::DiskFolder;
@@ -49,6 +50,8 @@ pub struct Recording {
     links: BTreeMap<String, Vec<Coordinator>>,
     /// The recorder has a few requests for each server at most, which limits this queue.
     answers: (Sender<Answered>, Receiver<Answered>),
+    /// The newest moment that has arrived at a remote, until the recorder hears of it.
+    shipped: Arc<Mutex<Option<FileName>>>,
     /// `None` from the first moment on.
     start: Option<Start>,
 }
@@ -73,7 +76,14 @@ impl Recording {
             started_at: Instant::now(),
             links: BTreeMap::new(),
             answers: unbounded(),
+            shipped: Arc::default(),
         })
+    }
+
+    /// Returns a function by which any thread names the newest moment that a remote can restore.
+    pub fn shipped_listener(&self) -> impl Fn(FileName) + Send + 'static {
+        let shipped = Arc::clone(&self.shipped);
+        move |increment| *shipped.lock().unwrap_or_else(PoisonError::into_inner) = Some(increment)
     }
 
     /// Records until the interrupt is raised, and shows `tell` what happens. It calls `report_ready`
@@ -104,7 +114,8 @@ impl Recording {
                 return Ok(());
             }
             let refusal = answered.as_mut().map(|it| it.refusal.take());
-            for event in self.events_of(answered) {
+            let shipped = self.shipped.lock().unwrap_or_else(PoisonError::into_inner).take();
+            for event in shipped.map(Event::Shipped).into_iter().chain(self.events_of(answered)) {
                 self.step(event, &mut tell);
             }
             let has_started = match (&mut self.start, refusal) {

@@ -48,6 +48,11 @@ impl Now {
         ms_of(self.time)
     }
 
+    /// Returns the present second in UTC as a part of a file's name: `20270104T030000Z`.
+    pub fn basic_utc(&self) -> String {
+        self.time.strftime("%Y%m%dT%H%M%SZ").to_string()
+    }
+
     /// Returns a time as text that [`parse`](Self::parse) reads back exactly.
     pub fn show(&self, time_ms: u64) -> String {
         let time = Timestamp::from_millisecond(time_ms.try_into().unwrap_or(i64::MAX));

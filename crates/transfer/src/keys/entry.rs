@@ -6,6 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use jiff::Timestamp;
 
 use super::piece::{Part, Piece, shown_key};
+use super::skew::Skew;
+use crate::connections::clock::Clock;
 
 /// A string of database 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,10 +30,15 @@ impl End {
     /// A deadline from here on, the year 3084, stands for "never".
     pub(crate) const FAR: Self = Self(1 << 45);
 
-    /// Returns the end of a value that has `ttl` left.
+    /// Returns the end of a value that has `ttl` left, by this machine's clock.
     pub fn after(ttl: Duration) -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self(u64::try_from(now.saturating_add(ttl).as_millis()).unwrap_or(u64::MAX))
+    }
+
+    /// Returns the time that a server's clock shows now.
+    pub fn now_on(clock: Clock) -> Self {
+        Skew::between(Clock::LOCAL, clock).apply(Self::after(Duration::ZERO))
     }
 
     /// Returns it as the argument of `PEXPIREAT` or `PXAT`, which is positive and has 63 bits.
@@ -39,12 +46,9 @@ impl End {
         self.0.clamp(1, i64::MAX.unsigned_abs()).to_string().into_bytes()
     }
 
-    /// Returns how long the value has left, or `None` if it has ended.
-    pub(crate) fn time_left(self) -> Option<Duration> {
-        self.0
-            .checked_sub(Self::after(Duration::ZERO).0)
-            .filter(|ms| *ms > 0)
-            .map(Duration::from_millis)
+    /// Returns how long the value has left at `now`, or `None` if it has ended.
+    pub(crate) fn time_left(self, now: Self) -> Option<Duration> {
+        self.0.checked_sub(now.0).filter(|ms| *ms > 0).map(Duration::from_millis)
     }
 }
 

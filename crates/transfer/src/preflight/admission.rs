@@ -32,7 +32,7 @@ use crate::connections::retries::Retries;
 use crate::connections::routes::{Route, Routes};
 use crate::connections::scope::Scope;
 use crate::formats::backup_contents::Contents;
-use crate::keys::entry::Found;
+use crate::keys::entry::{End, Found};
 use crate::sources::source::Source;
 
 /// For how many keys the target is asked at once whether it has them, and their most bytes.
@@ -147,6 +147,8 @@ impl Admission {
         intake: Intake,
     ) -> io::Result<()> {
         let mut scales = self.scales(client, intake)?;
+        let now = End::now_on(Clock::beside(client));
+        source.set_target_time(now);
         let interrupt = client.config().interrupt.clone().unwrap_or_default();
         let progress = progress::bar(progress::KEYS_SO_FAR, "measuring", None);
         let mut pace = Pace::default();
@@ -160,7 +162,7 @@ impl Admission {
             }
             let scale = found.key().and_then(|(database, _)| scales.get_mut(&database));
             if let Some(scale) = scale.filter(|_| !source.place().is_before(intake.from)) {
-                scale.add(&found)?;
+                scale.add(&found, now)?;
             }
             pace.advance(&progress, count);
         }
@@ -296,13 +298,14 @@ impl Scale {
         }
     }
 
-    fn add(&mut self, found: &Found) -> io::Result<()> {
+    /// Counts an entry or a piece, unless it has expired at `now` on the target's clock.
+    fn add(&mut self, found: &Found, now: End) -> io::Result<()> {
         let (key, end, is_first) = match found {
             Found::Entry(entry) => (&entry.key, entry.end, true),
             Found::Piece(piece) => (&piece.key, piece.end, piece.number == 1),
             _ => return Ok(()),
         };
-        if end.is_some_and(|end| end.time_left().is_none()) {
+        if end.is_some_and(|end| end <= now) {
             return Ok(());
         }
         if is_first {

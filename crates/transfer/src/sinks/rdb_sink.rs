@@ -5,7 +5,6 @@
 
 use std::io::{self, Seek, Write};
 use std::str::FromStr;
-use std::time::Duration;
 
 use rdb::{Counters, Element, FileWriter, Group, Id, Key, Kind, LengthForm, Pending};
 
@@ -60,19 +59,15 @@ pub struct RdbSink<W: Write> {
 }
 
 impl<W: Write + Seek> RdbSink<W> {
-    /// Begins a dump in `file`, in a form that `loader` can read.
-    pub fn new(file: W, loader: Option<Loader>) -> io::Result<Self> {
+    /// Begins a dump of the moment `now` in `file`, in a form that `loader` can read.
+    pub fn new(file: W, loader: Option<Loader>, now: End) -> io::Result<Self> {
         let form = match loader {
             None | Some(Loader::Redis6 | Loader::OlderRedis | Loader::OlderValkey) => {
                 LengthForm::Padded
             }
             Some(Loader::NewerRedis | Loader::NewerValkey) => LengthForm::Shortest,
         };
-        Ok(Self {
-            file: FileWriter::new(file, form)?,
-            loader,
-            now_ms: End::after(Duration::ZERO).0,
-        })
+        Ok(Self { file: FileWriter::new(file, form)?, loader, now_ms: now.0 })
     }
 
     /// Writes a library of functions. Returns `false` if the server that will load the dump has none.

@@ -176,14 +176,17 @@ impl RedisKeys {
 
     /// Returns the keys of a Ringcask server that are in these databases and begin with `prefix`.
     pub fn of_own_databases(
-        connection: RedisConnection,
+        mut connection: RedisConnection,
         databases: &[u8],
         wanted: Wanted,
         prefix: &[u8],
-    ) -> Self {
-        let values = ValueReader::of_own(connection);
+    ) -> io::Result<Self> {
+        // A stream tells only how long ago its pending entries were delivered.
+        let clock = Clock::of(&mut connection)?.unwrap_or(Clock::LOCAL);
+        let mut values = ValueReader::of_own(connection);
+        values.times = Times::of_own(clock);
         let databases = databases.iter().map(|number| (u32::from(*number), *number)).collect();
-        Self { databases, ..Self::new(values, wanted, prefix, usize::MAX) }
+        Ok(Self { databases, ..Self::new(values, wanted, prefix, usize::MAX) })
     }
 
     /// Makes it read the strings of database 0 too, where the line protocol does not reach them.

@@ -34,6 +34,11 @@ impl Times {
         })
     }
 
+    /// Returns the times of a Ringcask server with this clock, whose deadlines stay as they are.
+    pub(crate) fn of_own(clock: Clock) -> Self {
+        Self { local_skew: Skew::between(Clock::LOCAL, clock), ..Self::default() }
+    }
+
     /// Returns the command that asks when a key expires.
     pub(crate) fn command(self) -> &'static [u8] {
         if self.is_relative { b"PTTL" } else { b"PEXPIRETIME" }

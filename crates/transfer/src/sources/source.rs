@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::keys::entry::{Found, Place};
+use crate::keys::entry::{End, Found, Place};
 
 /// How much there is to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +28,10 @@ pub trait Source {
 
     /// Returns how far the source has been read: the bytes of a file, or the number of keys.
     fn position(&self) -> u64;
+
+    /// Tells the source the time on the target's clock, before the first entry. A history then
+    /// needs no memory for the keys that had expired both by that time and at its moment.
+    fn set_target_time(&mut self, _now: End) {}
 
     /// Returns whether the next entry is not there yet, and it is not known when it will come.
     fn is_quiet(&mut self) -> bool {

@@ -21,6 +21,7 @@
 
 pub(crate) mod batches;
 pub(crate) mod eviction_pause;
+mod expired;
 mod kept_keys;
 pub mod libraries;
 pub(crate) mod link;

@@ -18,7 +18,6 @@ use std::collections::VecDeque;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::Path;
-use std::time::Duration;
 
 use client::{
     Answer, Client, Condition, Error, Interrupt, Limits, Outcome, Pipeline, PutOptions, Stored,
@@ -31,6 +30,7 @@ use terminal::exit_status::{Status, complain};
 use terminal::{progress, show};
 
 use super::eviction_pause::EvictionPause;
+use super::expired::Expired;
 use super::kept_keys::KeptKeys;
 use super::libraries::Libraries;
 use super::link::Link;
@@ -43,7 +43,7 @@ use crate::connections::routes::Routes;
 use crate::connections::scope::Scope;
 use crate::keys::entry::{End, Entry, Found, Place};
 use crate::keys::piece::Piece;
-use crate::keys::skew::Skew;
+
 use crate::moves::unfinished::Unfinished;
 use crate::preflight::forecast::Forecast;
 use crate::sources::source::Amount;
@@ -118,7 +118,7 @@ pub fn store(
 /// The exit status, if anything is left out. The reasons are on standard error.
 pub fn store_all(
     client: &mut Client,
-    source: Box<dyn Source>,
+    mut source: Box<dyn Source>,
     amount: Amount,
     path: &Path,
     rules: Rules,
@@ -129,7 +129,10 @@ pub fn store_all(
     link.time_limit = link.config.timeout;
     link.add_other_servers(client);
     let _pause = EvictionPause::begin(&link, &routes);
-    let writer = PieceWriter::new(link.unconnected_copy(), routes.clone(), existing);
+    source.set_target_time(End::now_on(rules.clock));
+    let takes_strings_as_pieces = allows_string_pieces(&link);
+    let mut writer = PieceWriter::new(link.unconnected_copy(), routes.clone(), existing);
+    writer.may_ask_for_keys = takes_strings_as_pieces;
     let limits = link.config.limits;
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let pipeline = match routes.allow_lines().then(|| client.pipeline()).transpose() {
@@ -148,7 +151,7 @@ pub fn store_all(
         source,
         pipeline,
         writer,
-        takes_strings_as_pieces: allows_string_pieces(&link),
+        takes_strings_as_pieces,
         streak: SlotStreak::default(),
         limits,
         is_key_dropped: false,
@@ -160,7 +163,8 @@ pub fn store_all(
         routes,
         moves: rules.moves,
         forecast: rules.forecast,
-        skew: Skew::between(rules.clock, Clock::LOCAL),
+        clock: rules.clock,
+        expired: Expired::default(),
         from: rules.from,
         is_resumable: rules.is_resumable,
         interrupt,
@@ -203,7 +207,6 @@ struct Counts {
     refused: u64,
     unknown: u64,
     skipped: u64,
-    expired: u64,
 }
 
 /// An import that is running.
@@ -226,8 +229,9 @@ struct Import<'c> {
     kept: KeptKeys,
     moves: Unfinished,
     forecast: Forecast,
-    /// From the server's clock to this machine's.
-    skew: Skew,
+    /// The server's clock.
+    clock: Clock,
+    expired: Expired,
     from: u64,
     is_resumable: bool,
     interrupt: Interrupt,
@@ -310,11 +314,6 @@ impl Import<'_> {
         }
     }
 
-    /// Returns how long a value has left by the server's clock, or `None` if it has expired.
-    fn time_left(&self, end: End) -> Option<Duration> {
-        self.skew.apply(end).time_left()
-    }
-
     /// Returns whether an entry is sent as a piece, because the line protocol takes only times to
     /// live. These grow while they wait, and overflow near the latest deadline. The times of a text
     /// end with the year 9999, and its entries keep to the pipeline, which repeats them.
@@ -360,9 +359,9 @@ impl Import<'_> {
         if self.has_ended {
             return;
         }
-        let ttl = entry.end.map(|end| self.time_left(end));
+        let ttl = entry.end.map(|end| end.time_left(End::now_on(self.clock)));
         if ttl == Some(None) {
-            self.counts.expired += 1;
+            self.expired.key_count += 1;
             return;
         }
         let condition = match self.existing {
@@ -382,10 +381,9 @@ impl Import<'_> {
 
     /// Adds a piece to the batch, unless its key is left out.
     fn send_piece(&mut self, place: &Place, piece: Piece, streak_slot: Option<SlotId>) {
+        let Some(piece) = self.expired.sift(piece, End::now_on(self.clock)) else { return };
         if piece.number == 1 {
-            let is_over = piece.end.is_some_and(|end| self.time_left(end).is_none());
-            self.counts.expired += u64::from(is_over);
-            self.is_key_dropped = is_over;
+            self.is_key_dropped = false;
         }
         let checked = match self.routes.get(piece.database) {
             Some(_) => piece.check(self.limits),
@@ -536,6 +534,12 @@ impl Import<'_> {
         for note in source.notes().into_iter().chain(self.kept.notes()) {
             complain(&format!("note: {note}"));
         }
+        if self.expired.field_count > 0 {
+            let count = show::count(self.expired.field_count, "field");
+            complain(&format!(
+                "note: hashes were stored without {count} whose time to live was over"
+            ));
+        }
         if self.counts.replaced > 0 {
             let count = show::count(self.counts.replaced, "record");
             complain(&format!(
@@ -577,10 +581,10 @@ impl Import<'_> {
                 ", {count} may or may not be stored; importing the file again is safe unless clients have changed its keys"
             );
         }
-        if counts.expired > 0 {
+        if self.expired.key_count > 0 {
             summary += &format!(
                 ", left out {} whose time to live was over",
-                show::count(counts.expired, "record")
+                show::count(self.expired.key_count, "record")
             );
         }
         if counts.skipped > 0 {

@@ -61,3 +61,7 @@ After that, the number of the new revision says the same.
 {{- if regexMatch "^v?0[.]1[.]([0-9]|1[0-4])($|[^0-9])" .Values.image.tag }}
 {{- fail "This chart needs an image of 0.1.15 or later. Upgrade with the chart of 0.1.15 first, and run `kvclient cluster raise-level`." }}
 {{- end }}
+{{- $backup_needs_more := and .Values.backup.enabled (or (.Values.backup.rclone).remote (.Values.backup.rclone).keepCount) }}
+{{- if and (regexMatch "^v?0[.]1[.]15($|[^0-9])" .Values.image.tag) (or $backup_needs_more ((.Values.history).rclone).remote) }}
+{{- fail "In this chart, rclone.remote and rclone.keepCount need an image of 0.1.16 or later." }}
+{{- end }}

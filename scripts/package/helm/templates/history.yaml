@@ -1,5 +1,9 @@
 {{- if (.Values.history).enabled }}
 {{- $history := .Values.history }}
+{{- $rclone := include "ringcask.rcloneValues" $history | fromJson }}
+{{- if and $rclone.remote (not $rclone.recipient) }}
+{{- fail "history.rclone.remote needs history.rclone.recipient, a public key from age-keygen" }}
+{{- end }}
 {{- /* It has the labels of a job, so the network policy admits it and no service or monitor selects it. */}}
 {{- $labels := dict "app.kubernetes.io/name" "ringcask-job" "ringcask/release" .Release.Name "app.kubernetes.io/component" "history" }}
 apiVersion: apps/v1
@@ -22,6 +26,7 @@ spec:
       {{- include "ringcask.pod" . | nindent 6 }}
       nodeSelector: {{ (.Values.jobs).nodeSelector | default dict | toJson }}
       tolerations: {{ (.Values.jobs).tolerations | default list | toJson }}
+      {{- include "ringcask.rcloneInit" (list . $rclone) | nindent 6 }}
       containers:
         - name: recorder
           {{- include "ringcask.container" . | nindent 10 }}
@@ -32,15 +37,32 @@ spec:
             {{- if $history.withCaches }}
             - --with-caches
             {{- end }}
+            {{- with $history.store }}
+            - --store={{ . }}
+            {{- end }}
+            {{- if $rclone.remote }}
+            - {{ print "--remote=" $rclone.remote | quote }}
+            - {{ print "--recipient=" $rclone.recipient | quote }}
+            {{- end }}
           env:
             {{- include "ringcask.clientEnv" . | nindent 12 }}
             {{- include "ringcask.serviceEnv" . | nindent 12 }}
+            {{- include "ringcask.rcloneEnv" $rclone | nindent 12 }}
+          {{- with $rclone.existingSecret }}
+          envFrom: [{secretRef: {name: {{ quote . }}}}]
+          {{- end }}
           resources: {{ $history.resources | default dict | toJson }}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
             - {name: tls, mountPath: /tls, readOnly: true}
+            {{- if $rclone.remote }}
+            - {name: rclone, mountPath: /rclone}
+            {{- end }}
       volumes:
+        {{- if $rclone.remote }}
+        - {name: rclone, emptyDir: {}}
+        {{- end }}
         # A restore builds its moment here.
         - name: tmp
           emptyDir: {}

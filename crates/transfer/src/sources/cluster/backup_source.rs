@@ -142,7 +142,7 @@ impl Current {
             let whole = paged_string(&self.store, slot, database, &key, &value);
             value = whole.map_err(|why| left_out.push(why)).ok()?;
         } else if names::is_head(&value) {
-            self.collection = Some(Collection::new(&self.store, slot, &record.key, end));
+            self.collection = Some(Collection::new(&self.store, slot, &record.key, &value, end));
             return None;
         }
         Some(match database {

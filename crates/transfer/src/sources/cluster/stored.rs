@@ -2,15 +2,18 @@
 //!
 //! A collection is read by the commands that a server would run, on the folder's records. So this file
 //! knows nothing of pages. The folder's keys are in memory.
+//!
+//! Nothing expires here. Keys and fields come with their deadlines, also with those that are over,
+//! because only the clock of a restore's target decides that.
 
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
-use bitcask::{Config, Lsn, ReadOnlyDisk, SlotId, Store, SyncPolicy};
+use bitcask::{Clock, Config, Lsn, ReadOnlyDisk, SlotId, Store, SyncPolicy};
 use cluster::Forms;
 use cluster::txn::Name;
+use names::FieldExpiry;
 use node::copies;
 use redis::copy_reads::{SlotRecords, execute};
 use redis::{CallContext, Request};
@@ -22,10 +25,15 @@ use crate::keys::entry::End;
 use crate::keys::piece::{Piece, shown_key};
 use crate::keys::walk::Walk;
 
+/// Returns the settings for a folder that no server uses. Its clock stands before all deadlines.
+pub(crate) fn config() -> Config {
+    Config { sync: SyncPolicy::Never, clock: Clock::by_hand(0), ..copies::config() }
+}
+
 /// Opens a folder without changing it.
 pub fn open(folder: &Path) -> io::Result<Store> {
     let disk = Arc::new(ReadOnlyDisk::open(folder)?);
-    let (store, _) = Store::open_on(disk, copies::config()).map_err(io::Error::other)?;
+    let (store, _) = Store::open_on(disk, config()).map_err(io::Error::other)?;
     Ok(store)
 }
 
@@ -46,8 +54,7 @@ pub(super) fn committed_in(folder: &Path) -> Option<Vec<Name>> {
 
 /// Deletes the keys in a new copy of a folder that do not have their databases' `forms` (R106).
 pub fn delete_left_overs(folder: &Path, forms: Forms) -> io::Result<()> {
-    let config = Config { sync: SyncPolicy::Never, ..copies::config() };
-    let (store, _) = Store::open(folder, config).map_err(io::Error::other)?;
+    let (store, _) = Store::open(folder, config()).map_err(io::Error::other)?;
     copies::delete_left_overs(&store, forms).and_then(|()| store.close()).map_err(io::Error::other)
 }
 
@@ -69,7 +76,8 @@ pub fn broken_collections(
                 broken.extend(paged_string(&store, slot, database, key, &head).err());
                 continue;
             }
-            let mut collection = Collection::new(&store, slot, &record.key, None);
+            let end = record.expires_at_ms.map(End);
+            let mut collection = Collection::new(&store, slot, &record.key, &head, end);
             collection.walk.iter_mut().for_each(Walk::include_ranks);
             let failure = std::iter::from_fn(|| collection.next(&store)).find_map(Result::err);
             broken.extend(failure.or_else(|| collection.check_deadlines(&store, key).err()));
@@ -94,12 +102,20 @@ pub(crate) fn paged_string(
     Err(format!("key {} cannot be read whole: {why}", shown_key(database, key)))
 }
 
+/// Returns the latest time at which all of a collection is live. An early time would not do: a
+/// stream tells only how long ago its pending entries were delivered.
+fn time_before_expiry(head: &[u8], end: Option<End>) -> End {
+    let first_field = FieldExpiry::in_head(head).map(|fields| End(fields.first_ms));
+    let End(first_ms) = end.into_iter().chain(first_field).fold(End::FAR, End::min);
+    End(first_ms.saturating_sub(1))
+}
+
 /// A collection that is being read.
 pub(crate) struct Collection {
     slot: SlotId,
-    /// Its time stands still, so that the key does not expire half way.
+    /// Its time stands still, just before the first deadline of the key or of a field.
     cx: CallContext,
-    /// `None` if the key has expired, or its head cannot be read.
+    /// `None` if the head cannot be read.
     walk: Option<Walk>,
     failure: Option<String>,
     /// Whether it is a hash with expiring fields.
@@ -107,12 +123,19 @@ pub(crate) struct Collection {
 }
 
 impl Collection {
-    /// Begins with a key whose head is in `slot`, in a record that expires at `end`.
-    pub(crate) fn new(store: &Store, slot: SlotId, stored_name: &[u8], end: Option<End>) -> Self {
+    /// Begins with a key whose `head` is in `slot`, in a record that expires at `end`.
+    pub(crate) fn new(
+        store: &Store,
+        slot: SlotId,
+        stored_name: &[u8],
+        head: &[u8],
+        end: Option<End>,
+    ) -> Self {
         let (database, key) = names::key_in(stored_name).unwrap_or_default();
         let mut cx = CallContext::new(CEILINGS);
         cx.pinned = cx.pinned.matching(stored_name);
-        (cx.database, cx.now_ms) = (database, End::after(Duration::ZERO).0);
+        cx.database = database;
+        cx.now_ms = time_before_expiry(head, end).0;
         let mut records = SlotRecords::new(store, slot, cx);
         let reply = execute(&mut records, cx, vec![b"TYPE".into(), key.into()]);
         let name = String::from_utf8_lossy(reply.get(1..).unwrap_or_default().trim_ascii());

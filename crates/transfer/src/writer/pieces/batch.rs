@@ -42,6 +42,8 @@ pub(super) struct Write {
     pub(super) is_first: bool,
     pub(super) is_last: bool,
     pub(super) parts: Vec<(Part, Vec<Row>)>,
+    /// Whether the request of a string may ask if its key exists.
+    pub(super) may_ask_for_key: bool,
     /// The slot, if the write is a string of a long streak of keys in that slot.
     streak_slot: Option<SlotId>,
     /// How many earlier writes of the batch have its key.
@@ -111,12 +113,20 @@ impl Batch {
             is_first,
             is_last,
             parts: vec![(part, rows)],
+            may_ask_for_key: database == 0,
             streak_slot,
             round: *count,
             row_count,
             len,
         });
         *count += 1;
+    }
+
+    /// Lets the strings of all databases ask if their keys exist.
+    pub(super) fn ask_for_all_keys(&mut self) {
+        for write in &mut self.writes {
+            write.may_ask_for_key = true;
+        }
     }
 
     /// Returns the writes of each connection in order. A slot always gets the same connection.

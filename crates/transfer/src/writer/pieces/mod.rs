@@ -81,6 +81,9 @@ pub(crate) struct PieceWriter {
     link: Link,
     routes: Routes,
     existing: Existing,
+    /// Whether the user may ask for any key in a transaction. Otherwise only those strings count
+    /// as replaced that are in database 0.
+    pub(crate) may_ask_for_keys: bool,
     batch: Batch,
     /// They are opened for the first piece. A batch that is being stored has them.
     lanes: Vec<Lane>,
@@ -96,7 +99,15 @@ struct SentBatch {
 
 impl PieceWriter {
     pub(crate) fn new(link: Link, routes: Routes, existing: Existing) -> Self {
-        Self { link, routes, existing, batch: Batch::default(), lanes: Vec::new(), sent: None }
+        Self {
+            link,
+            routes,
+            existing,
+            may_ask_for_keys: false,
+            batch: Batch::default(),
+            lanes: Vec::new(),
+            sent: None,
+        }
     }
 
     /// Returns whether all its pieces have their outcomes.
@@ -144,6 +155,9 @@ impl PieceWriter {
             return;
         }
         let mut batch = mem::take(&mut self.batch);
+        if self.may_ask_for_keys {
+            batch.ask_for_all_keys();
+        }
         let names = batch.take_names();
         let mut lanes = mem::take(&mut self.lanes);
         let thread = thread::spawn(move || {

@@ -75,14 +75,15 @@ impl Write {
         }
     }
 
-    /// Returns whether it is a string of database 0. An import says how many of those it has replaced.
-    fn is_entry(&self) -> bool {
-        self.is_string() && self.database == 0
+    /// Returns whether it is a string whose request asks if its key exists. An import says how many
+    /// keys it has replaced, and `SET` does not tell.
+    fn asks_for_key(&self) -> bool {
+        self.is_string() && self.may_ask_for_key
     }
 
-    /// Gives the same commands to `add`, after one that tells whether an entry's key exists.
+    /// Gives the same commands to `add`, after one that tells whether a string's key exists.
     fn replacing_commands(&self, key: &[u8], limits: Limits, add: &mut dyn FnMut(&[&[u8]])) {
-        if self.is_entry() {
+        if self.asks_for_key() {
             add(&[b"EXISTS", key]);
         }
         self.commands(key, limits, add);
@@ -106,7 +107,7 @@ impl Write {
             connection.add(words);
             count += 1;
         };
-        if self.is_string() && !self.is_entry() {
+        if self.is_string() && !self.asks_for_key() {
             self.commands(key, limits, &mut add);
         } else {
             add(&[b"MULTI"]);

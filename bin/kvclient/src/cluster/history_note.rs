@@ -1,0 +1,82 @@
+//! Says when a command takes databases out of a running history (R131).
+//!
+//! A history leaves out the databases that are relaxed and may evict any key. Many settings lead
+//! there, so this compares the store's settings before and after a command, whatever that changes.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use applications::Stage;
+use client::Client;
+use settings::Durability;
+use terminal::exit_status::complain;
+use transfer::connections::redis_connection::RedisConnection;
+use transfer::connections::{scope, server_info};
+
+use super::cache::read_plain_settings;
+
+/// Whose keys a history leaves out.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum LeftOut {
+    Application { name: String, databases: Vec<u8> },
+    Database(u8),
+}
+
+/// Runs a command that may change policies or durabilities, and then writes the notes. A command
+/// that fails may have made its change too.
+pub(crate) fn around<T>(client: &mut Client, command: impl FnOnce(&mut Client) -> T) -> T {
+    if !has_history(client) {
+        return command(client);
+    }
+    // If the earlier settings cannot be read, a note too many is better than one too few.
+    let before = left_out(client).unwrap_or_default();
+    let outcome = command(client);
+    for new in left_out(client).unwrap_or_default().difference(&before) {
+        let subject = match new {
+            LeftOut::Application { name, .. } => name.clone(),
+            LeftOut::Database(number) => format!("database {number}"),
+        };
+        complain(&format!(
+            "note: {subject} is relaxed and may evict any key, so later moments of the history lack its keys, unless the recorder has --with-caches"
+        ));
+    }
+    outcome
+}
+
+fn has_history(client: &mut Client) -> bool {
+    client.info().is_ok_and(|info| server_info::figure::<u64>(&info, "history_age_s").is_some())
+}
+
+/// Returns a bit for each database that a history leaves out (R131).
+pub(crate) fn databases_of_caches(connection: &mut RedisConnection) -> io::Result<u64> {
+    let databases = read_left_out(connection)?.into_iter().flat_map(|left_out| match left_out {
+        LeftOut::Application { databases, .. } => databases,
+        LeftOut::Database(number) => vec![number],
+    });
+    Ok(databases.collect::<eviction::Databases>().0)
+}
+
+fn left_out(client: &mut Client) -> io::Result<BTreeSet<LeftOut>> {
+    read_left_out(&mut RedisConnection::beside(client)?)
+}
+
+fn read_left_out(connection: &mut RedisConnection) -> io::Result<BTreeSet<LeftOut>> {
+    let plain = read_plain_settings(connection)?;
+    let mut relaxed = plain.relaxed.clone();
+    let mut left_out = BTreeSet::new();
+    for application in scope::applications(connection)? {
+        if application.is_disposable() && application.stage == Stage::Ready {
+            relaxed.retain(|database| !application.databases.contains(database));
+            left_out.insert(LeftOut::Application {
+                name: application.name,
+                databases: application.databases,
+            });
+        } else if application.durability == Durability::Relaxed {
+            // The databases that it has adopted may have different policies.
+            relaxed.extend(application.adopted());
+        }
+    }
+    relaxed.retain(|database| plain.rule_of(*database).policy.evicts_any_key());
+    left_out.extend(relaxed.into_iter().map(LeftOut::Database));
+    Ok(left_out)
+}

@@ -1,0 +1,121 @@
+//! `backup --remote`: streams a backup to a remote, and applies the retention there (R166, R168).
+
+use std::io::{self, Write};
+
+use clap::builder::NonEmptyStringValueParser;
+use client::Client;
+use remote::backups::{PLAIN_ENDING, Series};
+use remote::{ENDING, Listed, Recipient, Remote};
+
+use terminal::exit_status::{Status, complain};
+use terminal::signals::Signals;
+use transfer::histories::times::Now;
+use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
+
+use super::pull::{self, Confirming, Pulled};
+use super::retention::KeepArgs;
+
+/// The chunks of an upload are chosen to hold so many bytes, or four times the largest backup so far.
+const EXPECTED_LEN_MIN: u64 = 625 << 30;
+
+/// The options that send a backup or a history to a remote.
+#[derive(Clone, Debug, Default, clap::Args)]
+#[group(multiple = true, conflicts_with_all = ["cluster", "no_confirm", "confirm", "end_history", "folder"])]
+pub(crate) struct RemoteArgs {
+    /// Send the backup, or with --follow the history, to this folder as rclone names it, such as s3:bucket/ringcask. It counts for the alerts only when it is there.
+    #[arg(long, value_name = "REMOTE", requires = "encryption", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) remote: Option<String>,
+    /// With --remote: compress each file, and encrypt it for this public key from age-keygen.
+    #[arg(long, value_name = "PUBLIC_KEY", requires = "remote", group = "encryption")]
+    pub(crate) recipient: Option<Recipient>,
+    /// With --remote: send the backup as it is, for a remote that encrypts by itself.
+    #[arg(long, requires = "remote", group = "encryption", conflicts_with = "follow")]
+    no_encryption: bool,
+    /// With --remote: the backup's name, without its ending [default: the time in UTC].
+    #[arg(long, value_name = "NAME", requires = "remote", conflicts_with = "follow", value_parser = parse_name)]
+    name: Option<String>,
+}
+
+fn parse_name(text: &str) -> Result<String, &'static str> {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+    if text.is_empty() || !text.chars().all(is_plain) {
+        return Err("a name has only letters, digits, and the signs - _ .");
+    }
+    Ok(text.to_owned())
+}
+
+/// Sends a backup to the remote `folder`. With an `application`, it has only that one's data.
+pub(crate) fn run(
+    client: &mut Client,
+    folder: &str,
+    application: Option<&str>,
+    args: &RemoteArgs,
+    keeping: &KeepArgs,
+) -> io::Result<Status> {
+    let stem = args.name.clone().unwrap_or_else(|| {
+        let time = Now::local().basic_utc();
+        // The backup of one application must not pass for a whole one, nor take its place.
+        application.map_or(time.clone(), |name| format!("{name}-{time}"))
+    });
+    let ending = if args.recipient.is_some() { ENDING } else { "" };
+    let name = format!("{stem}{PLAIN_ENDING}{ending}");
+    let own_prefix = application.filter(|_| args.name.is_none()).map(|name| format!("{name}-"));
+    let series = match keeping.series.as_ref().or(own_prefix.as_ref()) {
+        Some(prefix) => Series::Prefixed(prefix),
+        None if args.name.is_some() && keeping.keep_count.is_some() => {
+            complain(&"--keep-count with --name needs --series, which says what may be deleted");
+            return Ok(Status::Usage);
+        }
+        None => Series::Timed,
+    };
+    let interrupt = client.config().interrupt.clone().unwrap_or_default();
+    let remote = Remote::new(folder, interrupt.clone());
+    let target = Target { remote: &remote, name: &name, recipient: args.recipient.as_ref() };
+    let extent = application.map_or(Extent::Everything, Extent::Application);
+    Signals::take_all(interrupt)?.finish(|| {
+        let shown = format!("{remote}/{name}");
+        let stored = remote.check_program().and_then(|()| {
+            pull::with_retries(client, |_| true, |client| target.store(client, extent))
+        });
+        let Stored { pulled, files, new } = match stored {
+            Ok(stored) => stored,
+            Err(error) => return Ok(pull::report(Err(error), &shown, Confirming::AtOnce)),
+        };
+        let status = pull::report(Ok(pulled), &shown, Confirming::AtOnce);
+        keeping.apply(&files, &new, series, |names| remote.delete(names));
+        Ok(status)
+    })
+}
+
+/// The file that a backup becomes.
+struct Target<'a> {
+    remote: &'a Remote,
+    name: &'a str,
+    recipient: Option<&'a Recipient>,
+}
+
+/// A backup that the remote lists, with all files there.
+struct Stored {
+    pulled: Pulled,
+    new: Listed,
+    files: Vec<Listed>,
+}
+
+impl Target<'_> {
+    fn store(&self, client: &mut Client, extent: Extent<'_>) -> io::Result<Stored> {
+        let largest_len = self.remote.list_or_create()?.iter().map(|it| it.len).max();
+        let len_max = largest_len.unwrap_or_default().saturating_mul(4).max(EXPECTED_LEN_MIN);
+        let copy = PulledCopy::open(client, extent, b"").map_err(io::Error::other)?;
+        let mut upload = self.remote.upload(self.name, len_max)?;
+        let write = |output: &mut dyn Write| pull::write(copy, output);
+        let pulled = match self.recipient {
+            Some(recipient) => recipient.encrypt(&mut upload, write)?,
+            None => write(&mut upload)?,
+        };
+        upload.finish()?;
+        let files = self.remote.list()?;
+        let new = files.iter().find(|it| it.name == self.name).cloned();
+        let new = new.ok_or_else(|| io::Error::other("the remote does not list it"))?;
+        Ok(Stored { pulled, new, files })
+    }
+}

@@ -1,0 +1,156 @@
+//! The names of backups, and the one function that decides which stay (R168), in a folder or at a remote.
+//!
+//! Backups go by their number and not by their age, so weeks of failures delete none.
+
+use std::fmt;
+
+use crate::encryption::ENDING;
+use crate::transport::Listed;
+
+/// How the name of a backup ends, before it is encrypted.
+pub const PLAIN_ENDING: &str = ".backup";
+
+/// The form of a name that is a time in UTC. `0` stands for any digit.
+const TIME_FORM: &str = "00000000T000000Z";
+
+/// Returns the name of a backup without its endings, or `None` for another file.
+#[must_use]
+pub fn stem_of(name: &str) -> Option<&str> {
+    name.strip_suffix(ENDING).unwrap_or(name).strip_suffix(PLAIN_ENDING)
+}
+
+/// The backups of one job. Their names sort by age, and no other file is ever deleted.
+#[derive(Clone, Copy, Debug)]
+pub enum Series<'a> {
+    /// Those that are named by their time, such as `20270104T030000Z`.
+    Timed,
+    /// Those whose names begin with this text and a digit.
+    Prefixed(&'a str),
+}
+
+impl Series<'_> {
+    /// Returns whether a file is a backup of this series.
+    #[must_use]
+    pub fn has(self, name: &str) -> bool {
+        let Some(stem) = stem_of(name) else { return false };
+        match self {
+            Self::Timed => stem.replace(|it: char| it.is_ascii_digit(), "0") == TIME_FORM,
+            Self::Prefixed(prefix) => stem
+                .strip_prefix(prefix)
+                .is_some_and(|rest| rest.starts_with(|it: char| it.is_ascii_digit())),
+        }
+    }
+
+    /// Returns whether a file is what a failed backup of this series has left.
+    fn has_failed(self, file: &Listed) -> bool {
+        let is_lesser = file.is_part() || file.name.ends_with(".inconsistent");
+        let stem = file.name.rsplit_once(PLAIN_ENDING).map(|(stem, _)| stem);
+        is_lesser && stem.is_some_and(|stem| self.has(&format!("{stem}{PLAIN_ENDING}")))
+    }
+}
+
+/// Something that the retention has found, and that a person should look at.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Warning {
+    /// This backup sorts after the new one.
+    Later(String),
+    /// This backup stays, because the store may have been emptied by mistake.
+    Larger {
+        /// The old backup.
+        old: Listed,
+        /// The bytes of the new one.
+        new_len: u64,
+    },
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Later(name) => {
+                write!(
+                    f,
+                    "{name} is later than this machine's clock, and counts as the newest backup"
+                )
+            }
+            Self::Larger { old: Listed { name, len }, new_len } => write!(
+                f,
+                "{name} stays too, because it is over twice as large as the new backup: {len} and {new_len} bytes"
+            ),
+        }
+    }
+}
+
+/// What the retention has decided.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Retention {
+    /// The files to delete, the oldest first.
+    pub obsolete: Vec<String>,
+    /// What to tell the user.
+    pub warnings: Vec<Warning>,
+}
+
+/// Decides which files go, now that `new` is stored. `kept_count` backups of the series stay: the
+/// new one, and the newest others. Of the rest, the newest that is over twice as large as the new
+/// one stays too. What earlier failures have left goes.
+#[must_use]
+pub fn retention(files: &[Listed], new: &Listed, series: Series<'_>, kept_count: u32) -> Retention {
+    let mut retention = Retention::default();
+    let mut others: Vec<_> =
+        files.iter().filter(|it| it.name != new.name && series.has(&it.name)).collect();
+    others.sort_by(|one, next| next.name.cmp(&one.name));
+    let is_in_series = series.has(&new.name);
+    if let Some(newest) = others.first().filter(|it| is_in_series && it.name > new.name) {
+        retention.warnings.push(Warning::Later(newest.name.clone()));
+    }
+    let other_count = kept_count.saturating_sub(is_in_series.into()) as usize;
+    let mut surplus: Vec<_> = others.into_iter().skip(other_count).collect();
+    if let Some(index) = surplus.iter().position(|old| old.len > new.len.saturating_mul(2)) {
+        let old = surplus.remove(index).clone();
+        retention.warnings.push(Warning::Larger { old, new_len: new.len });
+    }
+    // A later part may be that of a backup which is under way.
+    let is_earlier = |file: &Listed| file.name < new.name || file.name.starts_with(&new.name);
+    surplus.extend(files.iter().filter(|file| series.has_failed(file) && is_earlier(file)));
+    retention.obsolete = surplus.into_iter().map(|file| file.name.clone()).collect();
+    retention.obsolete.sort();
+    retention
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// In `j-1:20`, `j-1.backup` has 20 bytes. A name with a dot has its own ending.
+    fn file(word: &str) -> Listed {
+        let (name, len) = word.split_once(':').unwrap_or((word, "10"));
+        let ending = if name.contains('.') { "" } else { PLAIN_ENDING };
+        Listed { name: format!("{name}{ending}"), len: len.parse().unwrap() }
+    }
+
+    #[test]
+    fn the_new_backup_stays_with_the_newest_others_and_one_that_is_much_larger_r168() {
+        for (before, new, obsolete, warning_count) in [
+            ("j-0:20 j-1:20 j-2", "j-3", "j-0 j-1", 0),
+            ("j-0:21 j-1:21 j-2 j-3", "j-4", "j-0 j-2", 1),
+            ("j-8 j-9", "j-1", "j-8", 1),
+            ("j-1 j-2 j-3", "by-hand", "j-1", 0),
+            ("j-old k-1 j-1.txt j-2 j-3.backup.zst.age", "j-4", "j-2", 0),
+            ("j-1.backup.inconsistent k-1.backup.part", "j-4", "j-1.backup.inconsistent", 0),
+            ("j-1.backup.7.part j-5.backup.7.part", "j-4", "j-1.backup.7.part", 0),
+        ] {
+            let files: Vec<_> = before.split(' ').chain([new]).map(file).collect();
+            let decided = retention(&files, &file(new), Series::Prefixed("j-"), 2);
+            let expected: Vec<_> = obsolete.split(' ').map(|word| file(word).name).collect();
+            assert_eq!(decided.obsolete, expected, "{before}");
+            assert_eq!(decided.warnings.len(), warning_count, "{before}");
+        }
+    }
+
+    #[test]
+    fn only_a_time_names_a_backup_of_the_usual_series() {
+        assert!(Series::Timed.has("20270104T030000Z.backup.zst.age"));
+        for other in ["2027.backup", "20270104T030000Z.backup.zst.age.part", "monday.backup"] {
+            assert!(!Series::Timed.has(other), "{other}");
+        }
+    }
+}

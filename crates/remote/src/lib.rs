@@ -1,0 +1,34 @@
+//! Keeps backups and histories at a *remote*: a folder in object storage, which `rclone` reaches
+//! (R166 to R169).
+//!
+//! This crate is internal to `kvclient`, and promises nothing.
+//!
+//! ```text
+//!   a history's folder ──▶ Shipping ──┐                          ┌──▶ RemoteFolder, fetch
+//!                                     ├─ zstd, age ─▶ Remote ────┤
+//!   a backup ──────────────▶ Upload ──┘                          └──▶ Download
+//! ```
+//!
+//! | file | what it has |
+//! |---|---|
+//! | `call` | one run of `rclone` |
+//! | `transport` | lists, stores, reads and deletes a remote's files; half a file never gets its name |
+//! | `encryption` | the keys, and the form `.zst.age` |
+//! | `shipper` | the state machine that decides which files of a history are sent and deleted |
+//! | `shipping` | its host, on threads of its own |
+//! | `remote_folder` | reads a history at a remote |
+//! | `backups` | the names of backups, and their retention |
+
+pub mod backups;
+mod call;
+mod encryption;
+mod remote_folder;
+mod shipper;
+mod shipping;
+mod transport;
+
+pub use encryption::{ENDING, Identities, Recipient};
+pub use remote_folder::RemoteFolder;
+pub use shipper::Report;
+pub use shipping::{Destination, Shipping, Source};
+pub use transport::{Download, Listed, Remote, Upload};

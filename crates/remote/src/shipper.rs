@@ -1,0 +1,491 @@
+//! Decides which files of a history are sent to a remote, and which are deleted there (R167).
+//!
+//! The shipper is a state machine without I/O. It has three *lanes*, and each runs one job at a time:
+//!
+//! | lane | its jobs |
+//! |---|---|
+//! | increments | the marker of the store, and the increments in their order |
+//! | bases | one base after the other, which may take hours |
+//! | upkeep | a listing each hour, and deletes |
+//!
+//! A lane whose job has failed pauses, and then decides anew.
+
+use std::collections::BTreeSet;
+
+use std::time::Duration;
+
+use history::{Catalog, FileName};
+
+use crate::remote_folder::{file_of, remote_name};
+use crate::transport::Listed;
+
+/// How often the remote is listed, which finds the files that it has lost. A long listing costs money.
+const LIST_EVERY: Duration = Duration::from_secs(60 * 60);
+
+/// The pause after a failure doubles from the first to the longest.
+const PAUSE_FIRST: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// Up to so many waiting increments go one by one, so that the remote has no gap at any instant.
+const ORDERED_COUNT_MAX: usize = 16;
+
+/// The most increments in one job, when the remote is further behind.
+const BATCH_COUNT_MAX: usize = 512;
+
+/// How the name of a marker begins. The id of a store follows.
+const MARKER_PREFIX: &str = ".store-";
+
+/// Returns the name of the file which says that a remote has this store's history.
+pub(crate) fn marker_of(store: u128) -> String {
+    format!("{MARKER_PREFIX}{store:032x}")
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lane {
+    Increments,
+    Bases,
+    Upkeep,
+}
+
+/// Work for the host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Job {
+    List,
+    Mark(u128),
+    Send(Vec<FileName>),
+    Delete(Vec<String>),
+}
+
+impl Job {
+    fn lane(&self) -> Lane {
+        match self {
+            Self::List | Self::Delete(_) => Lane::Upkeep,
+            Self::Send(files) if files.iter().any(|it| it.is_base()) => Lane::Bases,
+            Self::Mark(_) | Self::Send(_) => Lane::Increments,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum Event {
+    /// The folder has exactly these files.
+    Folder(BTreeSet<FileName>),
+    /// The folder has a new file.
+    Written(FileName),
+    /// The newest file of the folder is of this store.
+    Store(u128),
+    /// The listing has succeeded. `abandoned` are the folders of other processes' unfinished files.
+    Listed {
+        files: Vec<Listed>,
+        abandoned: Vec<String>,
+    },
+    /// Another job has succeeded.
+    Done(Job),
+    Failed(Job, String),
+    Tick,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    Start(Job),
+    Tell(Report),
+}
+
+/// What has happened at the remote.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Report {
+    /// The remote can restore the moment of this increment, which is its newest.
+    Restorable(FileName),
+    /// So many files were deleted.
+    Deleted(usize),
+    /// The remote lacks files, for this reason. They are sent again.
+    NotSent(String),
+    /// Old files stay, for this reason. Their deletion is tried again in an hour.
+    NotDeleted(String),
+    /// Nothing is sent, because the remote has another history than the folder, whose store this is.
+    OtherHistory(Option<u128>),
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct LaneState {
+    is_busy: bool,
+    paused_until: Duration,
+    /// The last pause, or zero after a success.
+    pause: Duration,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Shipper {
+    keep_ms: u64,
+    /// The store that the operator has allowed at a remote with another history.
+    allowed_store: Option<u128>,
+    store: Option<u128>,
+    local: BTreeSet<FileName>,
+    /// The remote's files, from its first listing on.
+    remote: Option<Catalog>,
+    markers: BTreeSet<String>,
+    /// The files that the folder has and the remote lacks.
+    waiting: BTreeSet<FileName>,
+    /// The files that have arrived since the last listing began, which may lack them.
+    sent_lately: Vec<FileName>,
+    /// The unfinished files at the remote, and other processes' folders of such files.
+    parts: Vec<String>,
+    abandoned: Vec<String>,
+    /// Whether the folder's history is known to belong at this remote.
+    is_admitted: bool,
+    /// The retention runs when this file and all before it have arrived.
+    retention_after: Option<FileName>,
+    refuses_deletes: bool,
+    list_at: Duration,
+    restorable: Option<FileName>,
+    increments: LaneState,
+    bases: LaneState,
+    upkeep: LaneState,
+}
+
+impl Shipper {
+    pub(crate) fn new(keep: Duration, allowed_store: Option<u128>) -> Self {
+        let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
+        Self { keep_ms, allowed_store, ..Self::default() }
+    }
+
+    /// Returns how many of the folder's files the remote lacks, as far as is known.
+    pub(crate) fn waiting_count(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Returns whether a job runs.
+    pub(crate) fn is_busy(&self) -> bool {
+        [self.increments, self.bases, self.upkeep].iter().any(|lane| lane.is_busy)
+    }
+
+    pub(crate) fn step(&mut self, now: Duration, event: Event) -> Vec<Action> {
+        let mut actions = Vec::new();
+        let is_news = !matches!(event, Event::Tick);
+        match event {
+            Event::Folder(files) => self.take_folder(files),
+            Event::Written(name) => {
+                // A reading of the folder may have found it first.
+                if self.local.insert(name) {
+                    self.waiting.insert(name);
+                }
+            }
+            Event::Store(store) => self.store = Some(store),
+            Event::Listed { files, abandoned } => {
+                self.upkeep = LaneState::default();
+                self.list_at = now + LIST_EVERY;
+                self.take_listing(&files, abandoned);
+                self.report_moment(&mut actions);
+            }
+            Event::Done(job) => self.note_success(job, &mut actions),
+            Event::Failed(job, why) => self.note_failure(now, &job, why, &mut actions),
+            Event::Tick => {}
+        }
+        if is_news && !self.is_admitted {
+            self.admit(&mut actions);
+        }
+        for lane in [Lane::Increments, Lane::Bases, Lane::Upkeep] {
+            let state = *self.lane(lane);
+            if !state.is_busy
+                && now >= state.paused_until
+                && let Some(job) = self.next_job(now, lane)
+            {
+                self.lane(lane).is_busy = true;
+                actions.push(Action::Start(job));
+            }
+        }
+        actions
+    }
+
+    fn lane(&mut self, lane: Lane) -> &mut LaneState {
+        match lane {
+            Lane::Increments => &mut self.increments,
+            Lane::Bases => &mut self.bases,
+            Lane::Upkeep => &mut self.upkeep,
+        }
+    }
+
+    fn take_folder(&mut self, files: BTreeSet<FileName>) {
+        // The recorder has deleted old files, so the remote's copies may be obsolete too.
+        if files.first() > self.local.first() {
+            self.retention_after = files.last().copied();
+        }
+        self.local = files;
+        self.find_waiting();
+    }
+
+    fn take_listing(&mut self, files: &[Listed], abandoned: Vec<String>) {
+        let names = files.iter().filter_map(|it| file_of(&it.name));
+        let names = names.chain(self.sent_lately.drain(..));
+        // The catalog keeps both of two files with one number, or one would be sent again and again.
+        let catalog =
+            Catalog { files: names.map(|name| (name, 0)).collect(), ..Catalog::default() };
+        let markers = files.iter().filter(|it| it.name.starts_with(MARKER_PREFIX));
+        self.markers.extend(markers.map(|it| it.name.clone()));
+        self.abandoned = abandoned;
+        self.parts = files.iter().filter(|it| it.is_part()).map(|it| it.name.clone()).collect();
+        self.remote = Some(catalog);
+        self.refuses_deletes = false;
+        self.retention_after = self.local.last().copied();
+        self.find_waiting();
+    }
+
+    fn find_waiting(&mut self) {
+        let has =
+            |name: &FileName| self.remote.as_ref().is_some_and(|it| it.files.contains_key(name));
+        self.waiting = self.local.iter().copied().filter(|name| !has(name)).collect();
+    }
+
+    /// Decides whether the folder's history belongs at the remote. Another store's would make the
+    /// retention delete the good one.
+    fn admit(&mut self, actions: &mut Vec<Action>) {
+        let Some(remote) = self.remote.as_ref().filter(|_| !self.local.is_empty()) else { return };
+        let chains: BTreeSet<u64> = self.local.iter().map(|name| name.chain).collect();
+        let is_known =
+            |store| self.allowed_store == Some(store) || self.markers.contains(&marker_of(store));
+        self.is_admitted = remote.files.is_empty()
+            || self.store.is_some_and(is_known)
+            || remote.files.keys().any(|name| chains.contains(&name.chain));
+        if !self.is_admitted {
+            actions.push(Action::Tell(Report::OtherHistory(self.store)));
+        }
+    }
+
+    fn note_success(&mut self, job: Job, actions: &mut Vec<Action>) {
+        *self.lane(job.lane()) = LaneState::default();
+        let Some(remote) = &mut self.remote else { return };
+        match job {
+            Job::List => {}
+            Job::Mark(store) => drop(self.markers.insert(marker_of(store))),
+            Job::Send(files) => {
+                for name in files {
+                    remote.files.insert(name, 0);
+                    self.waiting.remove(&name);
+                    self.sent_lately.push(name);
+                }
+                self.report_moment(actions);
+            }
+            Job::Delete(names) => {
+                for name in names.iter().filter_map(|name| file_of(name)) {
+                    remote.files.remove(&name);
+                }
+                actions.push(Action::Tell(Report::Deleted(names.len())));
+            }
+        }
+    }
+
+    fn note_failure(&mut self, now: Duration, job: &Job, why: String, actions: &mut Vec<Action>) {
+        let lane = self.lane(job.lane());
+        lane.is_busy = false;
+        lane.pause = (lane.pause * 2).clamp(PAUSE_FIRST, PAUSE_MAX);
+        lane.paused_until = now + lane.pause;
+        actions.push(Action::Tell(match job {
+            Job::Delete(_) => {
+                self.refuses_deletes = true;
+                Report::NotDeleted(why)
+            }
+            _ => Report::NotSent(why),
+        }));
+    }
+
+    /// Reports the newest moment of the folder that the remote can restore, if that has changed.
+    fn report_moment(&mut self, actions: &mut Vec<Action>) {
+        let moments = self.remote.as_ref().map(Catalog::newest_moments).unwrap_or_default();
+        let mut own = moments.iter().map(|it| it.increment).filter(|it| self.local.contains(it));
+        let newest = own.next_back();
+        if newest != self.restorable {
+            self.restorable = newest;
+            actions.extend(newest.map(|name| Action::Tell(Report::Restorable(name))));
+        }
+    }
+
+    fn next_job(&mut self, now: Duration, lane: Lane) -> Option<Job> {
+        if lane == Lane::Upkeep && now >= self.list_at {
+            self.sent_lately.clear();
+            return Some(Job::List);
+        }
+        if !self.is_admitted {
+            return None;
+        }
+        let unmarked = self.store.filter(|store| !self.markers.contains(&marker_of(*store)));
+        match (lane, unmarked) {
+            (Lane::Increments, Some(store)) => Some(Job::Mark(store)),
+            (_, Some(_)) => None,
+            (Lane::Increments, None) => self.next_increments(),
+            (Lane::Bases, None) => {
+                self.waiting.iter().find(|it| it.is_base()).map(|base| Job::Send(vec![*base]))
+            }
+            (Lane::Upkeep, None) => self.next_deletion(),
+        }
+    }
+
+    fn next_increments(&self) -> Option<Job> {
+        let remote = self.remote.as_ref()?;
+        // Increments name their chain's first base, and a reader would take that one for lost.
+        let has_base = |chain| remote.files.keys().any(|it| it.is_base() && it.chain == chain);
+        let bases = self.waiting.iter().filter(|it| it.is_base());
+        let chains: BTreeSet<u64> = bases.map(|it| it.chain).filter(|it| !has_base(*it)).collect();
+        let ready = self.waiting.iter().filter(|it| !it.is_base() && !chains.contains(&it.chain));
+        let mut files: Vec<_> = ready.copied().take(BATCH_COUNT_MAX).collect();
+        if files.len() <= ORDERED_COUNT_MAX {
+            files.truncate(1);
+        }
+        if files.is_empty() { None } else { Some(Job::Send(files)) }
+    }
+
+    fn next_deletion(&mut self) -> Option<Job> {
+        let after = self.retention_after?;
+        if self.refuses_deletes || self.waiting.first().is_some_and(|first| *first <= after) {
+            return None;
+        }
+        self.retention_after = None;
+        // A file that the folder still has would be sent again.
+        let remote = self.remote.as_ref()?;
+        let obsolete = remote.obsolete(self.keep_ms).into_iter();
+        let obsolete = obsolete.filter(|name| !self.local.contains(name));
+        let mut names: Vec<_> = obsolete.map(remote_name).collect();
+        names.extend(self.parts.drain(..).filter(|part| is_leftover(part, remote)));
+        names.append(&mut self.abandoned);
+        if names.is_empty() { None } else { Some(Job::Delete(names)) }
+    }
+}
+
+/// Returns whether an unfinished file belongs to one that is whole by now, or older than all whole ones.
+fn is_leftover(part: &str, catalog: &Catalog) -> bool {
+    let second_dot = part.match_indices('.').nth(1);
+    let name = second_dot.and_then(|(offset, _)| FileName::parse(part.get(..offset)?));
+    name.is_some_and(|name| {
+        catalog.files.contains_key(&name) || Some(&name) < catalog.files.keys().next()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use history::Kind;
+
+    use super::*;
+
+    const STORE: u128 = 7;
+
+    /// In `1-4-b5` and `1-4-m`, file 4 of chain 1 is a base that counts from 5, or a moment. Moments
+    /// are ten seconds apart.
+    fn names(words: &str) -> Vec<FileName> {
+        let name = |word: &str| {
+            let [chain, number, kind] = word.split('-').collect::<Vec<_>>()[..] else { panic!() };
+            let chain: u64 = chain.parse().unwrap();
+            let number: u64 = number.parse().unwrap();
+            let kind = match kind.strip_prefix('b') {
+                Some(first) => Kind::Base { first: first.parse().unwrap() },
+                None => Kind::Moment { time_ms: chain * 60_000 + number * 10_000 },
+            };
+            FileName { chain, number, kind }
+        };
+        words.split_whitespace().map(name).collect()
+    }
+
+    fn send(words: &str) -> Job {
+        Job::Send(names(words))
+    }
+
+    fn listing(words: &str, marked: Option<u128>) -> Event {
+        let names = names(words).into_iter().map(remote_name).chain(marked.map(marker_of));
+        Event::Listed {
+            files: names.map(|name| Listed { name, len: 1 }).collect(),
+            abandoned: vec![],
+        }
+    }
+
+    /// Returns a shipper that keeps 15 s and has begun its first listing.
+    fn shipper(local: &str, allowed: Option<u128>) -> Shipper {
+        let mut shipper = Shipper::new(Duration::from_secs(15), allowed);
+        assert_eq!(shipper.step(Duration::ZERO, Event::Store(STORE)), [Action::Start(Job::List)]);
+        assert_eq!(
+            shipper.step(Duration::ZERO, Event::Folder(names(local).into_iter().collect())),
+            []
+        );
+        shipper
+    }
+
+    /// Lets all jobs succeed, and returns them.
+    fn run(shipper: &mut Shipper, event: Event) -> Vec<Job> {
+        let mut jobs = Vec::new();
+        let mut actions = shipper.step(Duration::ZERO, event);
+        while let Some(action) = actions.pop() {
+            if let Action::Start(job) = action {
+                actions.extend(shipper.step(Duration::ZERO, Event::Done(job.clone())));
+                jobs.push(job);
+            }
+        }
+        jobs
+    }
+
+    #[test]
+    fn a_moment_counts_when_its_base_and_all_increments_have_arrived_in_order_r167() {
+        let mut shipper = shipper("1-0-b0 1-0-m 1-1-m", None);
+        let mut step = |seconds, event| shipper.step(Duration::from_secs(seconds), event);
+        let restorable = |word| Action::Tell(Report::Restorable(names(word)[0]));
+        assert_eq!(step(0, listing("", Some(STORE))), [Action::Start(send("1-0-b0"))]);
+        assert_eq!(step(0, Event::Done(send("1-0-b0"))), [Action::Start(send("1-0-m"))]);
+        let failed = step(0, Event::Failed(send("1-0-m"), "no".into()));
+        assert_eq!(failed, [Action::Tell(Report::NotSent("no".into()))]);
+        assert_eq!(step(1, Event::Tick), [Action::Start(send("1-0-m"))]);
+        let done = step(1, Event::Done(send("1-0-m")));
+        assert_eq!(done, [restorable("1-0-m"), Action::Start(send("1-1-m"))]);
+
+        // A later base holds up no increment, and an idle shipper only lists.
+        assert_eq!(step(1, Event::Written(names("1-2-b2")[0])), [Action::Start(send("1-2-b2"))]);
+        assert_eq!(step(1, Event::Done(send("1-1-m"))), [restorable("1-1-m")]);
+        assert_eq!(step(1, Event::Written(names("1-2-m")[0])), [Action::Start(send("1-2-m"))]);
+        assert_eq!(step(1, Event::Done(send("1-2-m"))), [restorable("1-2-m")]);
+        assert_eq!(step(3599, Event::Tick), []);
+        assert_eq!(step(3600, Event::Tick), [Action::Start(Job::List)]);
+
+        // That listing misses the base which arrives meanwhile, and shows a loss.
+        assert_eq!(step(3600, Event::Done(send("1-2-b2"))), []);
+        assert_eq!(step(3600, listing("1-0-b0 1-0-m 1-2-m", None)), [Action::Start(send("1-1-m"))]);
+    }
+
+    #[test]
+    fn only_a_long_backlog_goes_in_batches() {
+        for (count, first_count) in [(16, 1), (17, 17), (512, 512), (513, 512)] {
+            let local: String = (0..count).map(|number| format!("1-{number}-m ")).collect();
+            let jobs = run(&mut shipper(&local, None), listing("", Some(STORE)));
+            assert!(matches!(&jobs[0], Job::Send(files) if files.len() == first_count), "{count}");
+        }
+    }
+
+    #[test]
+    fn a_remote_with_a_history_takes_only_its_own_store_or_an_allowed_one_r167() {
+        for (remote, marked, allowed, expected) in [
+            ("1-0-m", Some(8), None, vec![]),
+            ("1-0-m", None, None, vec![]),
+            ("1-0-m", Some(8), Some(9), vec![]),
+            ("1-0-m", Some(STORE), None, vec![send("2-1-m")]),
+            ("1-0-m", Some(8), Some(STORE), vec![Job::Mark(STORE), send("2-1-m")]),
+            ("2-0-m", None, None, vec![Job::Mark(STORE), send("2-1-m")]),
+            ("", None, None, vec![Job::Mark(STORE), send("2-1-m")]),
+        ] {
+            let jobs = run(&mut shipper("2-1-m", allowed), listing(remote, marked));
+            assert_eq!(jobs, expected, "{remote} {marked:?} {allowed:?}");
+        }
+    }
+
+    #[test]
+    fn files_go_only_before_a_base_with_an_old_moment_and_if_the_folder_lacks_them_r168() {
+        const OLD: &str = "1-1-b1 1-1-m";
+        let deletion = Job::Delete(names(OLD).into_iter().map(remote_name).collect());
+        for (local, is_deleted) in [
+            ("", false),
+            ("1-2-b2 1-2-m 1-3-m", false),
+            ("1-2-b4 1-2-m 1-3-m 1-4-m", false),
+            ("1-2-b2 1-3-m 1-4-m 1-5-m", false),
+            ("1-1-b1 1-1-m 1-2-b2 1-2-m 1-3-m 1-4-m", false),
+            ("1-2-b2 1-2-m 1-3-m 1-4-m", true),
+            ("2-1-b1 2-1-m 2-2-m 2-3-m", true),
+        ] {
+            let mut jobs = run(&mut shipper(local, None), listing(OLD, Some(STORE)));
+            jobs.retain(|job| matches!(job, Job::Delete(_)));
+            assert_eq!(jobs, Vec::from_iter(is_deleted.then(|| deletion.clone())), "{local}");
+        }
+    }
+}

@@ -1,0 +1,387 @@
+//! Runs a [`Shipper`] on a thread of its own, and each of its jobs on another. So no state of the
+//! remote holds up the recorder (R132).
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, BufWriter};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::thread::{self, JoinHandle, Scope};
+use std::time::{Duration, Instant, SystemTime};
+
+use client::Interrupt;
+use crossbeam_channel::{Receiver, Sender, unbounded};
+use history::{FileName, Folder, Notice};
+
+use crate::encryption::Recipient;
+use crate::remote_folder::remote_name;
+use crate::shipper::{Action, Event, Job, Report, Shipper, marker_of};
+use crate::transport::Remote;
+
+/// How often the shipper's pauses and the interrupt are looked at.
+const TICK_EVERY: Duration = Duration::from_millis(250);
+
+/// How often a folder that another process records into is looked at. It is read only if it has changed.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// A folder's time of change is coarse, so it shows a further change only after this time.
+const CHANGE_TIME_STEP: Duration = Duration::from_millis(100);
+
+/// For how long a recorder that stops still sends its last files.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The most bytes that wait in `TMPDIR` for one call. A larger file is streamed.
+const SPOOL_LEN_MAX: u64 = 64 << 20;
+
+/// The history that is sent.
+pub struct Source {
+    /// Its folder.
+    pub path: PathBuf,
+    /// The same folder, for reading the heads of files.
+    pub folder: Box<dyn Folder + Send>,
+}
+
+/// Where a history is sent, and how.
+#[derive(Clone, Debug)]
+pub struct Destination {
+    /// The remote's name.
+    pub remote: String,
+    /// The key for which files are encrypted.
+    pub recipient: Recipient,
+    /// For how long moments stay at the remote.
+    pub keep: Duration,
+    /// The store that may be sent to a remote with another history.
+    pub store: Option<u128>,
+}
+
+enum Message {
+    Event(Event),
+    /// The recorder has deleted files.
+    FolderChanged,
+    Stop,
+}
+
+/// How the host learns of new files, and when it ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// The recorder tells it of files, and stops it.
+    BesideRecorder,
+    /// It looks at the folder until the interrupt.
+    Watching,
+    /// It sends what is there, and ends at the first failure.
+    Once,
+}
+
+/// The shipping of a history beside its recorder.
+#[derive(Debug)]
+pub struct Shipping {
+    /// A message comes for each file, and the host takes it without waiting for the remote.
+    messages: Sender<Message>,
+    host: JoinHandle<usize>,
+}
+
+impl Shipping {
+    /// Begins to send a folder that this process records into.
+    ///
+    /// # Errors
+    /// `rclone` cannot be run, or the folder cannot be read. The remote need not answer.
+    pub fn start(
+        source: Source,
+        destination: Destination,
+        report: impl FnMut(Report) + Send + 'static,
+    ) -> io::Result<Self> {
+        let host = Host::new(source, destination, Interrupt::default(), Mode::BesideRecorder)?;
+        let messages = host.sender.clone();
+        let host = thread::Builder::new().name("ship".to_owned()).spawn(|| host.run(report))?;
+        Ok(Self { messages, host })
+    }
+
+    /// Takes note of what the recorder has done. It never waits.
+    pub fn tell(&self, notice: &Notice) {
+        let message = match notice {
+            Notice::Written(name, _) => Message::Event(Event::Written(*name)),
+            Notice::Deleted(_) => Message::FolderChanged,
+            _ => return,
+        };
+        drop(self.messages.send(message));
+    }
+
+    /// Sends the last files, for some seconds at most. Returns how many the remote still lacks.
+    #[must_use]
+    pub fn stop(self) -> usize {
+        drop(self.messages.send(Message::Stop));
+        self.host.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
+    /// Sends a folder that another process records into, until `interrupt` is raised. Returns how
+    /// many files the remote lacks then.
+    pub fn watch(
+        source: Source,
+        destination: Destination,
+        interrupt: Interrupt,
+        report: impl FnMut(Report),
+    ) -> io::Result<usize> {
+        Ok(Host::new(source, destination, interrupt, Mode::Watching)?.run(report))
+    }
+
+    /// Sends the files that a folder has now. Returns how many of them the remote still lacks.
+    pub fn once(
+        source: Source,
+        destination: Destination,
+        interrupt: Interrupt,
+        report: impl FnMut(Report),
+    ) -> io::Result<usize> {
+        Ok(Host::new(source, destination, interrupt, Mode::Once)?.run(report))
+    }
+}
+
+struct Host {
+    shipper: Shipper,
+    mode: Mode,
+    source: Source,
+    worker: Arc<Worker>,
+    interrupt: Interrupt,
+    /// Ends the jobs that still run at the end.
+    given_up: Interrupt,
+    sender: Sender<Message>,
+    messages: Receiver<Message>,
+    /// The chain whose store the shipper knows.
+    known_chain: Option<u64>,
+    /// The folder's time of change when it was read, and when that was last compared.
+    changed_at: Option<SystemTime>,
+    looked_at: Instant,
+}
+
+impl Host {
+    fn new(source: Source, to: Destination, interrupt: Interrupt, mode: Mode) -> io::Result<Self> {
+        fs::read_dir(&source.path)?;
+        let given_up = Interrupt::default();
+        let remote = Remote::new(&to.remote, given_up.clone());
+        remote.check_program()?;
+        let worker =
+            Arc::new(Worker { remote, recipient: to.recipient, folder: source.path.clone() });
+        let (sender, messages) = unbounded();
+        Ok(Self {
+            shipper: Shipper::new(to.keep, to.store),
+            mode,
+            source,
+            worker,
+            interrupt,
+            given_up,
+            sender,
+            messages,
+            known_chain: None,
+            changed_at: None,
+            looked_at: Instant::now(),
+        })
+    }
+
+    /// Runs to the end, and waits for all jobs. Returns how many files the remote lacks.
+    fn run(mut self, mut report: impl FnMut(Report)) -> usize {
+        thread::scope(|scope| {
+            self.serve(scope, &mut report);
+            self.given_up.raise();
+        });
+        self.shipper.waiting_count()
+    }
+
+    fn serve<'s>(&mut self, scope: &'s Scope<'s, '_>, report: &mut impl FnMut(Report)) {
+        let started_at = Instant::now();
+        let mut stopped_at: Option<Instant> = None;
+        let mut has_failed = false;
+        let mut events = self.read_folder(report);
+        while !self.interrupt.is_raised() {
+            for event in events {
+                for action in self.shipper.step(started_at.elapsed(), event) {
+                    match action {
+                        Action::Start(job) => self.start(scope, job),
+                        Action::Tell(told) => {
+                            has_failed |= matches!(told, Report::NotSent(_));
+                            report(told);
+                        }
+                    }
+                }
+            }
+            let is_over = match stopped_at {
+                Some(at) => self.shipper.waiting_count() == 0 || at.elapsed() >= STOP_TIMEOUT,
+                None => self.mode == Mode::Once && (has_failed || !self.shipper.is_busy()),
+            };
+            if is_over {
+                return;
+            }
+            events = match self.messages.recv_timeout(TICK_EVERY) {
+                Ok(Message::Event(event)) => self.complete(event, report),
+                Ok(Message::FolderChanged) => self.read_folder(report),
+                Ok(Message::Stop) => {
+                    stopped_at = Some(Instant::now());
+                    Vec::new()
+                }
+                Err(_) => vec![Event::Tick],
+            };
+            if self.mode == Mode::Watching && self.has_folder_changed() {
+                events.extend(self.read_folder(report));
+            }
+        }
+    }
+
+    /// Returns an event after those that the shipper needs before it.
+    fn complete(&mut self, event: Event, report: &mut impl FnMut(Report)) -> Vec<Event> {
+        let mut events = match &event {
+            Event::Written(name) => Vec::from_iter(self.store_of(*name)),
+            // The file may have left the folder.
+            Event::Failed(Job::Send(_), _) => self.read_folder(report),
+            _ => Vec::new(),
+        };
+        events.push(event);
+        events
+    }
+
+    fn start<'s>(&self, scope: &'s Scope<'s, '_>, job: Job) {
+        let worker = Arc::clone(&self.worker);
+        let sender = self.sender.clone();
+        let own_job = job.clone();
+        let work = move || drop(sender.send(Message::Event(worker.execute(own_job))));
+        if let Err(error) = thread::Builder::new().spawn_scoped(scope, work) {
+            drop(self.sender.send(Message::Event(Event::Failed(job, error.to_string()))));
+        }
+    }
+
+    fn folder_changed_at(&self) -> Option<SystemTime> {
+        let time = fs::metadata(&self.source.path).and_then(|it| it.modified()).ok()?;
+        let is_recent = time.elapsed().is_ok_and(|age| age < CHANGE_TIME_STEP);
+        if is_recent { None } else { Some(time) }
+    }
+
+    fn has_folder_changed(&mut self) -> bool {
+        if self.looked_at.elapsed() < LOOK_EVERY {
+            return false;
+        }
+        self.looked_at = Instant::now();
+        self.changed_at.is_none() || self.changed_at != self.folder_changed_at()
+    }
+
+    fn read_folder(&mut self, report: &mut impl FnMut(Report)) -> Vec<Event> {
+        self.changed_at = self.folder_changed_at();
+        match files_in(&self.source.path) {
+            Ok(files) => {
+                let store = files.last().and_then(|newest| self.store_of(*newest));
+                store.into_iter().chain([Event::Folder(files)]).collect()
+            }
+            Err(error) => {
+                report(Report::NotSent(format!("{}: {error}", self.source.path.display())));
+                vec![Event::Tick]
+            }
+        }
+    }
+
+    /// Returns the store of a file, if it is of a new chain.
+    fn store_of(&mut self, name: FileName) -> Option<Event> {
+        if self.known_chain == Some(name.chain) {
+            return None;
+        }
+        let store = history::store_of(&*self.source.folder, name)?;
+        self.known_chain = Some(name.chain);
+        Some(Event::Store(store))
+    }
+}
+
+/// Returns a folder's files by their names alone, which is cheap also for a week of them.
+fn files_in(folder: &Path) -> io::Result<BTreeSet<FileName>> {
+    let mut files = BTreeSet::new();
+    for entry in fs::read_dir(folder)? {
+        files.extend(entry?.file_name().to_str().and_then(FileName::parse));
+    }
+    Ok(files)
+}
+
+/// Executes the shipper's jobs.
+struct Worker {
+    remote: Remote,
+    recipient: Recipient,
+    folder: PathBuf,
+}
+
+impl Worker {
+    fn execute(&self, job: Job) -> Event {
+        let outcome = match &job {
+            Job::List => match self.remote.list_or_create() {
+                Ok(files) => {
+                    let names = files.iter().map(|it| &it.name);
+                    let abandoned = names.filter(|name| self.remote.is_abandoned_folder(name));
+                    return Event::Listed { abandoned: abandoned.cloned().collect(), files };
+                }
+                Err(error) => Err(error),
+            },
+            Job::Mark(store) => self.mark(*store),
+            Job::Send(files) => self.send(files),
+            Job::Delete(names) => self.remote.delete(names),
+        };
+        match outcome {
+            Ok(()) => Event::Done(job),
+            Err(error) => Event::Failed(job, error.to_string()),
+        }
+    }
+
+    fn mark(&self, store: u128) -> io::Result<()> {
+        let mut spool = Spool::new()?;
+        let text = format!("This folder has the history of the Ringcask store {store:032x}.\n");
+        fs::write(spool.add(marker_of(store)), text)?;
+        spool.store_at(&self.remote)
+    }
+
+    fn send(&self, files: &[FileName]) -> io::Result<()> {
+        let mut spool = Spool::new()?;
+        for &name in files {
+            let named = |error: io::Error| io::Error::other(format!("{name}: {error}"));
+            let mut file = File::open(self.folder.join(name.to_string())).map_err(named)?;
+            let len = file.metadata()?.len();
+            if spool.len + len > SPOOL_LEN_MAX {
+                std::mem::replace(&mut spool, Spool::new()?).store_at(&self.remote)?;
+            }
+            let copy = |out: &mut dyn io::Write| io::copy(&mut file, out);
+            if len > SPOOL_LEN_MAX {
+                // Data that does not compress grows a little.
+                let mut upload = self.remote.upload(&remote_name(name), len.saturating_mul(2))?;
+                self.recipient.encrypt(&mut upload, copy).map_err(named)?;
+                upload.finish()?;
+            } else {
+                let mut out = BufWriter::new(File::create(spool.add(remote_name(name)))?);
+                spool.len += self.recipient.encrypt(&mut out, copy).map_err(named)?;
+            }
+        }
+        spool.store_at(&self.remote)
+    }
+}
+
+/// Encrypted files that wait in `TMPDIR` for one call of `rclone`.
+struct Spool {
+    folder: tempfile::TempDir,
+    names: Vec<String>,
+    /// Their bytes before compression.
+    len: u64,
+}
+
+impl Spool {
+    fn new() -> io::Result<Self> {
+        let folder = tempfile::Builder::new().prefix("ringcask-ship-").tempdir();
+        let folder = folder.map_err(|error| {
+            // The text of the error has a random name, and a log would repeat it at each try.
+            io::Error::other(format!("cannot write to TMPDIR: {}", error.kind()))
+        })?;
+        Ok(Self { folder, names: Vec::new(), len: 0 })
+    }
+
+    /// Returns the path for a further file.
+    fn add(&mut self, name: String) -> PathBuf {
+        let path = self.folder.path().join(&name);
+        self.names.push(name);
+        path
+    }
+
+    fn store_at(self, remote: &Remote) -> io::Result<()> {
+        if self.names.is_empty() {
+            return Ok(());
+        }
+        remote.store_all(self.folder.path(), &self.names)
+    }
+}

@@ -1,0 +1,326 @@
+//! Lists, stores, reads and deletes the files of a remote. Half a file never gets its name (R166).
+//!
+//! | what is stored | in object storage | on a remote that can rename |
+//! |---|---|---|
+//! | whole local files | under their names, because an object appears at once | in `.parts-TOKEN/`, and then moved |
+//! | a stream | as `NAME.TOKEN.part`, and then copied by the remote | as that, and then renamed |
+
+use std::ffi::OsStr;
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::process::Command;
+use std::sync::{Arc, OnceLock};
+use std::{env, fmt, thread};
+
+use client::Interrupt;
+use serde::Deserialize;
+
+use crate::call::Call;
+
+/// How many files one call transfers at a time. Most are small, so they wait for round trips.
+const PARALLEL: [&str; 2] = ["--transfers=32", "--checkers=32"];
+
+/// The option that makes a call read the names of its files from its input.
+const NAMED_FILES: &str = "--files-from-raw=-";
+
+/// From so many files on, one listing takes fewer requests than a question for each file.
+const LISTING_FILE_COUNT_MIN: usize = 1000;
+
+/// S3 takes a file in at most so many chunks, of at least so many MiB.
+const CHUNK_COUNT_MAX: u64 = 10_000;
+const CHUNK_MIB_MIN: u64 = 5;
+
+/// How a folder of unfinished files begins.
+const PARTS_PREFIX: &str = ".parts-";
+
+/// Settings of `rclone` that hold unless the user's environment has them.
+const DEFAULTS: [(&str, &str); 3] = [
+    // Otherwise each upload tries to create the bucket, which few keys may.
+    ("RCLONE_S3_NO_CHECK_BUCKET", "true"),
+    // The callers try again, and report each failure.
+    ("RCLONE_RETRIES", "1"),
+    ("RCLONE_LOW_LEVEL_RETRIES", "3"),
+];
+
+/// A folder as `rclone` names it.
+#[derive(Clone, Debug)]
+pub struct Remote {
+    /// It ends in `/` or `:`, which spares each call the request whether it is a file.
+    folder: String,
+    interrupt: Interrupt,
+    can_rename: Arc<OnceLock<bool>>,
+    /// Tells this process's unfinished files from those of others.
+    token: u32,
+}
+
+/// A file at a remote, or a folder, whose name ends in `/`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listed {
+    /// Its name in the remote's folder.
+    pub name: String,
+    /// Its bytes.
+    pub len: u64,
+}
+
+impl Listed {
+    /// Returns whether an upload has not finished this file.
+    pub(crate) fn is_part(&self) -> bool {
+        self.name.ends_with(".part") || self.name.ends_with(".partial")
+    }
+}
+
+impl fmt::Display for Remote {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.folder.strip_suffix('/').unwrap_or(&self.folder))
+    }
+}
+
+impl Remote {
+    /// Returns the remote of this name. Its calls end when `interrupt` is raised.
+    #[must_use]
+    pub fn new(folder: &str, interrupt: Interrupt) -> Self {
+        let slash = if folder.ends_with(['/', ':']) { "" } else { "/" };
+        let folder = format!("{folder}{slash}");
+        Self { folder, interrupt, can_rename: Arc::default(), token: fastrand::u32(..) }
+    }
+
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.interrupt.is_raised()
+    }
+
+    fn path_of(&self, name: &str) -> String {
+        format!("{}{name}", self.folder)
+    }
+
+    fn command(words: &[&str], paths: &[&dyn AsRef<OsStr>]) -> Command {
+        let mut command = Command::new("rclone");
+        command.args(words).arg("--").args(paths);
+        command.envs(DEFAULTS.into_iter().filter(|(name, _)| env::var_os(name).is_none()));
+        // The login of the servers and the socket of systemd are this process's alone.
+        for (name, _) in env::vars_os() {
+            if name.as_encoded_bytes().starts_with(b"RINGCASK_") || name == "NOTIFY_SOCKET" {
+                command.env_remove(name);
+            }
+        }
+        command
+    }
+
+    /// Runs a command with these lines as its input, and returns its output.
+    fn run(&self, mut command: Command, lines: &[String]) -> io::Result<String> {
+        let mut call = Call::start(&mut command, &self.interrupt)?;
+        let mut input = call.input.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        let mut output = Vec::new();
+        thread::scope(|scope| {
+            // If the input breaks, the exit code says why.
+            scope.spawn(move || drop(input.write_all(lines.join("\n").as_bytes())));
+            call.output.read_to_end(&mut output)
+        })?;
+        call.finish()?;
+        Ok(String::from_utf8_lossy(&output).into_owned())
+    }
+
+    fn call(&self, words: &[&str], paths: &[&dyn AsRef<OsStr>]) -> io::Result<String> {
+        self.run(Self::command(words, paths), &[])
+    }
+
+    /// Checks that `rclone` can be run. It asks no remote.
+    pub fn check_program(&self) -> io::Result<()> {
+        self.call(&["version"], &[]).map(drop)
+    }
+
+    /// Returns whether the remote renames files. Those that do may also show half a file.
+    fn can_rename(&self) -> io::Result<bool> {
+        #[derive(Deserialize)]
+        struct Backend {
+            #[serde(rename = "Features")]
+            features: Features,
+        }
+        #[derive(Deserialize)]
+        struct Features {
+            #[serde(rename = "Move")]
+            can_move: bool,
+        }
+        if let Some(known) = self.can_rename.get() {
+            return Ok(*known);
+        }
+        let text = self.call(&["backend", "features"], &[&self.folder])?;
+        let backend: Backend = serde_json::from_str(&text)?;
+        Ok(*self.can_rename.get_or_init(|| backend.features.can_move))
+    }
+
+    /// Returns the folder's entries in the order of their names.
+    pub fn list(&self) -> io::Result<Vec<Listed>> {
+        let text = self.call(&["lsf", "--format=sp", "--separator= "], &[&self.folder])?;
+        let entry = |(len, name): (&str, &str)| Listed {
+            name: name.to_owned(),
+            len: len.parse().unwrap_or_default(),
+        };
+        let mut listed: Vec<_> =
+            text.lines().filter_map(|line| line.split_once(' ')).map(entry).collect();
+        listed.sort_by(|one, next| one.name.cmp(&next.name));
+        Ok(listed)
+    }
+
+    /// Lists the folder, and creates it or its bucket if that is missing.
+    pub fn list_or_create(&self) -> io::Result<Vec<Listed>> {
+        match self.list() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.call(&["mkdir", "--s3-no-check-bucket=false"], &[&self.folder])?;
+                Ok(Vec::new())
+            }
+            listed => listed,
+        }
+    }
+
+    /// Stores all files of a local folder, several at a time. After an error, some may be there.
+    pub(crate) fn store_all(&self, local: &Path, names: &[String]) -> io::Result<()> {
+        let store = |verb, from: &dyn AsRef<OsStr>, to: &String| {
+            let words = [&[verb, "--no-check-dest", "--no-traverse"][..], &PARALLEL].concat();
+            self.call(&words, &[from, to]).map(drop)
+        };
+        if !self.can_rename()? {
+            return store("copy", &local, &self.folder);
+        }
+        if let [name] = names {
+            let part = self.part_of(name);
+            self.call(&["copyto", "--no-check-dest"], &[&local.join(name), &part])?;
+            return self.call(&["moveto"], &[&part, &self.path_of(name)]).map(drop);
+        }
+        let parts = self.path_of(&format!("{}{:x}/", self.own_parts_prefix(), fastrand::u32(..)));
+        let stored =
+            store("copy", &local, &parts).and_then(|()| store("move", &parts, &self.folder));
+        // What stays is deleted with the parts of runs that were killed.
+        drop(self.call(&["purge"], &[&parts]));
+        stored
+    }
+
+    fn part_of(&self, name: &str) -> String {
+        self.path_of(&format!("{name}.{:08x}.part", self.token))
+    }
+
+    fn own_parts_prefix(&self) -> String {
+        format!("{PARTS_PREFIX}{:08x}-", self.token)
+    }
+
+    /// Returns whether `name` is a folder of unfinished files that another process has made.
+    pub(crate) fn is_abandoned_folder(&self, name: &str) -> bool {
+        name.starts_with(PARTS_PREFIX) && !name.starts_with(&self.own_parts_prefix())
+    }
+
+    /// Begins to store a stream of at most `len_max` bytes, which needs no local disk.
+    pub fn upload(&self, name: &str, len_max: u64) -> io::Result<Upload<'_>> {
+        let can_rename = self.can_rename()?;
+        let part = self.part_of(name);
+        let mut command = Self::command(&["rcat"], &[&part]);
+        // A stream cannot be sent again, so each chunk gets all the tries that `rclone` would give it.
+        let chunk_mib = len_max.div_ceil(CHUNK_COUNT_MAX << 20).max(CHUNK_MIB_MIN);
+        let settings = [
+            ("RCLONE_S3_CHUNK_SIZE", format!("{chunk_mib}M")),
+            ("RCLONE_LOW_LEVEL_RETRIES", "10".to_owned()),
+        ];
+        command.envs(settings.into_iter().filter(|(name, _)| env::var_os(name).is_none()));
+        let call = Some(Call::start(&mut command, &self.interrupt)?);
+        Ok(Upload { remote: self, call, part, target: self.path_of(name), can_rename })
+    }
+
+    /// Begins to read a file.
+    pub fn download(&self, name: &str) -> io::Result<Download> {
+        let mut command = Self::command(&["cat"], &[&self.path_of(name)]);
+        Call::start(&mut command, &self.interrupt).map(Download)
+    }
+
+    /// Copies files into a local folder, several at a time. After an error, the others are there.
+    pub(crate) fn download_all(&self, names: &[String], local: &Path) -> io::Result<()> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let mut words = [&["copy", "--no-check-dest", NAMED_FILES][..], &PARALLEL].concat();
+        if names.len() < LISTING_FILE_COUNT_MIN {
+            words.push("--no-traverse");
+        }
+        self.run(Self::command(&words, &[&self.folder, &local]), names).map(drop)
+    }
+
+    /// Deletes files, and folders of unfinished ones. The first file goes alone, so a remote that
+    /// refuses deletes gets one request and not thousands.
+    pub fn delete(&self, names: &[String]) -> io::Result<()> {
+        let (folders, files): (Vec<_>, Vec<_>) =
+            names.iter().cloned().partition(|name| name.ends_with('/'));
+        let (first, others) = files.split_at(files.len().min(1));
+        for files in [first, others].into_iter().filter(|files| !files.is_empty()) {
+            let mut words = [&["delete", NAMED_FILES][..], &PARALLEL].concat();
+            if files.len() < LISTING_FILE_COUNT_MIN {
+                words.push("--no-traverse");
+            }
+            self.run(Self::command(&words, &[&self.folder]), files)?;
+        }
+        folders.iter().try_for_each(|it| self.call(&["purge"], &[&self.path_of(it)]).map(drop))
+    }
+}
+
+/// A stream on its way to a remote. It gets its name only by [`finish`](Self::finish).
+#[derive(Debug)]
+pub struct Upload<'r> {
+    remote: &'r Remote,
+    /// It is gone when the upload has failed.
+    call: Option<Call>,
+    part: String,
+    target: String,
+    can_rename: bool,
+}
+
+impl Upload<'_> {
+    /// Gives the file its name. On a remote that refuses deletes, the part stays beside it.
+    pub fn finish(mut self) -> io::Result<()> {
+        self.call.take().ok_or(io::ErrorKind::BrokenPipe)?.finish()?;
+        let verb = if self.can_rename { "moveto" } else { "copyto" };
+        self.remote.call(&[verb, "--no-check-dest"], &[&self.part, &self.target])?;
+        if self.can_rename {
+            self.part.clear();
+        }
+        Ok(())
+    }
+}
+
+impl Write for Upload<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let call = self.call.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+        match call.input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?.write(bytes) {
+            // `rclone` has ended, and knows why.
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+                let cause = call.finish().err();
+                self.call = None;
+                Err(cause.unwrap_or(error))
+            }
+            written => written,
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for Upload<'_> {
+    fn drop(&mut self) {
+        self.call = None;
+        if !self.part.is_empty() {
+            // A part that stays is deleted by a later run's retention, which reports a refusal.
+            drop(self.remote.call(&["deletefile"], &[&self.part]));
+        }
+    }
+}
+
+/// A file that is being read from a remote. A failure of the transport is an error, and no end.
+#[derive(Debug)]
+pub struct Download(Call);
+
+impl Read for Download {
+    fn read(&mut self, target: &mut [u8]) -> io::Result<usize> {
+        let len = self.0.output.read(target)?;
+        if len == 0 && !target.is_empty() {
+            self.0.finish()?;
+        }
+        Ok(len)
+    }
+}

@@ -1,0 +1,40 @@
+//! A restore builds only the keys that its moment has, however many its files name.
+
+use std::process::Command;
+
+use harness::resp::Resp;
+use harness::{Server, run};
+
+use super::site::{FLAGS, FOLLOW, Site, stop, text};
+
+const JOB_COUNT: usize = 2000;
+
+/// The bytes of a job's name. All names together have 2 MB.
+const NAME_LEN: usize = 1000;
+
+/// A store has the names in one file and in memory. So this limit of a file's size, in blocks of
+/// 512 bytes, also limits the names that a restore's store can have.
+const LIMITED: &str = r#"ulimit -f 1024 && exec "$@""#;
+
+#[test]
+fn the_temporary_store_of_a_restore_has_no_deleted_jobs() {
+    let site = Site::new();
+    let source = Server::start(&FLAGS);
+    let mut own = Resp::connect(source.address());
+    let names: Vec<_> = (0..JOB_COUNT).map(|job| format!("{{queue}}{job:0NAME_LEN$}")).collect();
+    let recorder = site.record(&source, FOLLOW);
+    own.last_of("SELECT 1,SET waiting job");
+    assert_eq!(own.words(&format!("MSET {} v", names.join(" v "))), "+OK\r\n");
+    site.moment(&source);
+    assert_eq!(own.number(&format!("DEL {}", names.join(" "))), JOB_COUNT.try_into().ok());
+    site.moment(&source);
+    stop(recorder);
+
+    let target = Server::start(&FLAGS);
+    let restore = site.command(&target, "restore --cluster past");
+    let mut limited = Command::new("sh");
+    limited.args(["-c", LIMITED, "sh"]).arg(restore.get_program()).args(restore.get_args());
+    let ended = run(limited.current_dir(site.path("."))).succeeded();
+    assert!(ended.stdout.contains("stored 2 records"), "{ended:?}");
+    assert_eq!(text(&target, "SELECT 1,GET waiting").as_deref(), Some("job"));
+}

@@ -1,0 +1,232 @@
+//! A history is sent to a bucket, is watched there, and comes back from it.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use harness::resp::Resp;
+use harness::tool::Group;
+use harness::{Server, eventually, eventually_some, figure};
+use rustix::process::Signal;
+
+use super::bucket::{Machine, needs_more_permissions, start_server};
+use crate::operations::history::watching::now_ms;
+
+const RECORD: &str =
+    "backup --to past --follow --every 1s --remote s3:bucket/history --recipient KEY";
+const SHIP: &str = "ship past --once --remote s3:bucket/history --recipient KEY";
+const RESTORE: &str = "restore --cluster s3:bucket/history --identity backup.key";
+const STORED: &str = "s3/bucket/history";
+
+impl Machine {
+    fn record(&self, server: &Server, words: &str) -> Group {
+        Group::spawn(self.command(server, words).stderr(File::create(self.path("log")).unwrap()))
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.path("log")).unwrap()
+    }
+
+    /// Returns the times of the moments in a folder.
+    fn times_in(&self, folder: &str) -> Vec<u64> {
+        let moments = self.names_in(folder).into_iter().filter(|name| name.contains(".moment"));
+        moments.map(|name| name[28..41].parse().unwrap()).collect()
+    }
+
+    /// Makes a folder with a base of `base_len` bytes and `count` moments, whose bytes mean nothing.
+    fn invent_history(&self, base_len: u64, count: u64) {
+        fs::create_dir(self.path("past")).unwrap();
+        let base = File::create(self.path(&format!("past/{0:013}-{1:013}-{1:013}.base", 1, 0)));
+        base.unwrap().set_len(base_len).unwrap();
+        for number in 0..count {
+            let name = format!("past/{:013}-{number:013}-{:013}.moment", 1, number * 1000);
+            fs::write(self.path(&name), "plain-word").unwrap();
+        }
+    }
+}
+
+/// Returns the time of the newest moment that the server has been told of, or 0.
+fn reported_ms(server: &Server) -> u64 {
+    const NAME: &str = "history_restorable_at_ms";
+    let info = server.ask("info");
+    if info.contains(NAME) { figure(&info, NAME) } else { 0 }
+}
+
+/// Writes, so that each moment gets a file.
+fn tick(server: &Server) {
+    assert_eq!(Resp::connect(server.address()).last_of("SELECT 15,SET tick 1"), "+OK");
+}
+
+fn wait_for_report(server: &Server) {
+    let since_ms = now_ms() + 100;
+    eventually("a new moment is at the remote", || {
+        tick(server);
+        reported_ms(server) > since_ms
+    });
+}
+
+fn stop(mut recorder: Group) -> Option<i32> {
+    recorder.signal(Signal::TERM);
+    eventually_some("the recorder ends", || recorder.ended()).code()
+}
+
+fn set(server: &Server, value: &str) {
+    assert_eq!(Resp::connect(server.address()).last_of(&format!("SET word {value}")), "+OK");
+}
+
+fn restored_word(machine: &Machine, words: &str) -> String {
+    let empty = start_server();
+    machine.run(&empty, words).succeeded();
+    Resp::connect(empty.address()).last_of("GET word")
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn the_history_ages_while_uploads_fail_and_the_recorder_goes_on_r167() {
+    let Some(machine) = Machine::new() else { return };
+    let server = start_server();
+    machine.refuse(|_| true);
+    let recorder = machine.record(&server, RECORD);
+    eventually("a history that has never arrived ages too", || {
+        server.ask("info").contains("history_age_s")
+    });
+    machine.refuse(|_| false);
+    wait_for_report(&server);
+
+    machine.refuse(|_| true);
+    let refused_at_ms = now_ms();
+    eventually("the folder gets moments that the remote refuses", || {
+        tick(&server);
+        let later = machine.times_in("past").into_iter().filter(|it| *it > refused_at_ms);
+        later.count() > 3 && machine.log().contains("warning: the remote lacks")
+    });
+    assert!(reported_ms(&server) <= *machine.times_in(STORED).last().unwrap());
+    assert!(machine.log().contains("403"), "{}", machine.log());
+
+    set(&server, "late");
+    machine.refuse(|_| false);
+    wait_for_report(&server);
+    assert_eq!(stop(recorder), Some(0), "{}", machine.log());
+    assert_eq!(machine.times_in(STORED), machine.times_in("past"));
+    assert_eq!(restored_word(&machine, RESTORE), "late");
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169() {
+    let Some(machine) = Machine::new() else { return };
+    let mut server = start_server();
+    let recorder = machine.record(&server, RECORD);
+    set(&server, "old");
+    (0..3).for_each(|_| wait_for_report(&server));
+    server.kill();
+    server.start_again();
+    set(&server, "new");
+    (0..2).for_each(|_| wait_for_report(&server));
+    assert_eq!(stop(recorder), Some(0), "{}", machine.log());
+    let names = machine.names_in(STORED);
+    let old_chain = &names[0][..13];
+    let old_moments: Vec<_> =
+        names.iter().filter(|it| it.starts_with(old_chain) && it.contains(".moment")).collect();
+    let old_time =
+        format!("date -u +%FT%T.%3NZ -d @{}.{}", &old_moments[1][28..38], &old_moments[1][38..41]);
+    let at_old_time = format!("{RESTORE} --at {}", machine.shell(&old_time).trim());
+    assert_eq!(restored_word(&machine, &at_old_time), "old");
+
+    let archived = names.iter().find(|it| it.contains(".base")).unwrap().clone();
+    let reading = format!("GET /bucket/history/{archived}");
+    machine.refuse(move |request| request == reading);
+    machine.forget_requests();
+    assert_eq!(restored_word(&machine, RESTORE), "new");
+    assert!(machine.requests(&format!("GET /bucket/history/{}", old_moments[1])).is_empty());
+    machine.ends(&start_server(), &at_old_time, 1, "403");
+    machine.ends(&server, "fetch s3:bucket/history copy --identity backup.key", 1, &archived);
+    assert_eq!(machine.names_in("copy").len(), names.len() - 1);
+    assert_eq!(restored_word(&machine, "restore --cluster copy"), "new");
+
+    machine.refuse(|_| false);
+    let verified =
+        machine.run(&server, "verify s3:bucket/history --identity backup.key").succeeded();
+    assert!(verified.stdout.contains("checked the newest moment"), "{verified:?}");
+    machine.shell("age-keygen -o other.key");
+    machine.ends(&start_server(), &RESTORE.replace("backup.key", "other.key"), 1, "another key");
+    machine.ends(&server, "verify s3:bucket/history", 1, "--identity");
+    assert!(machine.names_in(".").iter().all(|name| !name.starts_with("ringcask-")));
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn a_bucket_that_refuses_deletes_and_its_creation_gets_each_file_once_r166() {
+    let Some(machine) = Machine::new() else { return };
+    let server = start_server();
+    machine.refuse(needs_more_permissions);
+    // This base is too large to wait in a temporary file.
+    machine.invent_history((64 << 20) + 1, 2);
+    machine.run(&server, SHIP).succeeded();
+    machine.ends(&server, SHIP, 0, "warning: old files stay");
+    let puts = machine.requests("PUT");
+    assert_eq!((puts.len(), BTreeSet::from_iter(&puts).len()), (4, 4), "{puts:?}");
+    for name in machine.names_in("past") {
+        let open = format!("age -d -i backup.key {STORED}/{name}.zst.age | zstd -d");
+        machine.shell(&format!("{open} | cmp - past/{name}"));
+    }
+
+    machine.refuse(|_| false);
+    machine.run(&server, SHIP).succeeded();
+    assert_eq!(machine.names_in(STORED).len(), 3, "the part of the base is deleted");
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_none() {
+    static WAITING_COUNT: AtomicUsize = AtomicUsize::new(0);
+    let Some(machine) = Machine::new() else { return };
+    let server = start_server();
+    machine.invent_history(1, 40);
+    // No upload of an increment is answered before eight are under way.
+    machine.refuse(|request| {
+        if request.starts_with("PUT") && request.contains(".moment") {
+            WAITING_COUNT.fetch_add(1, Ordering::SeqCst);
+            eventually("others are sent too", || WAITING_COUNT.load(Ordering::SeqCst) >= 8);
+        }
+        false
+    });
+    machine.run(&server, SHIP).succeeded();
+    assert_eq!(machine.names_in(STORED).len(), 41);
+    assert!(machine.requests("").len() <= 2 * 41 + 2, "{:?}", machine.requests(""));
+
+    let next = format!("past/{:013}-{:013}-{:013}.moment", 1, 40, 40_000);
+    fs::write(machine.path(&next), "plain-word").unwrap();
+    for request_count_max in [3, 1] {
+        machine.forget_requests();
+        machine.run(&server, SHIP).succeeded();
+        assert!(machine.requests("").len() <= request_count_max, "{:?}", machine.requests(""));
+    }
+    assert_eq!(machine.names_in(STORED).len(), 42);
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn a_new_folder_sends_its_own_store_unasked_and_another_only_by_its_id_r167() {
+    let Some(machine) = Machine::new() else { return };
+    let server = start_server();
+    for _ in 0..2 {
+        let recorder = machine.record(&server, RECORD);
+        wait_for_report(&server);
+        assert_eq!(stop(recorder), Some(0), "{}", machine.log());
+        fs::remove_dir_all(machine.path("past")).unwrap();
+        machine.run(&server, "backup --end-history").succeeded();
+    }
+    let before = machine.names_in(STORED);
+
+    let other = start_server();
+    let mut recorder = machine.record(&other, RECORD);
+    let id = eventually_some("the recorder names its store", || {
+        Some(machine.log().split_once("add `--store ")?.1.split_once('`')?.0.to_owned())
+    });
+    recorder.kill();
+    machine.ends(&other, SHIP, 1, "another store's");
+    assert_eq!(machine.names_in(STORED), before);
+    machine.run(&other, &format!("{SHIP} --store {id}")).succeeded();
+    assert!(machine.names_in(STORED).len() > before.len());
+}
