@@ -1,17 +1,18 @@
-//! What must hold of the readers of records, hint files and manifests for any bytes: for fuzzers, and for the tests
-//! that replay what they found. Built with the feature `sim` only.
+//! Fuzz targets for the parsers of records, hint files and manifests. Each checks properties that
+//! must hold for any input. The fuzzers call them, and so do the tests that replay the fuzzers'
+//! findings. Built only with the feature `sim`.
 //!
-//! A checksum turns nearly every random input away at the door. So each check tries its input twice: as it is, and
-//! with the checksums put right, so that what lies behind them is reached.
+//! Nearly every random input fails its checksum at once. So each target parses its input twice: as
+//! it is, and with corrected checksums, to reach the code behind that check.
 //!
 //! | input of | first byte | the rest |
 //! |---|---|---|
-//! | [`record`] | the record's place, from the file's first one on | the bytes of a data file |
-//! | [`hint`] | the number of entries that the end claims | blocks: length 1, payload |
+//! | [`record`] | the record's offset after the file's header | the bytes of a data file |
+//! | [`hint`] | the number of records that the footer states | blocks: length 1, payload |
 //! | [`manifest`] | – | edits: length 1, payload |
 //!
 //! # Panics
-//! Each panics when a promise is broken: that is its purpose.
+//! Each function panics if a property does not hold, which is how a fuzzer finds a bug.
 
 use std::sync::Arc;
 
@@ -27,9 +28,9 @@ use crate::lsn::Lsn;
 const STORE: u128 = 7;
 const FILE: FileId = FileId(1);
 
-/// Checks the readers of records and of whole data files.
+/// Checks the parsers of records and of whole data files.
 ///
-/// 1. A head that is read is written again as the same bytes, and is read in no other place.
+/// 1. A parsed head encodes to the same bytes, and does not parse at another offset.
 /// 2. A scan covers the file from its first record to its end, without gap or overlap.
 pub fn record(data: &[u8]) {
     let Some((&place, bytes)) = data.split_first() else { return };
@@ -45,7 +46,8 @@ pub fn record(data: &[u8]) {
     check_scan(&body);
 }
 
-/// Returns the length of the head that `bytes` claim to begin with, if they have that many.
+/// Returns the length that the record head at the start of `bytes` states, or `None` if `bytes` is
+/// shorter than that.
 fn claimed_head_len(bytes: &[u8]) -> Option<usize> {
     let fixed = bytes.first_chunk::<HEADER_LEN>()?;
     let [.., key_low, key_high, _, flags] = *fixed;
@@ -63,7 +65,8 @@ fn check_head(bytes: &[u8], seed: Seed, offset: u64) {
     assert!(Head::parse(bytes, seed, offset + 1).is_none(), "read in another place");
 }
 
-/// Returns a folder with a data file of these records, if they are any.
+/// Returns a simulated folder with one data file, which has `body` after its header. The file is
+/// `None` if it could not be written.
 fn folder_with(body: &[u8]) -> (Arc<dyn Disk>, Option<DataFile>) {
     let folder: Arc<dyn Disk> = Arc::new(SimDisk::new(1));
     let file = DataFile::create(&folder, STORE, FILE).ok();
@@ -98,7 +101,8 @@ fn check_scan(body: &[u8]) {
     assert_eq!(next_at, file.data_end());
 }
 
-/// Checks the reader of hint files: what it shows lies inside the data file, and of a broken file it shows nothing.
+/// Checks the parser of hint files: every entry lies inside the data file, and an invalid file
+/// yields no entry at all.
 pub fn hint(data: &[u8]) {
     let Some((&count, rest)) = data.split_first() else { return };
     let (folder, file) = folder_with(&[]);
@@ -130,7 +134,7 @@ fn check_hint(folder: &Arc<dyn Disk>, file: &DataFile, footer: &Footer, bytes: V
     }
 }
 
-/// Checks the reader of manifests: a state that is read is written so that it is read again as the same.
+/// Checks the parser of manifests: a parsed state survives being encoded and parsed again.
 pub fn manifest(data: &[u8]) {
     check_manifest(data);
     check_manifest(&manifest::compose(STORE, &chunks(data)));
@@ -143,7 +147,7 @@ fn check_manifest(bytes: &[u8]) {
     assert_eq!(again.map(|again| again.state), Ok(parsed.state), "written differently");
 }
 
-/// Splits `data` into pieces, each behind a byte that says its length.
+/// Splits `data` into pieces, each prefixed with one byte of length.
 fn chunks(mut data: &[u8]) -> Vec<&[u8]> {
     let mut pieces = Vec::new();
     while let Some((&len, rest)) = data.split_first() {

@@ -1,26 +1,25 @@
-//! Counts of requests, spread so that connections on different processors do not share a cache
-//! line.
+//! Request counters. They are sharded, so that connections on different processors do not contend
+//! for one cache line.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Number of shares. Each connection uses one, chosen by its number.
+/// The number of shards. A connection's number selects its shard.
 const SHARE_COUNT: usize = 16;
 
-/// Number of kinds.
+/// The number of variants of [`Kind`].
 pub const KIND_COUNT: usize = 4;
 
 thread_local! {
-    /// The requests, by kind, that this connection's thread counted since it was last asked for
-    /// them.
+    /// The requests of each kind that this thread has counted since its last `take_read`.
     static READ: Cell<[u32; KIND_COUNT]> = const { Cell::new([0; KIND_COUNT]) };
-    /// How long the thread was blocked by blocking commands meanwhile.
+    /// The time that this thread has waited in blocking commands since its last `take_blocked`.
     static BLOCKED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// Notes that a blocking command has blocked this thread. That does not count as the request's
-/// time.
+/// Records that this thread has waited in a blocking command. The wait is left out of the request's
+/// latency.
 pub fn note_blocked(time: Duration) {
     BLOCKED.set(BLOCKED.get() + time);
 }
@@ -54,13 +53,13 @@ impl Kind {
         [(Self::Get, "get"), (Self::Put, "put"), (Self::Delete, "delete"), (Self::Other, "other")];
 }
 
-/// Requests since the start, by kind.
+/// The number of requests of each kind since the server's start.
 #[derive(Debug, Default)]
 pub struct Counts {
     shares: [Share; SHARE_COUNT],
 }
 
-/// A share has its own cache line.
+/// One shard of the counters, aligned to a cache line of its own.
 #[derive(Debug, Default)]
 #[repr(align(64))]
 struct Share {
@@ -87,7 +86,7 @@ impl Counts {
         self.add_many(session, kind, 1);
     }
 
-    /// Counts `count` requests, at the cost of one.
+    /// Counts `count` requests of one kind with a single atomic addition.
     pub fn add_many(&self, session: u64, kind: Kind, count: u32) {
         let index = usize::try_from(session).unwrap_or_default() % SHARE_COUNT;
         if let Some(share) = self.shares.get(index) {

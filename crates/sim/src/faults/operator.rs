@@ -1,9 +1,12 @@
-//! The operators: they start again what said that it cannot go on, change the ring, and take off it who never comes back.
+//! The simulated operator: restarts servers that have failed, adds and removes servers, and takes
+//! lost servers off the ring.
 //!
-//! The last is the one thing that a cluster waits for: while fewer than half of the servers are seen, the coordinator changes
-//! nothing by itself (`docs/internals/membership.md`), since then it is more likely the coordinator that is cut off. Whoever knows that
-//! they are gone for good says so with the ordinary `leave`. That loses nothing: a slot keeps the members it has, and makes its
-//! lost copies again elsewhere. Nobody here ever forces a slot open whose last complete copy is gone.
+//! A cluster can depend on the operator for that last step. While the coordinator sees fewer than
+//! half of the servers, it changes nothing by itself, because it is probably the one that is cut
+//! off (`docs/internals/membership.md`). The operator knows which servers are gone for good, and
+//! removes them with `leave`. Each slot keeps its remaining members, and rebuilds its lost copies
+//! on other servers. The operator never forces the recovery of a slot whose last complete copy is
+//! gone.
 
 use cluster::coordinator::Command;
 use cluster::{ServerId, Standing};
@@ -13,14 +16,14 @@ use crate::hosts::node::State;
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::world::World;
 
-/// How long after the faults the operator looks at the cluster.
+/// The time from the end of the faults until the operator inspects the cluster.
 pub const OPERATOR_AFTER: Nanos = 15 * SECOND;
 
 impl World {
-    /// Takes servers that never come back off the ring, where the cluster has not done so by itself.
+    /// Takes permanently lost servers off the ring, unless the cluster has done so itself.
     pub fn operate(&mut self) {
         let is_gone = |id: &ServerId| {
-            // A server that had just left for good may have been asked onto the ring again.
+            // A server that has left and exited counts too: it may have been told to join again.
             let is_lost = |host: &&crate::hosts::node::Host| {
                 host.id == *id && matches!(host.state, State::Lost | State::Out)
             };
@@ -28,7 +31,8 @@ impl World {
         };
         let map = &self.ecs.map;
         let on_ring = map.ring().servers();
-        // Servers that are away still count, so the last one takes no writes until they leave (R150).
+        // A write needs two copies while absent servers still count (R150). So the last server
+        // takes no writes until they have left too.
         let is_alone = on_ring.iter().filter(|id| !is_gone(id)).count() < 2;
         let known = map.known_servers().iter();
         let away = known.filter(|(_, it)| is_alone && it.standing == Standing::Away);
@@ -43,22 +47,22 @@ impl World {
         }
     }
 
-    /// A server said that it can go on no more: an operator will see to it.
+    /// Schedules the restart of a server that has reported a fatal error, in 1 to 5 s.
     pub fn call_operator(&mut self, node: usize) {
         let boot = self.servers[node].boot;
         let after = self.faults.span(SECOND, 5 * SECOND);
         self.queue.push(self.now + after, What::Dies { node, boot });
     }
 
-    /// A process that cannot go on is ended by its operator, and started again.
+    /// Kills and restarts a failed server, unless it has ended or restarted since `boot`.
     pub fn dies(&mut self, node: usize, boot: u32) {
         if self.is_alive(node, boot) {
             self.crash(node, Crash::Kill, Some(100 * MS));
         }
     }
 
-    /// A server leaves, by command or by signal, or comes back onto the ring. The operator heeds
-    /// the warning about zones first.
+    /// Makes a server join if it is off the ring, and otherwise leave, by a command or a signal.
+    /// The operator first runs `spread` if a server may have changed its zone.
     pub fn change_ring(&mut self, node: usize) {
         self.spread();
         let id: ServerId = self.servers[node].id;
@@ -81,7 +85,8 @@ impl World {
         }
     }
 
-    /// A server has left and its process has ended: it may come back in standby.
+    /// Handles the exit of a server that has left. While faults last, it usually restarts as a
+    /// standby and joins again.
     pub fn has_left(&mut self, node: usize) {
         if self.faults.is_over || self.faults.rng.u8(0..10) < 3 {
             return;
@@ -95,7 +100,7 @@ impl World {
         self.queue.push(self.now + 2 * after + SECOND, What::Join { node });
     }
 
-    /// An operator puts a server that waits onto the ring.
+    /// Tells a standby server to join the ring.
     pub fn join(&mut self, node: usize) {
         let id = self.servers[node].id;
         self.faults.leaving.remove(&node);

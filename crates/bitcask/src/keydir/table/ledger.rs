@@ -1,15 +1,17 @@
-//! What each database takes in a slot, with the live pages of its collections (R93).
+//! The ledger: the bytes and keys that each database uses in a slot, including the live pages of
+//! its collections. Eviction goes by these figures (R93).
 //!
-//! A page's name tells its collection. Only the value of the collection's anchor tells its *owner*,
-//! the key, and only the owner's head tells whether the pages are still in use. The keydir reads no
-//! file. So it lists what has changed, and the store reads that for it:
+//! A page's name has the id of its collection, but not the collection's key, the *owner*. The owner
+//! is stored in the value of the collection's anchor. Only the owner's head shows whether the pages
+//! are still in use. The keydir never reads values, so the ledger lists the anchors and owners that
+//! have changed. The store reads their values, and reports back:
 //!
 //! ```text
-//! a new anchor ─▶ note_owner ─▶ a changed owner ─▶ note_head ─▶ the pages that the head has count
+//! a new anchor ─▶ note_owner ─▶ a changed owner ─▶ note_head ─▶ the head's pages are counted
 //!                 a write of the owner, or of a page ─▲
 //! ```
 //!
-//! A table has a ledger only from when somebody asks for one, so other servers pay nothing.
+//! A table gets its ledger on first use, so a server that measures nothing pays nothing.
 
 use std::hash::BuildHasher as _;
 
@@ -24,40 +26,42 @@ use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
 use crate::reserved::{PREFIX, Space};
 
-/// Bytes of memory for a collection and its owner, with a usual key.
+/// Estimated bytes of memory for one collection and its owner, with a key of typical length.
 const COLLECTION_LEN: usize = 256;
 
-/// What the head of a collection says.
+/// The fields of a collection's head that the ledger needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeadSummary {
-    /// The id of its pages.
+    /// The id of the collection's pages.
     pub id: u128,
-    /// How many pages it has. Further ones with that id wait for the sweep.
+    /// The number of live pages. Any further pages with this id are garbage that awaits the sweep.
     pub page_count: u64,
-    /// Whether its fields have deadlines, and the key has none. Its record may expire all the same.
+    /// Whether the key is a hash with expiring fields and no deadline of its own. Its record may
+    /// have an expiry, but the key does not count as an expiring one.
     pub has_only_field_deadlines: bool,
 }
 
-/// The stored pages and the anchor of one id.
+/// The usage of all records with one collection id: the pages and the anchor.
 #[derive(Debug, Default)]
 struct Collection {
     usage: Usage,
     record_count: u64,
-    /// The hash of the key in its anchor.
+    /// The hash of the owner's key, once the store has read it from the anchor.
     owner: Option<u64>,
 }
 
-/// A key that an anchor names.
+/// A key that owns pages, according to at least one anchor.
 #[derive(Debug)]
 struct Owner {
     key: Box<[u8]>,
     database: u8,
-    /// The anchors that name it. A replaced collection keeps its anchor until the sweep.
+    /// The number of anchors that name this key. There can be several, because a replaced
+    /// collection keeps its anchor until the sweep.
     anchor_count: u32,
-    /// The pages that count for its database.
+    /// The usage of the key's live pages, as it is counted in its database's total.
     pages: Usage,
     has_only_field_deadlines: bool,
-    /// Whether it is among the changed owners.
+    /// Whether this owner is listed in `changed_owners`.
     has_changed: bool,
 }
 
@@ -66,13 +70,13 @@ struct Owner {
 pub(super) struct Ledger {
     databases: ByDatabase<Usage>,
     collections: HashMap<u128, Collection>,
-    /// By the hashes of their keys.
+    /// The owners, by the hashes of their keys.
     owners: HashMap<u64, Owner>,
-    /// The ids whose anchors were written since the store last asked.
+    /// The ids whose anchors were written since the last `take_new_anchors`.
     new_anchors: Vec<u128>,
-    /// The owners whose heads or pages were written since then.
+    /// The owners whose heads or pages were written since the last `take_changed_owners`.
     changed_owners: Vec<u64>,
-    /// The newest record when the store last asked.
+    /// The table's highest lsn at the last `take_new_anchors`. Later records are not measured yet.
     measured_upto: Lsn,
 }
 
@@ -101,7 +105,7 @@ impl Ledger {
         entry.has_expiry && self.owner(key).is_none_or(|owner| !owner.has_only_field_deadlines)
     }
 
-    /// Returns what the record of a user's key takes.
+    /// Returns the usage of a key's own record, without its pages.
     fn usage_of_key(&self, entry: &Entry, key: &[u8]) -> Usage {
         Usage::of(entry, key).expiring_if(self.expires(entry, key))
     }
@@ -166,7 +170,7 @@ impl Ledger {
         }
     }
 
-    /// Counts these pages for an owner, in place of those that it had.
+    /// Replaces the usage of an owner's pages, and updates its database's total.
     fn count_pages(&mut self, hash: u64, pages: Usage) {
         let Some(owner) = self.owners.get_mut(&hash) else { return };
         let old = std::mem::replace(&mut owner.pages, pages);
@@ -178,7 +182,7 @@ impl Ledger {
     fn set_owner(&mut self, id: u128, key: Option<&[u8]>) {
         let Some(collection) = self.collections.get_mut(&id) else { return };
         let old = collection.owner.take();
-        // The anchor of a trim names no key.
+        // A detach record (R64) is an anchor without an owner.
         if let Some(key) = key
             && let Space::Database(database) = Space::of(key)
         {
@@ -203,14 +207,14 @@ impl Ledger {
         }
     }
 
-    /// Counts an owner anew. `entry` is its present record, unless it is deleted.
+    /// Recounts an owner's usage from its head. `entry` is `None` if the key is deleted.
     fn note_head(&mut self, key: &[u8], entry: Option<&Entry>, head: Option<HeadSummary>) {
         let hash = hash_of(key);
         let Some(owner) = self.owners.get(&hash) else { return };
         let (number, is_named) = (owner.database, owner.anchor_count > 0);
         let head = head.filter(|_| is_named && entry.is_some());
 
-        // The head tells whether its own record is that of an expiring key.
+        // The head decides whether the key counts as expiring, so recount the key's own record.
         let usage_of_key = |it: &Self| entry.map(|entry| it.usage_of_key(entry, key));
         let old = usage_of_key(self).unwrap_or_default();
         if let Some(owner) = self.owners.get_mut(&hash) {
@@ -220,7 +224,8 @@ impl Ledger {
         self.database(number).subtract(old);
         self.database(number).add(new);
 
-        // The pages that a trim has left to the sweep are taken to be average ones.
+        // Count only the live pages and the anchor. Pages that await the sweep are assumed to have
+        // the average size.
         let pages = head.and_then(|head| {
             let Collection { usage, record_count, .. } = self.collections.get(&head.id)?;
             Some(usage.share(head.page_count.saturating_add(1), *record_count))
@@ -242,7 +247,7 @@ impl Ledger {
         self.owner(key).map_or(0, |owner| owner.pages.len)
     }
 
-    /// Returns the keys that anchors name.
+    /// Returns the keys of all owners.
     pub(super) fn owner_keys(&self) -> impl Iterator<Item = &[u8]> {
         self.owners.values().map(|owner| &*owner.key)
     }
@@ -253,7 +258,7 @@ impl Ledger {
 }
 
 impl Table {
-    /// Counts a part in the ledger from now on.
+    /// Adds the part that has `at` to the ledger, and creates the ledger if there is none.
     pub(crate) fn add_to_ledger(&mut self, at: ScanHash) {
         let ledger = self.sums.ledger.get_or_insert_default();
         let part = self.parts.at_mut(at);
@@ -264,7 +269,7 @@ impl Table {
         }
     }
 
-    /// Returns the ids whose owners the ledger must be told.
+    /// Takes the ids of new anchors. The caller reads each anchor, and calls `note_owner`.
     pub(crate) fn take_new_anchors(&mut self) -> Vec<u128> {
         let Some(ledger) = &mut self.sums.ledger else { return Vec::new() };
         ledger.measured_upto = self.highest;
@@ -278,14 +283,14 @@ impl Table {
         }
     }
 
-    /// Notes the value of an id's anchor.
+    /// Records the owner of a collection id, as read from its anchor.
     pub(crate) fn note_owner(&mut self, id: u128, owner: &[u8]) {
         if let Some(ledger) = &mut self.sums.ledger {
             ledger.set_owner(id, Some(owner));
         }
     }
 
-    /// Returns the keys whose heads the ledger must be told.
+    /// Takes the keys of changed owners. The caller reads each value, and calls `note_head`.
     pub(crate) fn take_changed_owners(&mut self) -> Vec<Box<[u8]>> {
         let Some(ledger) = &mut self.sums.ledger else { return Vec::new() };
         let key_of = |hash| {
@@ -296,7 +301,7 @@ impl Table {
         std::mem::take(&mut ledger.changed_owners).into_iter().filter_map(key_of).collect()
     }
 
-    /// Notes what the value of an owner says, if that is a head.
+    /// Recounts an owner's usage. `head` is `None` if its value is not the head of a collection.
     pub(crate) fn note_head(&mut self, hash: u64, key: &[u8], head: Option<HeadSummary>) {
         let entry = self.find(hash, key).filter(|entry| !entry.is_tombstone);
         if let Some(ledger) = &mut self.sums.ledger {
@@ -304,7 +309,7 @@ impl Table {
         }
     }
 
-    /// Returns what each database in use takes, if there is a ledger.
+    /// Returns the usage of each database in use. The result is empty if the table has no ledger.
     pub(crate) fn usage(&self) -> &[(u8, Usage)] {
         self.sums.ledger.as_ref().map_or(&[], |ledger| ledger.databases.as_slice())
     }

@@ -1,8 +1,9 @@
 //! The state machine of a batch: a [`Transaction`], and the requests that run in it.
 //!
-//! A batch has the events and actions of its transaction. It answers `Gather` itself, and after a
-//! refusal it goes on with the requests that are not to blame. So a host only sends steps, waits,
-//! and lends its thread to each [`BatchRun`].
+//! A batch passes events to its transaction, and returns the transaction's actions. It handles two
+//! things itself: it answers [`TxnAction::Gather`] with the group's keys, and after a refusal it
+//! retries the requests that did not cause it. So the host only sends steps, waits for their
+//! replies, and executes each [`BatchRun`] on its own thread.
 
 use budget::{Budget, Exit};
 use hashring::Ring;
@@ -17,32 +18,34 @@ use crate::txn::{Plan, Ran, RunHost, Runner, Transaction, TxnAction, TxnEvent, T
 use crate::types::Time;
 use crate::ways::{CallHistory, CallKind};
 
-/// What the batches of a server share. The host reaches a connection by a `C`.
+/// The state that all batches of a server share. `C` is the host's handle for a connection.
 pub trait Shared<C> {
-    /// Calls [`Registry::close`](super::Registry::close).
+    /// Closes a group to new requests, and returns those that have joined it. See
+    /// [`Registry::close`](super::Registry::close).
     fn close(&mut self, now: Time, id: GroupId) -> Vec<ConnectionMembers<C>>;
 
-    /// Gives the history of calls to `work`.
+    /// Calls `work` with the server's history of script calls.
     fn with_history<T>(&mut self, work: impl FnOnce(&mut CallHistory) -> T) -> T;
 }
 
-/// One or more requests on their way to one commit.
+/// One or more requests that run in one transaction, and share its commit.
 #[derive(Debug)]
 pub struct Batch<'r, C> {
     transaction: Transaction,
-    /// `None` while a run has them.
+    /// The batch's requests. `None` while a [`BatchRun`] owns them.
     requests: Option<BatchRequests<'r, C>>,
     connection_count: usize,
 }
 
 #[derive(Debug)]
 enum BatchRequests<'r, C> {
-    /// The request may borrow from its connection, whose thread runs it.
+    /// A single request. It may borrow from its connection, because that connection's thread runs
+    /// it.
     One {
         request: Box<dyn BatchMember + 'r>,
         kind: CallKind,
         budget: Budget,
-        /// Why the request has left a cheaper way, or its runs here would have.
+        /// Why the request does not fit a read or a short write, if that is known (R87).
         exit: Option<Exit>,
     },
     Group {
@@ -53,14 +56,15 @@ enum BatchRequests<'r, C> {
     },
 }
 
-/// A run that has not begun. The host goes on stepping the batch whenever the run waits.
+/// One execution of a batch's requests, ready to start. Whenever the run waits for a record, the
+/// host keeps stepping the batch.
 #[derive(Debug)]
 pub struct BatchRun<'r, C> {
     runner: Runner,
     requests: BatchRequests<'r, C>,
 }
 
-/// A run that has ended.
+/// The result of a run, with the requests that [`Batch::end_run`] takes back.
 #[derive(Debug)]
 pub struct EndedRun<'r, C> {
     ran: Ran,
@@ -68,7 +72,8 @@ pub struct EndedRun<'r, C> {
 }
 
 impl<'r, C> Batch<'r, C> {
-    /// Returns the batch for a router's try of one request. It begins at the first [`TxnEvent::Tick`].
+    /// Creates the batch for one try of a single request. The batch starts at its first
+    /// [`TxnEvent::Tick`].
     pub fn of_one(
         request: Box<dyn BatchMember + 'r>,
         kind: CallKind,
@@ -95,14 +100,15 @@ impl<'r, C> Batch<'r, C> {
         Self { transaction, requests, connection_count: 1 }
     }
 
-    /// Returns the batch of a group. `plan` has what the leader's server and connection add.
+    /// Creates the batch for a group. `plan` has the settings of the leader's server and
+    /// connection.
     #[must_use]
     pub fn of_group(now: Time, lead: Lead, plan: Plan, budget: Budget) -> Self {
         let group = Group::new(lead.hot_key, budget, now);
         Self::with_group(group, Some(lead.id), Plan { is_write: true, ..plan })
     }
 
-    /// Returns the batch that runs one connection's reads as a snapshot (R151).
+    /// Creates a batch that runs one connection's reads as a snapshot, without locks (R151).
     #[must_use]
     pub fn of_reads(now: Time, reads: ConnectionMembers<C>, plan: Plan, budget: Budget) -> Self {
         let mut group = Group::new(None, budget, now);
@@ -116,7 +122,7 @@ impl<'r, C> Batch<'r, C> {
         Self { transaction, requests, connection_count: 0 }
     }
 
-    /// Returns the present transaction.
+    /// Returns the current transaction. A group replaces its transaction when it retries.
     #[must_use]
     pub fn transaction(&self) -> &Transaction {
         &self.transaction
@@ -128,7 +134,7 @@ impl<'r, C> Batch<'r, C> {
         self.connection_count != 1
     }
 
-    /// Returns the group, unless this is a batch of one or a run has the requests.
+    /// Returns the group. Returns `None` for a single request, and while a run owns the requests.
     #[must_use]
     pub fn group(&self) -> Option<&Group<C>> {
         if let Some(BatchRequests::Group { group, .. }) = &self.requests {
@@ -151,7 +157,7 @@ impl<'r, C> Batch<'r, C> {
         while let Some(event) = next.take() {
             let old_count = actions.len();
             self.transaction.step(now, event, view, actions);
-            // Both of these are the last action of their step.
+            // `Gather` and `End` are always the last action of a step.
             next = match actions.get(old_count..).and_then(<[_]>::last) {
                 Some(TxnAction::Gather) => Some(self.gather(now, shared)),
                 Some(TxnAction::End(outcome)) => {
@@ -216,7 +222,8 @@ impl<'r, C> Batch<'r, C> {
         }
     }
 
-    /// Returns the run that [`TxnAction::Run`] asks for. `now_us` is the time of day of that step.
+    /// Returns the run that [`TxnAction::Run`] asks for. `now_us` is the wall-clock time of the
+    /// step that returned this action.
     pub fn begin_run(&mut self, now_us: u64) -> BatchRun<'r, C> {
         let Some(mut requests) = self.requests.take() else { unreachable!("runs do not overlap") };
         if self.transaction.has_new_time() {
@@ -235,14 +242,14 @@ impl<'r, C> Batch<'r, C> {
         BatchRun { runner, requests }
     }
 
-    /// Takes the requests back, and returns the event that reports their run.
+    /// Takes the requests back from a finished run, and returns the event to step the batch with.
     pub fn end_run(&mut self, EndedRun { ran, requests }: EndedRun<'r, C>) -> TxnEvent {
         self.requests = Some(requests);
         TxnEvent::Ran(ran)
     }
 
-    /// Returns what the routers of a group must be told after [`TxnAction::End`]. For a batch of one,
-    /// that action has the outcome.
+    /// Returns the outcome for each connection of a group. Call this after [`TxnAction::End`]. For
+    /// a single request the result is empty, because that action carries the outcome.
     #[must_use]
     pub fn finish(self) -> Vec<(C, Grouped)> {
         match self.requests {
