@@ -1,4 +1,15 @@
 //! Prints the figures of a run, and names those that kept growing.
+//!
+//! The verdict compares the second, third and last quarter of each measurement, by the value that a
+//! tenth of the samples are below. A run fails if that level rose in both steps, and in all by more
+//! than this:
+//!
+//! | measurement | runs from 24 minutes on | shorter runs, in which tombstones still pile up |
+//! |---|---|---|
+//! | memory of a process | 3 MiB + 3 % | 48 MiB + 3 % |
+//! | its descriptors, its threads | 3 | 24 |
+//! | its folder | 8 MiB | 48 MiB |
+//! | time for a request | 0.2 ms + 100 % | 100 ms + 100 % |
 
 use std::time::Duration;
 

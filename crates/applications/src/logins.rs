@@ -6,6 +6,10 @@
 //!
 //! A forwarded request can outlast its connection, if its sender gives up or crashes. So it carries
 //! the revision that gave it its databases, and the server that gets it checks that too (R126).
+//!
+//! Limits: a server that has left the map is not asked, and one that has never read the settings
+//! refuses nothing. After a loss of the settings the revisions begin at zero again, so a server
+//! that is cut off meanwhile confirms changes that it has not read.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,11 @@
 //! One formula divides everything: an application may hold three quarters of what the others have
 //! left. So one that leaks stops at three quarters, the next at three sixteenths, and something is
 //! always left. Applications that all want more end with equal parts, if they can give some back.
+//!
+//! Connections are counted at the login, against the lower of `--max-connections` and what the
+//! memory allows. No application gets the last 16, and `APP USE` is never refused. Disk and memory
+//! are divided only among two or more applications, or a quarter of the server would be kept for
+//! nobody.
 
 use eviction::{Amount, Databases, Holdings, Pool, Space, millionths};
 use settings::{Application, Settings};

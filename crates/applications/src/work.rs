@@ -10,6 +10,14 @@
 //! [`begin`] stores the task in the application's entry. After a crash it takes the work over: the
 //! work and its closed applications get new ids, so the earlier command can take no further step
 //! and write no further key. The steps then begin again, unless the swap is done.
+//!
+//! A sibling is never overwritten. It has a share (R123), and takes nothing from its application's.
+//! If a closing fails, the application is opened and the work ends in the same write. Otherwise a
+//! repeated request would swap in an outdated copy. The settings can be changed while a server's
+//! memory is full, so a sibling that has filled it does not keep its application closed.
+//!
+//! Backups and moments have no unfinished sibling and no work. They mark an application that is
+//! half restored, and only `--accept-risks` restores that.
 
 use serde::{Deserialize, Serialize};
 use settings::{Application, Milestone, Settings, Stage, Task, Work};

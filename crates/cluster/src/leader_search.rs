@@ -13,6 +13,8 @@
 //! A node without `--join` that loses its folder founds a second cluster, which an empty server
 //! joins. Such a server is *contradicted* when the other nodes return: its ECS is a single node,
 //! and most of the addresses that it was given are of another cluster. It stops (R84).
+//!
+//! A server without a map joins the cluster that most of its addresses name (R84).
 
 use std::collections::BTreeSet;
 use std::time::Duration;

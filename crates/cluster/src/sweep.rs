@@ -13,6 +13,9 @@
 //! A large trim leaves a *cut*, which names the subtrees that it has cut off (R64). The primary
 //! repeats one update for it, until the cut is gone. That needs no look at the head: a page's
 //! number is never used again either.
+//!
+//! Each batch of tombstones reads the anchor and its owner in the same step. Otherwise a `RENAME`
+//! or a voted `PERSIST` could come between, and a live collection would lose its pages.
 
 use names::{Cut, PagesId, Subtree};
 

@@ -9,6 +9,10 @@
 //!
 //! Only the commands of [`List`] know of buffers. For any other, the [`Database`] moves them into the
 //! tree when it opens the list. That is stored only if the command changes the list.
+//!
+//! Elements of over half a buffer go straight into the tree. A head with buffers has a type of its
+//! own, which raises the folder's version, because an older program would show the list without its
+//! ends.
 
 use std::ops::{ControlFlow, Range};
 

@@ -2,6 +2,10 @@
 //!
 //! Such a string is cut into *chunks* of equal length. They are the entries of a tree, by their
 //! numbers, so its head and pages are those of a collection. `names/paged_string.rs` has the bytes.
+//!
+//! A chunk of zeros has no entry, and a `SET` makes the string one record again. Commands without a
+//! range get the whole string, as do the line protocol, exports and backups. A string in pages may
+//! not begin with the reserved bytes either (R51), or its backup could not be restored.
 
 use std::borrow::Cow;
 use std::ops::Range;

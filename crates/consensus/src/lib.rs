@@ -26,6 +26,9 @@
 //!
 //! The rules are R32 to R39 and R83 of `docs/internals/ecs.md`. Raft is from Ongaro's thesis (2014), as TiKV's crate
 //! implements it.
+//!
+//! Raft sends a heartbeat every 3 ticks. Pre-vote keeps a returning node from deposing the leader,
+//! and a leader that hears no majority steps down.
 
 #[macro_use]
 extern crate mutant;

@@ -5,6 +5,9 @@
 //!   (new) ────────▶ learner ───────────────▶ voter ──▶ outgoing ──────────▶ removed
 //!                      └────────────────── Forget ─────────────────────────────▲
 //! ```
+//!
+//! The status shows new voters as learners until the joint configuration has ended. Otherwise an
+//! operator might stop a node that is still needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -6,6 +6,11 @@
 //!
 //! A report counts only if it is of the slots that this server's map gives its sender. So no slot
 //! counts twice, and while primaries change, the totals can only be too low.
+//!
+//! Keys with a time to live count with their own sizes, and a hash of which only the fields expire
+//! is none of them. Under a volatile policy, writes are refused while the other keys alone are over
+//! the limit. Otherwise small locks would pay for a large queue, and one busy counter would turn
+//! the limit off (R93).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
 //! Chooses the keys that go: the coldest of a random sample, as in Redis (R94).
+//!
+//! The primary sends its sample to the other servers, and goes by the most recent use at any copy.
+//! Otherwise a key that is read only at a replica would go first. A round evicts expired keys
+//! first, and at most a fifth of its sample, so that a large excess takes no hot keys.
 
 use std::cmp::Reverse;
 

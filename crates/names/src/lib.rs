@@ -50,6 +50,10 @@ pub const DATABASE_COUNT: u8 = 16;
 
 /// The number of databases that servers store. Only applications use those from [`DATABASE_COUNT`]
 /// on (R120).
+///
+/// Every set of databases is a mask of 64 bits. Between servers, a list by database has 16 entries,
+/// and then ends at the highest used one. A forwarded request names only the pinned databases that
+/// it can reach, and a message without a mask reaches only databases 0 to 15.
 pub const STORED_DATABASE_COUNT: u8 = 64;
 
 /// Returns the name of a key in a spread database.

@@ -2,6 +2,11 @@
 //!
 //! Every application calls its databases 0, 1 and so on, wherever they are stored. A number is
 //! translated where it enters the server and where it leaves. All other code has stored numbers.
+//!
+//! Numbers enter in `SELECT`, `MOVE`, `COPY`, `MULTI`, scripts and a move's checkpoint. They leave
+//! in the channels of events, `INFO keyspace`, `CLIENT LIST`, `MONITOR` and `CACHE HOTKEYS`. An
+//! operator's `CLIENT LIST` and `MONITOR` show the stored ones. For plain connections, `FLUSHALL`,
+//! events, tracking, hot keys and `INFO keyspace` stop at database 15.
 
 use crate::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 

@@ -19,6 +19,10 @@
 //!
 //! A connection that finds no place or no thread is refused by the loop itself, which never waits for a peer. What the
 //! peer has sent is read once and discarded, because otherwise the kernel would reset the connection.
+//!
+//! Connections beyond the limit wait for their refusal on the reserved threads, of which two stay
+//! free. Otherwise their stacks could reach an rlimit, and the next allocation would end the server
+//! (R78).
 
 use std::io::IoSlice;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};

@@ -1,4 +1,14 @@
 //! Which events are missing, where that is known: some classes of some databases (R164).
+//!
+//! | cause | databases | classes |
+//! |---|---|---|
+//! | an announcement lacks classes that are on | those of its keys | the lacking ones |
+//! | a server became a primary without the setting | all | the lacking ones |
+//! | an update has too many events | those of its keys | all |
+//! | a server has over 16 MiB of unsent events | those with most, until the rest fits | all |
+//!
+//! A lost frame, a silent primary, a term that ends without a hand-over, and a failed write or sync
+//! concern everybody.
 
 use bitcask::reserved::cleared_database;
 use names::STORED_DATABASE_COUNT;

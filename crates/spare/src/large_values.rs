@@ -2,6 +2,9 @@
 //!
 //! The pools' counts are not enough for that. The allocator keeps the memory of deleted keys and of
 //! ended scripts in pieces, which no large value can use. So the process is measured too.
+//!
+//! The decision is made by the server that executes a Redis command. It refuses no try that another
+//! server repeats, because a write that is committed already would then get `OOM` (R78).
 
 use std::fmt::Debug;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};

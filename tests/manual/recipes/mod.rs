@@ -16,6 +16,10 @@
 //! **A new command on one of these pages runs by itself. A new page needs a function in
 //! [`RECIPES`].** It types the page's commands, does between them what the text asks of the reader,
 //! and gives [`Site::protect`] the keys that must outlast all later recipes.
+//!
+//! The test replaces only the addresses, `/etc/ringcask` and the passwords, and gives `kvclient` a
+//! longer `--timeout`. It answers questions with `--yes`, and repeats a command whose error says to
+//! try again. After each recipe it waits until the cache has turned over.
 
 mod applications;
 mod backups;

@@ -12,6 +12,10 @@
 //! ```
 //!
 //! A merge needs space for the live records of a whole file. So files get shorter as the disk fills.
+//!
+//! Near the reserve, merges take any file of which a fifth is dead, and new files end at an eighth
+//! of the free reserve. Otherwise the share of drains would be used up before a merge begins, or
+//! the dead bytes would lie in a file that is too large to merge.
 
 use crate::config::Config;
 

@@ -1,6 +1,9 @@
 //! Inspects damaged files, and merges each away when nothing in its damaged bytes is needed (R80).
 //!
 //! The keydir says which records lay in these bytes, also where their heads are unreadable.
+//!
+//! A file stays while any of its damaged bytes is needed, also on a standalone server. Otherwise
+//! the lost key would read as missing, or have an older value.
 
 use std::ops::Range;
 use std::sync::Arc;

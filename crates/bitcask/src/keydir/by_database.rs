@@ -2,6 +2,9 @@
 //!
 //! Every slot has several such maps. If they had a place for each number up to the highest, one
 //! spread database 63 would take 32 MiB of empty entries (R120).
+//!
+//! A slot that has had a clearing of database n keeps 8 (n + 1) bytes, so at most 2 MiB on a
+//! server.
 
 use smallvec::SmallVec;
 

@@ -9,6 +9,11 @@
 //! | a data file, with the edit that named it | the store does not open |
 //!
 //! Without the edits of slots, old and new copies of a slot would mix (R6).
+//!
+//! A sealed file without its footer is unnamed damage even without a note, if a later file has
+//! begun. A note counts only for the files that the manifest names, and for its own server id. The
+//! file `UNVERIFIED` is durable before the note is replaced, so that a second restart remembers the
+//! loss.
 
 use crate::disk::Disk;
 use crate::error::{Context, Error, Result};

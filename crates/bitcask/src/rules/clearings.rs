@@ -1,4 +1,6 @@
 //! Clearings: one tombstone that ends all older records of one database in a slot (R50).
+//!
+//! A clearing stays until a newer one replaces it. It does not end the slot's remembered requests.
 
 use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;

@@ -1,6 +1,38 @@
 //! Each defect that was seen in another engine, and that this one must not have: a test for each.
 //!
 //! `mutants.rs` plants them one by one and demands that the test here fails.
+//!
+//! * **An overwrite that is torn destroys the old value.** Here an overwrite is one record, so
+//!   after a truncation at any byte the old or the new value is there.
+//! * **One bad length hides the rest of a file.** Here a header has its own checksum, by which
+//!   recovery finds the next valid one.
+//! * **A merge deletes records that damage has hidden.** Here a merge never deletes a file whose
+//!   unread bytes may be needed (R80).
+//! * **Recovery gives a file up after some number of errors.** Here there is no such limit.
+//! * **An I/O error reads as *not found*.** Here only a key that has no value is *not found*.
+//! * **A value that looks like a tombstone deletes its key.** Here a delete is a type of record.
+//! * **Deleted keys come back after a merge and a restart.** See R5.
+//! * **A stale lock file blocks the start.** Here the operating system locks an open file.
+//! * **Merges run without gain.** Here a merge needs a computed gain.
+//! * **Merges block reads and writes.** See R7.
+//! * **A new file is missing after a power loss.** Here the folder is synced after every create,
+//!   rename and delete.
+//! * **The next file takes writes before the last one is synced.** Here a file is synced and sealed
+//!   first.
+//! * **Records lie behind half a record and are lost.** Here nothing is appended behind a partial
+//!   record.
+//! * **A failed sync is repeated and reports success.** See R3.
+//! * **Damaged bytes get a fresh checksum.** Here a failed checksum is never computed again.
+//! * **An index points to another valid record.** Here checksums are seeded with the record's
+//!   place, and a read compares the key.
+//! * **Damage in the middle of a file is taken for a torn tail.** Here marks in the file say how
+//!   far it was synced: damage before a mark is damage, and after it a torn tail.
+//! * **Zeros at the end of a file after a power loss.** Here they are a torn tail, unless they were
+//!   synced.
+//! * **A file that has lost its end is taken for a torn one.** Here a note outside the file says
+//!   how far it was synced (R99).
+//! * **A broken index file slows a start or loses data.** Here hint files are checked whole, and
+//!   rebuilt from the data.
 
 use std::sync::Arc;
 use std::thread;

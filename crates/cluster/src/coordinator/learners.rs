@@ -23,6 +23,15 @@
 //! time, and a server leaves the ring after `rejoin_grace`. Both times begin at the earliest one grace after the start of the ECS.
 //! They are longer in clusters of more than 100 servers, which report less often. While fewer than half of the servers are seen,
 //! this file changes nothing, because the ECS itself is probably cut off.
+//!
+//! A full server becomes a learner only for a slot that has lost its copy (R79). After an election,
+//! a slot that lacks copies counts as lost by each server that should have one or is away.
+//!
+//! A slot that never had an epoch was never written, so it begins with all its members at once:
+//! when `--replicas` servers are there, or a second after the first (R17).
+//!
+//! A copy that takes over 30 s, or a large one that stands still for that long (R109), is given up.
+//! Each further try gets twice the time, so that a large slot on a slow link is copied in the end.
 
 use std::time::Duration;
 

@@ -11,6 +11,8 @@
 //! | `report` | a server, about its own copy | the result of a check, of a comparison, or of dropping a wrong copy |
 //! | `give_way` | a primary whose history is old or wrong | a server with the other history becomes primary |
 //! | `condemn` | an operator | a copy is marked wrong (R103) |
+//!
+//! A slot keeps the marks of its disputed copies, and its six newest other marks.
 
 use std::cmp::Reverse;
 

@@ -1,4 +1,7 @@
 //! What one coordinator leaves to the next besides the map (R33).
+//!
+//! All else starts anew with each leadership: loads, suspicions and timers. So frequent elections
+//! delay scaling and the removal of absent servers.
 
 use std::collections::BTreeSet;
 

@@ -5,6 +5,10 @@
 //! reported once. A drained server goes back to standby: its process keeps running, and it can join again.
 //!
 //! Only decisions are logged. After a restart the ECS starts again with a whole cool-down.
+//!
+//! Scaling does not wait for moves to a full server, because nothing would relieve that server
+//! then. The ECS counts memory in a server's free space, so that the relief does not fill the
+//! others (R79).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //!
 //! Each server stores the setting, and the newer of two wins wherever they meet. So a change needs
 //! no ECS, and a standalone server keeps it the same way.
+//!
+//! A change is acknowledged when all primaries of a map have it. The setting is not in the map,
+//! because a standalone server stores none.
 
 use super::Classes;
 use crate::map::Map;

@@ -3,6 +3,10 @@
 //!
 //! A feature holds back new bytes while servers of the last release may be running. It keeps no
 //! older algorithm alive, and the next release deletes it.
+//!
+//! Readers of stored formats stay. So do the checks that go by the level in a server's own folder,
+//! such as `Identity::can_verify_copies`: an old folder must not be judged by facts that its
+//! release never stored.
 
 use super::level::Level;
 

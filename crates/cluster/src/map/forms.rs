@@ -1,4 +1,13 @@
 //! Which databases are pinned, and which one is closed because its form is about to change (R106).
+//!
+//! A server refuses every read, write, lock, vote and commit of a name whose database is closed or
+//! has the other form (R106). Sweeps, expiry, eviction, replication and repairs ignore forms, or
+//! the pages of flushed collections would stay for ever.
+//!
+//! A router whose request is refused makes the names anew, and then executes its open requests one
+//! by one. A write that may have been executed in another slot is *unknown* (R24). A change of a
+//! key also invalidates its name of the other form in clients' caches. Backups, restores and `scan`
+//! leave out the names of another form, except in a closed database.
 
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 

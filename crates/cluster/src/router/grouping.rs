@@ -1,6 +1,13 @@
 //! Decides which of a connection's commands may run in a [group](crate::ways::batch) (R68),
 //! and which reads are one snapshot (R151). Both keep the order of commands in different slots
 //! without a wait for each.
+//!
+//! A snapshot that would need locks or a claim of memory is given up, and its reads go one after
+//! the other. A read that is no use of its key (R94), such as `TTL`, takes part only behind a use
+//! of that key. Otherwise a tool that inspects all keys would make them all hot.
+//!
+//! A pipeline joins a group only if it has under 64 commands and at most eight series for each sync
+//! that it would wait for. Its connection is then read 256 KiB at a time.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -1,4 +1,9 @@
 //! Keeps the order of each slot's commands after a round in which some have failed (R30).
+//!
+//! A read that came before an earlier command's second try is repeated, or refused if a later write
+//! may have been executed. Reads of one slot that are tried together go to one server. Otherwise
+//! the first could wait at the primary and see a new value, while a replica gives the second an old
+//! one.
 
 use std::collections::BTreeSet;
 

@@ -4,6 +4,8 @@
 //! failed and nobody replaces it. It is wrong when the cluster is only slow, because the outcome
 //! will come. So the limit counts from the last moment at which this server and its peers made
 //! progress.
+//!
+//! A try that asks for a batch or for memory has not failed, so its time limit begins anew.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Clearings: one record that acts as a tombstone of every key of one database in its slot (R50).
+//!
+//! Unlike other leftovers (R20), a clearing is never written again, because that would end later
+//! writes.
 
 use bitcask::reserved::{clearing_over, is_clearing};
 

@@ -1,4 +1,8 @@
 //! Copies: which records a learner is sent, and when its copy is complete (R4, R5, R20, R22, R24).
+//!
+//! A tombstone that is gone may have replaced any older record (R5). So a server takes no record
+//! below its commit point that it does not have already, and a new primary does not continue a copy
+//! that another one began.
 
 use crate::message::RequestEntry;
 use crate::types::{Lsn, Record};

@@ -2,6 +2,9 @@
 //!
 //! The host syncs in the background, and reports the position that it has reached. The slots that
 //! wait for that position then continue. After a failed write, all further reports are ignored.
+//!
+//! A server whose disk has failed gives its slots to the other members. Where it is the last
+//! member, it still answers reads (R3).
 
 use std::collections::VecDeque;
 

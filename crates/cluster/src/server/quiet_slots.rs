@@ -11,6 +11,13 @@
 //! ```
 //!
 //! A slot that is wrongly left out only costs a visit.
+//!
+//! A list or a count skips only the empty slots that are quiet before and after it, in one version
+//! of the map. On a standalone server their writes must be synced too. Otherwise it could miss a
+//! key whose vote is still open, or one that a successor has stored.
+//!
+//! All slots are visited when the map or the way of measuring changes, and while a peer is unwell.
+//! Upkeep visits them every ten seconds, and more often while memory or the cache is full.
 
 use super::replication::{Phase, RoleState};
 use super::server_machine::Server;

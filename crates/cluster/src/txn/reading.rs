@@ -1,5 +1,16 @@
 //! The first half of an attempt: it fetches keys, runs the update, and validates the run's guesses
 //! (R60).
+//!
+//! One time decides all expiry of a run. An attempt takes it when it has read its first keys.
+//! Otherwise a key could expire between `SET NX` and `INCR`, and the counter would stay for ever
+//! (R40). A key that is locked later is read as of that time. If the attempt changes one that has
+//! expired since, the next attempt locks it at its start. A collection that a sweep has taken
+//! meanwhile counts as deleted.
+//!
+//! A run on guesses may see a state that never was. So its reply, its errors, its messages and the
+//! end of its time count only after validation, and each run has the whole time limit. A key that
+//! is only deleted or overwritten needs no value. A standalone server also compares the versions of
+//! absent keys, so a guess fails there when its slot's tombstone floor rises during the run.
 
 use std::collections::BTreeMap;
 

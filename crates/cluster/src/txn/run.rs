@@ -9,6 +9,11 @@
 //!
 //! For a primary the run *waits*: its host steps the coordinator meanwhile. Once a read has failed,
 //! all further ones fail, and the run counts for nothing.
+//!
+//! A run keeps only the last pages, so a search does not need the memory of its collection. Its
+//! claim of memory follows its keys, changes and reply. If that memory is not free, it gives up its
+//! locks and waits, so that two runs cannot wait for each other. If the head of a read without
+//! locks has changed, the read starts again with locks.
 
 use std::collections::BTreeMap;
 

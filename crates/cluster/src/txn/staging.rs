@@ -1,6 +1,10 @@
 //! Takes the pages of new collections out of a slot's changes, to be written before its vote (R63).
 //!
 //! No head leads to them until the commit, so they need not be written at one moment.
+//!
+//! Each run draws new ids, and the primary checks the owner's lock for each batch. Otherwise a
+//! batch of an aborted attempt would never be swept. The sweep spares staged pages while their
+//! owner is locked or has an open vote (R54).
 
 use std::collections::BTreeMap;
 

@@ -2,6 +2,10 @@
 //!
 //! [`txn`](crate::txn) has the protocol. No step is sent twice, except `Commit`, `Resolve`, `Decide`
 //! and `Forget`, which may be repeated.
+//!
+//! `Timed` (R89), `Wait` and `EndWait` (R90), `VotePart` (R110), `RelaxedCommit` (R138) and the
+//! answer `Granted` are never stored. A `Look` or a `Lock` that allows 0 bytes of values gets short
+//! values, and the outlines of long strings (R91).
 
 use std::time::Duration;
 

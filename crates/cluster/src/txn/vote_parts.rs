@@ -4,6 +4,14 @@
 //! its keys. Pages come first, then anchors and cuts, and heads last. So neither a reader nor the
 //! sweep finds a way to a page that is still to change. A reader that has the old head must wait
 //! for the last part.
+//!
+//! A part has about 1,024 changes or 1 MiB, or a 128th of the slot's changes. It ends with the
+//! change that fills it, so one large value never shares a message with another. On a standalone
+//! server the home is the slot with the fewest changes, and each wave waits up to 100 ms for a
+//! sync, so that other clients' syncs stay short.
+//!
+//! Votes write the changes twice. So a standalone server commits in one step if it lacks three
+//! times their bytes beside the reserve, or if a value has over 64 MiB.
 
 use budget::Budget;
 use names::PagesId;

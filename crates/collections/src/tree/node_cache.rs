@@ -3,6 +3,10 @@
 //! A kept node is used only if the stored page has the same bytes. So nothing is ever invalidated,
 //! and a change that is not committed does no harm. Each page has one place, which it takes from
 //! whatever was there. All places together hold about 2 MiB, and 8 MiB at most.
+//!
+//! A page is checked once when it is loaded, and then searched by its offsets and sums. A write
+//! descends once, and changes its leaf and the counts on its path in place. A read of one member
+//! searches its leaf where the engine has put it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -3,6 +3,9 @@
 //!
 //! Reads at its beginning are answered by permits, straight into the connection's buffer. All from the
 //! first other request on goes through the node's [`Pipeline`](node::Pipeline).
+//!
+//! A script's source does not count at all for a group or a primary's queues. Each call counts with
+//! its source in a `MULTI`, and as an `EVAL` (R147).
 
 use cluster::router::Access;
 use cluster::ways::Way;
@@ -116,6 +119,8 @@ impl<'a, 'c> Window<'a, 'c> {
     }
 
     /// Adds a message. It is published when the requests before it have ended.
+    ///
+    /// The requests behind it do not wait for it, or each message would cost a sync (R56).
     pub(super) fn push_message(&mut self, call: Call<'a>, is_silent: bool) {
         self.connection.count_requests(Kind::Other, 1);
         self.messages.push(Message {

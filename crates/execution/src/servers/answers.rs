@@ -10,6 +10,8 @@
 //! | `script\|load <source> [application]` | `OK` |
 //!
 //! Database 0 is not named.
+//!
+//! A set of slots has 512 bytes, and slot 0 is the lowest bit of the first.
 
 use cluster::txn::Wire as _;
 use cluster::{SlotId, SlotSet};

@@ -4,6 +4,12 @@
 //! Every member of a slot has given such a write to its kernel, and the next primary adopts every
 //! record that any member has. So the write is lost only if all these members fail. A member that
 //! still holds slots in the same incarnation has not failed.
+//!
+//! After a new term of any slot, the newest write is in doubt if any server has failed or left
+//! since. Older writes are in doubt only if as many servers have as a slot had copies. Slots of the
+//! connection's own server do not count, because that server has not failed. Otherwise one restart
+//! would fail the next `WAITAOF` of every connection in a pool. A doubt lasts until the connection
+//! writes again.
 
 use std::collections::BTreeSet;
 

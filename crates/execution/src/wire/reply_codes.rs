@@ -12,6 +12,22 @@
 //!
 //! Every error of a request begins with a word of this table, so no text of a script can pass for
 //! another row. Any other error is about the link itself, and goes to the client.
+//!
+//! `-!LARGE 0` tells a sender of a quota to send the request in the next round. After `-!REFUSED`,
+//! the sender tries again only if the key is occupied (R61), and otherwise words the error for its
+//! client. Replies to a transaction's steps use the same codes:
+//!
+//! | code | refusal |
+//! |---|---|
+//! | 4 | fewer complete copies than a write needs |
+//! | 5 | a member's disk is full |
+//! | 7 | the disk has failed, and no other server has the slot |
+//! | 8 | the values are too large to be read together |
+//! | 12 | the keys are in several slots, and the run cannot leave for a batch |
+//! | 14 | too many bytes change together |
+//! | 15 | a long transaction has the key, or a pop waits for a merge |
+//! | 16 | the keys and their values have over 1 GiB |
+//! | 17 | too many bytes change in one slot |
 
 use std::str::FromStr;
 

@@ -1,6 +1,9 @@
 //! Knows which databases are *relaxed*: their writes are answered before they are synced. This
 //! server marks its clients' writes to them (R137), and waits for the commit of such writes on
 //! behalf of `WAITAOF` (R145).
+//!
+//! Until its first read of the settings a server marks nothing. An application's entry has the
+//! setting of its databases, adopted ones too, so their next owner is not relaxed unasked.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;

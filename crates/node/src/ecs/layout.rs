@@ -4,6 +4,9 @@
 //! fewer slots, or pinned databases (R105). A server that assumed otherwise would list these keys,
 //! and read them as missing. The keys' names and slots reveal both the number of slots and the
 //! pinned databases.
+//!
+//! A standalone server pins nothing itself, because it has one log already. A new cluster refuses a
+//! folder with pinned names.
 
 use bitcask::{ScanHash, SlotId, Store};
 use cluster::lines::Welcome;

@@ -4,6 +4,9 @@
 //!
 //! The question is asked once, and never waits for an ECS that is down: `ecs rebuild` needs running
 //! servers. A node that comes later is judged when it connects.
+//!
+//! An empty server cannot see the level of a cluster of the last release before it registers. It
+//! stops then, and the ECS lists it until `cluster leave`.
 
 use std::path::Path;
 

@@ -10,6 +10,9 @@
 //!
 //! A message that is dropped or never answered leaves a *gap*. The next request to that server
 //! reports the gap.
+//!
+//! A server misses messages without being told only if their sender dies while that server is
+//! silent, or if it has just joined and is not in the sender's map yet.
 
 use std::collections::BTreeMap;
 

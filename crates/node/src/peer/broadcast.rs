@@ -160,6 +160,9 @@ impl Node {
     /// Has each other server that holds no slot disconnect its subscribers, before it gets this
     /// server's next message. Such a server need not have confirmed a swap, and its subscribers
     /// would get the messages of their databases' next owner (R158).
+    ///
+    /// Keyspace events have no such guard, so its subscribers can get the next owner's events until
+    /// it has read the settings.
     pub fn end_subscribers_of_servers_without_slots(&self) {
         let map = self.map();
         let has_slots = |id| map.slots().any(|(_, slot)| slot.is_member(id));

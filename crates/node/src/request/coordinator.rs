@@ -4,6 +4,9 @@
 //! A connection's thread drives the batch's state machine: it sends the transaction's steps to the
 //! primaries (`steps.rs`), waits for their replies, and runs the requests. When a run needs a
 //! record that it lacks, the same thread drives the state machine from within the run.
+//!
+//! A run may wait for a listing. A listing waits for votes, which wait for no lock, so two such
+//! runs cannot deadlock (R88).
 
 use std::marker::PhantomData;
 use std::sync::Arc;

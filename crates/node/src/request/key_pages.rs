@@ -3,6 +3,10 @@
 //! A [cursor](names::cursors) is a place on the ring. A *page* here is the keys that one call
 //! returns. It covers whole slots, and a part of a slot only if the slot is large. Each slot's keys
 //! come from its primary, which knows every acknowledged write.
+//!
+//! A slot of over 1,000 keys is returned in pages of about `COUNT` keys, because Lua's `unpack`
+//! refuses a whole pinned database. A page has 250 keys at least, since smaller ones would each
+//! look at a whole part of the table for a few keys. It looks at 16 parts at most (R108).
 
 use bitcask::reserved::{DATABASE_PREFIX_LEN, is_reserved};
 use bitcask::{KeyCounts, ScanHash};

@@ -2,6 +2,8 @@
 //!
 //! A coordinator renews its locks whenever it waits for steps. While its thread runs a script or
 //! sorts a million keys, the server's ticker thread renews them instead.
+//!
+//! The renewals stop if that thread gives no sign for 10 s more than a script may take.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;

@@ -156,6 +156,9 @@ impl MultiKey<'_> {
 impl Node {
     /// Executes a get as a snapshot of one key, which asks the primary if it must, and reads a
     /// string in pages whole. Returns `None` if the client is gone.
+    ///
+    /// If the string moves into pages while a `get` waits, the reply is `server_stopped`, and the
+    /// client asks again.
     pub fn get_by_snapshot(
         &self,
         key: &[u8],

@@ -1,4 +1,7 @@
 //! The thread `scrub`: reads the files that the schedule names, and logs damage meanwhile.
+//!
+//! A pass also writes the cluster's map again from memory. A new folder's first pass begins after
+//! an hour. Damage that a read or a merge meets does not wait for a pass.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

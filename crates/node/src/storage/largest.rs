@@ -1,5 +1,7 @@
 //! Estimates which databases and collections take the space. A page's name does not show which key
 //! owns it, so the sweeper, which visits every collection, collects these sizes.
+//!
+//! A collection's size is an estimate: its pages times the mean page of its slot.
 
 use names::STORED_DATABASE_COUNT;
 

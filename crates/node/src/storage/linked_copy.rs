@@ -2,6 +2,11 @@
 //!
 //! Linking reads nothing, so the files are read afterwards. A copy that is damaged, or is part of a
 //! backup that is not whole, gets another name (R154).
+//!
+//! If the backup is of a moment (R128), the folder's manifest gets that moment's commit points, so
+//! later records are pending in it. A restore publishes no pending record of such a folder, and
+//! mixes no copies of two moments. A standalone server on the folder publishes them, and has that
+//! one copy as it was sealed.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};

@@ -3,6 +3,11 @@
 //!
 //! Small slots share a pass. A slot that is too large for one, such as that of a pinned database,
 //! gets several, each with a *share* of its keys.
+//!
+//! A pass has up to an eighth of the server's memory for keys, and less if the process nears its
+//! limit. Passes are planned by the records in the files, dead ones included, and grow rather than
+//! become more than about 32. The keys of a share that have pages follow in a second pass, because
+//! only their heads name the pages. A collection is never divided.
 
 use std::collections::BTreeSet;
 

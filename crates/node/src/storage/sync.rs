@@ -19,6 +19,10 @@
 //!
 //! After a failed sync the storage takes no more writes (R3: the kernel may have dropped the data,
 //! and would report success next time).
+//!
+//! While a member's syncs take 1 ms or more, a resolution waits as long as a sync takes, 3 ms at
+//! most, and a read of its keys waits with it. A vote waits an eighth of that time, 1 ms at most.
+//! Any other record starts the sync at once (R92).
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -2,6 +2,10 @@
 //!
 //! Logins go by this copy, so they work while the ECS is down, and while the slot of the stored
 //! settings has no primary. The thread `evict` renews it at least twice a second.
+//!
+//! Until its first read a server is not ready. It holds an application's login for 4 s, and then
+//! closes the connection with `max number of clients reached`. Client libraries would take any
+//! other error for a wrong password, and give up.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -2,6 +2,16 @@
 //!
 //! Whenever its application changes, a connection ends all by which it could hear of the old one's
 //! keys, and selects the new one's database 0. A first login repeats the connection's `SELECT`.
+//!
+//! The user's name may be absent, `default`, or the application's. A wrong password counts in
+//! `logins_refused`, and is logged at most every 10 s. It takes no hash, so it does not count
+//! against its address in the queue for hashes.
+//!
+//! A password in the shape of an application's never goes to the file of users. After it has
+//! failed, or after an application's `RESET`, commands get `NOAUTH` until a login. `HELLO … AUTH`
+//! counts as `AUTH`. Where any password would do, one that contains `rca_` in any letter case fails
+//! too. A user of the file whose own password contains `rca_` still logs in, but `kvclient passwd`
+//! sets no such password.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

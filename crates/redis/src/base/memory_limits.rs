@@ -9,6 +9,9 @@
 //! All of them also get no more than the rest of the server has left ([`SPARE`]).
 //!
 //! Nothing waits for the first two, because a client may hold it for ever. What does not fit gets `OOM`.
+//!
+//! Blocked clients count in the budget of connections with their input, and give up their turn for
+//! more. Slow subscribers are disconnected.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;

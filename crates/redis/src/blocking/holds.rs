@@ -8,6 +8,13 @@
 //! | `l`, `z` | a list, a sorted set | fewer elements |
 //! | `s`, an id | a stream with a later entry | no entry |
 //! | `g`, a name | a stream with an entry that this consumer group was not given | no entry |
+//!
+//! Only a request's whole change counts, so a `MULTI` or a script is never split. Writes that take
+//! nothing away are not held, or each push to a queue with idle workers would cost two syncs of its
+//! own. Nor are the line protocol's writes and the clearing of a slot (R50).
+//!
+//! The tries of blocked clients are never held, and a held write keeps no lock. Otherwise two
+//! waiters could wait for each other, outside wound-wait (R44).
 
 use budget::Exit;
 use collections::Written;

@@ -3,6 +3,10 @@
 //! A pop takes one key, because keys of several slots would need a transaction. Among several keys
 //! it first finds the first that exists, with reads that any copy answers. A pop after a wait also
 //! counts what it leaves, so that as many clients can be woken together.
+//!
+//! When a client has found the first key that exists, it reads the keys before that one again. A
+//! woken client includes its earlier keys where it is the first in the queue. Otherwise it could
+//! pop from the second of two keys that one transaction fills (R57).
 
 use std::collections::BTreeSet;
 use std::time::Instant;

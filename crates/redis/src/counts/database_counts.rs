@@ -2,6 +2,15 @@
 //!
 //! No thread watches the counts. Whoever adds to one first offers to take a sample of all, so the
 //! oldest sample of the last seconds tells what has been added since.
+//!
+//! A command counts for its connection's database. So an adopted database has its plain clients'
+//! commands too, and database 0 has those of connections that have not logged in, failed logins,
+//! and `LOADING` for a closed application. The line protocol is not counted. A command's time
+//! includes its waits, so a victim has slow commands too.
+//!
+//! When an application gives a database up, each server forgets its counts and slow commands before
+//! a new owner logs in. Prometheus gets each server's own counters, because a sum falls when a
+//! server restarts.
 
 use std::collections::VecDeque;
 use std::ops::Index;

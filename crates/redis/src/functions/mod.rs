@@ -11,6 +11,11 @@
 //! | `catalog` | all libraries, and their stored form |
 //! | `store` | reads and changes the cluster's catalog |
 //!
+//! Each call begins with the variables that the library's own code has left. Otherwise they would
+//! differ between servers, and between two runs of one call. A library runs once in each Lua state,
+//! and what a call has changed is put back. It runs anew for each call only if its variables are
+//! too large, or if its top level does what cannot be put back.
+//!
 //! **Owns** this server's copy of the catalog.
 //!
 //! **May call** `script/` to load a library, `eval/` to call a function, `connection/` for the

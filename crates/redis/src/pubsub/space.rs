@@ -6,6 +6,10 @@
 //!
 //! Servers send a space as one word: the kind's prefix, and `@` with the bits of the databases unless
 //! these are all.
+//!
+//! The settings of eviction say which databases have their own channels (R93). A server's first
+//! clients wait up to a second until it has read them. Otherwise programs would hear each other
+//! after each restart.
 
 use std::borrow::Cow;
 

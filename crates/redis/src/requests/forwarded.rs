@@ -24,6 +24,11 @@
 //!
 //! `FCALL` has the source of its library as a further, last argument. If a script may use undeclared
 //! keys (R107), its form ends in `+`, or in `=` and the rights of its user.
+//!
+//! A source of 512 bytes or more travels as its SHA-1 once its server has forwarded it. A primary
+//! that lacks the source refuses the request and the rest of its round, so that no later write
+//! overtakes the script (R30). A write that names no key goes to the slot of its database, if that
+//! is pinned.
 
 use std::borrow::Cow;
 use std::sync::atomic::Ordering::Relaxed;

@@ -9,6 +9,9 @@
 //! An expiry changes no record, and a sweep does so later. Neither moment may be taken for the
 //! other. So `WATCH` first removes what has expired and is still stored, which the primary shows by
 //! a `!` at the end. Then no sweep writes the key unless something else has expired.
+//!
+//! Servers ask each other for a version with `version <key>`, and remove what has expired with
+//! `deleteexpired <key>`.
 
 use collections::collection::{Database, Kind};
 use resp::{Arg, Reply, Writer, read_reply};

@@ -3,6 +3,8 @@
 //! A new *master* is the server that has been ready for the longest, among those that answer (R72).
 //! Each server states that time itself, so all who hear the same servers name the same one. A server
 //! that starts or recovers is the youngest, and takes no clients from the master.
+//!
+//! A server stays ready through a lapse of the failure timeout and 2 s, but not into its stop.
 
 use std::time::{Duration, Instant};
 

@@ -4,6 +4,10 @@
 //! Here each server answers for the whole cluster. So they are shown one shard (R163): Sentinel's
 //! master has all of Redis's 16,384 hash slots, and the other servers are its replicas. Any server
 //! takes any command, and no reply ever sends a client elsewhere.
+//!
+//! Limits: all writes of an application's cluster clients enter at one server. A client that asks
+//! replicas for `PUBSUB` without `READONLY` looks like a plain one, and gets the whole count from
+//! each.
 
 use std::ops::ControlFlow;
 

@@ -3,6 +3,9 @@
 //! Every server is a Sentinel and a master. None is listed as a replica, because clients check that
 //! a replica calls itself one. With `--sentinel-port`, only that port is a Sentinel, and nothing else.
 //! An application's connection sees no other application's name (R125).
+//!
+//! Any other connection sees all names, because redis-py finds its master in `SENTINEL MASTERS`,
+//! often without a password.
 
 use std::slice;
 

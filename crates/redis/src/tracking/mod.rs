@@ -13,6 +13,9 @@
 //! | `registry` | who tracks which keys and prefixes at this server |
 //! | `tracker` | sends one client's invalidations, behind the replies that they outdate |
 //!
+//! `CLIENT TRACKING ON` is answered when all primaries announce changed keys. A primary adds that
+//! event to a change that has run under an older setting, so a new setting disconnects no cache.
+//!
 //! **Owns** the tracked keys and prefixes.
 //!
 //! **May call** `base/`, `connection/` and `applications/` for clients, `pubsub/` for the way to

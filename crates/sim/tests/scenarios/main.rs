@@ -1,5 +1,61 @@
 //! Tests of whole simulated clusters, with chosen seeds and plans, and the seeds that find planted
 //! defects. As unit tests, they would make the compiler optimize the whole simulator twice.
+//!
+//! Where the planted defects are found:
+//!
+//! * **`cluster`:** the seeds in `sim/tests/scenarios/planted.rs`, which `simulate mutants`
+//!   searches for.
+//! * **Signals that leave, and the need for two copies:** `sim/tests/scenarios/copies.rs`, which
+//!   tries seeds until each is found; unseen servers and leaves that are taken back are in
+//!   `cluster/tests/coordinator/copies.rs`.
+//! * **The ECS's nodes:** the seeds in `sim/tests/scenarios/ecs_group.rs`.
+//! * **Founding, and lost folders:** `crates/consensus/tests/group/founding.rs`, and tests of one
+//!   state machine; simulated clusters begin founded.
+//! * **Expiry:** `simulate --deadlines mutants`; the simulator has no hashes, so also
+//!   `cluster/tests/machine/expiry.rs` and `redis/src/requests/watch_tests.rs`.
+//! * **Repairs and comparisons:** the seeds in `sim/tests/scenarios/rot.rs`, and
+//!   `cluster/tests/machine/repairs.rs`.
+//! * **Old images, and copies that differ:** the seeds in `sim/tests/scenarios/images.rs`, which
+//!   `simulate --images mutants` searches for.
+//! * **The scrub:** `bitcask/tests/engine/mutants.rs`, and the unit tests of
+//!   `node/src/scrub/schedule.rs`.
+//! * **Moves from a Redis:** `tests/operations/moving/mutants.rs`, which plants them in `kvclient`
+//!   by the variable `RINGCASK_MUTANT`.
+//! * **Transactions and lists:** the seeds in `sim/tests/scenarios/transactions.rs`.
+//! * **Pinned databases:** the seeds in `sim/tests/scenarios/forms.rs`; no transaction meets a
+//!   change of form there, so also `cluster/tests/machine/votes.rs`; two that few seeds meet are in
+//!   `sweeps.rs` and `large_transactions.rs` beside it.
+//! * **Relaxed databases:** the seeds in `sim/tests/scenarios/relaxed.rs`; two that few seeds meet,
+//!   and the limits of R143, are in `cluster/tests/machine/commits/early_replies.rs`.
+//! * **Applications:** the seeds in `sim/tests/scenarios/applications.rs`, which
+//!   `simulate --applications mutants` searches for.
+//! * **Moments and histories:** the seeds in `sim/tests/scenarios/history.rs`, which
+//!   `simulate --history mutants` searches for. No seed has a forced recovery, so `ruin.rs` beside
+//!   it finds those of a loss. Leases, waiting moves, unverified copies and a standalone server's
+//!   restart are in `cluster/tests/machine/commits/moments.rs`.
+//! * **Blocking, messages and restores:** `sim/src/workloads/queues/tests.rs`.
+//! * **The limit of data:** `sim/src/limits/tests.rs`.
+//! * **A standalone server:** `sim/src/standalone/tests.rs`, which tries seeds until each is found.
+//! * **Rules that whole clusters rarely meet:** tests of one state machine, in
+//!   `crates/cluster/tests/machine`.
+//!
+//! A few defects are in the simulator's own hosts, such as a socket that skips a slow subscriber,
+//! and `tests/` checks the real hosts. Some breaches are not planted:
+//!
+//! * **Epoch unchecked in lease renewals:** they carry a map version instead, which has defects of
+//!   its own.
+//! * **Epoch unchecked in chunks and commit points:** what they contain is committed and stays
+//!   true.
+//! * **A replica reads before its new primary has reconciled:** nobody else can have committed
+//!   anything until then.
+//! * **A restore by pages:** no client can write a page, and that has a defect of its own.
+//! * **A blocked client pops after the closing of its application:** the simulated blocked clients
+//!   have no application. In `--applications` a request that waits stands for a pop, and a
+//!   confirmation before its end has a defect of its own.
+//! * **A copy continued under another primary:** only one seed in thousands finds it, so a test of
+//!   one state machine covers it.
+//! * **Lease renewals while no map can be stored or no connection is accepted:** only one seed in
+//!   thousands finds them, so tests of one state machine cover them.
 
 #![cfg(test)]
 

@@ -3,6 +3,9 @@
 //! Each key has a *scan hash*, which is the same on every server. A part has the keys of one range
 //! of them, and is halved when it has too many entries. So a scan hash is also a cursor: it stays
 //! valid while parts split and join, and at a copy that has split at other times.
+//!
+//! Limits: a start within a memory limit divides its work only by slots (R79), and a new epoch
+//! walks each part that has a record which some member lacks.
 
 use foldhash::fast::SeedableRandomState;
 

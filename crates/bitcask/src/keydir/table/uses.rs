@@ -10,6 +10,8 @@
 //! stamp before that makes it look new. Only an old one can wrap, after 22 months without a use.
 //!
 //! A count rises and falls as in Redis with its default settings.
+//!
+//! Merges, copies, scrubs and backups do not count as uses.
 
 use std::hash::BuildHasher as _;
 use std::hint::black_box;

@@ -3,6 +3,11 @@
 //! A machine that loses its disk comes back as a new server. The old one would stay in the status as
 //! *away* for good, and hold back the format level. So it leaves as by an operator's `leave`, when
 //! no slot needs it any more. If its folder turns up after all, it joins like a new server.
+//!
+//! The old server stays while it holds a slot or any slot lacks a copy, so that `cluster recover`
+//! does not overlook a folder that may still exist. Its successor has *caught up* only when all
+//! slots have their copies, on any servers. Otherwise a supervisor would stop the next server too
+//! early.
 
 use std::collections::BTreeSet;
 

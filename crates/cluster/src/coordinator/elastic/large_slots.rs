@@ -3,6 +3,10 @@
 //! Shares count what a server owns. A pinned database weighs as much on its replicas, so equal shares
 //! would give these even more. Here it counts for all its members, and other slots move away from them.
 //! Large databases that share their servers are moved apart.
+//!
+//! A large database gets other members only if it shares one with another such database, and if the
+//! fullest server then stores a tenth less. Otherwise its bytes would move back and forth. Joins,
+//! leaves and `cluster spread` place it like any slot.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,6 +7,15 @@
 //!
 //! An operator can end the wait for a lost server with `leave`, and a hold with `raise-level`. If
 //! the lost server is the only one on the ring, another must `join` first.
+//!
+//! During the wait the status names whoever is missing, and a server that leaves no longer counts,
+//! although it holds slots. A stored hold below the last release's level waits for `raise-level`,
+//! so the operator does not lose the way back unasked. A lower `--max-format-level` counts as that
+//! level. It is stored only with the raise, because the older programs would find a hold above
+//! their own.
+//!
+//! A node stops when it hears an older node of an outdated cluster, and a leader also when it hears
+//! an older server. Otherwise it would take over a cluster that serves, and answer nobody.
 
 use crate::coordinator::coordinator_machine::{Coordinator, PendingReply};
 use crate::coordinator::event::{Action, Answer, Command, ConnectionId, Event};

@@ -3,6 +3,17 @@
 //! Each server reports its own part of an application in the form of the whole, and
 //! [`ApplicationStatus::add_up`] makes the whole of the parts. The ECS does that for the status, and
 //! any server does it for `APP STATS` (R124).
+//!
+//! The status warns from 80 % of a share on, or of a limit unless the policy evicts. It also warns
+//! of refusals, of slow commands that take 0.2 s on average and half of the time together, and of a
+//! server that has 80 % of its connections or refuses some. No warning changes the exit code of
+//! `cluster health`. The part of a server that does not answer is missing, and `APP STATS` names
+//! that server.
+//!
+//! After a minute, the status names a closed application that has a password. It gets no other
+//! warning, so a sibling raises no alert for its limit. A database from 16 on has *no owner* if
+//! every server that reports it has read the settings, and finds no entry that has or reserves it.
+//! Below format level 9 only the status names those, and `app list` does not (R165).
 
 use std::collections::BTreeMap;
 

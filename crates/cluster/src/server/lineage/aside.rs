@@ -12,6 +12,9 @@
 //! One failure can cost a server many copies in a row. A folder has all of the server's files, so
 //! it is reused for slots that have taken no write since, for ten minutes or until a restart. A
 //! copy that is marked wrong always gets a new folder.
+//!
+//! Crashes, catch-ups and moves set nothing aside. A wrong copy other than the primary's no longer
+//! counts as a dispute, so its server may be absent, and drops the copy when it returns.
 
 use std::time::Duration;
 

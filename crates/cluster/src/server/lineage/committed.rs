@@ -4,6 +4,9 @@
 //! Members send each other the lsn of their newest committed record. That is how a server whose
 //! disk is an old image learns that it is outdated (R100). The copies of removed members are
 //! checked against the end of the primary's log, to find any that is ahead (R101).
+//!
+//! The log of an unfinished copy ends at its commit point. An unverified primary asks for checks
+//! again after its comparison, and leaves out its last record if all members' files were cut.
 
 use super::standing::{CopyStanding, Extent};
 use crate::map::marks::LogEnd;

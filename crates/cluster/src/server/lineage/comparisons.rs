@@ -1,6 +1,8 @@
 //! Gets a replica that differs from its primary marked in the map, and unmarked when it is equal
 //! again (R102). The result of a comparison is remembered until the map shows it, and differing
 //! replicas are compared again.
+//!
+//! If a replica that differs becomes the primary, the other members are marked instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,6 +2,23 @@
 //!
 //! All facts are booleans and small enums, so `verdict_tests` can go through every combination.
 //! `docs/internals/lineage.md` has the rules as a table, in the order of this file.
+//!
+//! A copy has *holes* if it is unfinished or unverified, was a learner's since its removal, or has
+//! left a history that was replaced. Expiry, a repair and the end of a transaction count as a
+//! primary's new writes. Nobody waits for a server that was told to leave.
+//!
+//! Limits:
+//!
+//! * An image may have an unacknowledged write that all members have lost since. Only a comparison
+//!   shows that (R102).
+//! * An unfinished image can pass for whole if its server had finished the copy in the same epoch
+//!   and was catching up again, or if a full disk kept its first start from storing the fact.
+//! * A learner looks unfinished if it is killed before it hears of its promotion, and before it has
+//!   synced the first write of that epoch. Its records are kept, but as an only member it waits for
+//!   an operator.
+//! * An only member with an unverified or incomplete copy waits for `cluster recover`, also where
+//!   another copy is ahead.
+//! * An unfinished and unverified primary may raise an alarm without need.
 
 use crate::message::{CopyReport, Wait};
 

@@ -11,6 +11,12 @@
 //! | this server is primary, and a secondary has not sent an acknowledgement or an answer yet | always |
 //! | all | while a peer is stalled or owes an overdue answer, or its data connection has long been broken |
 //! | all | while a peer has been silent, or has not heard this server, for two intervals of lease renewals |
+//!
+//! Silence counts only while this server was running. After its start, and as a new member, a
+//! server waits a full failure timeout before it accuses anybody. Neither a refused connection nor
+//! a stall shortens that wait, because a lease from its previous incarnation may still run (R27). A
+//! server that hears none of several others waits 0.6 s longer, so where two of three die at once,
+//! the third needs 1.6 s.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

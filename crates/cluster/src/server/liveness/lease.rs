@@ -19,6 +19,10 @@
 //! least as new as that change, **and not newer than the holder's map**. Without the second
 //! condition a replaced primary could use leases that its former replicas granted after they had
 //! learned of its successor.
+//!
+//! The grantor goes by the lengths that the holder has stated in the handshake (R27). A primary may
+//! be accused while the read leases that it gave still run: their holders stay members, and learn
+//! of the new epoch before anybody serves it (R18, R21).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -1,6 +1,9 @@
 //! Collects the evidence on whether one peer works: its heartbeats, its answers, and its refused
 //! connections. `stalls` and `failure_detection` use this evidence to decide whether the peer is
 //! slow, stalled or gone (R16, R27, R28).
+//!
+//! A quarantine after a stall ends when the peer restarts, and does not apply to a slot that is
+//! below `--min-copies` (R28).
 
 use std::time::Duration;
 

@@ -10,6 +10,9 @@
 //! The limit is [`Config::stall`](crate::Config), or four times this server's own slowest sync if
 //! that is longer. The timers of the last two rows restart whenever a heartbeat shows progress: the
 //! peer is receiving a large value, or waits for syncs that do return.
+//!
+//! Lease renewals use the connection of heartbeats, or the data connection while that one is not
+//! open. A new connection does not restart the timers of a stall.
 
 use std::time::Duration;
 

@@ -19,6 +19,8 @@
 //! The last member keeps its role, and reads of a lost record report the damage. Writing the key
 //! again repairs it. While a record is lost in all copies, no learner can copy the slot from the
 //! start.
+//!
+//! A resignation is due when a needed record has not arrived within a second.
 
 use std::time::Duration;
 

@@ -7,6 +7,9 @@
 //!
 //! The ECS decides, because only it knows of all requests and of which servers are seen. This server
 //! does not ask if its own map shows the answer already.
+//!
+//! A server never asks a leader that knows only format level 8, because that leader would let all
+//! servers but one leave.
 
 use std::fmt;
 use std::time::Duration;

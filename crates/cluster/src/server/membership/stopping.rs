@@ -16,6 +16,10 @@
 //! replica (R23), and a primary removes a stopping replica once the replica has stopped reading
 //! (R21). In all these phases the server asks for no failed peer's removal, because it might then
 //! exit with the only complete copy.
+//!
+//! Clients are served during the hand-over, because those of the line protocol can write only at
+//! the primary. The server stays a member where all other members are stopping too, or where writes
+//! need its copy (R150).
 
 use std::time::Duration;
 

@@ -13,6 +13,15 @@
 //! primary. A primary compares with a replica whose copy is verified, or else with all replicas.
 //!
 //! Each part is compared at a commit point of its own, so clients go on writing.
+//!
+//! Only a verified copy can have a value deleted from an unverified one, because an unverified copy
+//! may have lost that value. So an unverified copy lists all its tombstones, also those below the
+//! floor.
+//!
+//! At the end an unverified copy takes the highest tombstone floor of the members that it has
+//! compared with, because they list no tombstone below it. That floor is durable before the damaged
+//! file goes. Otherwise a returning server would be sent only the changes, without a lost
+//! tombstone, and a deleted key would come back (R5).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

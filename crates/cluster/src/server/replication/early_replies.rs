@@ -11,6 +11,12 @@
 //! The reply point passes only relaxed records, so no reply builds on a vote or on a synced write
 //! that a power loss may take back. The point lasts for the primary's term. The module `written`
 //! explains how the primary learns what the other members have written.
+//!
+//! A short write can be relaxed, and so can a commit without votes whose requests all have one
+//! mark. Pages and replies name no database, so they follow their atomic batch. Votes, decisions,
+//! staged pages, fences, flushes, sweeps and evictions are never relaxed (R138). Events still leave
+//! after the commit (R70). After a failed sync, an only member refuses reads of keys with pending
+//! records.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -12,6 +12,9 @@
 //! before a message was sent to that message's own acknowledgement. Only a message that was sent
 //! with nothing in flight can raise the estimate of the round trip. Otherwise a queue would
 //! lengthen the round trip, which would widen the window, which would lengthen the queue.
+//!
+//! Copies for learners and records that are sent again are charged too. No write waits for a
+//! learner that is silent or stalled, or has owed an answer for a third of the stall limit (R16).
 
 use std::collections::VecDeque;
 use std::time::Duration;

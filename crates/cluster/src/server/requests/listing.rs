@@ -10,6 +10,8 @@
 //! vote is open (R42), and while a relaxed write is answered but not committed (R141). They also
 //! lack a key whose value has expired while a write that renews it is pending (R76). The list
 //! judges expiry by the time of the mark, because no later write renews what had expired by then.
+//!
+//! A slot with a stuck vote (R42) is refused, and never listed without that vote.
 
 use super::misses::has_just_expired;
 use crate::rules::expiry;

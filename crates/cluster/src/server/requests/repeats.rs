@@ -2,6 +2,9 @@
 //!
 //! A slot remembers each client's last request with its outcome. An update's reply is packed into
 //! that entry, or has a record of its own.
+//!
+//! Of two entries of a client, the one with the higher lsn wins. Entries count as memory of keys,
+//! and a client can release its own with `forget`.
 
 use super::operation::ClientOperation;
 use super::packed_reply;

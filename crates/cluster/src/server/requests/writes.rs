@@ -149,6 +149,9 @@ impl Server {
     }
 
     /// Returns how many complete copies a write needs (R150).
+    ///
+    /// The need comes from the same map as the slot's members. Otherwise a primary could learn of a
+    /// removal first, and acknowledge a write alone.
     pub(crate) fn min_copies(&self) -> usize {
         self.map.min_copies(self.membership.chosen_min_copies())
     }

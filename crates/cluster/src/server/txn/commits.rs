@@ -1,6 +1,9 @@
 //! Decides the outcome of a transaction in one place, its *home slot*, so that all slots agree
 //! whichever server fails. The home slot records the commit, and reports it to slots that ask (R41,
 //! R43).
+//!
+//! The home slot tells the others by itself only when its record is committed. Otherwise a failover
+//! could leave half of the transaction.
 
 use super::ledger_records::{place_record, place_tombstone};
 use super::lock_table::{Committed, Holder};

@@ -2,6 +2,10 @@
 //! `TIME` has *shown* to an earlier writer, so that time never runs backwards (R89). The other is
 //! what blocked clients wait for, so that they are served before a write takes their element (R90).
 //! A primary keeps both in memory only, and sends them with the locks that it grants.
+//!
+//! A primary keeps one time for all its slots. That time holds for the keys that a writing request
+//! locks before it runs, its declared and predicted ones (R60), and not for keys that it locks
+//! later.
 
 use super::steps::{Outcome, reply_without_record};
 use crate::clocks::SKEW_MAX_MS;

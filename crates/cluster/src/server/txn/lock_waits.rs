@@ -12,6 +12,12 @@
 //! Reads and writes wait in the credit queue (`requests/credit.rs`), which keeps their order. At
 //! the end of a step that queue is served before new locks are granted. So waiting reads and writes
 //! run between two holders of a lock, and do not starve (R44).
+//!
+//! The writes of a standalone server have no request ids. So once one waits for a lock, all later
+//! ones of its connection wait behind it.
+//!
+//! A standalone server's writes also wait here for a key that a long attempt occupies, for up to
+//! 25 s (R61).
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
 //! Resolves a vote when its attempt has ended: applies or drops its changes, and frees its place
 //! and its keys (R41).
+//!
+//! A vote is resolved also on a full disk and below `--min-copies`. Otherwise one slot's trouble
+//! would lock the keys of others.
 
 use super::ledger_records::{place_record, place_tombstone};
 use super::lock_table::LockTable;

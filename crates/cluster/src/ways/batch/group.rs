@@ -8,6 +8,15 @@
 //! | a slot of its keys refuses for now | is tried again, within its own time limit |
 //! | a slot of its keys refuses for good | goes without a group, and gets its own answer |
 //! | its blocked client has gone | is not executed |
+//!
+//! A group of one slot is a transaction too, without votes. So its replies and its users'
+//! permissions stay at their server, and R47 sets it no limit. Nobody is answered before the
+//! commit, and nobody leaves once the commit is sent. The commit has the leader's request id (R24),
+//! and an unknown outcome is unknown for all.
+//!
+//! `TIME` rises from one request to the next, but one time decides expiry for all (R40). A key that
+//! an earlier request has written has a version above all others, so `WATCH` fails. Requests of the
+//! line protocol stay outside groups, as do those that show versions or list keys.
 
 use std::time::Duration;
 

@@ -2,6 +2,11 @@
 //!
 //! Nothing here is needed for safety: locks keep groups apart like any transactions. A wrong choice
 //! only costs time, so keys are known by their hashes.
+//!
+//! A leader waits for the requests before it, for 100 ms at most, and then locks the hot key first.
+//! Otherwise the groups of several servers would wound each other (R44) instead of taking turns. A
+//! write of one key joins only groups of one slot, such as those of a pinned database, where each
+//! pop would otherwise write a head and a reply of its own.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

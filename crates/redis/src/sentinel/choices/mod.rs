@@ -16,6 +16,13 @@
 //! A server that hears no majority may be the one that is cut off. Its new choice has generation 0, so
 //! it takes no clients from the others' master when it is back.
 //!
+//! From format level 9 on, each server looks up twice a second once the cluster has had a Sentinel
+//! client. Below that level each server keeps its own choices.
+//!
+//! Limits: a choice that is made before a failover has ended costs writes one more hop until that
+//! master stops. A choice is forgotten if its server dies within half a second, before another has
+//! looked up. A server that hears a majority and loses only the master takes that for a failure.
+//!
 //! **Owns** this server's choices, and the answers to its last look-up.
 //!
 //! **May call** the rest of `sentinel/`, to choose a new master.

@@ -2,6 +2,8 @@
 //!
 //! `kvclient app` sends these commands. Options and descriptions are JSON. No password travels, and
 //! no reply has a digest. Each command may be repeated.
+//!
+//! `APP` needs `admin` without any `db=`. `MONITOR` and the slow log leave it out.
 
 use applications::changes::{self, Age, Facts};
 use applications::{Description, Error, Grant, Needed, Options, Stage, check_name};
