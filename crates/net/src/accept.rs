@@ -310,10 +310,7 @@ fn shake_hands<S: Service>(
             shared.note_tls_failure(peer.remote, &"it does not use TLS");
             refuse(socket, counters, service, Refusal::NeedsTls, Some(first_byte));
         }
-        Err(error) => {
-            shared.note_tls_failure(peer.remote, &error);
-            count(&counters.refused);
-        }
+        Err(error) => shared.note_tls_failure(peer.remote, &error),
     }
     linger(socket.tcp());
     Handshake::Failed
@@ -334,7 +331,10 @@ fn refuse<S: Service>(
     refusal: Refusal,
     first_byte: Option<u8>,
 ) {
-    count(&counters.refused);
+    // The count tells operators that the server has no room, which a peer's mistake says nothing about.
+    if refusal != Refusal::NeedsTls {
+        count(&counters.refused);
+    }
     let line = match first_byte {
         Some(first_byte) => service.refusal_after(first_byte, refusal),
         None => service.refusal(refusal),
