@@ -167,6 +167,10 @@ pub struct Args {
     #[arg(long, value_name = "HOST:PORT")]
     pub redis_advertise: Option<Endpoint>,
 
+    /// Where Redis clients reach all servers, such as at a load balancer; `kvclient app add` prints it. Give every server the same
+    #[arg(long, value_name = "HOST:PORT")]
+    pub one_address: Option<Endpoint>,
+
     /// File to append the log to [default: standard error]
     #[arg(short, long, value_name = "FILE")]
     pub log_file: Option<PathBuf>,

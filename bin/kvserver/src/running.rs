@@ -302,6 +302,7 @@ fn facts(
         address: listener.address(),
         advertise: addresses.advertised,
         names: addresses.names.clone(),
+        one_address: args.one_address.clone(),
         dir: args.dir.clone(),
         backup_dir: args.backup_dir.clone(),
         sync: args.sync,

@@ -11,15 +11,10 @@ use std::time::{Duration, Instant};
 
 use crate::error::Error;
 use crate::password::digest_of;
+use crate::random_password;
 
 /// What every password of an application begins with.
 pub const PREFIX: &str = "rca_";
-
-/// The fewest random characters. With 32 possible ones each, they have 130 bits.
-const RANDOM_LEN_MIN: usize = 26;
-
-/// The characters of a new password. Those that look alike are left out.
-const ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 
 /// Least time between two warnings about refused logins, which can be thousands a second.
 const WARNING_EVERY: Duration = Duration::from_secs(10);
@@ -34,19 +29,14 @@ static LAST_WARNING: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
 /// # Errors
 /// The system gives no random numbers.
 pub fn generate() -> Result<String, Error> {
-    let mut random = [0; RANDOM_LEN_MIN];
-    getrandom::fill(&mut random)
-        .map_err(|why| Error::Invalid(format!("cannot draw a password: {why}")))?;
-    let letters =
-        random.iter().filter_map(|byte| ALPHABET.get(usize::from(*byte) % ALPHABET.len()));
-    Ok(PREFIX.chars().chain(letters.copied().map(char::from)).collect())
+    Ok(format!("{PREFIX}{}", random_password::draw()?))
 }
 
 /// Returns whether a password has the shape of an application's.
 #[must_use]
 pub fn has_shape(password: &[u8]) -> bool {
     password.strip_prefix(PREFIX.as_bytes()).is_some_and(|random| {
-        random.len() >= RANDOM_LEN_MIN && random.iter().all(u8::is_ascii_alphanumeric)
+        random.len() >= random_password::LEN && random.iter().all(u8::is_ascii_alphanumeric)
     })
 }
 

@@ -22,6 +22,7 @@ mod login_queue;
 mod new_password;
 mod password;
 mod password_input;
+pub mod random_password;
 mod reload;
 mod restrictions;
 mod rights;

@@ -22,10 +22,27 @@ impl<'a> NewPassword<'a> {
     /// # Errors
     /// If the name, a right or the password is invalid.
     pub fn ask(name: &'a str, rights: &'a [String]) -> Result<Self, Error> {
+        Self::checked(name, rights, read_new_password)
+    }
+
+    /// Gives `name` this `password`. `rights` replace those of the user, unless there are none.
+    ///
+    /// # Errors
+    /// If the name, a right or the password is invalid.
+    pub fn new(name: &'a str, rights: &'a [String], password: &str) -> Result<Self, Error> {
+        Self::checked(name, rights, || Ok(password.to_owned()))
+    }
+
+    /// Calls `read_password` only if the name and the rights are valid, so that nobody types in vain.
+    fn checked(
+        name: &'a str,
+        rights: &'a [String],
+        read_password: impl FnOnce() -> Result<String, Error>,
+    ) -> Result<Self, Error> {
         users_file::check_name(name).map_err(Error::Invalid)?;
         let parsed = Rights::parse(rights.iter().map(String::as_str)).map_err(Error::Invalid)?;
         parsed.warning().map_or(Ok(()), |why| Err(Error::Invalid(why)))?;
-        let password = read_new_password()?;
+        let password = read_password()?;
         if application_password::is_mentioned_in(password.as_bytes()) {
             let why = "only an application's password may contain `rca_`, in any letter case";
             return Err(Error::Invalid(why.to_owned()));

@@ -52,6 +52,12 @@ impl Connector {
         Self { name: self.name.clone().or_else(|| server_name(host).ok()), ..self.clone() }
     }
 
+    /// Returns the name that it expects of every server, if it has been given one.
+    #[must_use]
+    pub fn name(&self) -> Option<String> {
+        self.name.as_ref().map(|name| name.to_str().into_owned())
+    }
+
     /// Returns the names that it expects of servers at IP addresses.
     #[must_use]
     pub fn hosts(&self) -> &Hosts {

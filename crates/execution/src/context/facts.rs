@@ -22,6 +22,8 @@ pub struct ServerFacts {
     pub advertise: Option<SocketAddr>,
     /// The server's other addresses.
     pub names: cluster::Names,
+    /// Where Redis clients reach the whole cluster, such as at a load balancer.
+    pub one_address: Option<cluster::Endpoint>,
     /// The data folder.
     pub dir: PathBuf,
     /// The folder for backups, if it was set.
@@ -76,6 +78,7 @@ mod tests {
             address: address.parse().unwrap(),
             advertise: None,
             names: cluster::Names::default(),
+            one_address: None,
             dir: PathBuf::new(),
             backup_dir: backup_dir.map(PathBuf::from),
             sync: SyncPolicy::Always,

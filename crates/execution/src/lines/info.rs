@@ -44,6 +44,10 @@ fn of_server(context: &ServerContext) -> Vec<InfoPair<'static>> {
         pair("uptime_s", facts.started_at.elapsed().as_secs().to_string()),
         pair("process", std::process::id().to_string()),
         pair("address", facts.address.to_string()),
+        pair(
+            "one_address",
+            facts.one_address.as_ref().map(ToString::to_string).unwrap_or_default(),
+        ),
         pair("dir", facts.dir.display().to_string()),
         pair("sync", sync_name(facts.sync)),
         pair("dialect", context.dialect.name()),
