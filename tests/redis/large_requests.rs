@@ -114,7 +114,7 @@ fn a_standalone_backup_with_open_votes_gives_those_that_are_committed_r69() {
     };
     for (number, key) in [(1, "committed"), (2, "aborted")] {
         let edit =
-            Edit { key: key.as_bytes().into(), value: Some([b'2'].into()), expires_at_ms: None };
+            Edit { key: key.as_bytes().into(), value: Some((*b"2").into()), expires_at_ms: None };
         let vote = ((Name { number, run: 1 }, slot_of("home")), (Vec::<Bytes>::new(), vec![edit]));
         put_beside(key, &FIRST_VOTE, vote.to_bytes());
     }

@@ -136,7 +136,7 @@ fn a_full_server_reads_drains_restarts_and_resumes_after_a_few_deletes_r78() {
     assert_eq!(client.words(&format!("GET {}", Load::LongKeys.key(0))), "$1\r\nv\r\n");
     fill(&server, Load::LongKeys);
     let deleted: Vec<_> = (0..key_count / 8).map(|number| Load::LongKeys.key(number)).collect();
-    for keys in deleted.chunks_exact(1000) {
+    for keys in deleted.as_chunks::<1000>().0 {
         assert_eq!(client.number(&format!("DEL {}", keys.join(" "))), Some(1000));
     }
     await_writes(&server);

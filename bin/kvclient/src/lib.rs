@@ -53,7 +53,6 @@ use inside::entry::Entry;
 use session::Session;
 
 /// Runs the client with the process's arguments and returns its exit code.
-#[must_use]
 pub fn main() -> ExitCode {
     let mut argv: Vec<_> = std::env::args_os().collect();
     if let Some(done) = process::generate(&argv, Args::command) {

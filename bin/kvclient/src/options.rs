@@ -51,7 +51,9 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Result<Vec<OsStr
     while let Some(word) = words.next() {
         if word == END {
             // Between two words of a value it is part of the value.
-            plain.extend(Some(word).filter(|_| !is_put || plain.len() > 1));
+            if !is_put || plain.len() > 1 {
+                plain.push(word);
+            }
             plain.extend(words);
             break;
         }

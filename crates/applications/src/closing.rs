@@ -77,7 +77,7 @@ impl Closing {
     pub fn steps(&self) -> Vec<ClosingStep> {
         use ClosingChange::{Check, Close, Exchange, Fence, FindEmpty};
         let is_hasty = self.is_swap && mutant!("a swap before all servers have confirmed");
-        let needed = Some(Needed::Members).filter(|_| !is_hasty);
+        let needed = if is_hasty { None } else { Some(Needed::Members) };
         let mut steps = [Check, Close, Fence].map(|change| ClosingStep { change, needed }).to_vec();
         steps.push(match self.is_swap {
             true => ClosingStep { change: Exchange, needed: Some(Needed::Serving) },

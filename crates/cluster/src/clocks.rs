@@ -124,8 +124,7 @@ impl Clocks {
     pub(crate) fn agree(&mut self, now: Time, is_alone: bool) -> Option<AgreedTime> {
         let own_ms = self.own_ms?;
         self.peers.retain(|_, clock| now.since(clock.heard_at) < HOLD);
-        let mut all: SmallVec<[i64; 8]> =
-            self.peers.values().map(|clock| clock.offset_ms).collect();
+        let mut all: SmallVec<i64, 8> = self.peers.values().map(|clock| clock.offset_ms).collect();
         all.push(own_ms);
         all.sort_unstable();
         let median_ms = all.get(agreed_time::median_index(all.len())).filter(|_| all.len() > 1);

@@ -155,7 +155,7 @@ pub enum Reply {
     /// An update was carried out.
     Updated {
         /// The reply that it computed. A short one, such as a number, holds no memory while it waits.
-        reply: SmallVec<[u8; 16]>,
+        reply: SmallVec<u8, 16>,
         /// Whether the key got another state. Otherwise the reply only reports what is stored.
         has_written: bool,
     },

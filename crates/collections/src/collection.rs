@@ -113,7 +113,7 @@ impl Collection<'_> {
     /// Remembers what it is now, so that saving it can tell what has changed.
     #[inline]
     fn note_opened(&mut self) {
-        self.opened = Some(Opened { count: self.len(), meta: Meta::from_slice(&self.meta) });
+        self.opened = Some(Opened { count: self.len(), meta: Meta::from(self.meta.as_slice()) });
     }
 
     /// Returns whether a blocked client may find something now that it has not found before.
@@ -271,7 +271,7 @@ impl<'k> Database<'k> {
             deadlines,
             buffers,
             pages,
-            name: Name::from_slice(name),
+            name: Name::from(name),
             expires_at_ms,
             id,
             opened: None,

@@ -98,7 +98,7 @@ impl Collection<'_> {
     /// Moves the elements of a buffer into the tree.
     fn flush_buffer(&mut self, end: End) {
         let buffer = std::mem::take(self.buffer(end));
-        let elements: SmallVec<[_; BUFFERED_COUNT_MAX]> = buffer.elements().collect();
+        let elements: SmallVec<_, BUFFERED_COUNT_MAX> = buffer.elements().collect();
         for element in elements.into_iter().rev() {
             self.push_to_tree(end, element);
         }
@@ -216,7 +216,7 @@ impl<'d> List<'d> {
         main.each(after(buffers.left.count()), Order::Ascending, |_, element| visit(element));
         let last = after(buffers.left.count() + main.len());
         if !last.is_empty() {
-            let right: SmallVec<[_; BUFFERED_COUNT_MAX]> = buffers.right.elements().collect();
+            let right: SmallVec<_, BUFFERED_COUNT_MAX> = buffers.right.elements().collect();
             right.into_iter().rev().take(last.end).skip(last.start).for_each(visit);
         }
     }

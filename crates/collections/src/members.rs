@@ -41,12 +41,13 @@ pub(crate) const LARGE: [u8; 1] = [1];
 pub const ALL: Range<usize> = 0..usize::MAX;
 
 /// The key of an entry. That of a usual member needs no allocation.
-pub(crate) type Key = SmallVec<[u8; 64]>;
+pub(crate) type Key = SmallVec<u8, 64>;
 
 /// Returns the key of a member with this order.
 #[inline]
 pub(crate) fn key_with(order: &[u8], member: &[u8]) -> Key {
-    let mut key = Key::from_elem(0, order.len() + member.len());
+    let mut key = Key::new();
+    key.resize(order.len() + member.len(), 0);
     let (first, rest) = key.split_at_mut(order.len());
     first.copy_from_slice(order);
     rest.copy_from_slice(member);
@@ -97,7 +98,7 @@ impl<'d> Collection<'d> {
             (Kind::Hash, true) => {
                 let mut found = None;
                 self.main.scan(ALL, Order::Ascending, |key, _| {
-                    found = (parts(key, ORDER_LEN).1 == member).then(|| Key::from_slice(key));
+                    found = (parts(key, ORDER_LEN).1 == member).then(|| Key::from(key));
                     if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
                 });
                 found
@@ -159,7 +160,7 @@ impl<'d> Collection<'d> {
             let (order, other) = parts(key, ORDER_LEN);
             next = number_in(order) + 1;
             match other == field {
-                true => found = Some(Key::from_slice(key)),
+                true => found = Some(Key::from(key)),
                 false => len += other.len() + other_value.len(),
             }
         });
@@ -177,7 +178,7 @@ impl<'d> Collection<'d> {
         });
         entries.sort_unstable();
         self.main.remove_range(ALL);
-        self.meta = Meta::from_slice(&LARGE);
+        self.meta = Meta::from(&LARGE);
         for (key, value) in entries {
             self.main.put(&key, &value);
         }

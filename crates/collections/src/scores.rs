@@ -64,7 +64,7 @@ impl Collection<'_> {
         self.main.put(&key_with(&new, member), &[]);
         let is_large = self.len() > COMPACT_COUNT_MAX || member.len() > COMPACT_ITEM_LEN_MAX;
         if is_large && self.is_compact() {
-            self.meta = Meta::from_slice(&LARGE);
+            self.meta = Meta::from(&LARGE);
         }
     }
 

@@ -244,9 +244,7 @@ fn busy(world: &mut World) {
     let key = format!("key {}", turn * turn / 3 % 40);
     match turn % 211 {
         210 => world.write(CLEARING, None),
-        rest => {
-            world.write(key.as_bytes(), Some(turn.to_string()).filter(|_| rest % 7 > 0).as_deref())
-        }
+        rest => world.write(key.as_bytes(), (rest % 7 > 0).then(|| turn.to_string()).as_deref()),
     }
 }
 

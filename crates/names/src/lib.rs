@@ -43,7 +43,7 @@ pub use self::{
 };
 
 /// A name that is kept for a while. That of a page, or of a usual key, needs no allocation.
-pub type Name = smallvec::SmallVec<[u8; 36]>;
+pub type Name = smallvec::SmallVec<u8, 36>;
 
 /// The number of databases that one connection can see. Plain connections see the first ones.
 pub const DATABASE_COUNT: u8 = 16;

@@ -17,6 +17,9 @@ mod signals;
 mod start;
 mod variables;
 
+// Only its features are needed: see `Cargo.toml`.
+use serde_core as _;
+
 pub use log_file::{LogFile, start_log};
 pub use manual::generate;
 pub use readiness::report_ready;

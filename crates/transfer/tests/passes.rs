@@ -96,7 +96,7 @@ impl Model {
 fn record(path: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut folder = DiskFolder::lock(path).unwrap();
     let config = Config::new(vec!["a".to_owned()], EVERY, EVERY * 1_000);
-    let mut recorder = Recorder::open(config, 1, &mut folder).unwrap();
+    let mut recorder = Recorder::open(config, 1, &folder).unwrap();
     let mut model = Model::default();
     let mut now = Time::default();
     for round in 0..6 {

@@ -22,8 +22,7 @@ struct Trap {
 
 impl Trap {
     fn lets_pass(&self) -> bool {
-        let passes =
-            self.passing_count.fetch_update(SeqCst, SeqCst, |it| it.checked_sub(1)).is_ok();
+        let passes = self.passing_count.try_update(SeqCst, SeqCst, |it| it.checked_sub(1)).is_ok();
         self.has_sprung.fetch_or(!passes, SeqCst);
         passes
     }

@@ -222,7 +222,7 @@ impl Settings {
             policy: self.policy,
             durability: self.durability,
             has_cluster_clients: self.cluster_clients,
-            is_pinned: Some(self.pinned).filter(|_| self.pinned || self.spread),
+            is_pinned: (self.pinned || self.spread).then_some(self.pinned),
             denied: self.deny.clone().map(|Denied(names)| names),
             ..Options::default()
         }

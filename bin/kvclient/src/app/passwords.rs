@@ -156,7 +156,7 @@ fn add_read_only(
     let failure = admin.change(&["READONLY", name, &digest(password.as_bytes())])?;
     let json = json!({ "name": name, "has_read_only_password": true });
     let mut report = Report::new(vec![format!("this address only reads {name}")], json);
-    report.add_address(name, &addresses, Some(password.as_str()).filter(|_| given.is_none()));
+    report.add_address(name, &addresses, given.is_none().then_some(password.as_str()));
     report.lines.push(format!("`kvclient app password {name} --drop-read-only` ends it."));
     Ok(Report { failure, ..report })
 }

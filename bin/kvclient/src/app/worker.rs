@@ -100,7 +100,7 @@ impl Worker {
         let Progress { work, application, .. } = &self.progress;
         self.flush_sibling(admin)?;
         let keeps_forms = !matches!(work.task, Task::Reshape { .. });
-        forms::prepare_sibling(admin, self.target(), Some(application).filter(|_| keeps_forms))
+        forms::prepare_sibling(admin, self.target(), keeps_forms.then_some(application))
     }
 
     /// Ends the work, which opens what it has closed, and removes a sibling that is not to stay.

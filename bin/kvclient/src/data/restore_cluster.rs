@@ -118,7 +118,7 @@ impl Restore<'_> {
         let empty = restore_closing::find_empty(client, &plan, must_be_empty)?;
         // Below format level 9 a restore closes nothing.
         let may_close = server_info::has_complete_settings(client).map_err(nothing)?;
-        let moment = Some(moment).filter(|_| may_close);
+        let moment = may_close.then_some(moment);
         let to_close = match moment {
             Some(_) => self.with_saved_keys(client, &mut backup, &plan, empty)?,
             None => Vec::new(),

@@ -26,7 +26,7 @@ pub(super) fn show_examples(local: &Local, binaries: &Path) {
     let client = format!("{kvclient}{tls} -s {}", servers.join(","));
     let is_native =
         folder.servers().iter().all(|name| dialect(&folder.flags(name)) == Dialect::Native);
-    let ecs = Some(folder.list(&folder.ecs_nodes())).filter(|_| !is_native);
+    let ecs = if is_native { None } else { Some(folder.list(&folder.ecs_nodes())) };
     let ecs = ecs.map(|ecs| format!("--ecs {ecs} ")).unwrap_or_default();
     say("\nTry:");
     say(&format!("  {client} put greeting 'Hello, ring!'"));

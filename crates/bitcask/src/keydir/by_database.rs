@@ -10,12 +10,12 @@ use smallvec::SmallVec;
 
 /// The values with the numbers of their databases, in rising order. The first needs no allocation.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ByDatabase<T>(SmallVec<[(u8, T); 1]>);
+pub(crate) struct ByDatabase<T>(SmallVec<(u8, T), 1>);
 
 impl<T: Copy + Default> ByDatabase<T> {
     /// Returns a copy of what [`as_slice`](Self::as_slice) has returned.
     pub(crate) fn from_slice(values: &[(u8, T)]) -> Self {
-        Self(SmallVec::from_slice(values))
+        Self(SmallVec::from(values))
     }
 
     pub(crate) fn as_slice(&self) -> &[(u8, T)] {

@@ -49,7 +49,7 @@ impl CacheBudget {
     fn take(&self, len: usize) -> bool {
         let len_max = self.len_max.load(Relaxed);
         let grown = |held_len: usize| held_len.checked_add(len).filter(|sum| *sum <= len_max);
-        let taken = self.held_len.fetch_update(Relaxed, Relaxed, grown);
+        let taken = self.held_len.try_update(Relaxed, Relaxed, grown);
         // Once the shortage is at its limit, refusals write nothing that processors share.
         if taken.is_err() && self.refused_len.load(Relaxed) < len_max / FREED_PART {
             self.refused_len.fetch_add(len, Relaxed);

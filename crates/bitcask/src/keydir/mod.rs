@@ -119,7 +119,7 @@ impl Slot {
         let below = self.unneeded_below();
         let has_risen = below > std::mem::replace(&mut self.swept_below, below);
         let is_due = self.table.take_has_unneeded() || has_risen;
-        Some(below).filter(|_| is_due && self.table.tombstone_count() > 0)
+        (is_due && self.table.tombstone_count() > 0).then_some(below)
     }
 
     /// Returns the commit point if that is higher than the manifest has it.

@@ -27,7 +27,7 @@ const MEMORY_LEN: usize = (size_of::<Key>() + size_of::<Pending>()) * 3 / 2;
 const FEW_COUNT_MAX: usize = 16;
 
 /// A record's key. Most need no allocation, those of pages included.
-type Name = SmallVec<[u8; 36]>;
+type Name = SmallVec<u8, 36>;
 
 type Key = (Lsn, Name);
 
@@ -115,7 +115,7 @@ impl Map {
 
     /// Takes in a record that is not here.
     fn insert(&mut self, lsn: Lsn, key: &[u8], new: Pending) {
-        let at = (lsn, Name::from_slice(key));
+        let at = (lsn, Name::from(key));
         match self {
             Self::Queue(queue) if queue.back().is_none_or(|(last, _)| *last < at) => {
                 queue.push_back((at, new))

@@ -88,7 +88,7 @@ pub(crate) struct Table {
     sums: Sums,
     highest: Lsn,
     /// The lsn of each database's newest published clearing; zero if there is none.
-    clearings: SmallVec<[Lsn; 1]>,
+    clearings: SmallVec<Lsn, 1>,
     /// The state of the dice for stamps that count uses.
     dice: u32,
     /// How many keys were overwritten, deleted or merged away after they had expired.

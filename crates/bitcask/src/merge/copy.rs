@@ -316,6 +316,6 @@ fn relocate_one(engine: &Engine, output: &DataFile, inputs: &[FileId], info: &Re
         if info.content != Content::Key {
             output.add_live(entry.live_len());
         }
-        engine.count_dead_request(Some(carrier.file).filter(|_| carrier.is_request_only));
+        engine.count_dead_request(carrier.is_request_only.then_some(carrier.file));
     }
 }

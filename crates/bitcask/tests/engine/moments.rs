@@ -52,7 +52,7 @@ fn increments_add_up_to_each_moment_through_writes_merges_and_splits_r130() {
         let mut write = |lsn: &mut u64, model: &mut Values| {
             *lsn += 1;
             let key = format!("key{}", random.u64(..20 + *lsn / 8));
-            let value = Some(lsn.to_string()).filter(|_| random.u8(..5) > 0);
+            let value = (random.u8(..5) > 0).then(|| lsn.to_string());
             match &value {
                 Some(value) => put(&store, *lsn, &key, value),
                 None => delete(&store, *lsn, &key),

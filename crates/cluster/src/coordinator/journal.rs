@@ -84,7 +84,7 @@ pub(super) fn restore(
     for entry in entries {
         let Delta { from, to, .. } = entry.delta;
         // The first entry may be older than the snapshot. After it there must be no gap.
-        let expected = last.map_or(map.version().min(from), |last: Version| last).next();
+        let expected = last.unwrap_or(map.version().min(from)).next();
         if to != expected || from.next() != to {
             return Err(Error::Order { expected, found: to });
         }

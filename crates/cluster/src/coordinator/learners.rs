@@ -83,7 +83,7 @@ impl Coordinator {
         self.note_ends(now, &ends);
         let entry = self.learner_changes(now, &ends);
         self.commit(now, entry, actions);
-        self.complete_at = Some(self.map.version()).filter(|_| self.is_complete());
+        self.complete_at = self.is_complete().then_some(self.map.version());
     }
 
     /// Returns whether no slot has a learner or needs one, so that time alone changes nothing.

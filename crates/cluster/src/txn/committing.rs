@@ -42,7 +42,7 @@ pub(super) struct Share {
     /// Whether its vote has parts (R69, R110).
     has_parts: bool,
     /// The same as `weight` for each part of its vote.
-    part_weights: SmallVec<[Weight; 1]>,
+    part_weights: SmallVec<Weight, 1>,
 }
 
 /// Which slot records the decision.
@@ -315,7 +315,7 @@ impl Transaction {
             if slot != home {
                 others.push(slot);
             }
-            let votes: SmallVec<[_; 1]> = if share.has_parts {
+            let votes: SmallVec<_, 1> = if share.has_parts {
                 let parts = share.take_parts(read.remove(&slot).unwrap_or_default(), &self.budget);
                 let step_of = |(part, weight)| (Step::VotePart(name, home, part), weight);
                 parts.into_iter().map(step_of).collect()
@@ -326,7 +326,7 @@ impl Transaction {
                     edits.extend(own.into_iter().map(|edit| (slot, edit)));
                     continue;
                 }
-                SmallVec::from_buf([(Step::Vote(name, home, own), share.weight)])
+                SmallVec::from([(Step::Vote(name, home, own), share.weight)])
             };
             let is_cut = votes.len() > 1 && mutant!("a commit before the last part");
             let count = votes.len() - usize::from(is_cut);

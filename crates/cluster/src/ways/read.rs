@@ -85,7 +85,7 @@ pub struct Reader<'a> {
 /// A key as the run has seen it.
 struct Seen {
     slot: SlotId,
-    key: SmallVec<[u8; SHORT_KEY_LEN]>,
+    key: SmallVec<u8, SHORT_KEY_LEN>,
     entry: Entry,
 }
 
@@ -95,8 +95,8 @@ struct ReadRun<'a> {
     first_key: &'a [u8],
     begun_at: Time,
     /// A slot is here again if the run has come back to it.
-    permits: SmallVec<[(SlotId, PermitSnapshot); 1]>,
-    seen: SmallVec<[Seen; 1]>,
+    permits: SmallVec<(SlotId, PermitSnapshot), 1>,
+    seen: SmallVec<Seen, 1>,
     spent: Spent,
     failure: Option<Unanswered>,
 }
@@ -216,7 +216,7 @@ impl ReadRun<'_> {
         if size_of_val(&self.seen[..]) > self.reader.allowance.memory_len {
             return Err(Unanswered::NotNow);
         }
-        self.seen.push(Seen { slot, key: SmallVec::from_slice(key), entry });
+        self.seen.push(Seen { slot, key: SmallVec::from(key), entry });
         Ok(())
     }
 

@@ -29,7 +29,7 @@ const COUNTED_LEN_MIN: usize = 4096;
 const USUAL_CHANGE_COUNT: usize = 9;
 
 /// Something for each change of a usual update, without an allocation.
-pub(crate) type PerChange<T> = SmallVec<[T; USUAL_CHANGE_COUNT]>;
+pub(crate) type PerChange<T> = SmallVec<T, USUAL_CHANGE_COUNT>;
 
 /// A change of one key.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub(crate) struct KeyChange {
 }
 
 /// Most updates change one key.
-pub(crate) type Changes = SmallVec<[KeyChange; 1]>;
+pub(crate) type Changes = SmallVec<KeyChange, 1>;
 
 /// What a run of an update has brought.
 #[derive(Debug, Default)]
@@ -339,7 +339,7 @@ impl Records for ShortWriteRun<'_> {
         }
         if state != NewState::Same && self.check(slot, key, Intent::Write).is_ok() {
             let is_own = slot == self.own_slot && key == self.own_key;
-            let key = if is_own { None } else { Some(Name::from_slice(key)) };
+            let key = if is_own { None } else { Some(Name::from(key)) };
             if self.ran.changes.len() == 1 {
                 self.ran.changes.grow(USUAL_CHANGE_COUNT);
             }

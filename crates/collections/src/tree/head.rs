@@ -50,7 +50,7 @@ const KINDS: [(Kind, &str, [&str; 2]); 6] = [
 const FIXED_LEN_MAX: usize = 48;
 
 /// A few bytes for a collection's type. Only a stream has more than fit without an allocation.
-pub type Meta = SmallVec<[u8; 16]>;
+pub type Meta = SmallVec<u8, 16>;
 
 /// A head.
 #[derive(Debug)]
@@ -86,7 +86,7 @@ impl Head {
         };
         let rest = &mut rest.get(size_of::<PagesId>()..)?;
         let (last_page, page_count) = (take_number(rest)?, take_number(rest)?);
-        let meta = Meta::from_slice(take_bytes(rest)?);
+        let meta = Meta::from(take_bytes(rest)?);
         let id = PagesId::in_head(value);
         // A head without an id has only leaves, which the cache does not keep.
         let mut take_root =

@@ -79,7 +79,7 @@ struct Step {
 
 /// The nodes from the root to a place. Any other change of the tree makes a path useless.
 struct Path {
-    inner: SmallVec<[Step; USUAL_LEVEL_COUNT]>,
+    inner: SmallVec<Step, USUAL_LEVEL_COUNT>,
     leaf: Step,
     /// The number of entries before the place.
     rank: usize,

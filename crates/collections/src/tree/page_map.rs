@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 const LISTED_COUNT_MAX: usize = 16;
 
 /// Pages with something for each. Those of two paths need no allocation.
-pub(crate) type PageList<T> = SmallVec<[(u64, T); 8]>;
+pub(crate) type PageList<T> = SmallVec<(u64, T), 8>;
 
 /// Something for each of some pages.
 #[derive(Default)]

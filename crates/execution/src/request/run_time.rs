@@ -25,7 +25,7 @@ pub(crate) fn take(now_us: u64, count: usize) -> RunTime {
     let mut shown_us = now_us;
     if count > 0 {
         with_unused_us(|unused| {
-            _ = unused.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |unused_us| {
+            _ = unused.try_update(Ordering::Relaxed, Ordering::Relaxed, |unused_us| {
                 shown_us = first_us(unused_us, now_us, wall_clock::now_us);
                 Some(shown_us.saturating_add(count as u64))
             });

@@ -148,7 +148,7 @@ impl Recorder {
     /// Returns when the recorder needs a tick.
     #[must_use]
     pub fn deadline(&self) -> Time {
-        let round_at = Some(self.round_at).filter(|_| !self.is_in_round());
+        let round_at = if self.is_in_round() { None } else { Some(self.round_at) };
         let rest_end = self.base.as_ref().and_then(Base::deadline);
         let deadlines = [round_at, rest_end, self.requests.deadline()];
         deadlines.into_iter().flatten().min().unwrap_or(self.round_at)

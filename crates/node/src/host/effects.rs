@@ -31,7 +31,7 @@ pub(super) struct Effects {
     /// Reads whose results the state machine needs.
     pub(super) reads: Vec<(ReadTicket, Bytes)>,
     /// The connections with queued messages. A write usually goes to two replicas.
-    pub(super) senders: SmallVec<[net::Sender; 2]>,
+    pub(super) senders: SmallVec<net::Sender, 2>,
     /// Whether scripts wait in the state machine for their turn to run.
     pub(super) wants_turn: bool,
     /// The position up to which records need a sync, if any do.

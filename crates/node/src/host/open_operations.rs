@@ -23,11 +23,11 @@ const INDEX_BITS: u32 = BATCH_COUNT_MAX.trailing_zeros();
 const PLACE_BITS: u32 = 32 - INDEX_BITS;
 
 /// The positions of operations in their batch. Those of a single request need no allocation.
-type Indexes = SmallVec<[usize; 2]>;
+type Indexes = SmallVec<usize, 2>;
 
 /// Operations, divided into steps of the state machine. A step ends after an operation that may run
 /// long, such as a script, or after [`BATCH_COUNT_MAX`] operations.
-pub(super) type QueuedSteps = SmallVec<[Queued; 1]>;
+pub(super) type QueuedSteps = SmallVec<Queued, 1>;
 
 /// Operations of one batch, for one step: only the last may run long.
 #[derive(Debug)]
@@ -134,9 +134,9 @@ struct Place {
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     /// Each outcome with its position in its batch.
-    outcomes: SmallVec<[(usize, OperationOutcome); 1]>,
+    outcomes: SmallVec<(usize, OperationOutcome), 1>,
     /// The batches in the same order, each with its number of outcomes.
-    batches: SmallVec<[(Arc<Outcomes>, usize); 1]>,
+    batches: SmallVec<(Arc<Outcomes>, usize), 1>,
 }
 
 impl OpenOperations {

@@ -161,7 +161,7 @@ fn try_ungrouped(
         return None;
     }
     let mut predicted = Vec::new();
-    let mut keys = SmallVec::<[&[u8]; USUAL_KEY_COUNT]>::new();
+    let mut keys = SmallVec::<&[u8], USUAL_KEY_COUNT>::new();
     for request in requests {
         let start = keys.len();
         request.visit_planned_keys(|key| keys.push(key));

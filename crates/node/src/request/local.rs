@@ -45,8 +45,8 @@ impl Node {
         let slot = |request: &R| request.route().slot;
         let keys = tries.clone().map(|(_, request, _)| (slot(request), request.key()));
         self.prefetch(keys, Intent::Write);
-        let mut updates = SmallVec::<[Operation<'_>; USUAL_COUNT]>::new();
-        let mut reads = SmallVec::<[WaitingRead<'_, R>; 1]>::new();
+        let mut updates = SmallVec::<Operation<'_>, USUAL_COUNT>::new();
+        let mut reads = SmallVec::<WaitingRead<'_, R>, 1>::new();
         let mut ended = KnownOutcomes::new();
         let mut buf = Vec::new();
         // Whether permits have answered all earlier tries of the round.

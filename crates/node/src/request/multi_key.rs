@@ -75,7 +75,6 @@ struct Receiver<'r> {
 
 impl MultiKey<'_> {
     /// Returns the request's keys.
-    #[must_use]
     pub fn keys(&self) -> Box<dyn Iterator<Item = &[u8]> + '_> {
         match self {
             Self::Transaction(transaction) => Box::new(transaction.keys()),

@@ -21,7 +21,7 @@ use crate::request::quota::RoundReplies;
 const PERMIT_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The outcomes that are known at once, each with its position in its batch.
-pub(super) type KnownOutcomes = SmallVec<[(usize, OperationOutcome); 1]>;
+pub(super) type KnownOutcomes = SmallVec<(usize, OperationOutcome), 1>;
 
 /// A read that has no outcome yet.
 pub(super) struct WaitingRead<'r, R> {

@@ -369,7 +369,7 @@ impl Storage for NodeStorage {
     ) -> Result<(), Refused> {
         let stage = self.stage.get_mut();
         stage.admit()?;
-        let mut engine_writes = SmallVec::<[_; USUAL_GROUP_COUNT]>::new();
+        let mut engine_writes = SmallVec::<_, USUAL_GROUP_COUNT>::new();
         engine_writes
             .extend(writes.iter().map(|(slot, lsn, write)| commit_write(*slot, *lsn, write, None)));
         match stage.commits.commit_atomic_batch(&self.store, &engine_writes) {

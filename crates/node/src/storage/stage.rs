@@ -94,7 +94,7 @@ impl Stage {
             let points = points.map(|(slot, lsn)| (engine_slot(slot), lsn));
             let is_persisted =
                 |(slot, _): &_| !self.is_standalone || store.commit_point(*slot).is_some();
-            let points: SmallVec<[_; USUAL_GROUP_COUNT]> = points.filter(is_persisted).collect();
+            let points: SmallVec<_, USUAL_GROUP_COUNT> = points.filter(is_persisted).collect();
             // The commit points may include records that a failed write has lost.
             if !self.has_failed {
                 store.set_commit_points(&points);
@@ -145,7 +145,7 @@ impl Stage {
     /// Appends the records in one piece, from the reserve if need be: they were accepted while
     /// there was free space.
     fn append(&mut self, store: &Store) -> Result<(), Error> {
-        let writes: SmallVec<[Write<'_>; USUAL_GROUP_COUNT]> =
+        let writes: SmallVec<Write<'_>, USUAL_GROUP_COUNT> =
             self.records.iter().map(|staged| write(staged.slot, &staged.record)).collect();
         let memory = self.spare.take().unwrap_or_else(Prepared::none);
         let mut prepared = store.prepare_behind(memory, &writes)?;

@@ -68,8 +68,7 @@ impl Session {
         let free_count = self.shared.connection_room(Some(port)).free_count.saturating_add(1);
         let share_with = |held_count| Share::of_connections(held_count, free_count as u64);
         let one_more = |held_count| share_with(held_count).admits(1).then_some(held_count + 1);
-        let Err(held) = application.usage.place_count.fetch_update(Relaxed, Relaxed, one_more)
-        else {
+        let Err(held) = application.usage.place_count.try_update(Relaxed, Relaxed, one_more) else {
             return Some(Place(Arc::clone(application)));
         };
         self.shared.stats.databases.note_refusal(application.entry().home());

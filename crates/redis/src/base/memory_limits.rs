@@ -134,11 +134,11 @@ impl ClientBudget {
     fn take(&self, len: usize) -> Outcome<()> {
         if let Some(own) = &self.application_len {
             let grown = |held| self.share_with(held).admits(len as u64).then_some(held + len);
-            own.fetch_update(Relaxed, Relaxed, grown).or(Err(NO_SHARE))?;
+            own.try_update(Relaxed, Relaxed, grown).or(Err(NO_SHARE))?;
         }
         let len_max = self.len_max();
         let grown = |held_len: usize| Some(held_len + len).filter(|sum| *sum <= len_max);
-        if self.whole.held_len.fetch_update(Relaxed, Relaxed, grown).is_err() {
+        if self.whole.held_len.try_update(Relaxed, Relaxed, grown).is_err() {
             self.lessen_application(len);
             return Err(Failure::from(NO_CLIENT_MEMORY));
         }

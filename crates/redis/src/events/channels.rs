@@ -177,7 +177,7 @@ fn audiences(
     database: u8,
     has_plain_letter: &dyn Fn(u8) -> bool,
     applications: &Known,
-) -> SmallVec<[(Audience, u8); 4]> {
+) -> SmallVec<(Audience, u8), 4> {
     let mut found = SmallVec::new();
     let mut add = |audience: Audience, has_letter: &dyn Fn(u8) -> bool| {
         let is_wanted = classes.iter().any(|class| has_letter(*class));

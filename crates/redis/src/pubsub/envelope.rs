@@ -75,7 +75,7 @@ impl Notices {
 }
 
 /// The names of keys. Most requests make one or two ready.
-type Names<'a> = SmallVec<[&'a [u8]; 2]>;
+type Names<'a> = SmallVec<&'a [u8], 2>;
 
 /// Takes a line with this first byte and a number from the front of `bytes`.
 #[inline]
@@ -159,7 +159,7 @@ mod tests {
             payload: b"\r\n".to_vec(),
             count_offset,
         };
-        let ready = || Notice::Ready(Name::from_slice(b"k"));
+        let ready = || Notice::Ready(Name::from(b"k"));
         let notices = vec![ready(), message(Some(4)), message(None), ready(), message(Some(12))];
         let bytes = Notices(notices).around(b"*3\r\n:0\r\n:0\r\n:0\r\n".to_vec());
         let envelope = Envelope::open(&bytes).unwrap();

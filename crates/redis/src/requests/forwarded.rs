@@ -123,7 +123,7 @@ fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
 /// Parses the databases in the mark `,n`.
 fn parse_numbering(list: &[u8]) -> Option<Numbering> {
     let numbers = list.split(|byte| *byte == b'.').map(|it| parse_integer(it)?.try_into().ok());
-    Numbering::of_application(&numbers.collect::<Option<SmallVec<[u8; 16]>>>()?)
+    Numbering::of_application(&numbers.collect::<Option<SmallVec<u8, 16>>>()?)
 }
 
 /// Returns the context that the marks behind a name describe.

@@ -278,7 +278,7 @@ impl<'a> Keyspace<'a> {
     fn replace(&mut self, key: &[u8], written: Written) -> Outcome<()> {
         self.note_change(key);
         let is_new = written.is_some() && self.is_new(key)?;
-        let old = self.changes.insert(Name::from_slice(key), written);
+        let old = self.changes.insert(Name::from(key), written);
         self.log_change(key, is_new);
         if let Some(undo) = open_undo(&mut self.savepoint, key) {
             undo.replaced = Some(old);
@@ -378,7 +378,7 @@ impl Keyspace<'_> {
         let new_len = change_len(from, &None) + change_len(to, moved);
         self.recount(self.len_of(from) + self.len_of(to), new_len)?;
         self.note_change(from);
-        let old = self.changes.insert(Name::from_slice(from), None);
+        let old = self.changes.insert(Name::from(from), None);
         let is_new = false;
         self.log_change(from, is_new);
         if let Some(undo) = open_undo(&mut self.savepoint, from) {

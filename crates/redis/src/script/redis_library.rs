@@ -226,7 +226,7 @@ fn call(
     on_error: OnError,
 ) -> mlua::Result<Value> {
     // One long text can be thousands of arguments, and one large value the value of as many keys.
-    let mut texts = SmallVec::<[_; USUAL_ARG_COUNT]>::new();
+    let mut texts = SmallVec::<_, USUAL_ARG_COUNT>::new();
     texts.extend(args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)));
     limits::check_memory(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
     let reply = match words_of(args.all(), &texts) {

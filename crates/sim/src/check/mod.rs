@@ -108,8 +108,8 @@ const SHOWN_COUNT_MAX: usize = 30;
 fn explain(key: &[u8], operations: &OfKey<'_>, complaint: &str) -> String {
     let mut text = format!("key {}: {complaint}\n", String::from_utf8_lossy(key));
     let skipped = operations.len().saturating_sub(SHOWN_COUNT_MAX);
-    let first_bad = Some(operations).filter(|_| !key.starts_with(b"m"));
-    let (shown, end) = match first_bad.and_then(|operations| linear::first_bad(operations)) {
+    let first_bad = if key.starts_with(b"m") { None } else { linear::first_bad(operations) };
+    let (shown, end) = match first_bad {
         // The search can say where it first fails; the rest would only distract.
         Some(end) => (operations.iter().take_while(|o| o.call <= end).collect::<Vec<_>>(), end),
         None => (operations.iter().skip(skipped).collect(), u64::MAX),

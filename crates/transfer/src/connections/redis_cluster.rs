@@ -27,7 +27,8 @@ pub(crate) fn shards_of(redis: &Redis) -> io::Result<Vec<Shard>> {
     if unless_refused(connection.info())?.is_some_and(|info| info.is_redis_cluster()) {
         return read_shards(redis, &mut connection);
     }
-    Ok(vec![Shard { primary: redis.clone(), replicas: Vec::new(), hash_slots: vec![0..=u16::MAX] }])
+    let all_slots = 0..=u16::MAX;
+    Ok(vec![Shard { primary: redis.clone(), replicas: Vec::new(), hash_slots: vec![all_slots] }])
 }
 
 /// Asks the node `redis` of a Redis Cluster for all shards.

@@ -283,8 +283,9 @@ fn rows_of(step: &Step, reply: &Reply<'_>, now: End) -> Option<(Vec<Row>, u64)> 
 fn row_of(step: &Step, item: &Reply<'_>, now: End) -> Option<Row> {
     // Redis before 7.0 lacks the fields that have a default here.
     let field = |name: &str| {
-        let mut pairs = items(item)?.chunks_exact(2);
-        word(pairs.find(|pair| pair.first() == Some(&Reply::Bulk(name.as_bytes())))?.last()?)
+        let (pairs, _) = items(item)?.as_chunks();
+        let [_, value] = pairs.iter().find(|[key, _]| *key == Reply::Bulk(name.as_bytes()))?;
+        word(value)
     };
     Some(match step.part {
         Part::Groups => {

@@ -52,7 +52,7 @@ const LOOK_COUNT_MAX: usize = 1 << 16;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sampled {
     /// The key, with the prefix of its database. Most need no allocation.
-    pub key: SmallVec<[u8; 64]>,
+    pub key: SmallVec<u8, 64>,
     /// The lsn of its record.
     pub lsn: Lsn,
     /// The bytes of that record, and of its pages if the table has a ledger.
@@ -222,7 +222,7 @@ impl Table {
 
         // Each entry misses the processor's cache, so several are fetched together.
         let fetched = std::iter::from_fn(move || {
-            let next: SmallVec<[(&Part, usize); PREFETCH_COUNT]> =
+            let next: SmallVec<(&Part, usize), PREFETCH_COUNT> =
                 places.by_ref().take(PREFETCH_COUNT).collect();
             for (part, at) in &next {
                 black_box([*at, at + STAMP_AT].map(|offset| part.arena.get(offset).copied()));
@@ -263,7 +263,7 @@ impl Table {
             return None;
         }
         Some(Sampled {
-            key: SmallVec::from_slice(key),
+            key: SmallVec::from(key),
             lsn: entry.lsn,
             len: entry.live_len() + ledger.map_or(0, |ledger| ledger.pages_len(key)),
             lives_until_ms,

@@ -55,7 +55,7 @@ impl Server {
                 self.send_repair_message(from, slot, answer, cx);
             }
             RepairMessage::Listing(listing) => {
-                self.take_listing(from, slot, Some(listing).filter(|_| is_current), cx);
+                self.take_listing(from, slot, is_current.then_some(listing), cx);
             }
             RepairMessage::Unlisted => self.take_listing(from, slot, None, cx),
             // A later epoch is accepted too, because a replica accepts its primary's records before

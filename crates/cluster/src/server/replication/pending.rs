@@ -111,7 +111,7 @@ impl Pending {
         infos: impl Iterator<Item = PendingInfo>,
         position: Position,
     ) {
-        let mut infos: SmallVec<[_; 4]> = infos.collect();
+        let mut infos: SmallVec<_, 4> = infos.collect();
         infos.sort_by(|a, b| a.key.cmp(&b.key));
         for info in infos {
             self.insert(info, position);

@@ -123,7 +123,7 @@ pub(super) struct LockTable {
     pub(super) commits: Places<Committed>,
     /// When the records of free places for commits are deleted.
     pub(super) tidy_at: Time,
-    pub(super) resolving: SmallVec<[Resolving; 1]>,
+    pub(super) resolving: SmallVec<Resolving, 1>,
 }
 
 impl Rank {

@@ -13,7 +13,7 @@ use crate::txn::ledger::PLACE_COUNT_MAX;
 
 /// The places that have a record. `None` is free.
 #[derive(Debug)]
-pub(super) struct Places<T>(SmallVec<[Option<T>; 1]>);
+pub(super) struct Places<T>(SmallVec<Option<T>, 1>);
 
 impl<T> Default for Places<T> {
     fn default() -> Self {

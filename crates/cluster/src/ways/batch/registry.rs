@@ -44,7 +44,7 @@ pub struct GroupId(u64);
 struct KeyHash(u64);
 
 /// The keys of an entry. Most requests that go alone have few.
-type KeyHashes = SmallVec<[KeyHash; 4]>;
+type KeyHashes = SmallVec<KeyHash, 4>;
 
 /// Makes a connection the leader of a new group.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -114,7 +114,7 @@ fn bitpos<'c>(
     let (part, own_bits) = read_bits(string, &bits);
     let found = find_bit(&part, own_bits, wanted).map(|bit| bits.start / 8 * 8 + bit);
     // Without an end, the value counts as followed by zeros.
-    let beyond = Some(bits.end).filter(|_| !wanted && end.is_none() && !bits.is_empty());
+    let beyond = (!wanted && end.is_none() && !bits.is_empty()).then_some(bits.end);
     out.integer(found.or(beyond).map_or(-1, count));
     Ok(Vec::new())
 }

@@ -180,7 +180,7 @@ impl Source for JsonLines {
     fn notes(&self) -> Vec<String> {
         let count = show::count(self.other_value_count, "value");
         let note = format!("stored as JSON text: {count} of another type than string");
-        let note = Some(note).filter(|_| self.other_value_count > 0);
+        let note = (self.other_value_count > 0).then_some(note);
         let unused = header::notes_of_unused("fields", self.unused.iter());
         let labelled = self.labelled.note(
             "a type or a database beside the value, which was taken for that of the key. With --as-strings all values are strings of database 0",
