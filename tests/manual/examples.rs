@@ -52,7 +52,7 @@ impl Deployment {
 
     /// Adds an application with the guide's command, and gives the examples its address.
     fn add_application(&mut self) {
-        let page = read("docs/guide/applications.md");
+        let page = read("docs/guide/client-libraries.md");
         let line = page.lines().find(|line| line.starts_with("kvclient app add")).unwrap();
         let mut kvclient = Command::new(binary("kvclient"));
         kvclient.args(["--timeout", &DEADLINE.as_secs().to_string()]).args(line.split(' ').skip(1));
@@ -109,7 +109,7 @@ impl Deployment {
 
 #[test]
 fn the_guide_shows_each_example_as_it_is() {
-    let page = read("docs/guide/applications.md");
+    let page = read("docs/guide/client-libraries.md");
     let files = fs::read_dir(top().join("docs/examples")).unwrap().map(|it| it.unwrap().path());
     for path in files.filter(|path| path.is_file()) {
         let block = format!("\n{}```\n", fs::read_to_string(&path).unwrap());
