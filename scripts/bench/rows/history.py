@@ -209,7 +209,7 @@ def rows(_: Settings) -> list[Row]:
     without = {"without": UNRECORDED}
     return [
         Row("history-increment", "an increment of 1,000 changes", "ms of processor", increment_cost, RECORDED, {}, is_new=True),
-        Row("history-restore", "a restore from a base and an hour of increments", "times that from a file", restore_ratio, RECORDED, {}, has_one_round=True, is_new=True),
+        Row("history-restore", "a restore from a base and an hour of increments", "× the time from a file", restore_ratio, RECORDED, {}, has_one_round=True, is_new=True),
         Row("history-rate", "puts a second", PER_SECOND, client_rate, RECORDED, without, is_new=True, has_fixed_turns=True),
         Row("history-wait", "the slowest put, ms", "ms", longest_wait, RECORDED, without, is_new=True),
         Row("history-age", "the greatest age of the newest moment, under load", "s", steady_age, RECORDED, {}, has_one_round=True, is_new=True),
