@@ -549,7 +549,7 @@ fn chains_that_keep_ending_bring_four_bases_and_then_one_in_a_quarter_of_an_hour
 }
 
 #[test]
-fn a_moment_that_is_meant_for_a_remote_is_reported_when_it_is_there_r166() {
+fn a_moment_that_is_meant_for_a_remote_is_reported_when_it_is_there_r167() {
     let mut world = World::new();
     world.config.has_remote = true;
     world.restart();
@@ -566,6 +566,35 @@ fn a_moment_that_is_meant_for_a_remote_is_reported_when_it_is_there_r166() {
     world.step(Event::Shipped(last));
     world.run(2, idle);
     assert!(world.reported_ms > Some(last.time_ms()));
+}
+
+#[test]
+fn a_chain_that_sorts_before_one_at_the_remote_is_followed_by_one_that_sorts_after_it_r167() {
+    let mut world = World::new();
+    world.run(5, busy);
+    let later = world.names().last().unwrap().chain + 1_000_000_000;
+    for _ in 0..2 {
+        world.step(Event::RemoteChain(later));
+        world.run(6, busy);
+        world.check_recent();
+        assert_eq!((world.chain_count(), world.names().last().unwrap().chain), (2, later + 1));
+    }
+}
+
+#[test]
+fn a_history_without_the_id_of_its_store_takes_no_store_unasked_r133() {
+    let mut world = World::new();
+    world.store = 0;
+    world.run(5, busy);
+    (world.store, world.life) = (8, 2);
+    world.restart();
+    let files = world.folder.files.clone();
+    world.run(40, busy);
+    assert!(world.folder.files == files);
+    world.config.store = Some(8);
+    world.restart();
+    world.run(5, busy);
+    assert_eq!(Audit::begin(&world.folder).unwrap().stores().len(), 2);
 }
 
 #[test]

@@ -22,8 +22,8 @@ pub fn stem_of(name: &str) -> Option<&str> {
 /// The backups of one job. Their names sort by age, and no other file is ever deleted.
 #[derive(Clone, Copy, Debug)]
 pub enum Series<'a> {
-    /// Those that are named by their time, such as `20270104T030000Z`.
-    Timed,
+    /// Those that are named by this text and their time, such as `shop-20270104T030000Z`.
+    Timed(&'a str),
     /// Those whose names begin with this text and a digit.
     Prefixed(&'a str),
 }
@@ -34,7 +34,9 @@ impl Series<'_> {
     pub fn has(self, name: &str) -> bool {
         let Some(stem) = stem_of(name) else { return false };
         match self {
-            Self::Timed => stem.replace(|it: char| it.is_ascii_digit(), "0") == TIME_FORM,
+            Self::Timed(prefix) => stem
+                .strip_prefix(prefix)
+                .is_some_and(|time| time.replace(|it: char| it.is_ascii_digit(), "0") == TIME_FORM),
             Self::Prefixed(prefix) => stem
                 .strip_prefix(prefix)
                 .is_some_and(|rest| rest.starts_with(|it: char| it.is_ascii_digit())),
@@ -147,10 +149,16 @@ mod tests {
     }
 
     #[test]
+    fn the_series_of_an_application_has_no_backup_of_one_with_a_longer_name_r168() {
+        assert!(Series::Timed("shop-").has("shop-20270104T030000Z.backup"));
+        assert!(!Series::Timed("shop-").has("shop-2-20270104T030000Z.backup"));
+    }
+
+    #[test]
     fn only_a_time_names_a_backup_of_the_usual_series() {
-        assert!(Series::Timed.has("20270104T030000Z.backup.zst.age"));
+        assert!(Series::Timed("").has("20270104T030000Z.backup.zst.age"));
         for other in ["2027.backup", "20270104T030000Z.backup.zst.age.part", "monday.backup"] {
-            assert!(!Series::Timed.has(other), "{other}");
+            assert!(!Series::Timed("").has(other), "{other}");
         }
     }
 }

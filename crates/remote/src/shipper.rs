@@ -11,7 +11,6 @@
 //! A lane whose job has failed pauses, and then decides anew.
 
 use std::collections::BTreeSet;
-
 use std::time::Duration;
 
 use history::{Catalog, FileName};
@@ -96,6 +95,9 @@ pub(crate) enum Action {
 pub enum Report {
     /// The remote can restore the moment of this increment, which is its newest.
     Restorable(FileName),
+    /// The remote has moments of this chain, which sorts after the folder's, as after a wrong clock.
+    /// A restore takes them for the newest, so the folder's moments do not count.
+    LaterChain(u64),
     /// So many files were deleted.
     Deleted(usize),
     /// The remote lacks files, for this reason. They are sent again.
@@ -161,7 +163,8 @@ impl Shipper {
 
     pub(crate) fn step(&mut self, now: Duration, event: Event) -> Vec<Action> {
         let mut actions = Vec::new();
-        let is_news = !matches!(event, Event::Tick);
+        // The files of a new store follow its event, and the old store's must not vouch for it.
+        let is_news = !matches!(event, Event::Tick | Event::Store(_));
         match event {
             Event::Folder(files) => self.take_folder(files),
             Event::Written(name) => {
@@ -170,12 +173,19 @@ impl Shipper {
                     self.waiting.insert(name);
                 }
             }
-            Event::Store(store) => self.store = Some(store),
+            Event::Store(store) => {
+                if self.store.replace(store) != Some(store) {
+                    self.is_admitted = false;
+                }
+            }
             Event::Listed { files, abandoned } => {
                 self.upkeep = LaneState::default();
                 self.list_at = now + LIST_EVERY;
                 self.take_listing(&files, abandoned);
-                self.report_moment(&mut actions);
+                // A history that is not admitted has none of its moments there.
+                if self.is_admitted || self.belongs_at_remote() {
+                    self.report_moment(&mut actions);
+                }
             }
             Event::Done(job) => self.note_success(job, &mut actions),
             Event::Failed(job, why) => self.note_failure(now, &job, why, &mut actions),
@@ -236,19 +246,26 @@ impl Shipper {
         self.waiting = self.local.iter().copied().filter(|name| !has(name)).collect();
     }
 
-    /// Decides whether the folder's history belongs at the remote. Another store's would make the
-    /// retention delete the good one.
     fn admit(&mut self, actions: &mut Vec<Action>) {
-        let Some(remote) = self.remote.as_ref().filter(|_| !self.local.is_empty()) else { return };
-        let chains: BTreeSet<u64> = self.local.iter().map(|name| name.chain).collect();
-        let is_known =
-            |store| self.allowed_store == Some(store) || self.markers.contains(&marker_of(store));
-        self.is_admitted = remote.files.is_empty()
-            || self.store.is_some_and(is_known)
-            || remote.files.keys().any(|name| chains.contains(&name.chain));
+        if self.remote.is_none() || self.local.is_empty() {
+            return;
+        }
+        self.is_admitted = self.belongs_at_remote();
         if !self.is_admitted {
             actions.push(Action::Tell(Report::OtherHistory(self.store)));
         }
+    }
+
+    /// Returns whether the folder's history belongs at the remote. Another store's would make the
+    /// retention delete the good one.
+    fn belongs_at_remote(&self) -> bool {
+        let Some(remote) = &self.remote else { return false };
+        let chains: BTreeSet<u64> = self.local.iter().map(|name| name.chain).collect();
+        let is_known =
+            |store| self.allowed_store == Some(store) || self.markers.contains(&marker_of(store));
+        remote.files.is_empty()
+            || self.store.is_some_and(is_known)
+            || remote.files.keys().any(|name| chains.contains(&name.chain))
     }
 
     fn note_success(&mut self, job: Job, actions: &mut Vec<Action>) {
@@ -288,11 +305,15 @@ impl Shipper {
         }));
     }
 
-    /// Reports the newest moment of the folder that the remote can restore, if that has changed.
+    /// Reports the moment that a restore from the remote would take, if it is a new one of the folder.
     fn report_moment(&mut self, actions: &mut Vec<Action>) {
         let moments = self.remote.as_ref().map(Catalog::newest_moments).unwrap_or_default();
-        let mut own = moments.iter().map(|it| it.increment).filter(|it| self.local.contains(it));
-        let newest = own.next_back();
+        let newest = moments.last().map(|it| it.increment);
+        let own_chain = self.local.last().map(|it| it.chain);
+        if let Some(later) = newest.filter(|it| own_chain.is_some_and(|own| own < it.chain)) {
+            return actions.push(Action::Tell(Report::LaterChain(later.chain)));
+        }
+        let newest = newest.filter(|it| self.local.contains(it));
         if newest != self.restorable {
             self.restorable = newest;
             actions.extend(newest.map(|name| Action::Tell(Report::Restorable(name))));
@@ -468,6 +489,29 @@ mod tests {
             let jobs = run(&mut shipper("2-1-m", allowed), listing(remote, marked));
             assert_eq!(jobs, expected, "{remote} {marked:?} {allowed:?}");
         }
+    }
+
+    #[test]
+    fn a_folder_that_is_emptied_and_gets_another_store_is_judged_anew_r167() {
+        for (local, is_sent) in [("2-1-m", false), ("1-0-m 2-1-m", true)] {
+            let mut shipper = shipper("1-0-m", None);
+            run(&mut shipper, listing("", None));
+            assert_eq!(run(&mut shipper, Event::Store(8)), []);
+            let jobs = run(&mut shipper, Event::Folder(names(local).into_iter().collect()));
+            assert_eq!(jobs.contains(&send("2-1-m")), is_sent, "{local}: {jobs:?}");
+        }
+    }
+
+    #[test]
+    fn no_moment_counts_while_a_restore_would_take_that_of_a_later_chain_r167() {
+        let mut shipper = shipper("1-0-b0 1-0-m", None);
+        let listed = listing("1-0-b0 1-0-m 5-0-b0 5-0-m", Some(STORE));
+        assert_eq!(shipper.step(Duration::ZERO, listed), [Action::Tell(Report::LaterChain(5))]);
+        run(&mut shipper, Event::Written(names("6-0-b0")[0]));
+        let moment = names("6-0-m")[0];
+        shipper.step(Duration::ZERO, Event::Written(moment));
+        let done = shipper.step(Duration::ZERO, Event::Done(send("6-0-m")));
+        assert_eq!(done, [Action::Tell(Report::Restorable(moment))]);
     }
 
     #[test]

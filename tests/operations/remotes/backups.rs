@@ -122,3 +122,17 @@ fn a_folder_keeps_the_newest_backups_of_a_series_and_unsafe_options_are_refused_
         assert!(ended.code() == 2 && ended.stderr.contains(cause), "{words}: {ended:?}");
     }
 }
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn a_restore_does_not_take_the_backup_of_an_emptied_store_for_the_newest() {
+    let Some(machine) = Machine::new() else { return };
+    let [server, empty] = [(); 2].map(|()| start_server());
+    Resp::connect(server.address()).last_of("SETRANGE large 500000 x");
+    let back_up = "backup --remote s3:bucket/all --no-encryption";
+    machine.run(&server, &format!("{back_up} --name 20010101T000000Z")).succeeded();
+    machine.run(&empty, back_up).succeeded();
+    let restore = "restore --cluster s3:bucket/all";
+    machine.ends(&empty, restore, 1, "20010101T000000Z.backup is over twice as large");
+    machine.ends(&empty, &format!("{restore}/20010101T000000Z.backup"), 0, "stored 1");
+}

@@ -144,7 +144,8 @@ fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169
     assert_eq!(machine.names_in("copy").len(), names.len() - 1);
     assert_eq!(restored_word(&machine, "restore --cluster copy"), "new");
 
-    machine.refuse(|_| false);
+    let old_end = format!("GET /bucket/history/{}", old_moments.last().unwrap());
+    machine.refuse(move |request| request == old_end);
     let verified =
         machine.run(&server, "verify s3:bucket/history --identity backup.key").succeeded();
     assert!(verified.stdout.contains("checked the newest moment"), "{verified:?}");

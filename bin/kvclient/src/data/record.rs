@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use client::{Client, Config};
-use history::Notice;
+use history::{Event, Notice};
 use indicatif::{HumanBytes, HumanDuration};
 use remote::{Destination, Report, Shipping};
 
@@ -143,11 +143,13 @@ fn start_shipping(
     destination: Destination,
     recording: &Recording,
 ) -> io::Result<Shipping> {
-    let note_shipped = recording.shipped_listener();
+    let tell_recorder = recording.remote_listener();
     let mut log = Log::new();
     Shipping::start(ship::source_at(path), destination, move |report| {
-        if let Report::Restorable(increment) = report {
-            note_shipped(increment);
+        match report {
+            Report::Restorable(increment) => tell_recorder(Event::Shipped(increment)),
+            Report::LaterChain(chain) => tell_recorder(Event::RemoteChain(chain)),
+            _ => {}
         }
         log.tell_of_remote(&report);
     })
@@ -248,6 +250,9 @@ impl Log {
                     self.write(&format!("the remote has the moment {}", self.zone.show(time_ms)));
                 }
             }
+            Report::LaterChain(chain) => self.warn(format!(
+                "the remote's chain {chain:013} sorts after this folder's, so a restore from there takes its moments for the newest"
+            )),
             Report::Deleted(count) => {
                 self.write(&format!("deleted {} at the remote", show::count(*count, "file")))
             }

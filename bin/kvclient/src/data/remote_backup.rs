@@ -52,21 +52,19 @@ pub(crate) fn run(
     args: &RemoteArgs,
     keeping: &KeepArgs,
 ) -> io::Result<Status> {
-    let stem = args.name.clone().unwrap_or_else(|| {
-        let time = Now::local().basic_utc();
-        // The backup of one application must not pass for a whole one, nor take its place.
-        application.map_or(time.clone(), |name| format!("{name}-{time}"))
-    });
+    // The backup of one application must not pass for a whole one, nor take its place.
+    let own_prefix = application.map(|name| format!("{name}-")).unwrap_or_default();
+    let by_time = || format!("{own_prefix}{}", Now::local().basic_utc());
+    let stem = args.name.clone().unwrap_or_else(by_time);
     let ending = if args.recipient.is_some() { ENDING } else { "" };
     let name = format!("{stem}{PLAIN_ENDING}{ending}");
-    let own_prefix = application.filter(|_| args.name.is_none()).map(|name| format!("{name}-"));
-    let series = match keeping.series.as_ref().or(own_prefix.as_ref()) {
+    let series = match &keeping.series {
         Some(prefix) => Series::Prefixed(prefix),
         None if args.name.is_some() && keeping.keep_count.is_some() => {
             complain(&"--keep-count with --name needs --series, which says what may be deleted");
             return Ok(Status::Usage);
         }
-        None => Series::Timed,
+        None => Series::Timed(&own_prefix),
     };
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let remote = Remote::new(folder, interrupt.clone());

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use client::Interrupt;
 use remote::backups::{Series, stem_of};
-use remote::{ENDING, Identities, Remote, RemoteFolder};
+use remote::{ENDING, Identities, Listed, Remote, RemoteFolder};
+use transfer::histories::times::Now;
 
 /// The most names of backups in a message.
 const SHOWN_COUNT_MAX: usize = 5;
@@ -24,6 +25,8 @@ pub(super) struct RemoteBackup {
     pub(super) name: String,
     /// Whether the user has named only its folder.
     pub(super) is_newest: bool,
+    /// Why the user may have meant an older one.
+    doubt: Option<String>,
 }
 
 /// Returns whether `path` is read through rclone: it has a key, or it is no local file and begins
@@ -53,6 +56,7 @@ impl RemoteSource {
                 keys,
                 name: name.into(),
                 is_newest: false,
+                doubt: None,
             }));
         }
         let remote = Remote::new(&path, interrupt);
@@ -65,23 +69,40 @@ impl RemoteSource {
             }
             return Ok(Self::History(RemoteFolder::new(remote, &listed, keys)));
         }
-        let newest_first = listed.iter().rev().map(|it| it.name.as_str());
-        let backups: Vec<_> = newest_first.filter(|name| stem_of(name).is_some()).collect();
+        let backups: Vec<_> =
+            listed.iter().rev().filter(|it| stem_of(&it.name).is_some()).collect();
         // Only names that are times say which backup is the newest.
-        match backups.first() {
-            None => Err(io::Error::other("found no history and no backup there")),
-            Some(&name) if backups.iter().all(|name| Series::Timed.has(name)) => {
-                Ok(Self::Backup(RemoteBackup { remote, keys, name: name.into(), is_newest: true }))
+        match &backups[..] {
+            [] => Err(io::Error::other("found no history and no backup there")),
+            [newest, older @ ..] if backups.iter().all(|it| Series::Timed("").has(&it.name)) => {
+                let name = newest.name.clone();
+                let doubt = doubt_about(newest, older, &Now::local().basic_utc());
+                Ok(Self::Backup(RemoteBackup { remote, keys, name, is_newest: true, doubt }))
             }
-            Some(_) => {
-                let shown =
-                    backups.into_iter().take(SHOWN_COUNT_MAX).collect::<Vec<_>>().join(", ");
+            _ => {
+                let names = backups.iter().take(SHOWN_COUNT_MAX).map(|it| it.name.as_str());
+                let shown = names.collect::<Vec<_>>().join(", ");
                 Err(io::Error::other(format!(
                     "add the name of one of its backups, such as {shown}"
                 )))
             }
         }
     }
+}
+
+/// Returns why the backup whose name sorts last may not be the wanted one. After a loss, the daily
+/// job may have saved the new, empty store.
+fn doubt_about(newest: &Listed, older: &[&Listed], now: &str) -> Option<String> {
+    let name = &newest.name;
+    if let Some(larger) = older.iter().find(|old| old.len > newest.len.saturating_mul(2)) {
+        return Some(format!(
+            "{} is over twice as large as the newest backup, {name}",
+            larger.name
+        ));
+    }
+    let is_past = |backup: &Listed| stem_of(&backup.name) <= Some(now);
+    let past = older.iter().find(|old| !is_past(newest) && is_past(old))?;
+    Some(format!("{name} is later than this machine's clock, and {} is not", past.name))
 }
 
 impl RemoteBackup {
@@ -100,6 +121,9 @@ impl RemoteBackup {
 
     /// Returns the backup as a file in `TMPDIR` that has no name, so it is checked before it is stored.
     pub(super) fn fetch(&self) -> io::Result<File> {
+        if let Some(doubt) = &self.doubt {
+            return Err(io::Error::other(format!("{doubt}; add the name of the one to restore")));
+        }
         let mut input = self.read()?;
         let mut fetch = || {
             let mut file = tempfile::tempfile()?;
@@ -107,5 +131,25 @@ impl RemoteBackup {
             file.rewind().map(|()| file)
         };
         fetch().map_err(|error| io::Error::other(format!("cannot fetch it into TMPDIR: {error}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_backup_is_in_doubt_if_it_is_much_smaller_or_of_the_future() {
+        let backup = |day: u8, len| Listed { name: format!("2027010{day}T030000Z.backup"), len };
+        let older = [&backup(3, 10), &backup(2, 20)];
+        for (newest, cause) in [
+            (backup(4, 10), None),
+            (backup(4, 9), Some("20270102T030000Z.backup is over twice as large")),
+            (backup(5, 10), Some("20270105T030000Z.backup is later than")),
+        ] {
+            let doubt = doubt_about(&newest, &older, "20270104T030000Z");
+            assert_eq!(doubt.is_some(), cause.is_some(), "{doubt:?}");
+            assert!(doubt.unwrap_or_default().starts_with(cause.unwrap_or_default()));
+        }
     }
 }

@@ -73,7 +73,8 @@ pub(crate) fn ship(args: ShipArgs, interrupt: Interrupt) -> io::Result<Status> {
     let mut log = Log::new();
     let mut has_failed = false;
     let tell = |report: Report| {
-        has_failed |= matches!(report, Report::NotSent(_) | Report::OtherHistory(_));
+        has_failed |=
+            matches!(report, Report::NotSent(_) | Report::OtherHistory(_) | Report::LaterChain(_));
         log.tell_of_remote(&report);
     };
     let run = if once { Shipping::once } else { Shipping::watch };

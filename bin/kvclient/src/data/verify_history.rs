@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use client::Interrupt;
-use history::{Audit, Catalog, FileName, Folder, Moment};
+use history::{Audit, Catalog, FileName, Folder, Moment, Search};
 use indicatif::HumanBytes;
 use remote::RemoteFolder;
 
@@ -78,27 +78,37 @@ struct Check<'f> {
     interrupt: &'f Interrupt,
     lines: Vec<String>,
     problems: Vec<String>,
+    /// Whether a file is among the problems.
+    has_bad_files: bool,
 }
 
 impl<'f> Check<'f> {
     fn begin(folder: &'f dyn Folder, interrupt: &'f Interrupt) -> io::Result<Self> {
         let audit = Audit::begin(folder)?;
         let now = Now::local();
-        Ok(Self { folder, audit, now, interrupt, lines: Vec::new(), problems: Vec::new() })
+        Ok(Self {
+            folder,
+            audit,
+            now,
+            interrupt,
+            lines: Vec::new(),
+            problems: Vec::new(),
+            has_bad_files: false,
+        })
     }
 
     /// Checks the files of the newest moment. Returns the lines of the report, and the problems.
     fn run_for_newest(mut self) -> io::Result<(Vec<String>, Vec<String>)> {
-        let mut files = Vec::new();
-        let mut newest = None;
-        while let Some(&moment) = self.audit.catalog.newest_moments().last() {
-            files = self.audit.catalog.files_of(moment);
-            if self.audit.plan(moment).is_some() {
-                newest = Some(moment);
-                break;
-            }
-        }
-        self.report_files();
+        // Only what stops a restore is a problem: old files may be archived, and a base under way.
+        let (newest, files) = if let Search::Found(plan) = self.audit.search(None) {
+            let unneeded = |fault| format!("{fault}. The newest moment does not need it");
+            self.lines.extend(self.audit.faults().into_iter().map(unneeded));
+            self.lines.extend(foreign_files(&self.audit.catalog));
+            (Some(plan.moment), plan.files)
+        } else {
+            self.report_files();
+            (self.audit.catalog.newest_moments().last().copied(), Vec::new())
+        };
         if let Some(moment) = newest {
             self.examine(moment)?;
         }
@@ -153,9 +163,7 @@ impl<'f> Check<'f> {
                 "no moment can be restored; the first one follows when a base is complete"
                     .to_owned(),
             ),
-            Some(last)
-                if !self.audit.faults().is_empty() || !self.audit.catalog.foreign.is_empty() =>
-            {
+            Some(last) if self.has_bad_files => {
                 self.problems.push(format!("the last moment that can be restored is {last}"));
             }
             Some(_) => {}
@@ -168,6 +176,7 @@ impl<'f> Check<'f> {
         self.problems.extend(self.audit.faults().iter().map(ToString::to_string));
         let catalog = &self.audit.catalog;
         self.problems.extend(foreign_files(catalog));
+        self.has_bad_files = !self.problems.is_empty();
         let moments = catalog.newest_moments();
         let names: Vec<FileName> = catalog.files.keys().copied().collect();
         for chain in names.chunk_by(|one, next| one.chain == next.chain) {

@@ -71,10 +71,11 @@ pub struct Head {
 }
 
 impl Head {
-    /// Returns the id of the store. Version 0.1.15 had none for a standalone server.
+    /// Returns the id of the store. Version 0.1.15 wrote 0 for every standalone server, which thus
+    /// differs from all stores that have an id.
     pub(crate) fn store(&self) -> Option<u128> {
         let (digits, _) = self.source.split_once('-')?;
-        u128::from_str_radix(digits, 16).ok().filter(|store| *store != 0)
+        u128::from_str_radix(digits, 16).ok()
     }
 }
 

@@ -74,6 +74,8 @@ pub enum Event {
     LeaveOut(u64),
     /// The remote can restore the moment of this increment.
     Shipped(FileName),
+    /// The remote has moments of this chain, which sorts after the folder's.
+    RemoteChain(u64),
 }
 
 /// An action for the host to execute.
@@ -131,6 +133,8 @@ pub enum Trouble {
     },
     /// So many bases have begun lately that the next one waits.
     BaseDelayed,
+    /// A restore from the remote would take another chain's moment for the newest.
+    LaterChainAtRemote,
     /// The chain cannot go on from its last file.
     BadFile(Fault),
     /// The folder cannot be written or listed.
@@ -160,6 +164,9 @@ impl fmt::Display for Trouble {
                 "several bases have begun in a short time, so the next one waits. A chain that \
                  has none gets no moment until then",
             ),
+            Self::LaterChainAtRemote => {
+                write!(f, "the chain has ended: the remote has one with a later name. {NEW_CHAIN}")
+            }
             Self::BadFile(fault) => write!(f, "the chain has ended: {fault}. {NEW_CHAIN}"),
             Self::Disk(why) => {
                 write!(f, "cannot write the history: {why}. Its older moments stay")

@@ -84,6 +84,8 @@ pub struct Recorder {
     restorable_at_ms: Option<u64>,
     /// The newest moment that the remote has.
     shipped: Option<FileName>,
+    /// The lowest id of a chain whose moments are the newest at the remote.
+    chain_min: u64,
 }
 
 impl Recorder {
@@ -117,6 +119,7 @@ impl Recorder {
             left_out: 0,
             restorable_at_ms: None,
             shipped: None,
+            chain_min: 0,
             catalog,
             config,
         })
@@ -177,6 +180,7 @@ impl Recorder {
             }
             Event::LeaveOut(databases) => self.left_out = databases,
             Event::Shipped(increment) => self.shipped = Some(increment),
+            Event::RemoteChain(chain) => self.chain_min = chain.saturating_add(1),
         }
         if !self.requests.has(Purpose::is_of_increment) {
             self.finish_increment(folder);
@@ -293,6 +297,9 @@ impl Recorder {
         }
         self.note_moment(moment);
         self.list_if_due(folder)?;
+        if self.chain.as_ref().is_some_and(|chain| chain.head.chain < self.chain_min) {
+            self.end_chain(Trouble::LaterChainAtRemote, folder);
+        }
         let source = source_name(moment.source);
         let mut positions = self.chain.as_ref().map(|it| it.positions.clone()).unwrap_or_default();
         let changes = match &self.chain {
@@ -326,7 +333,7 @@ impl Recorder {
             self.requests.tell(Notice::Store(moment.source.store));
         }
         self.source = moment.source;
-        self.store = Some(moment.source.store).filter(|store| *store != 0);
+        self.store = Some(moment.source.store);
         self.pause_limit.follow(moment);
         self.time_ms = match self.time_ms.checked_sub(moment.at_ms) {
             Some(..CLOCK_STEP_MS) => self.time_ms + 1,
@@ -368,6 +375,7 @@ impl Recorder {
                 recorder: self.id.0,
                 chain: self
                     .time_ms
+                    .max(self.chain_min)
                     .max(self.catalog.files.keys().last().map_or(0, |it| it.chain + 1)),
                 left_out: self.left_out,
                 ..Head::default()

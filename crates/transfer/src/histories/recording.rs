@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -11,7 +9,7 @@ use client::{Config, Coordinator, Interrupt};
 use cluster::Time;
 use cluster::history::{Refusal, Reply, Request};
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use history::{Action, Event, FileName, Notice, Recorder, Ticket};
+use history::{Action, Event, Notice, Recorder, Ticket};
 use terminal::advice::{explain, is_turned_away};
 
 use super::disk_folder::DiskFolder;
@@ -50,8 +48,8 @@ pub struct Recording {
     links: BTreeMap<String, Vec<Coordinator>>,
     /// The recorder has a few requests for each server at most, which limits this queue.
     answers: (Sender<Answered>, Receiver<Answered>),
-    /// The newest moment that has arrived at a remote, until the recorder hears of it.
-    shipped: Arc<Mutex<Option<FileName>>>,
+    /// What has happened at a remote. Each of the recorder's files leads to one event at most.
+    remote_events: (Sender<Event>, Receiver<Event>),
     /// `None` from the first moment on.
     start: Option<Start>,
 }
@@ -76,14 +74,15 @@ impl Recording {
             started_at: Instant::now(),
             links: BTreeMap::new(),
             answers: unbounded(),
-            shipped: Arc::default(),
+            remote_events: unbounded(),
         })
     }
 
-    /// Returns a function by which any thread names the newest moment that a remote can restore.
-    pub fn shipped_listener(&self) -> impl Fn(FileName) + Send + 'static {
-        let shipped = Arc::clone(&self.shipped);
-        move |increment| *shipped.lock().unwrap_or_else(PoisonError::into_inner) = Some(increment)
+    /// Returns a function by which any thread tells the recorder what has happened at a remote.
+    pub fn remote_listener(&self) -> impl Fn(Event) + Send + 'static {
+        let events = self.remote_events.0.clone();
+        // Nobody listens after a stop.
+        move |event| drop(events.send(event))
     }
 
     /// Records until the interrupt is raised, and shows `tell` what happens. It calls `report_ready`
@@ -114,8 +113,8 @@ impl Recording {
                 return Ok(());
             }
             let refusal = answered.as_mut().map(|it| it.refusal.take());
-            let shipped = self.shipped.lock().unwrap_or_else(PoisonError::into_inner).take();
-            for event in shipped.map(Event::Shipped).into_iter().chain(self.events_of(answered)) {
+            let remote_events: Vec<Event> = self.remote_events.1.try_iter().collect();
+            for event in remote_events.into_iter().chain(self.events_of(answered)) {
                 self.step(event, &mut tell);
             }
             let has_started = match (&mut self.start, refusal) {
