@@ -364,9 +364,12 @@ groups:
             Its clients get LOADING. `kvclient app show {{ $labels.application }}` says whether a command is at work on it, or must
             be run again. `kvclient app open {{ $labels.application }}` lets the clients in.
 
-      # Every server has the whole application's figure. A cache lives at its limit, so it has no alert.
+      # Every server has the whole application's figure. A cache lives at its limit, so it counts only if its writes are refused.
       - alert: RingcaskApplicationFull
-        expr: max without (instance) (ringcask_application_limit_used_ratio{policy="noeviction"}) >= 1
+        expr: >-
+          max without (instance) (ringcask_application_limit_used_ratio{policy="noeviction"}) >= 1
+          or max without (instance) (ringcask_application_limit_used_ratio) >= 1
+          and ignoring (policy) sum without (instance) (rate(ringcask_application_refusals_total[2m])) > 0
         for: 1m
         labels:
           severity: critical

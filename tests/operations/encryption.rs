@@ -164,6 +164,10 @@ fn a_client_that_is_not_let_in_hears_why_and_that_nothing_was_done() {
         assert!(ended.code() == 1 && ended.stderr.contains(cause), "{flags}: {ended:?}");
     }
     assert!(server.log().contains("no TLS handshake: it does not use TLS"));
+
+    // The health and the alerts take this count for a lack of room.
+    let info = Client::new(vec![server.address().to_string()], secrets.config()).info().unwrap();
+    assert!(info.contains(&("connections_refused".to_owned(), "0".to_owned())), "{info:?}");
 }
 
 #[test]

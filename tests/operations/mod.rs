@@ -8,6 +8,7 @@ mod client_commands;
 mod cluster_script;
 mod collections_in_and_out;
 mod data_in_and_out;
+mod deploy;
 mod encryption;
 mod every_command;
 pub(crate) mod history;

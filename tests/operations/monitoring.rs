@@ -221,6 +221,30 @@ fn an_alert_about_the_cluster_outlasts_a_change_of_leader() {
 }
 
 #[test]
+fn an_application_that_evicts_is_full_only_while_its_writes_are_refused_at_its_limit() {
+    if !has_promtool() {
+        return;
+    }
+    let firing =
+        "count(ALERTS{alertname='RingcaskApplicationFull',alertstate='firing'}) or vector(0)";
+    let case = |(ratio, refusals, count): (&str, &str, u8)| {
+        let used = "ringcask_application_limit_used_ratio{application='a',instance='1',policy='volatile-lru'}";
+        let refused = "ringcask_application_refusals_total{application='a',instance='2'}";
+        json!({
+            "interval": "1m",
+            "input_series": [{ "series": used, "values": ratio }, { "series": refused, "values": refusals }],
+            "promql_expr_test": [{ "expr": firing, "eval_time": "5m", "exp_samples": [{ "value": count }] }],
+        })
+    };
+    let cases = [("1x5", "0+9x5", 1), ("1x5", "9x5", 0), ("0.5x5", "0+9x5", 0)].map(case);
+    let test = json!({ "rule_files": [top().join("docs/alerts.yml")], "tests": cases });
+    let folder = TempDir::new_in(scratch()).unwrap();
+    let path = folder.path().join("test.yml");
+    fs::write(&path, test.to_string()).unwrap();
+    promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
+}
+
+#[test]
 fn a_history_is_old_if_all_servers_of_a_cluster_say_so_or_a_standalone_one_does() {
     if !has_promtool() {
         return;

@@ -17,6 +17,8 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
+use super::deploy::DEPLOYED;
+
 /// What the root folder and the packages are made with.
 const NEEDED: [&str; 8] =
     ["apt-get", "curl", "dpkg-deb", "adduser", "ip", "setpriv", "strip", "unshare"];
@@ -126,7 +128,7 @@ run 'ls /var/lib/ringcask-history' .base
 "#;
 
 /// Returns whether this machine can do it, and says so if not.
-fn is_possible() -> bool {
+pub(super) fn is_possible() -> bool {
     let missing: Vec<_> = NEEDED.into_iter().filter(|name| !has_command(name)).collect();
     if !is_root() || !missing.is_empty() {
         skip(&format!("packages are tried as root on Debian; missing: {missing:?}"));
@@ -145,7 +147,7 @@ fn is_possible() -> bool {
 }
 
 /// Makes packages of the binaries of this test run in `folder`.
-fn package(folder: &Path, words: &[&str]) {
+pub(super) fn package(folder: &Path, words: &[&str]) {
     let mut script = Command::new(top().join("scripts/package.sh"));
     script.args(words).arg("--out").arg(folder).current_dir("/");
     script.env("RINGCASK_BINARIES", binary("kvserver").parent().expect("it is in a folder"));
@@ -178,7 +180,7 @@ fn quoted(text: &str) -> String {
 }
 
 /// Runs `script` in a root folder of its own, where `home` is `/mnt`. Each of its commands has the usual deadline.
-fn run_in_root(home: &TempDir, script: &str) {
+pub(super) fn run_in_root(home: &TempDir, script: &str) {
     let (path, said) = (home.path().join("script"), home.path().join("said"));
     fs::write(&path, script.replace("_VERSION-", concat!("_", env!("CARGO_PKG_VERSION"), "-")))
         .expect("a file can be made");
@@ -205,7 +207,7 @@ fn run_in_root(home: &TempDir, script: &str) {
     assert!(status.success(), "{status}\n{}", fs::read_to_string(&said).unwrap_or_default());
 }
 
-fn home() -> TempDir {
+pub(super) fn home() -> TempDir {
     TempDir::new_in(scratch()).expect("a folder can be made")
 }
 
@@ -265,7 +267,8 @@ fn every_command_for_operators_is_tried() {
                 .iter()
                 .any(|start| command.starts_with(start));
             // The recipes of backups and histories take these from their page.
-            let is_tried = OPERATIONS.contains(&command) || command.contains(" s3:bucket/");
+            let is_tried = [OPERATIONS, DEPLOYED].iter().any(|script| script.contains(&command))
+                || command.contains(" s3:bucket/");
             assert!(!is_command || is_tried, "{name}: {command} is not tried");
         }
     }

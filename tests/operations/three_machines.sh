@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # three_machines.sh MANUAL BINARIES kill|cut
 #
-# Starts the machines of the manual's section "Start", and kills or cuts off each in turn while a client writes. Every write must
-# be acknowledged, and be there at the end. tests/operations/three_machines.rs runs this in namespaces of mounts, network and processes.
+# Starts the machines of the manual's section "Start by hand", and kills or cuts off each in turn while a client writes. Every write
+# must be acknowledged, and be there at the end. tests/operations/three_machines.rs runs this in namespaces of mounts, network and processes.
 set -euo pipefail
 [ $$ = 1 ] || { echo 'this script changes mounts and networks: let tests/operations/three_machines.rs run it' >&2 && exit 2; }
 
 # Lines such as `10.0.0.5$ ecs …`: a machine and its command.
-commands=$(sed -n '/^## Start$/,/^## /p' "$1" | grep -E '^[0-9.]+\$ ')
+commands=$(sed -n '/^## Start by hand$/,/^## /p' "$1" | grep -E '^[0-9.]+\$ ')
 machines=$(cut -d '$' -f 1 <<<"$commands" | sort -u)
 fault=$3
 # Writes to wait for in each step. With three copies on three servers, every one needs the machine or its replacement.

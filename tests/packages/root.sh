@@ -22,7 +22,7 @@ PATH=$PATH:/usr/sbin:/sbin
 ip link set lo up
 
 # Where dpkg looks for them, too.
-install "$here/systemctl" "$here/sudo" "$root/usr/bin"
+install "$here/systemctl" "$here/sudo" "$here/ssh" "$root/usr/bin"
 # Maintainer scripts look here for systemd.
 mkdir -p "$root/run/systemd/system"
 echo 'APT::Get::Assume-Yes "true";' >"$root/etc/apt/apt.conf.d/99-tests"

@@ -17,6 +17,7 @@ use crate::data::remote_backup::RemoteArgs;
 use crate::data::retention::KeepArgs;
 use crate::data::selection::Selection;
 use crate::data::ship::{FetchArgs, ShipArgs};
+use crate::deploy::DeployArgs;
 use crate::inside::entry::is_address;
 use crate::keys::parse_database;
 use terminal::server_address::{join, parse_server};
@@ -176,6 +177,8 @@ pub(crate) enum OneShot {
         #[arg(value_name = "COMMAND", trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<OsString>,
     },
+    /// Write all files that the machines of a cluster need, with TLS, users and a history. Needs no server.
+    Deploy(DeployArgs),
     /// Pull a backup of all data with --to or --remote, keep a history with --follow, or make the server copy its data to a new folder on its own machine.
     Backup {
         /// Make every server of the cluster do so at one moment, each in a folder inside this one, and write down what is where. Without it, the server must hold all slots.
@@ -285,7 +288,7 @@ impl OneShot {
     pub(crate) fn uses_servers(&self) -> bool {
         match self {
             Self::Local { .. } | Self::Verify { .. } | Self::Passwd { .. } => false,
-            Self::Ship(_) | Self::Fetch(_) => false,
+            Self::Ship(_) | Self::Fetch(_) | Self::Deploy(_) => false,
             Self::Restore { cluster, .. } => *cluster,
             _ => true,
         }

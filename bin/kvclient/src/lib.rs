@@ -9,6 +9,7 @@
 //!   kvclient --app NAME …                  ask ──▶ inside ──▶ server, in Redis's protocol
 //!   kvclient bench …                       bench ──▶ the program kvbench
 //!   kvclient local …                       local ──▶ the programs ecs and kvserver
+//!   kvclient deploy …                      deploy ──▶ a folder of files for each machine
 //!   kvclient verify, restore               offline ──▶ bitcask, transfer
 //!   kvclient import, export, compare,
 //!     backup, restore --cluster            data ──▶ transfer
@@ -26,8 +27,10 @@ mod app;
 mod args;
 mod ask;
 mod bench;
+mod certificates;
 mod cluster;
 mod data;
+mod deploy;
 mod inside;
 mod keys;
 mod local;

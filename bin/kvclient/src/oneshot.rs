@@ -34,6 +34,7 @@ use crate::data::restore_cluster;
 use crate::data::ship;
 use crate::data::verify_cluster;
 use crate::data::verify_file;
+use crate::deploy;
 use crate::keys;
 use crate::local;
 use crate::offline;
@@ -95,6 +96,7 @@ pub(crate) fn run(
             return Signals::take(interrupt)?.finish(work);
         }
         OneShot::Local { words } => return local::run(words),
+        OneShot::Deploy(args) => return write(&deploy::run(&args)),
         OneShot::Passwd { file, name, rights } => {
             return write(&passwd::run(&file, &name, &rights));
         }

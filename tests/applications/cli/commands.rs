@@ -184,6 +184,45 @@ fn the_address_is_where_redis_clients_reach_the_server() {
 }
 
 #[test]
+fn a_cluster_prints_its_one_address_or_says_that_the_address_depends_on_one_server() {
+    let told = Setup::steady(3).with_servers(&["--one-address=ring.test:6379"]).start();
+    let untold = Setup::steady(3).start();
+    for words in ["app add shop --queue", "app password shop", "app password shop --read-only"] {
+        let ended = run(&told.servers[1], words).succeeded();
+        assert!(ended.stdout.contains("@ring.test:6379\n") && ended.stderr.is_empty(), "{ended:?}");
+        let ended = run(&untold.servers[1], words).succeeded();
+        assert!(
+            ended.stderr.contains("depends on one server. Clients that use Sentinel"),
+            "{ended:?}"
+        );
+    }
+    assert_eq!(run(&Server::start(&[]), "app add shop --queue").succeeded().stderr, "");
+}
+
+#[test]
+fn the_printed_host_is_one_that_the_certificate_has() {
+    let (named, complete) = (Secrets::new(&[]), Secrets::new(&[]));
+    named.sign_itself_as("ring.test", (-1, 100), false);
+    for (secrets, server_flags, flags, host, note) in [
+        (&named, "TLS", " --tls-name ring.test", "ring.test", "that name must lead to 127.0.0.1"),
+        (&complete, "TLS", " --tls-name ring.test", "127.0.0.1", ""),
+        (&complete, "TLS --one-address=ring.test:7", "", "ring.test", ""),
+        (&complete, "TLS --one-address=other.test:7", "", "other.test", "until it has other.test"),
+    ] {
+        let server = secrets.server(server_flags);
+        let address = server.address();
+        let line =
+            format!("kvclient -s {address} --tls-ca certs/ca.pem{flags} app add shop --store");
+        let ended = harness::run(&mut secrets.command(&line)).succeeded();
+        assert!(ended.stdout.contains(&format!("@{host}:")), "{ended:?}");
+        assert!(
+            ended.stderr.contains(note) && ended.stderr.is_empty() == note.is_empty(),
+            "{ended:?}"
+        );
+    }
+}
+
+#[test]
 fn the_form_and_the_number_of_databases_change_in_place_only_where_no_keys_are_r126() {
     let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];

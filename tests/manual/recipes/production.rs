@@ -90,7 +90,7 @@ impl Production {
         let mut production = Self { servers, nodes, tls, place };
 
         production.wait_until_settled();
-        production.shell().run_all(Page::of_guide("deploy").section("Start").commands());
+        production.shell().run_all(Page::of_guide("deploy").section("Start by hand").commands());
         production.make_past(&flags);
         production
     }
@@ -227,7 +227,7 @@ fn start_all(place: &Place, program: &'static str, port: u16, more_flags: &str) 
 
 fn launches(place: &Place, program: &'static str, port: u16, more_flags: &str) -> Vec<Launch> {
     let secure_flags = securing().next().unwrap();
-    let lines = Page::of_guide("deploy").section("Start").text_in("");
+    let lines = Page::of_guide("deploy").section("Start by hand").text_in("");
     let prompt = format!("$ {program} ");
     let launch = |(machine, flags): (&str, &str)| {
         let all = format!("{flags} {secure_flags} {more_flags} --metrics-address {machine}");

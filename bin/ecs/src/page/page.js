@@ -292,14 +292,16 @@ function keyLines(servers, status) {
 }
 
 // The oldest of the servers' times counts, because the backup of one server may lack slots.
-function backupLine(servers, status) {
+function backupLines(servers, status) {
   const holders = servers.filter((server) => server.primary + server.backup > 0);
   const answers = holders.map((server) => status.last_backup_at_s[server.id]).filter((time) => time !== undefined);
   const times = answers.filter((time) => time !== null);
-  if (times.length === 0) return `Last backup: ${answers.length > 0 ? 'none' : 'unknown'}`;
+  // A history that has a moment restores all that a backup would.
+  if (times.length === 0 && status.history?.restorable_at_ms) return [];
+  if (times.length === 0) return [`Last backup: ${answers.length > 0 ? 'none' : 'unknown'}`];
   const time = new Date(Math.min(...times) * 1000).toLocaleString('en', { dateStyle: 'medium', timeStyle: 'long' });
   const without = answers.length - times.length;
-  return `Last backup: ${time}${without > 0 ? `, without ${count(without, 'server')}` : ''}`;
+  return [`Last backup: ${time}${without > 0 ? `, without ${count(without, 'server')}` : ''}`];
 }
 
 // Returns a line with the age of the newest moment, if a history is kept.
@@ -342,7 +344,7 @@ function showCluster(status) {
   drawRing(servers, all);
   const hints = status.hints.map(hintOf);
   find('warnings').replaceChildren(...(hints.length ? hints : [make('li', {}, 'Nothing.')]));
-  const data = [...keyLines(servers, status), backupLine(servers, status), ...historyLines(status)];
+  const data = [...keyLines(servers, status), ...backupLines(servers, status), ...historyLines(status)];
   find('data').replaceChildren(...data.map((line) => make('li', {}, line)));
   find('moves').replaceChildren(...status.moves.map((move) => moveOf(move, names)));
   find('copying').hidden = status.moves.length === 0;

@@ -2,26 +2,34 @@
 //!
 //! A server knows what it advertises, and its ports for Redis and Sentinel clients. But it may know
 //! only an IP address, or listen on all. The host by which `kvclient` has reached it is then the
-//! better one, because a certificate has passed for that.
+//! better one, because a certificate has passed for that. The cluster's one address goes before both.
 
 use std::net::{IpAddr, ToSocketAddrs as _};
 
+use client::{Client, Config, Tls};
+use cluster::Endpoint;
 use resp::Reply;
 
 use super::admin::Admin;
 use crate::answer::{Answer, printable};
+use crate::cluster::is_cluster;
 use terminal::server_address::join;
+use transfer::connections::server_info;
+
+const ONLY_LOCAL: &str = "the server listens on all addresses, so clients on other machines need this machine's name in the address; kvserver --redis-advertise sets it";
+
+const ONE_SERVER: &str = "this address depends on one server. Clients that use Sentinel outlive it, as redis-py, ioredis, go-redis, Celery and Sidekiq can. Others need a load balancer; kvserver --one-address names it";
 
 /// The addresses for an application's clients.
 #[derive(Debug)]
 pub(super) struct Addresses {
     pub(super) has_tls: bool,
-    /// The host and the port of the server that `kvclient` uses.
+    /// The cluster's one address, or else the host and the port of the server that `kvclient` uses.
     pub(super) server: String,
     /// The Sentinels of all servers that answer.
     pub(super) sentinels: Vec<String>,
-    /// Whether the host works only on the server's own machine, although others reach the server too.
-    pub(super) is_only_local: bool,
+    /// What the operator must know before clients use the address.
+    pub(super) notes: Vec<String>,
 }
 
 /// A host and a port, as a server tells them.
@@ -36,24 +44,51 @@ impl Addresses {
                 rows.iter().map(row_in).collect::<Option<_>>()?;
             Some((servers.into_iter().next()?, sentinels))
         })?;
-        let used = admin.client.server().unwrap_or_default();
-        let used_host = used.rsplit_once(':').map_or(used, |(host, _)| host);
+        let used = admin.client.server().unwrap_or_default().to_owned();
+        let used_host = used.rsplit_once(':').map_or(&*used, |(host, _)| host);
         let used_ips: Vec<IpAddr> =
             used.to_socket_addrs().into_iter().flatten().map(|it| it.ip()).collect();
         let reachable = |(host, port): &Told| {
             let is_used = |ip: IpAddr| ip.is_unspecified() || used_ips.contains(&ip);
-            join(if host.parse().is_ok_and(is_used) { used_host } else { host }, *port)
+            let host = if host.parse().is_ok_and(is_used) { used_host } else { host };
+            (host.to_owned(), *port)
         };
-        let mut sentinels: Vec<String> = sentinels.iter().map(reachable).collect();
+        let sentinels = sentinels.iter().map(reachable).map(|(host, port)| join(&host, port));
+        let mut sentinels: Vec<String> = sentinels.collect();
         sentinels.sort();
         sentinels.dedup();
-        Ok(Self {
-            has_tls: admin.client.config().tls.is_some(),
-            server: reachable(&own),
-            sentinels,
-            is_only_local: own.0.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
-                && used_ips.iter().any(IpAddr::is_loopback),
-        })
+
+        let mut notes = Vec::new();
+        let (mut host, port) = if let Some(address) = one_address(admin.client) {
+            (address.host, address.port)
+        } else {
+            let listens_everywhere = own.0.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+            if listens_everywhere && used_ips.iter().any(IpAddr::is_loopback) {
+                notes.push(ONLY_LOCAL.to_owned());
+            }
+            if is_cluster(admin.client)? {
+                notes.push(ONE_SERVER.to_owned());
+            }
+            reachable(&own)
+        };
+
+        // Redis clients check the certificate against the host in their address.
+        let config = admin.client.config();
+        if let Some(tls) = &config.tls
+            && !has_certificate_for(&host, &used, tls, config)
+        {
+            if let Some(name) = tls.name() {
+                notes.push(format!(
+                    "the server's certificate has the name {name}, and not {host}. So that name must lead to {host} on the clients' machines, and Sentinel clients must expect it too"
+                ));
+                host = name;
+            } else {
+                notes.push(format!(
+                    "clients will refuse the server's certificate until it has {host}"
+                ));
+            }
+        }
+        Ok(Self { has_tls: config.tls.is_some(), server: join(&host, port), sentinels, notes })
     }
 
     /// Returns the address of an application.
@@ -61,6 +96,18 @@ impl Addresses {
         let scheme = if self.has_tls { "rediss" } else { "redis" };
         format!("{scheme}://{name}:{password}@{}", self.server)
     }
+}
+
+/// Returns the server's `--one-address`.
+fn one_address(client: &mut Client) -> Option<Endpoint> {
+    server_info::figure(&client.info().ok()?, "one_address")
+}
+
+/// Returns whether the certificate of `server` passes for `host`, by a handshake.
+fn has_certificate_for(host: &str, server: &str, tls: &Tls, config: &Config) -> bool {
+    let Ok(tls) = tls.clone().with_name(host.trim_matches(['[', ']'])) else { return false };
+    let config = Config { tls: Some(tls), ..config.clone() };
+    Client::new(vec![server.to_owned()], config).connect().is_ok()
 }
 
 /// Returns where a server takes Redis clients, and where Sentinel clients.

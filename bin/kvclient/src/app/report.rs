@@ -63,9 +63,7 @@ impl Report {
         self.lines.push(format!("  by Sentinel: the name {name}, at {}", joined(&at.sentinels)));
         let more = json!({ "address": address, "password": password, "sentinels": at.sentinels });
         extend(&mut self.json, more);
-        if at.is_only_local {
-            self.notes.push("the server listens on all addresses, so clients on other machines need this machine's name in the address; kvserver --redis-advertise sets it".to_owned());
-        }
+        self.notes.extend_from_slice(&at.notes);
     }
 
     /// Writes the result to standard output, and all else to standard error.

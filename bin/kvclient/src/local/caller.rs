@@ -90,7 +90,7 @@ pub(super) fn shown(path: &Path) -> String {
 }
 
 /// Returns a word, quoted for the shell if needed.
-pub(super) fn quoted(word: &str) -> String {
+pub(crate) fn quoted(word: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+:,=@%".contains(letter);
     if !word.is_empty() && word.chars().all(is_plain) {
         return word.to_owned();

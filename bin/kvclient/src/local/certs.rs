@@ -11,25 +11,16 @@ use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
 
 use client::{Identity, Tls};
-use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, KeyUsagePurpose,
-};
+use rcgen::KeyPair;
 
 use super::caller::shown;
 use super::folder::{Folder, cannot};
 use super::process::{find, lock};
 use super::{Failure, Local, Result, refused, say};
+use crate::certificates::{Authority, Holder, LOOPBACK_NAMES, YEAR};
 use transfer::formats::part::Part;
-
-/// Certificates hold for a year, and from yesterday, because clocks differ.
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// The names of this machine.
-const OWN_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// Returns the folder of the certificates, if there is one.
 pub(super) fn folder_of(folder: &Folder) -> Option<PathBuf> {
@@ -67,7 +58,7 @@ pub(super) fn make(local: &Local, hosts: &[String]) -> Result<()> {
     {
         return refused(format!("the cluster runs; stop it with {}", local.caller.command("down")));
     }
-    let names = [&OWN_NAMES.map(String::from), hosts].concat();
+    let names = [&LOOPBACK_NAMES.map(String::from), hosts].concat();
     let files = generate(&names)
         .map_err(|why| Failure::Refused(format!("cannot make certificates: {why}")))?;
     save(&certs, &files).map_err(|error| cannot("write", &certs, &error))?;
@@ -85,30 +76,15 @@ pub(super) fn make(local: &Local, hosts: &[String]) -> Result<()> {
 
 /// Returns the name and the text of each file.
 fn generate(names: &[String]) -> std::result::Result<Vec<(String, String)>, rcgen::Error> {
-    let mut authority = params("authority", &[])?;
-    authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
-    let mut files = vec![("ca.pem".to_owned(), authority.pem())];
-    for (role, names, uses) in
-        [("server", names, vec![ServerAuth, ClientAuth]), ("client", &[], vec![ClientAuth])]
-    {
-        let (mut own, key) = (params(role, names)?, KeyPair::generate()?);
-        own.extended_key_usages = uses;
-        files.push((format!("{role}.pem"), own.signed_by(&key, &authority)?.pem()));
+    let authority = Authority::new("Ringcask test authority", KeyPair::generate()?);
+    let mut files = vec![("ca.pem".to_owned(), authority.own_certificate(YEAR)?)];
+    for (role, holder) in [("server", Holder::Server(names)), ("client", Holder::Client)] {
+        let key = KeyPair::generate()?;
+        let certificate = authority.sign(&format!("Ringcask test {role}"), holder, &key)?;
+        files.push((format!("{role}.pem"), certificate));
         files.push((format!("{role}.key"), key.serialize_pem()));
     }
     Ok(files)
-}
-
-fn params(role: &str, names: &[String]) -> std::result::Result<CertificateParams, rcgen::Error> {
-    let mut params = CertificateParams::new(names)?;
-    params.distinguished_name.push(DnType::CommonName, format!("Ringcask test {role}"));
-    let now =
-        rcgen::date_time_ymd(1970, 1, 1) + SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    (params.not_before, params.not_after) = (now - DAY, now + 365 * DAY);
-    params.use_authority_key_identifier_extension = true;
-    Ok(params)
 }
 
 fn save(certs: &Path, files: &[(String, String)]) -> io::Result<()> {

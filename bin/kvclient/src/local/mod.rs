@@ -22,7 +22,7 @@
 
 mod advice;
 mod binaries;
-mod caller;
+pub(crate) mod caller;
 mod certs;
 mod cluster_state;
 mod command_line;

@@ -1,0 +1,148 @@
+//! `deploy`: writes all that the machines of a cluster need into a folder, and connects to nothing.
+//!
+//! ```text
+//!   FOLDER/
+//!     deployment.json                  the machines, and the cluster's one address
+//!     authority.key, ca.pem            the key never leaves this folder
+//!     secret, users, *.password        the originals, which only `new` writes
+//!     operator.env                     the variables for kvclient
+//!     haproxy/, prometheus/            their settings
+//!     machines/HOST/                   the files for /etc/ringcask
+//! ```
+//!
+//! `new` gives the folder its name when it is complete. `add` stores the plan last, so the same
+//! command finishes what a crash has left.
+//!
+//! **Owns** the flags of these commands, and the folder.
+//!
+//! **May call** `local/` to quote a word for a shell.
+
+mod folder;
+mod plan;
+mod settings;
+mod steps;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use cluster::Endpoint;
+use terminal::exit_status::{Status, complain};
+use transfer::formats::part::Part;
+
+use crate::answer::Answer;
+use folder::{Folder, cannot};
+use plan::{Machine, Plan};
+
+/// The words after `deploy`.
+#[derive(Args, Debug)]
+pub(crate) struct DeployArgs {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Write the files of a new cluster, and print the steps that are left.
+    New {
+        /// The folder to create. It has the keys of the whole cluster, so keep it safe.
+        folder: PathBuf,
+        /// Three or more machines: an IP address or a host name, and its zone if it shares a rack or a site, as in 10.0.0.5=east.
+        #[arg(value_name = "HOST[=ZONE]", required = true, value_delimiter = ',')]
+        machines: Vec<Machine>,
+        /// Where Redis clients will reach all servers, such as at HAProxy. Every certificate has it, and `app add` prints it.
+        #[arg(long, value_name = "HOST:PORT")]
+        one_address: Option<Endpoint>,
+    },
+    /// Write the files of further machines, under the same authority.
+    Add {
+        /// The folder of `deploy new`.
+        folder: PathBuf,
+        /// The new machines.
+        #[arg(value_name = "HOST[=ZONE]", required = true, value_delimiter = ',')]
+        machines: Vec<Machine>,
+    },
+    /// Write each machine's certificate anew, for a year, with the same key and authority.
+    Renew {
+        /// The folder of `deploy new`.
+        folder: PathBuf,
+    },
+}
+
+/// Runs the command, and returns the steps that are left.
+pub(crate) fn run(args: &DeployArgs) -> Answer {
+    let steps = match &args.verb {
+        Verb::New { folder, machines, one_address } => {
+            create(folder, machines, one_address.clone())
+        }
+        Verb::Add { folder, machines } => add(folder, machines),
+        Verb::Renew { folder } => renew(folder),
+    };
+    steps.map_or_else(|why| Answer::failed(Status::Refused, why), Answer::done)
+}
+
+fn create(
+    path: &Path,
+    machines: &[Machine],
+    one_address: Option<Endpoint>,
+) -> Result<String, String> {
+    let plan = Plan::new(machines, one_address)?;
+    let target = path.canonicalize().or_else(|_| std::path::absolute(path));
+    let target = target.map_err(cannot("find", path))?;
+    if fs::read_dir(&target).is_ok_and(|mut entries| entries.next().is_some()) {
+        return Err(format!(
+            "{} is not empty; `deploy add` and `deploy renew` change a deployment that exists",
+            path.display()
+        ));
+    }
+    let (part, ()) =
+        Part::create(&target, |part| fs::create_dir(part)).map_err(cannot("create", path))?;
+    let folder = Folder::create(&part.path)?;
+    for machine in &plan.machines {
+        folder.write_machine(&plan, machine)?;
+    }
+    folder.write_plan(&plan, &target)?;
+    part.finish().map_err(cannot("create", path))?;
+    if plan.zone_count() == 2 {
+        complain(
+            &"note: with two zones, the loss of one can stop writes; three zones outlive any one",
+        );
+    }
+    Ok(steps::after_new(path, &plan))
+}
+
+fn add(path: &Path, machines: &[Machine]) -> Result<String, String> {
+    let folder = Folder::open(path)?;
+    let mut plan = folder.read_plan()?;
+    plan.add(machines)?;
+    for machine in machines {
+        folder.write_machine(&plan, machine)?;
+    }
+    finish_change(&folder, &plan, path)?;
+    Ok(steps::after_add(path, machines))
+}
+
+fn renew(path: &Path) -> Result<String, String> {
+    let folder = Folder::open(path)?;
+    let plan = folder.read_plan()?;
+    // A new key would not fit the one on the machine, so a missing key changes nothing.
+    let keys = plan.machines.iter().map(|machine| folder.read_key(machine));
+    let keys = keys.collect::<Result<Vec<_>, _>>()?;
+    for (machine, key) in plan.machines.iter().zip(&keys) {
+        folder.write_certificate(&plan, machine, key)?;
+    }
+    finish_change(&folder, &plan, path)?;
+    Ok(steps::after_renew(path, &plan))
+}
+
+fn finish_change(folder: &Folder, plan: &Plan, path: &Path) -> Result<(), String> {
+    folder.write_plan(plan, &path.canonicalize().map_err(cannot("find", path))?)?;
+    for machine in plan.machines.iter().filter(|machine| folder.has_other_users(machine)) {
+        complain(&format!(
+            "note: machines/{}/users differs from the original, {}",
+            machine.host,
+            path.join("users").display()
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,154 @@
+//! The texts of a deployment's settings: for the package's services, HAProxy, Prometheus and the
+//! operator's shell.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use super::plan::{Host, Machine, Plan};
+use super::steps::quoted;
+
+/// Prometheus's alerts. The file is a link to the manual's.
+pub(super) const ALERTS: &str = include_str!("alerts.yml");
+
+const ECS_PORT: u16 = 5152;
+const SERVER_PORT: u16 = 5153;
+const PAGE_PORT: u16 = 8152;
+const ECS_METRICS_PORT: u16 = 9152;
+const SERVER_METRICS_PORT: u16 = 9153;
+
+/// Where HAProxy listens without a one address: beside an application, as its Redis did.
+pub(super) const LOCAL_PROXY: &str = "127.0.0.1:6379";
+
+/// The flags with which servers and nodes find their files.
+const SECURITY_FLAGS: &str = "--secret-file /etc/ringcask/secret --users /etc/ringcask/users \
+    --tls-ca /etc/ringcask/ca.pem --tls-cert /etc/ringcask/server.pem --tls-key /etc/ringcask/server.key";
+
+/// The first line of a file that lists all machines.
+const REWRITTEN: &str =
+    "# `kvclient deploy add` and `renew` write this file anew, so change only its copies.";
+
+/// Returns `server-main.conf`.
+pub(super) fn server(plan: &Plan, machine: &Machine) -> String {
+    let own = own_flags(machine, SERVER_PORT, SERVER_METRICS_PORT);
+    let nodes = list(&plan.nodes, ECS_PORT);
+    let one_address = plan.one_address.as_ref().map(|address| format!(" --one-address {address}"));
+    let one_address = one_address.unwrap_or_default();
+    format!(
+        "# The flags of the service ringcask-server@main; `man kvserver` explains them.\n\
+         FLAGS=\"{own} --bootstrap {nodes} --redis-mode standalone{one_address} {SECURITY_FLAGS}\"\n"
+    )
+}
+
+/// Returns `ecs.conf`.
+pub(super) fn node(plan: &Plan, machine: &Machine) -> String {
+    let own = own_flags(machine, ECS_PORT, ECS_METRICS_PORT);
+    let nodes = list(&plan.nodes, ECS_PORT);
+    format!(
+        "# The flags of the service ringcask-ecs; `man ecs` explains them.\n\
+         FLAGS=\"{own} --join {nodes} --page-port {PAGE_PORT} {SECURITY_FLAGS}\"\n"
+    )
+}
+
+/// Returns `recorder.conf`.
+pub(super) fn recorder(plan: &Plan) -> String {
+    let servers = list(plan.hosts(), SERVER_PORT);
+    format!(
+        "# The flags of the service ringcask-recorder; `man kvclient-backup` explains them.\n\
+         CLIENT_FLAGS=\"--servers {servers} --tls-ca /etc/ringcask/ca.pem --user recorder \
+         --password-file /etc/ringcask/recorder.password\"\n\
+         # To send the history off the site, add --remote and --recipient, and describe the remote in rclone.conf.\n\
+         FLAGS=\"--keep 7d\"\n\
+         RCLONE_CONFIG=/etc/ringcask/rclone.conf\n"
+    )
+}
+
+/// Returns the variables for `kvclient`, for a deployment whose folder has the full path `home`.
+pub(super) fn operator(plan: &Plan, home: &Path) -> String {
+    let servers = list(plan.hosts(), SERVER_PORT);
+    let authority = quoted(&home.join("ca.pem"));
+    let password = quoted(&home.join("admin.password"));
+    format!(
+        "{REWRITTEN}\n\
+         export RINGCASK_SERVERS='{servers}'\n\
+         export RINGCASK_TLS_CA={authority}\n\
+         export RINGCASK_USER=admin\n\
+         export RINGCASK_PASSWORD=\"$(cat {password})\"\n"
+    )
+}
+
+/// Returns HAProxy's settings. Clients' TLS passes through it.
+pub(super) fn haproxy(plan: &Plan) -> String {
+    let bind = match &plan.one_address {
+        None => LOCAL_PROXY.to_owned(),
+        Some(address) => match address.host.parse::<IpAddr>() {
+            Ok(ip) if ip.is_loopback() => address.to_string(),
+            _ if address.host == "localhost" => format!("127.0.0.1:{}", address.port),
+            // The address may be one that moves between machines, or that a router translates.
+            Ok(IpAddr::V6(_)) => format!(":::{}", address.port),
+            _ => format!(":{}", address.port),
+        },
+    };
+    let mut text = format!(
+        r#"{REWRITTEN}
+listen ringcask
+    bind {bind}
+    mode tcp
+    balance leastconn
+    timeout connect 1s
+    # Subscribers and blocked clients are silent for long.
+    timeout client 24d
+    timeout server 24d
+    option tcpka
+    option redispatch 1
+    option httpchk GET /readyz
+    # A stopping server answers its last requests, and then closes its connections itself.
+    http-check expect rstring "^ok|is stopping"
+    default-server check inter 500ms fall 4 rise 2 on-marked-down shutdown-sessions
+    default-server check-ssl ca-file /etc/haproxy/ringcask-ca.pem init-addr libc,none
+"#
+    );
+    for host in plan.hosts() {
+        text += &format!("    server {host} {} port {SERVER_METRICS_PORT}\n", host.at(SERVER_PORT));
+    }
+    text
+}
+
+/// Returns Prometheus's settings. Its paths are relative to the file.
+pub(super) fn prometheus(plan: &Plan) -> String {
+    let nodes = plan.nodes.iter().map(|host| host.at(ECS_METRICS_PORT));
+    let servers = plan.hosts().map(|host| host.at(SERVER_METRICS_PORT));
+    let mut text = format!(
+        "{REWRITTEN}
+rule_files: [ringcask-alerts.yml]
+scrape_configs:
+  - job_name: ringcask
+    scrape_interval: 15s
+    scheme: https
+    tls_config: {{ca_file: ringcask-ca.pem}}
+    static_configs:
+      - targets:
+"
+    );
+    for target in nodes.chain(servers) {
+        text += &format!("          - \"{target}\"\n");
+    }
+    text
+}
+
+/// Returns the flags that say where a process of this machine is.
+fn own_flags(Machine { host, zone }: &Machine, port: u16, metrics_port: u16) -> String {
+    let mut flags =
+        format!("--address {host} --metrics-address {host} --metrics-port {metrics_port}");
+    if host.is_name() {
+        // Its certificate has only the name, so others must know it by that.
+        flags += &format!(" --advertise {}", host.at(port));
+    }
+    if let Some(zone) = zone {
+        flags += &format!(" --zone={}", zone.as_str());
+    }
+    flags
+}
+
+fn list<'a>(hosts: impl IntoIterator<Item = &'a Host>, port: u16) -> String {
+    hosts.into_iter().map(|host| host.at(port)).collect::<Vec<_>>().join(",")
+}

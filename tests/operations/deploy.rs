@@ -1,0 +1,187 @@
+//! `kvclient deploy`: its files, and a cluster that runs from them alone.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+
+use harness::binaries::{binary, top};
+use harness::tool::Ended;
+use harness::{folder, has_command, run, skip};
+use tempfile::TempDir;
+
+use super::packages::{home, is_possible, package, run_in_root};
+
+pub(super) const DEPLOYED: &str = include_str!("../packages/deployed.sh");
+
+const NEW: &str = "new prod 10.0.0.5=east,DB6.example=west fd00::7 --one-address ring.example:6379";
+
+fn deploy(place: &TempDir, words: &str) -> Ended {
+    let mut command = Command::new(binary("kvclient"));
+    run(command.arg("deploy").args(words.split(' ')).current_dir(place))
+}
+
+fn deployed() -> TempDir {
+    let place = folder();
+    deploy(&place, NEW).succeeded();
+    place
+}
+
+fn shell(place: &TempDir, line: &str) -> Ended {
+    run(Command::new("sh").args(["-c", line]).current_dir(place.path().join("prod")))
+}
+
+/// Returns the text of each file, by its path in `place`.
+fn files(place: &TempDir) -> BTreeMap<String, String> {
+    let names = run(Command::new("find").args([".", "-type", "f"]).current_dir(place)).stdout;
+    let read = |name: &str| (name.to_owned(), fs::read_to_string(place.path().join(name)).unwrap());
+    names.lines().map(read).collect()
+}
+
+/// Returns the files that existed before a command, and that it has changed.
+fn changed_by(place: &TempDir, words: &str) -> Vec<String> {
+    let mut before = files(place);
+    deploy(place, words).succeeded();
+    let after = files(place);
+    before.retain(|name, text| after.get(name) != Some(text));
+    before.into_keys().map(|name| name.replace("./prod/", "")).collect()
+}
+
+fn assert_deploys(script: &str) {
+    if !["haproxy", "openssl", "redis-cli"].into_iter().all(has_command) {
+        return skip("a deployment needs `haproxy`, `openssl` and `redis-cli`");
+    }
+    if is_possible() {
+        let home = home();
+        package(home.path(), &["deb"]);
+        run_in_root(&home, &format!("run 'dpkg --install /mnt/*.deb'\n{script}"));
+    }
+}
+
+#[test]
+fn an_application_behind_haproxy_loses_nothing_through_a_kill_a_new_machine_and_a_renewal() {
+    assert_deploys(DEPLOYED);
+}
+
+#[test]
+fn machines_with_names_are_deployed_grown_and_renewed_too() {
+    assert_deploys(&DEPLOYED.replace("10.0.0.", "db"));
+}
+
+#[test]
+fn add_changes_only_the_lists_of_machines_and_renew_only_the_certificates() {
+    let place = deployed();
+    shell(&place, "echo '# ours' >>machines/10.0.0.5/server-main.conf").succeeded();
+    assert_eq!(
+        changed_by(&place, "add prod 10.0.0.8=east"),
+        ["deployment.json", "haproxy/haproxy.cfg", "operator.env", "prometheus/prometheus.yml"]
+    );
+    let hosts = ["10.0.0.5", "10.0.0.8", "db6.example", "fd00::7"];
+    assert_eq!(
+        changed_by(&place, "renew prod"),
+        hosts.map(|host| format!("machines/{host}/server.pem"))
+    );
+    let added = shell(&place, "cd machines/10.0.0.8 && ls && grep -c zone=east *.conf").stdout;
+    assert_eq!(added, "ca.pem\nsecret\nserver-main.conf\nserver.key\nserver.pem\nusers\n1\n");
+}
+
+#[test]
+fn only_the_operator_reads_secrets_and_no_machine_gets_the_authoritys_key() {
+    let place = deployed();
+    let files = files(&place);
+    let secrets = ["authority.key", "admin.password"].map(|name| &files[&format!("./prod/{name}")]);
+    for (name, text) in &files {
+        let copy_count = secrets.iter().filter(|secret| text.contains(secret.trim())).count();
+        let is_original = name == "./prod/authority.key" || name == "./prod/admin.password";
+        assert_eq!(copy_count, usize::from(is_original), "{name}");
+        if [".key", ".password", "/secret", "/users"].iter().any(|end| name.ends_with(end)) {
+            let mode = fs::metadata(place.path().join(name)).unwrap().permissions().mode();
+            assert_eq!(mode & 0o777, 0o600, "{name}");
+        }
+    }
+}
+
+#[test]
+fn the_authority_lasts_twenty_years_and_every_certificate_has_the_one_address() {
+    if !has_command("openssl") {
+        return skip("`openssl` is needed");
+    }
+    let place = deployed();
+    deploy(&place, "add prod 10.0.0.8").succeeded();
+    deploy(&place, "renew prod").succeeded();
+    shell(&place, &format!("openssl x509 -in ca.pem -checkend {}", 20 * 365 * 86_400)).succeeded();
+    let verify = |host: &str, check: &str| {
+        let flags = format!("-x509_strict -purpose sslserver -CAfile ca.pem {check}");
+        shell(&place, &format!("openssl verify {flags} machines/{host}/server.pem")).code() == 0
+    };
+    for (host, own) in [
+        ("10.0.0.5", "-verify_ip"),
+        ("10.0.0.8", "-verify_ip"),
+        ("fd00::7", "-verify_ip"),
+        ("db6.example", "-verify_hostname"),
+    ] {
+        assert!(verify(host, &format!("{own} {host}")), "{host}");
+        assert!(verify(host, "-verify_hostname ring.example"), "{host}");
+        assert!(!verify(host, "-verify_hostname other.example"), "{host}");
+    }
+}
+
+#[test]
+fn prometheus_takes_its_settings_and_haproxy_has_those_of_the_guide() {
+    let place = deployed();
+    let guide = fs::read_to_string(top().join("docs/guide/deploy.md")).unwrap();
+    let block = guide.split("```").find_map(|block| block.strip_prefix("haproxy\n")).unwrap();
+    let generated = &files(&place)["./prod/haproxy/haproxy.cfg"];
+    for line in block.lines().filter(|line| !line.contains("10.0.0.") && !line.contains("bind")) {
+        assert!(generated.contains(line), "{line}");
+    }
+    if !has_command("promtool") {
+        return skip("`promtool` is needed");
+    }
+    let checked = shell(&place, "promtool check config prometheus/prometheus.yml").succeeded();
+    assert!(checked.stdout.contains("rules found"), "{checked:?}");
+}
+
+#[test]
+fn a_command_that_is_refused_names_the_cause_and_changes_nothing() {
+    let other = deployed();
+    let foreign_key = format!("cp {}/prod/authority.key .", other.path().display());
+    for (damage, words, code, cause) in [
+        ("", NEW, 1, "prod is not empty"),
+        ("", "new two a b", 1, "at least 3 machines"),
+        ("", "new twice a b A", 1, "a is a machine of the deployment already"),
+        ("", "new port a b c:5153", 2, "without a port"),
+        ("", "new zone a b c=", 2, "a zone's name"),
+        ("", "new any a b c --one-address 0.0.0.0:6379", 1, "cannot connect to 0.0.0.0"),
+        ("", "new missing/prod a b c", 1, "cannot create missing/prod"),
+        ("", "add prod 10.0.0.8 10.0.0.5", 1, "10.0.0.5 is a machine of the deployment already"),
+        ("", "add prod ../outside", 2, "neither an IP address nor a host name"),
+        ("", "renew prod/machines", 1, "the folder that `deploy new` has made"),
+        ("rm secret", "add prod 10.0.0.8", 1, "cannot read prod/secret"),
+        ("rm machines/fd00::7/server.key", "renew prod", 1, "fetch it from the machine"),
+        ("echo '{' >deployment.json", "renew prod", 1, "deployment.json: EOF"),
+        (&foreign_key, "renew prod", 1, "authority.key is not the key of prod/ca.pem"),
+    ] {
+        let place = deployed();
+        shell(&place, damage).succeeded();
+        let before = files(&place);
+        let ended = deploy(&place, words);
+        assert!(ended.code() == code && ended.stderr.contains(cause), "{words}: {ended:?}");
+        assert!(files(&place) == before, "{words}");
+    }
+}
+
+#[test]
+fn the_operators_variables_work_from_a_folder_with_any_name() {
+    let place = folder();
+    let name = Path::new("it's $ours");
+    let mut command = Command::new(binary("kvclient"));
+    command.args(["deploy", "new"]).arg(name).args(["a", "b", "c"]).current_dir(&place);
+    let steps = run(&mut command).succeeded().stdout;
+    let sourcing = steps.lines().find(|line| line.starts_with("    . ")).unwrap();
+    let line =
+        format!("{sourcing} && cd / && test -e \"$RINGCASK_TLS_CA\" && echo $RINGCASK_PASSWORD");
+    let said = run(Command::new("sh").args(["-c", &line]).current_dir(&place)).succeeded().stdout;
+    assert_eq!(said, fs::read_to_string(place.path().join(name).join("admin.password")).unwrap());
+}
