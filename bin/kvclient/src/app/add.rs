@@ -3,17 +3,16 @@
 //! The password comes last, so no client can use a database before it has its form (R126).
 
 use applications::{Description, Options, Stage};
-use client::{Client, Config, Credentials};
+use client::Client;
 
 use super::addresses::Addresses;
 use super::admin::{Admin, unfinished};
-use super::args::{AddArgs, Copying};
+use super::args::{AddArgs, Copying, Keeping};
 use super::passwords::{self, Passwords};
 use super::report::Report;
-use super::{change, forms, refused};
+use super::{change, forms, refused, serving};
 use crate::answer::Answer;
 use terminal::exit_status::Status;
-use transfer::connections::redis_connection::RedisConnection;
 
 const WITHOUT_USERS: &str = "the servers ask for no login, so anybody who reaches them may change or enter any application: applications are safe only from accidents until the servers have --users";
 
@@ -56,7 +55,7 @@ pub(super) fn run_add(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, A
         && agrees(present, &options)
         && has_passwords(admin.client, present, given)
     {
-        return apply(admin, args, Some(given.as_slice()), Copying::default());
+        return apply(admin, args, Some(given.as_slice()), Copying::default(), Keeping::default());
     }
     let passwords = Passwords::of(given.as_deref());
     Ok(add_new(admin, &args.name, &options, &passwords, present.as_ref())?.1)
@@ -67,9 +66,10 @@ pub(super) fn run_apply(
     admin: &mut Admin<'_>,
     args: &AddArgs,
     copying: Copying,
+    keeping: Keeping,
 ) -> Result<Report, Answer> {
     let given = args.password_file.as_deref().map(passwords::read_file).transpose()?;
-    apply(admin, args, given.as_deref(), copying)
+    apply(admin, args, given.as_deref(), copying, keeping)
 }
 
 /// Adds or changes an application. `given` has the passwords of its file.
@@ -78,9 +78,10 @@ fn apply(
     args: &AddArgs,
     given: Option<&[String]>,
     copying: Copying,
+    keeping: Keeping,
 ) -> Result<Report, Answer> {
     let passwords = Passwords::of(given);
-    let options = args.options();
+    let mut options = args.options();
     let present = match admin.find(&args.name)? {
         Some(present) if present.stage == Stage::Ready => present,
         None if options.kind.is_none() && options.adopted.is_none() => {
@@ -90,13 +91,23 @@ fn apply(
         other => return Ok(add_new(admin, &args.name, &options, &passwords, other.as_ref())?.1),
     };
 
+    let notes = if keeping.keep_serving {
+        serving::leave_out_harm(admin, &present, &mut options)?
+    } else {
+        Vec::new()
+    };
     let mut failure = change::apply(admin, &present, &options, copying)?;
-    if given.is_some() {
+    if keeping.keep_passwords {
+        for password in given.unwrap_or_default() {
+            failure = passwords::add_one(admin, &args.name, password)?.or(failure);
+        }
+    } else if given.is_some() {
         failure = passwords.store(admin, &args.name)?.failure.or(failure);
     }
     let description = admin.get(&args.name)?;
     let mut report = Report::of(&description, "is ready", forms::is_cluster(admin.client)?);
     report.add_address(&args.name, &Addresses::ask(admin)?, None);
+    report.notes.extend(notes);
     Ok(Report { failure, ..report })
 }
 
@@ -158,10 +169,6 @@ fn agrees(present: &Description, options: &Options) -> bool {
 
 /// Returns whether an application has exactly these passwords. Only a login can tell.
 fn has_passwords(client: &Client, present: &Description, passwords: &[String]) -> bool {
-    let logs_in = |password: &String| {
-        let credentials = Some(Credentials::new(&present.name, password.as_bytes()));
-        let config = Config { credentials, renewed_password: None, ..client.config().clone() };
-        RedisConnection::to(client.server().unwrap_or_default(), &config).is_ok()
-    };
+    let logs_in = |password: &String| passwords::log_in(client, &present.name, password).is_ok();
     present.password_count == passwords.len() && passwords.iter().all(logs_in)
 }

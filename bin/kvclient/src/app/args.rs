@@ -61,6 +61,8 @@ pub(super) enum Verb {
         args: AddArgs,
         #[command(flatten)]
         copying: Copying,
+        #[command(flatten)]
+        keeping: Keeping,
     },
     /// End the connections of an application, and keep its clients waiting until it is opened.
     Close {
@@ -184,6 +186,17 @@ pub(super) struct Copying {
     pub(super) empty: bool,
 }
 
+/// What `apply` leaves to an application that exists.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub(super) struct Keeping {
+    /// Add the file's passwords to those that it has, and end none.
+    #[arg(long, requires = "password_file")]
+    pub(super) keep_passwords: bool,
+    /// Take nothing from running clients: keep its databases, cluster clients, and its limit if the data would fill 80 % of a lower one.
+    #[arg(long)]
+    pub(super) keep_serving: bool,
+}
+
 /// The arguments of `password`.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("drop").args(["drop_old", "drop_new", "drop_read_only"]))]
@@ -206,6 +219,9 @@ pub(super) struct PasswordArgs {
     /// End the password that only reads, and its connections.
     #[arg(long)]
     pub(super) drop_read_only: bool,
+    /// Change nothing, and fail if the application exists and refuses a password of the file.
+    #[arg(long, requires = "password_file", conflicts_with_all = ["read_only", "drop"])]
+    pub(super) check: bool,
     /// Do not ask.
     #[arg(long, requires = "drop")]
     pub(super) yes: bool,

@@ -25,6 +25,7 @@ mod listing;
 mod passwords;
 pub(crate) mod report;
 mod reshape;
+mod serving;
 pub(crate) mod worker;
 
 use std::io;
@@ -79,7 +80,7 @@ pub(crate) fn conclude(
 fn execute(admin: &mut Admin<'_>, verb: &Verb) -> Result<Report, Answer> {
     match verb {
         Verb::Add(args) => add::run_add(admin, args),
-        Verb::Apply { args, copying } => add::run_apply(admin, args, *copying),
+        Verb::Apply { args, copying, keeping } => add::run_apply(admin, args, *copying, *keeping),
         Verb::Close { name } => closing::close(admin, name),
         Verb::Open { name, yes } => closing::open(admin, name, *yes),
         Verb::Swap { name, other, yes } => closing::swap(admin, name, other, *yes),

@@ -1,10 +1,12 @@
 //! `app password`, and files of passwords. The servers get only digests (R118).
 
+use std::io;
 use std::path::Path;
 
 use access::application_password::{digest, generate, has_shape};
-use applications::Description;
 use applications::changes::PASSWORD_COUNT_MAX;
+use applications::{Description, Stage};
+use client::{Client, Config, Credentials};
 use protocol::PASSWORD_LEN_MAX;
 use resp::Reply;
 use serde_json::json;
@@ -14,9 +16,10 @@ use super::admin::{Admin, Unconfirmed};
 use super::args::PasswordArgs;
 use super::refused;
 use super::report::Report;
-use crate::answer::Answer;
+use crate::answer::{Answer, printable};
 use crate::cluster::confirmation::confirm;
 use terminal::show;
+use transfer::connections::redis_connection::RedisConnection;
 
 /// The passwords that an application is to get.
 #[derive(Debug)]
@@ -65,8 +68,20 @@ impl Passwords {
     }
 }
 
-fn add_one(admin: &mut Admin<'_>, name: &str, password: &str) -> Result<Unconfirmed, Answer> {
+/// Adds a password to those that an application has.
+pub(super) fn add_one(
+    admin: &mut Admin<'_>,
+    name: &str,
+    password: &str,
+) -> Result<Unconfirmed, Answer> {
     admin.change(&["ADDPASSWORD", name, &digest(password.as_bytes())])
+}
+
+/// Logs in as an application, at the server of `client`.
+pub(super) fn log_in(client: &Client, name: &str, password: &str) -> io::Result<()> {
+    let credentials = Some(Credentials::new(name, password.as_bytes()));
+    let config = Config { credentials, renewed_password: None, ..client.config().clone() };
+    RedisConnection::to(client.server().unwrap_or_default(), &config).map(drop)
 }
 
 /// Returns the one or two passwords in a file. An error never repeats a line.
@@ -95,6 +110,9 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<String>, Answer> {
 pub(super) fn run(admin: &mut Admin<'_>, args: &PasswordArgs) -> Result<Report, Answer> {
     let name = args.name.as_str();
     let given = args.password_file.as_deref().map(read_file).transpose()?;
+    if args.check {
+        return check(admin, name, &given.unwrap_or_default());
+    }
     let present = admin.get_ready(name)?;
     if args.read_only {
         return add_read_only(admin, &present, given.as_deref());
@@ -138,6 +156,25 @@ pub(super) fn run(admin: &mut Admin<'_>, args: &PasswordArgs) -> Result<Report, 
             .push(format!("{name} is closed; `kvclient app open {name}` lets its clients in"));
     }
     Ok(Report { failure: stored.failure, ..report })
+}
+
+/// Runs `app password --check`. An application that is yet to be added has refused nothing.
+fn check(admin: &mut Admin<'_>, name: &str, passwords: &[String]) -> Result<Report, Answer> {
+    let json = json!({ "name": name });
+    if admin.find(name)?.is_none_or(|it| it.stage != Stage::Ready) {
+        return Ok(Report::new(vec![format!("{name} has no passwords yet")], json));
+    }
+    for password in passwords {
+        log_in(admin.client, name, password).map_err(|error| {
+            let why = printable(&error.to_string());
+            refused(if why.starts_with("WRONGPASS") {
+                format!("{name} refuses this password, so clients that get it would be locked out")
+            } else {
+                format!("cannot try the password of {name}: {why}")
+            })
+        })?;
+    }
+    Ok(Report::new(vec![format!("{name} takes the file's passwords")], json))
 }
 
 /// Gives an application a password that only reads: the `given` one, or a new one (R161).
