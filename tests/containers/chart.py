@@ -15,6 +15,7 @@ import yaml
 CHART = Path(__file__).parents[2] / "scripts/package/helm"
 MEMBERS = ["StatefulSet/r-ringcask-server", "StatefulSet/r-ringcask-ecs"]
 BACKUP = {"enabled": True, "existingClaim": "backups"}
+RECIPIENT = "age1" + "x" * 58
 
 # All values that the chart of 0.1.13 lacked.
 NEW_VALUES = ["skipChecks", "platformChoosesUser", "podSecurityContext", "securityContext", "priorityClassName", "service", "networkPolicy", "jobs", "spreadOverZones", "listenAddress", "apps", "history"]
@@ -165,6 +166,10 @@ class Values(unittest.TestCase):
             self.assertEqual(servers.startswith("$(POD_NAME)."), container["name"] == "server")
             self.assertEqual(variables_of(container)["RINGCASK_USER"], "admin")
 
+    def test_servers_know_the_service_as_their_one_address(self):
+        (server,) = pod_of(render({})[MEMBERS[0]])["spec"]["containers"]
+        self.assertEqual(variables_of(server)["RINGCASK_SERVER_ONE_ADDRESS"], "r-ringcask.default.svc.cluster.local:6379")
+
     def test_the_service_has_its_type_and_the_ecs_its_pinned_databases(self):
         things = render({"service": {"type": "LoadBalancer", "annotations": {"a": "1"}, "labels": {"b": "2"}}, "ecs": {"pin": [0, 3]}})
         service = things["Service/r-ringcask"]
@@ -208,6 +213,8 @@ class Values(unittest.TestCase):
 class Applications(unittest.TestCase):
     SECRET = "Secret/r-ringcask-app-shop"
     HOOK = "Job/r-ringcask-apps"
+    # They have all databases that a cluster has for applications.
+    FULL = {name: {"kind": "store", "databases": 16} for name in ["a", "b", "c"]}
 
     @staticmethod
     def shop(**settings):
@@ -246,21 +253,25 @@ class Applications(unittest.TestCase):
             refusal = helm(self.shop(passwordVersion=3, dropOldPassword=is_dropped), self.having(secret))
             self.assertIn(reason, refusal.stderr)
 
+    def test_a_password_that_a_rollback_has_left_is_not_passed_over(self):
+        first, _ = self.upgrade({})
+        left = render(self.shop(passwordVersion=2), self.having(first))["Secret/r-ringcask-next-shop"]
+        refusal = helm(self.shop(passwordVersion=3), {**self.having(first), "nextSecrets": {"shop": left}})
+        self.assertIn("Upgrade with apps.shop.passwordVersion=2 first", refusal.stderr)
+
     def test_the_hook_applies_each_entry_with_only_its_own_passwords(self):
-        """`tests/applications/cli/chart.rs` runs the lines of that file against a cluster."""
+        """`hooks.py` has the commands."""
         apps = {
-            "shop": {"kind": "queue", "maxmemory": "2GiB", "databases": 2},
-            "pages": {"kind": "cache", "maxmemory": 4294967296, "policy": "allkeys-lfu", "clusterClients": True, "existingSecret": "own"},
-            "old": {"adopt": [3, 4], "maxmemory": 0, "clusterClients": False},
+            "shop": {"kind": "queue"},
+            "pages": {"kind": "cache", "existingSecret": "own"},
+            "old": {"adopt": [3, 4]},
             "gone": None,
         }
         things = render({"apps": apps})
         self.assertEqual([name for name in things if "-app-" in name], ["Secret/r-ringcask-app-old", self.SECRET])
-        self.assertEqual(things[self.HOOK]["metadata"]["annotations"]["helm.sh/hook"], "post-install,post-upgrade,post-rollback")
+        self.assertEqual(things[self.HOOK]["metadata"]["annotations"]["helm.sh/hook"], "post-install,post-upgrade")
         pod = pod_of(things[self.HOOK])
         containers = containers_of(pod)
-        lines = [" ".join(it["command"] + it.get("args", [])) for it in containers]
-        self.assertEqual(lines, (Path(__file__).parent / "apps-hook.txt").read_text().splitlines())
         secrets = {it["name"]: it.get("secret", {}).get("secretName") for it in pod["spec"]["volumes"]}
         mounted = [secrets[mount["name"]] for it in containers for mount in it["volumeMounts"] if mount["mountPath"] == "/app"]
         self.assertEqual(mounted, ["r-ringcask-app-old", "own", "r-ringcask-app-shop"])
@@ -270,6 +281,8 @@ class Applications(unittest.TestCase):
     def test_entries_replace_no_pod_and_without_any_there_is_no_hook(self):
         render(self.shop(), running({}, unready_servers=1))
         self.assertNotIn(self.HOOK, render({}))
+        self.assertNotIn(self.HOOK, render({"apps": {"gone": None}, "image": {"tag": "0.1.15"}}))
+        self.assertIn(self.HOOK, render({"apps": {**self.FULL, "old": {"adopt": [0]}}}))
         self.assertIn(self.HOOK, render({**self.shop(), "auth": {"enabled": False}}))
 
     def test_entries_that_cannot_work_are_refused_with_their_reason(self):
@@ -280,7 +293,12 @@ class Applications(unittest.TestCase):
             ({"apps": {"My Shop": {"kind": "store"}}}, "My Shop"),
             (self.shop(kind="list"), "kind"),
             (self.shop(maxmemory="1Gi"), "maxmemory"),
+            (self.shop(maxmemory="99999999TiB"), "maxmemory"),
             (self.shop(limit="1GiB"), "limit"),
+            (self.shop(adopt=[3, 4], databases=1), "must be at least 2"),
+            ({"apps": {"one": {"adopt": [0]}, "two": {"adopt": [1, 0]}}}, "one and two cannot both adopt database 0"),
+            ({"apps": {**self.FULL, "last": {"kind": "store"}}}, "need 49 databases"),
+            ({**self.shop(), "image": {"tag": "0.1.15"}}, "0.1.16 or later"),
         ]:
             refusal = helm(values)
             self.assertNotEqual(refusal.returncode, 0, reason)
@@ -299,7 +317,7 @@ class Backups(unittest.TestCase):
             ({}, ["--to=/backups/$(POD_NAME).backup"]),
             ({"keepCount": 2}, ["--to=/backups/$(POD_NAME).backup", *retention]),
             ({"remote": "s3:b"}, ["--remote=s3:b", "--no-encryption", "--name=$(POD_NAME)"]),
-            ({"remote": "s3:b", "recipient": "age1x", "keepCount": 2}, ["--remote=s3:b", "--recipient=age1x", "--name=$(POD_NAME)", *retention]),
+            ({"remote": "s3:b", "recipient": RECIPIENT, "keepCount": 2}, ["--remote=s3:b", f"--recipient={RECIPIENT}", "--name=$(POD_NAME)", *retention]),
         ]:
             self.assertEqual(self.containers(rclone)["backup"]["command"], ["kvclient", "backup", *words])
 
@@ -330,7 +348,7 @@ class History(unittest.TestCase):
         things = render({"history": history, "tls": {"enabled": True}, "networkPolicy": {"enabled": True}})
         pod = pod_of(things[self.NAME])
         (container,) = pod["spec"]["containers"]
-        self.assertEqual(container["args"], ["--keep=30d", "--every=10s", "--with-caches"])
+        self.assertEqual(container["args"], ["--keep=2592000s", "--every=10s", "--with-caches"])
         self.assertLessEqual({"RINGCASK_SERVERS", "RINGCASK_PASSWORD", "RINGCASK_TLS_CA"}, set(variables_of(container)))
         self.assertEqual({it["name"] for it in container["volumeMounts"]}, {"data", *(it["name"] for it in pod["spec"]["volumes"])})
         (claim,) = things[self.NAME]["spec"]["volumeClaimTemplates"]
@@ -341,10 +359,10 @@ class History(unittest.TestCase):
         self.assertFalse(any(it["spec"]["selector"].items() <= labels for it in things.values() if it["kind"] == "Service"))
 
     def test_the_recorder_sends_its_files_to_a_remote(self):
-        rclone = {"remote": "s3:b/history", "recipient": "age1x", "existingSecret": "keys"}
+        rclone = {"remote": "s3:b/history", "recipient": RECIPIENT, "existingSecret": "keys"}
         pod = pod_of(render({"history": {"enabled": True, "store": "7f" * 16, "rclone": rclone}})[self.NAME])["spec"]
         (container,) = pod["containers"]
-        self.assertEqual(container["args"][2:], ["--store=" + "7f" * 16, "--remote=s3:b/history", "--recipient=age1x"])
+        self.assertEqual(container["args"][2:], ["--store=" + "7f" * 16, "--remote=s3:b/history", f"--recipient={RECIPIENT}"])
         self.assertEqual(container["envFrom"], [{"secretRef": {"name": "keys"}}])
         self.assertEqual([it["name"] for it in pod["initContainers"]], ["rclone"])
         self.assertEqual({it["name"] for it in container["volumeMounts"]}, {"data", *(it["name"] for it in pod["volumes"])})
@@ -355,7 +373,14 @@ class History(unittest.TestCase):
         self.assertEqual(older, usual)
 
     def test_values_that_cannot_work_are_refused_with_their_reason(self):
-        for history, reason in [({"keep": "7"}, "keep"), ({"every": "11s"}, "every"), ({"rclone": {"remote": "s3:b"}}, "recipient")]:
+        for history, reason in [
+            ({"keep": "7"}, "keep"),
+            ({"keep": "0d0s"}, "from 1s to 36500d"),
+            ({"keep": "36500d1s"}, "from 1s to 36500d"),
+            ({"every": "11s"}, "every"),
+            ({"rclone": {"remote": "s3:b"}}, "recipient"),
+            ({"rclone": {"remote": "s3:b", "recipient": "age1x"}}, "recipient"),
+        ]:
             refusal = helm({"history": {"enabled": True, **history}})
             self.assertNotEqual(refusal.returncode, 0, reason)
             self.assertIn(reason, refusal.stderr)

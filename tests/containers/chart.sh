@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Checks what the Helm chart renders, without a cluster. The first call installs Helm and rclone from conda-forge.
+# If the hooks have changed as they should, `patch tests/containers/apps-hook.txt` takes the difference that it prints.
 set -euo pipefail
 here=$(dirname "${BASH_SOURCE[0]}")
 # shellcheck source=scripts/steps.bash
@@ -13,3 +14,4 @@ if [ ! -x "$tools/bin/rclone" ]; then
 fi
 "$HELM" lint --quiet --strict "$here/../../scripts/package/helm"
 "$tools/bin/python" -B "$here/chart.py"
+"$tools/bin/python" -B "$here/hooks.py" | diff --unified "$here/apps-hook.txt" -

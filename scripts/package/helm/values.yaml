@@ -9,7 +9,7 @@ image:
   pullSecrets: []
 
 # The applications, by name. Each gets the secret RELEASE-app-NAME, with its `address` and `password`. The chart never removes one,
-# and a setting that an entry leaves out stays as it is.
+# and a setting that an entry leaves out stays as it is. So does one that running clients need; the guide lists those.
 apps: {}
 #  shop:
 #    # queue, store or cache.
@@ -22,7 +22,7 @@ apps: {}
 #    clusterClients: false
 #    # Databases to take over with their keys, in place of new ones.
 #    adopt: [3, 4]
-#    # Another number makes a new password. The old one logs in too, until you set dropOldPassword.
+#    # Another number makes a new password. The old one logs in too, until an upgrade turns dropOldPassword on.
 #    passwordVersion: 1
 #    dropOldPassword: false
 #    # A secret of yours, whose key `passwords` has one or two lines. The chart then makes none.
@@ -152,7 +152,7 @@ backup:
 # A recorder that keeps a history on a volume of its own, from which any moment can be restored.
 history:
   enabled: false
-  # As the flags of `kvclient backup --follow`.
+  # As the flags of `kvclient backup --follow`. `keep` has the units d, h, m and s, as in 1d12h.
   keep: 7d
   every: 10s
   withCaches: false

@@ -36,6 +36,16 @@ app.kubernetes.io/component: {{ last . }}
 {{ include "ringcask.name" (first .) }}-app-{{ last . }}
 {{- end }}
 
+{{/* Takes the same. */}}
+{{- define "ringcask.nextSecret" -}}
+{{ include "ringcask.name" (first .) }}-next-{{ last . }}
+{{- end }}
+
+{{/* How many copies each slot has. */}}
+{{- define "ringcask.copies" -}}
+{{ regexFind "--replicas[= ][0-9]+" (join " " .Values.ecs.extraArgs) | regexFind "[0-9]+" | default 3 }}
+{{- end }}
+
 {{- define "ringcask.tlsSecret" -}}
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "ringcask.name" .)) }}
 {{- end }}

@@ -14,7 +14,7 @@ After that, the number of the new revision says the same.
 {{- $override := printf "The value skipChecks=%s overrides this, for this upgrade only." $fresh_skip }}
 {{- $pod := $present.servers.spec.template.spec }}
 
-{{- $copies := regexFind "--replicas[= ][0-9]+" (join " " .Values.ecs.extraArgs) | regexFind "[0-9]+" | default 3 | int }}
+{{- $copies := include "ringcask.copies" . | int }}
 {{- $wanted := int .Values.servers.replicas }}
 {{- if and (lt $wanted (int $present.servers.spec.replicas)) (lt $wanted $copies) }}
 {{- fail (printf "%d servers cannot hold %d copies, so the surplus ones could never leave. %s" $wanted $copies $override) }}
@@ -62,6 +62,8 @@ After that, the number of the new revision says the same.
 {{- fail "This chart needs an image of 0.1.15 or later. Upgrade with the chart of 0.1.15 first, and run `kvclient cluster raise-level`." }}
 {{- end }}
 {{- $backup_needs_more := and .Values.backup.enabled (or (.Values.backup.rclone).remote (.Values.backup.rclone).keepCount) }}
-{{- if and (regexMatch "^v?0[.]1[.]15($|[^0-9])" .Values.image.tag) (or $backup_needs_more ((.Values.history).rclone).remote) }}
-{{- fail "In this chart, rclone.remote and rclone.keepCount need an image of 0.1.16 or later." }}
+{{- $history_needs_more := and (.Values.history).enabled (or ((.Values.history).rclone).remote (.Values.history).store) }}
+{{- $has_apps := .Values.apps | default dict | values | compact }}
+{{- if and (regexMatch "^v?0[.]1[.]15($|[^0-9])" .Values.image.tag) (or $backup_needs_more $history_needs_more $has_apps) }}
+{{- fail "In this chart, apps, history.store, rclone.remote and rclone.keepCount need an image of 0.1.16 or later." }}
 {{- end }}

@@ -4,6 +4,15 @@
 {{- if and $rclone.remote (not $rclone.recipient) }}
 {{- fail "history.rclone.remote needs history.rclone.recipient, a public key from age-keygen" }}
 {{- end }}
+{{- /* In seconds, the time can be checked here, and every image reads it. */}}
+{{- $unit_seconds := dict "s" 1 "m" 60 "h" 3600 "d" 86400 }}
+{{- $keep_seconds := 0 }}
+{{- range regexFindAll "[0-9]+[smhd]" ($history.keep | default "7d") -1 }}
+{{- $keep_seconds = add $keep_seconds (mul (regexFind "[0-9]+" . | atoi) (get $unit_seconds (regexFind "[smhd]" .))) }}
+{{- end }}
+{{- if or (lt $keep_seconds 1) (gt $keep_seconds (mul 36500 86400)) }}
+{{- fail "history.keep must be from 1s to 36500d" }}
+{{- end }}
 {{- /* It has the labels of a job, so the network policy admits it and no service or monitor selects it. */}}
 {{- $labels := dict "app.kubernetes.io/name" "ringcask-job" "ringcask/release" .Release.Name "app.kubernetes.io/component" "history" }}
 apiVersion: apps/v1
@@ -32,7 +41,7 @@ spec:
           {{- include "ringcask.container" . | nindent 10 }}
           command: [kvclient, backup, --to=/data/history, --follow]
           args:
-            - --keep={{ $history.keep | default "7d" }}
+            - --keep={{ $keep_seconds }}s
             - --every={{ $history.every | default "10s" }}
             {{- if $history.withCaches }}
             - --with-caches

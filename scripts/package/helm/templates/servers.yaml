@@ -29,6 +29,8 @@ spec:
         {{- include "ringcask.memberEnv" . | nindent 8 }}
         # Its own server answers also while none is ready.
         - {name: RINGCASK_SERVERS, value: "$(POD_NAME).{{ include "ringcask.domain" . }}:5153,{{ include "ringcask.host" . }}:6379"}
+        # A server ignores a variable that it does not know, so this needs no newer image, as the flag would.
+        - {name: RINGCASK_SERVER_ONE_ADDRESS, value: "{{ include "ringcask.host" . }}:6379"}
         {{- include "ringcask.items" .Values.servers.extraEnv | indent 8 }}
       ports:
         - {name: data, containerPort: 5153}
