@@ -124,10 +124,11 @@ pub fn top() -> &'static Path {
 
 /// Returns a folder on a real disk, below the target folder, that tests may fill.
 pub fn scratch() -> &'static Path {
-    // Cargo tells a library no `CARGO_TARGET_TMPDIR`. A test program is `TARGET/PROFILE/deps/NAME`.
+    // Cargo tells a library no `CARGO_TARGET_TMPDIR`. A test program is
+    // `TARGET/PROFILE/build/PACKAGE/HASH/out/NAME`.
     static SCRATCH: LazyLock<PathBuf> = LazyLock::new(|| {
         let program = env::current_exe().expect("a program knows itself");
-        let scratch = program.ancestors().nth(3).expect("it lies in the target folder").join("tmp");
+        let scratch = program.ancestors().nth(6).expect("it lies in the target folder").join("tmp");
         fs::create_dir_all(&scratch).expect("the target folder can be written");
         scratch
     });
