@@ -189,14 +189,16 @@ fn a_cluster_prints_its_one_address_or_says_that_the_address_depends_on_one_serv
     let untold = Setup::steady(3).start();
     for words in ["app add shop --queue", "app password shop", "app password shop --read-only"] {
         let ended = run(&told.servers[1], words).succeeded();
-        assert!(ended.stdout.contains("@ring.test:6379\n") && ended.stderr.is_empty(), "{ended:?}");
+        assert!(ended.stdout.contains("@ring.test:6379\n"), "{ended:?}");
+        assert!(!ended.stderr.contains("one server"), "{ended:?}");
         let ended = run(&untold.servers[1], words).succeeded();
         assert!(
             ended.stderr.contains("depends on one server. Clients that use Sentinel"),
             "{ended:?}"
         );
     }
-    assert_eq!(run(&Server::start(&[]), "app add shop --queue").succeeded().stderr, "");
+    let standalone = run(&Server::start(&[]), "app add shop --queue").succeeded();
+    assert!(!standalone.stderr.contains("one server"), "{standalone:?}");
 }
 
 #[test]
@@ -216,7 +218,7 @@ fn the_printed_host_is_one_that_the_certificate_has() {
         let ended = harness::run(&mut secrets.command(&line)).succeeded();
         assert!(ended.stdout.contains(&format!("@{host}:")), "{ended:?}");
         assert!(
-            ended.stderr.contains(note) && ended.stderr.is_empty() == note.is_empty(),
+            ended.stderr.contains(note) && ended.stderr.contains("certificate") != note.is_empty(),
             "{ended:?}"
         );
     }

@@ -31,7 +31,9 @@ fn a_store_that_is_deployed_anew_is_recorded_only_when_an_operator_says_so_r133(
     old.kill();
     let mut new = Launch::new(&FLAGS).at(address).start();
     let store = other_store(&site, 1);
-    let files = site.files("");
+    // A recorder that stops deletes its own drafts.
+    let mut files = site.files("");
+    files.retain(|name| !name.ends_with(".part"));
     stop(recorder);
     let recorder = site.record(&new, &follow);
     assert_eq!(other_store(&site, 2), store);

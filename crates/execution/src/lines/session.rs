@@ -117,8 +117,11 @@ impl LineSession {
         replies: &mut Replies,
     ) -> Self {
         let login = context.security.login(peer.remote);
+        // Until it has logged in, a connection may send only small requests.
         replies.limit_stranger(login.is_pending());
         replies.mark_client();
+
+        // Buffers are made when a request needs them.
         Self {
             context: Arc::clone(context),
             node: Arc::clone(node),
@@ -318,6 +321,7 @@ impl LineSession {
 
     /// Executes the request `cut`, `history`, `verify` or `promise`, and returns its reply.
     fn administer(&mut self, line: &[u8], replies: &mut Replies) -> Result<String, String> {
+        // Backups and histories check the permissions of each step themselves.
         if let Some(step) = line.strip_prefix(CUT_REQUEST) {
             self.backup.check(step, &self.login).map_err(|denial| denial.to_string())?;
             let json = self.backup.step(step, &self.login, &self.node, &self.context, replies)?;
@@ -342,6 +346,8 @@ impl LineSession {
             let json = serde_json::to_string(&report).map_err(|error| error.to_string())?;
             return Ok(format!("verify_success {json}"));
         }
+
+        // A promise is for `ecs rebuild`, which may log in with the cluster's secret.
         let generation = line.strip_prefix(PROMISE_REQUEST).unwrap_or_default();
         let need = if self.login.is_cluster() { Need::Login } else { Need::Admin };
         self.login.check(need).map_err(|denial| denial.to_string())?;

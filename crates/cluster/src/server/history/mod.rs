@@ -83,8 +83,8 @@ impl Server {
             Err(Refusal::Unavailable)
         } else if self.config.is_standalone {
             let is_forgotten = mutant!("a chain that goes on after a standalone server's restart");
-            let life = if is_forgotten { 1 } else { self.identity.life.max(1) };
-            Ok(SourceId { store: self.me().0, life })
+            let incarnation = if is_forgotten { 1 } else { self.identity.life.max(1) };
+            Ok(SourceId { store: self.me().0, life: incarnation })
         } else {
             Ok(SourceId { store: cluster, life: 0 })
         }
