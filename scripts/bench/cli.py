@@ -7,12 +7,14 @@
 | stores, processes, page_cache, syncs.c, auxv | the servers |
 | load, workloads, resp | the benchmark's own client |
 | tools, relay | other clients: kvbench, redis-benchmark, Sidekiq and BullMQ |
+| wide/ | the cases of the wide table, and their client |
 | callgrind | counts instructions |
 | origin, results | the results as data |
 | report, page, tables, charts | the results for people |
 """
 
 import argparse
+import random
 import re
 import signal
 import sys
@@ -30,6 +32,8 @@ from row import Row
 from rows import all_rows
 from runner import Runner
 from settings import TOP, BenchError, Settings
+from wide import summary
+from wide.cases import FAMILIES
 
 DEFAULTS = Settings()
 QUICK = Settings(rounds=1, seconds=0.1, divisor=50, data_keys=20_000, history_keys=5000)
@@ -42,6 +46,7 @@ median, and its ratio to each other side, whose median is in brackets. Writes al
 commands:
   measure   measure the rows (the default)
   list      list the rows; a star marks those of the page, which run if no --row is given
+  cases     list the cases of the wide table, by family
   show      print the lines of a results file again
   page      copy a results file into the manual, and write its tables and charts and the README's figures
 """
@@ -50,6 +55,7 @@ examples:
   scripts/bench/run && scripts/bench/run page
   scripts/bench/run --row 'count-instr-*' --profiles target/profiles
   scripts/bench/run --row 'resp*' --row 'w*' --before FOLDER --rounds 5
+  scripts/bench/run --row 'wide-cache-*' --case 'setex-*' --case 'mget*' --before FOLDER
 
 It needs cc, redis-server, redis-benchmark, valgrind, and micromamba to install Valkey. The rows of
 Sidekiq and BullMQ need what tests/clients/run.sh needs. The exit code is 1 if any side failed.
@@ -78,8 +84,10 @@ def programs_folder(text: str) -> Path:
 def parser() -> argparse.ArgumentParser:
     result = argparse.ArgumentParser("scripts/bench/run", description=DESCRIPTION, epilog=EPILOG, formatter_class=argparse.RawTextHelpFormatter)
     add = result.add_argument
-    add("command", nargs="?", default="measure", choices=("measure", "list", "show", "page"), help=argparse.SUPPRESS)
+    add("command", nargs="?", default="measure", choices=("measure", "list", "cases", "show", "page"), help=argparse.SUPPRESS)
     add("--row", action="append", metavar="PATTERN", help="only these rows, as in 'count-*'; may be repeated")
+    add("--case", action="append", dest="cases", metavar="PATTERN", help="only these cases of the rows wide-*, as in 'hset-*'; may be repeated")
+    add("--seed", type=int, default=random.getrandbits(32), metavar="N", help="draw the inputs of the rows wide-* from N [default: a new one]")
     add("--binaries", type=programs_folder, metavar="FOLDER", help="the programs to measure [default: a release build]")
     add("--commit", help="the commit of the programs, for the page [default: the checkout's; with --binaries, unknown]")
     add("--before", type=programs_folder, action="append", default=[], metavar="FOLDER", help="also measure these older programs; may be repeated")
@@ -98,6 +106,7 @@ def parser() -> argparse.ArgumentParser:
 
 def settings_of(args: argparse.Namespace) -> Settings:
     given = {name: getattr(args, name) for name in vars(DEFAULTS) if getattr(args, name) is not None}
+    given["cases"] = tuple(args.cases or ())
     return replace(QUICK if args.quick else DEFAULTS, **given)
 
 
@@ -120,6 +129,8 @@ def measure(args: argparse.Namespace, settings: Settings, rows: list[Row]) -> bo
         results = origin.empty_results(rows, settings, commit, programs, older, Path(scratch))
         if results.was_disturbed():
             print(f"Other programs keep {results.other_load} processors busy, so rates and times will mean little.", file=sys.stderr)
+        if any(row.has_cases for row in rows):
+            print(f"The wide table draws its inputs from --seed {settings.seed}.", flush=True)
         runner = Runner(settings, programs, older, Path(scratch), args.profiles)
         try:
             for row in rows:
@@ -128,6 +139,8 @@ def measure(args: argparse.Namespace, settings: Settings, rows: list[Row]) -> bo
                 print(report.line(row.name, results.rows[row.name]), flush=True)
         finally:
             runner.stop_all_but(set())
+    for line in summary.lines(results.rows):
+        print(line)
     print(f"The run took {time.monotonic() - begun_at:.0f} s. Its results are in {args.results}.", file=sys.stderr)
     return not any(row.errors for row in results.rows.values())
 
@@ -137,15 +150,22 @@ def execute(args: argparse.Namespace) -> bool:
     rows = all_rows(settings)
     match args.command:
         case "measure":
-            return measure(args, settings, select(rows, args.row or page.row_names()))
+            default_patterns = ["wide-*"] if settings.cases else page.row_names()
+            return measure(args, settings, select(rows, args.row or default_patterns))
         case "list":
             starred = page.row_names()
             for row in select(rows, args.row or ["*"]):
                 print(f"{'*' if row.name in starred else ' '} {row.name:<28} {row.title.replace('`', '')}")
+        case "cases":
+            for family, cases in FAMILIES.items():
+                print(f"{family}: {' '.join(case.name for case in cases)}")
         case "show":
-            for name, result in Results.load(args.results).rows.items():
-                if any(fnmatchcase(name, pattern) for pattern in args.row or ["*"]):
-                    print(report.line(name, result))
+            saved = Results.load(args.results).rows
+            shown = {name: row for name, row in saved.items() if any(fnmatchcase(name, pattern) for pattern in args.row or ["*"])}
+            for name, result in shown.items():
+                print(report.line(name, result))
+            for line in summary.lines(shown):
+                print(line)
         case "page":
             results = Results.load(args.results)
             page.publish(replace(results, commit=args.commit or results.commit))

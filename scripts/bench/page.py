@@ -29,6 +29,8 @@ def warning(results: Results) -> str:
     reasons = []
     if results.settings.divisor > 1 or results.settings.rounds < Settings().rounds:
         reasons.append("was a trial with fewer keys or rounds than the method says")
+    if results.settings.cases:
+        reasons.append("had only some cases of the wide table")
     if results.settings.sync_delay_ms is not None:
         reasons.append(f"added {results.settings.sync_delay_ms:g} ms to the syncs of all rates")
     if results.was_disturbed():

@@ -16,7 +16,7 @@ def ratio(value: float) -> str:
 
 
 def line(name: str, row: RowResult) -> str:
-    """Returns our median, each other side's with the ratio to it, and our further figures."""
+    """Returns our median, each other side's with the ratio to it, and our further figures. Each case gets a line more."""
     parts = [f"{name:<29}"]
     if OURS in row.sides:
         parts[0] += f"{number(row.median()):>10} {row.unit}"
@@ -24,15 +24,20 @@ def line(name: str, row: RowResult) -> str:
             if side != OURS:
                 parts.append(comparison(row, side))
         further = [f"{figure} {number(row.median(OURS, figure))}" for figure in row.sides[OURS][0] if figure != "value"]
-        if further:
+        if further and not row.has_cases:
             parts.append(", ".join(further))
     parts += [f"FAILED {side}: {error}" for side, error in row.errors.items()]
-    return " | ".join(parts)
+    return "\n".join([" | ".join(parts), *(case_line(case, row) for case in row.case_names())])
 
 
-def comparison(row: RowResult, side: str) -> str:
-    text = f"÷ {side} ({number(row.median(side))}) = {ratio(row.ratio(side))}"
-    ratios = row.ratios(side)
+def case_line(case: str, row: RowResult) -> str:
+    comparisons = [comparison(row, side, case) for side in row.sides if side != OURS]
+    return " | ".join([f"  {case:<27}{number(row.median(OURS, case)):>10} {row.unit}", *comparisons])
+
+
+def comparison(row: RowResult, side: str, figure: str = "value") -> str:
+    text = f"÷ {side} ({number(row.median(side, figure))}) = {ratio(row.ratio(side, figure))}"
+    ratios = row.ratios(side, figure)
     if side.startswith(BEFORE) and len(ratios) > 1:
         text += f" [{ratio(min(ratios))} to {ratio(max(ratios))}]"
     return text

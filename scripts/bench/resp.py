@@ -7,6 +7,8 @@ from typing import Self
 from settings import BenchError
 
 REPLY_SECONDS_MAX = 120
+# With this handler a reply that is not text, such as that of DUMP, can be sent again.
+BINARY = "surrogateescape"
 
 Reply = str | int | None | list["Reply"]
 Command = tuple[object, ...]
@@ -26,7 +28,7 @@ def encode(commands: Iterable[Command]) -> bytes:
     for command in commands:
         parts.append(b"*%d\r\n" % len(command))
         for word in command:
-            data = str(word).encode()
+            data = str(word).encode(errors=BINARY)
             parts.append(b"$%d\r\n%b\r\n" % (len(data), data))
     return b"".join(parts)
 
@@ -76,7 +78,7 @@ class Client:
             case "$" | "*" if rest == "-1":
                 return None
             case "$":
-                return self.input.read(int(rest) + 2)[:-2].decode(errors="replace")
+                return self.input.read(int(rest) + 2)[:-2].decode(errors=BINARY)
             case "*":
                 return [self.read() for _ in range(int(rest))]
         raise BenchError(f"the server replied {line!r}" if line else "the server closed the connection")

@@ -31,6 +31,13 @@ class RowResult:
     seconds: float = 0
     # The length of its turns, if it is a rate whose turns may get longer.
     turn_seconds: float | None = None
+    # Its further figures are cases, and `value` is their geometric mean.
+    has_cases: bool = False
+
+    def case_names(self) -> list[str]:
+        if not self.has_cases or OURS not in self.sides:
+            return []
+        return [figure for figure in self.sides[OURS][0] if figure != "value"]
 
     def values(self, side: str = OURS, figure: str = "value") -> list[float]:
         return [figures[figure] for figures in self.sides[side]]

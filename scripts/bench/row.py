@@ -39,6 +39,8 @@ class Row:
     is_new: bool = False
     # A longer turn would measure something else.
     has_fixed_turns: bool = False
+    # Its further figures are cases, and each is compared with the other sides'.
+    has_cases: bool = False
 
     def has_timed_turns(self) -> bool:
         """Returns whether it is a rate that longer turns make steadier."""

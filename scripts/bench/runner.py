@@ -48,7 +48,7 @@ class Runner:
         older = {BEFORE + name: replace(row.ours, programs=folder) for name, folder in self.older.items() if not row.is_new}
         specs = {OURS: row.ours, **older, **row.peers}
         self.stop_all_but(set(specs.values()))
-        result = RowResult(row.title, row.unit, {side: [] for side in specs})
+        result = RowResult(row.title, row.unit, {side: [] for side in specs}, has_cases=row.has_cases)
         for _ in range(1 if row.has_one_round else settings.rounds):
             for side in random.sample(list(result.sides), len(result.sides)):
                 try:

@@ -25,6 +25,10 @@ class Settings:
     history_keys: int = 1_000_000
     # Replaces the delay of syncs in the rows of rates.
     sync_delay_ms: float | None = None
+    # The wide table draws its inputs from this. The command line takes a new one for each run.
+    seed: int = 0
+    # Patterns of the wide table's cases. Without any, all are measured.
+    cases: tuple[str, ...] = ()
 
     def warm_up_seconds(self) -> float:
         """Returns how long a side works before its turn is measured."""

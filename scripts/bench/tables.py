@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from report import number, ratio
 from results import OURS, Results, RowResult
+from wide import summary
 
 
 @dataclass(frozen=True)
@@ -31,6 +32,16 @@ class Table:
             lines.append([title, *(column.cell(results.rows[name + column.suffix]) for column in self.columns)])
         head, *body = [f"| {' | '.join(cells)} |" for cells in lines]
         return "\n".join([head, "|---|" + "--:|" * len(self.columns), *body])
+
+
+class WideTable(Table):
+    """Has a line for each family, which sums up its rows of all forms."""
+
+    def row_names(self) -> list[str]:
+        return summary.row_names()
+
+    def markdown(self, results: Results) -> str:
+        return summary.markdown(results)
 
 
 def median_of(heading: str, side: str = OURS, figure: str = "value", suffix: str = "") -> Column:
@@ -159,6 +170,7 @@ TABLES = {
         names("history-", "increment age age-rebalance restore"),
         (Column("Ringcask", lambda row: f"{number(row.median())} {row.unit}"),),
     ),
+    "wide": WideTable("", (), ()),
     "instructions": Table("instructions", names("count-instr-", "get set hget hset lpush zadd script enqueue job idle"), BESIDE_REDIS),
     "syncs": Table(
         "latency ÷ that of a `SET`",
