@@ -3,8 +3,8 @@
 #
 #   tests/containers/kubernetes.sh
 #
-# It needs root; Debian's podman, runc, containerd, containernetworking-plugins, catatonit, iptables and ruby-sidekiq; and in
-# $KUBERNETES_TOOLS/bin conda-forge's kubernetes-helm, kubernetes-server, kubernetes-client, etcd and coredns.
+# It needs root; Debian's podman, runc, containerd, containernetworking-plugins, catatonit, iptables, ruby-sidekiq, redis-tools, rclone
+# and age; and in $KUBERNETES_TOOLS/bin conda-forge's kubernetes-helm, kubernetes-server, kubernetes-client, etcd and coredns.
 # RINGCASK_BINARIES names programs to use instead of building them, and RINGCASK_RELEASED_BINARIES those of 0.1.15.
 # RINGCASK_KEEP=1 keeps the folder with the logs, those of deleted pods too.
 # Let nothing else run meanwhile: the pods request little processor time, and a build beside them starves them until Sidekiq times out.
@@ -57,8 +57,13 @@ deploy() {
     await_pods
 }
 
+revision() {
+    helm get all "$release" --template '{{ .Release.Version }}'
+}
+
+# roll_back [REVISION]
 roll_back() {
-    helm rollback "$release" --timeout 4m >/dev/null
+    helm rollback "$release" "$@" --timeout 4m >/dev/null || return
     await_pods
 }
 
@@ -140,6 +145,81 @@ roll_back_a_scale_up() {
     expect_servers 3
 }
 
+shop_address() {
+    secret "$release-ringcask-app-shop" address
+}
+
+# ask ADDRESS WORD…: prints the reply that a new client of an application gets.
+ask() {
+    redis-cli --no-auth-warning --cacert "$work/ca.crt" -u "$@" 2>&1
+}
+
+# expect_writes ADDRESS…
+expect_writes() {
+    local address reply
+    for address; do
+        reply=$(ask "$address" incr writes) || true
+        [[ $reply =~ ^[0-9]+$ ]] || fail "a client cannot write: $reply"
+    done
+}
+
+# The application's data is over the limit in the values, so each later hook must keep the raised one.
+add_an_application() {
+    deploy apps.shop.kind=queue apps.shop.maxmemory=64KiB
+    expect_writes "$(shop_address)"
+    kubectl logs job/ring-ringcask-apps --container app-shop >"$work/hook"
+    grep -qF "@ring-ringcask.default.svc.cluster.local:6379" "$work/hook" || fail "the address is not the service's: $(cat "$work/hook")"
+    kvclient app set shop --maxmemory 1MiB >/dev/null
+    [ "$(ask "$(shop_address)" setrange data 99999 x)" = 100000 ] || fail "the raised limit does not hold"
+}
+
+change_a_password() {
+    local first second first_revision last_revision
+    first=$(shop_address)
+    first_revision=$(revision)
+    deploy apps.shop.passwordVersion=2
+    second=$(shop_address)
+    [ "$second" != "$first" ] || fail "the password has not changed"
+    expect_writes "$first" "$second"
+
+    roll_back
+    [ "$(shop_address)" = "$first" ] || fail "the secret has not gone back"
+    expect_writes "$first" "$second"
+    deploy apps.shop.passwordVersion=2
+    [ "$(shop_address)" = "$second" ] || fail "version 2 has got another password"
+
+    deploy apps.shop.dropOldPassword=true
+    last_revision=$(revision)
+    if roll_back "$first_revision" 2>/dev/null; then
+        fail "a rollback has given out the ended password"
+    fi
+    kubectl logs job/ring-ringcask-rollback-check --container app-shop >"$work/hook"
+    grep -q "would be locked out" "$work/hook" || fail "the rollback has failed for another reason: $(cat "$work/hook")"
+    [ "$(shop_address)" = "$second" ] || fail "the refused rollback has changed the secret"
+    # Until this, Helm takes the refused rollback to be in progress.
+    roll_back "$last_revision"
+    [[ $(ask "$first" ping) = *WRONGPASS* ]] || fail "the ended password logs in"
+    expect_writes "$second"
+}
+
+# in_recorder WORD…: runs kvclient in the recorder's pod, with the secret key as its input.
+in_recorder() {
+    kubectl exec --stdin ring-ringcask-history-0 --container recorder -- kvclient "$@" <"$work/history.key"
+}
+
+# The remote is a folder of the recorder's volume, and rclone is that of the image.
+restore_from_the_history() {
+    local remote=:local:/data/remote write_count
+    age-keygen --output "$work/history.key" 2>/dev/null
+    write_count=$(ask "$(shop_address)" get writes)
+    deploy history.{enabled=true,keep=1d12h,every=1s,storage.size=1Gi} \
+        history.rclone.{image=,remote=$remote,recipient="$(age-keygen -y "$work/history.key")"}
+    await "the remote has a moment" in_recorder verify "$remote" --identity /dev/stdin
+    in_recorder restore --cluster "$remote" --identity /dev/stdin --app shop --as shop-old >"$work/last" 2>&1 || fail "$(cat "$work/last")"
+    [ "$(kvclient --app shop-old get writes)" = "$write_count" ] || fail "the history lacks a write"
+    kvclient app remove shop-old --yes >/dev/null
+}
+
 # lose POD: deletes a pod with its volume.
 lose() {
     kubectl delete --wait=false "persistentvolumeclaim/data-$1" >/dev/null
@@ -180,7 +260,8 @@ kvclient info | grep -E '^max_memory_bytes +[0-9]{9,10}$' >/dev/null
 say "installed"
 
 start_sidekiq
-for step in change_image update_while_a_pod_is_down grow_and_shrink roll_back_a_scale_up lose_a_volume_and_stop_the_next; do
+for step in change_image add_an_application change_a_password restore_from_the_history \
+    update_while_a_pod_is_down grow_and_shrink roll_back_a_scale_up lose_a_volume_and_stop_the_next; do
     keeping_two_copies "$step"
     say "$step"
 done
@@ -205,13 +286,15 @@ await "the cluster is healthy" kvclient cluster health --settled
 # The server that has lost its volume is listed for the rejoin grace.
 expect_status " serving " 3
 [ "$(kvclient get saved)" = value ] || fail "the restored key is lost"
+expect_writes "$(shop_address)"
 say "all pods have new addresses, and the data is there"
 helm uninstall ring >/dev/null
 
 # This version of Kubernetes gives pods their zone only with a feature gate.
 release=plain
-deploy "${on_this_host[@]}" image.tag=new spreadOverZones=true skipChecks=true
+deploy "${on_this_host[@]}" image.tag=new spreadOverZones=true skipChecks=true servers.replicas=2 apps.shop.kind=store
 kvclient cluster status --json | grep -o '"zone":"[^"]*"' | sort -u >"$work/zones"
 [ "$(cat "$work/zones")" = '"zone":"east"' ] || fail "the zones are: $(cat "$work/zones")"
 expect_forwarded_ping
-say "a release without TLS works, and its servers know their zone"
+expect_writes "$(shop_address)"
+say "a release of two servers without TLS works, and they know their zone"
