@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from random import Random
-from unittest.mock import Mock, patch
+from unittest.mock import MagicMock, Mock, patch
 
 import cli
 import page
@@ -15,14 +15,14 @@ from resp import Client, Command, Reply, encode
 from results import OURS, Results, RowResult
 from rows import wide
 from settings import TOP, BenchError, Settings
-from stores import VALKEY
+from stores import CLUSTER, VALKEY
 from wide import coverage, summary
 from wide.case import Operation
 from wide.cases import COMMAND_FAMILIES, FAMILIES
 from wide.forms import FORMS
 from wide.inputs import Data
 from wide.session import Session
-from wide.timing import Timer
+from wide.timing import OperationCounts, Timer
 
 CASES = {case.name: case for cases in FAMILIES.values() for case in cases}
 
@@ -145,9 +145,22 @@ class MeasuringTest(unittest.TestCase):
             now += seconds
 
         with patch("time.sleep", sleep), patch("time.monotonic", lambda: now):
-            timer = Timer(Mock(store=Mock(cpu_seconds=lambda: cpu_seconds)))
+            timer = Timer(Mock(store=Mock(cpu_seconds=lambda: cpu_seconds)), {})
             busy_until = now + 0.3
             self.assertAlmostEqual(timer.settle(), 0.3)
+
+    def test_old_and_new_programs_execute_the_same_operations(self) -> None:
+        counts: OperationCounts = {}
+        requests = []
+        for fitting_count in 6, 9:
+            session = MagicMock(data=Data(Settings(), lambda _: "", ""), store=Mock(cpu_seconds=lambda: 0))
+            session.store.spec = CLUSTER
+            with patch("time.sleep"), patch.object(Timer, "warm_up", return_value=fitting_count) as warm_up:
+                Timer(session, counts).measure(CASES["setex-100b"])
+            warm_up.assert_called_once()
+            requests.append([call.args[1].requests for call in session.execute.call_args_list])
+        self.assertEqual(len(requests[0]), 6)
+        self.assertEqual(requests[0], requests[1])
 
 
 def row_of(ours: dict[str, float]) -> RowResult:

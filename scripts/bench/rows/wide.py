@@ -14,19 +14,19 @@ from wide.cases import FAMILIES
 from wide.forms import FORMS, Form
 from wide.session import Session
 from wide.summary import PEER, row_name
-from wide.timing import Timer
+from wide.timing import OperationCounts, Timer
 
 
-def start(form: Form, turn: Turn) -> Timer:
+def start(form: Form, counts: OperationCounts, turn: Turn) -> Timer:
     if turn.side == OURS:
         with turn.store.client() as client:
             coverage.check_server(client)
-    return Timer(Session(turn.store, form, turn.settings))
+    return Timer(Session(turn.store, form, turn.settings), counts)
 
 
-def measure(form: Form, cases: list[Case], turn: Turn) -> Figures:
+def measure(form: Form, cases: list[Case], counts: OperationCounts, turn: Turn) -> Figures:
     """A case that fails does not stop the others, so that the error names all that fail."""
-    timer = turn.store.once("timer", partial(start, form, turn))
+    timer = turn.store.once("timer", partial(start, form, counts, turn))
     times = {}
     errors = []
     for case in cases:
@@ -54,7 +54,7 @@ def row(form: Form, family: str, cases: list[Case]) -> Row:
     name = row_name(form, family)
     ours = replace(form.ours, purpose=name)
     peers = {PEER: replace(form.valkey, purpose=name)}
-    return Row(name, f"{len(cases)} cases", "µs of processor", partial(measure, form, cases), ours, peers, has_cases=True)
+    return Row(name, f"{len(cases)} cases", "µs of processor", partial(measure, form, cases, {}), ours, peers, has_cases=True)
 
 
 def rows(settings: Settings) -> list[Row]:

@@ -75,6 +75,9 @@ class Session:
             client.socket.sendall(encode(chunk))
             for _ in chunk:
                 reply = client.read()
+        # Replicas that lag would do this work in the next turn.
+        if self.store.waits_for_replicas:
+            expect(client.call("WAIT", 2, 0), 2)
         return reply
 
     def execute(self, case: Case, operation: Operation) -> None:

@@ -19,14 +19,18 @@ QUIET_SECONDS = 0.04
 QUIET_LOAD_MAX = 0.2
 SETTLE_SECONDS_MAX = 3
 
+# The operations of a turn, by the kind of store and the case. Old and new programs share a count,
+# because the work after the last reply is divided by it.
+OperationCounts = dict[tuple[str, str], int]
+
 
 class Timer:
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: Session, operation_counts: OperationCounts) -> None:
         self.session = session
         self.store = session.store
         self.settings = session.data.settings
-        # By case: the operations that fill a turn, and the turns so far.
-        self.operation_counts: dict[str, int] = {}
+        self.operation_counts = operation_counts
+        # By case, the turns so far.
         self.turn_counts: Counter[str] = Counter()
         # The processors that the idle servers use. Their start must be over before it is measured.
         self.idle_load = 0.0
@@ -73,11 +77,12 @@ class Timer:
     def measure(self, case: Case) -> float:
         """Returns microseconds. In the same round all sides draw the same inputs."""
         with self.session.connected(case):
-            if case.name not in self.operation_counts:
-                self.operation_counts[case.name] = self.warm_up(case)
+            count_key = (self.store.spec.kind, case.name)
+            if self.turn_counts[case.name] == 0:
+                self.operation_counts.setdefault(count_key, self.warm_up(case))
             self.turn_counts[case.name] += 1
             random = Random(f"{self.settings.seed} {case.name} {self.turn_counts[case.name]}")
-            operations = [self.draw(case, random) for _ in range(self.operation_counts[case.name])]
+            operations = [self.draw(case, random) for _ in range(self.operation_counts[count_key])]
             self.session.send(command for operation in operations for command in operation.before)
             self.settle()
 
