@@ -549,6 +549,35 @@ fn chains_that_keep_ending_bring_four_bases_and_then_one_in_a_quarter_of_an_hour
 }
 
 #[test]
+fn each_database_that_is_no_cache_any_more_gets_a_base_at_once_r134() {
+    let mut world = World::new();
+    world.config = Config::new(vec!["a".to_owned()], SECOND, 100_000 * SECOND);
+    world.restart();
+    for _ in 0..8 {
+        for left_out in [1 << 9, 0] {
+            world.step(Event::LeaveOut(left_out));
+            world.run(20, idle);
+        }
+    }
+    assert_eq!(world.base_count(), 9);
+}
+
+#[test]
+fn a_clock_that_is_a_minute_behind_for_a_moment_deletes_no_file_r134() {
+    let mut world = World::new();
+    world.config.keep = 55 * SECOND;
+    world.restart();
+    world.run(35, busy);
+    let before = world.names();
+    assert!(world.base_count() > 1);
+    for ahead_ms in [-60_000, 0] {
+        world.clock_ahead_ms = ahead_ms;
+        world.run(3, busy);
+    }
+    assert!(world.names().starts_with(&before));
+}
+
+#[test]
 fn a_moment_that_is_meant_for_a_remote_is_reported_when_it_is_there_r167() {
     let mut world = World::new();
     world.config.has_remote = true;

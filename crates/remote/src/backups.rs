@@ -71,7 +71,7 @@ impl fmt::Display for Warning {
             Self::Later(name) => {
                 write!(
                     f,
-                    "{name} is later than this machine's clock, and counts as the newest backup"
+                    "{name} has a later time than the new backup, and counts as the newest backup"
                 )
             }
             Self::Larger { old: Listed { name, len }, new_len } => write!(

@@ -95,8 +95,9 @@ pub(crate) enum Action {
 pub enum Report {
     /// The remote can restore the moment of this increment, which is its newest.
     Restorable(FileName),
-    /// The remote has moments of this chain, which sorts after the folder's, as after a wrong clock.
-    /// A restore takes them for the newest, so the folder's moments do not count.
+    /// The remote has files of this chain that go on where the folder does not: after a wrong clock,
+    /// or because the folder is an older copy. A restore takes them for the newest, so the folder's
+    /// moments do not count.
     LaterChain(u64),
     /// So many files were deleted.
     Deleted(usize),
@@ -128,6 +129,8 @@ pub(crate) struct Shipper {
     markers: BTreeSet<String>,
     /// The files that the folder has and the remote lacks.
     waiting: BTreeSet<FileName>,
+    /// The folder's chains that go on differently at the remote. Their files would spoil those.
+    forked: BTreeSet<u64>,
     /// The files that have arrived since the last listing began, which may lack them.
     sent_lately: Vec<FileName>,
     /// The unfinished files at the remote, and other processes' folders of such files.
@@ -169,7 +172,7 @@ impl Shipper {
             Event::Folder(files) => self.take_folder(files),
             Event::Written(name) => {
                 // A reading of the folder may have found it first.
-                if self.local.insert(name) {
+                if self.local.insert(name) && !self.forked.contains(&name.chain) {
                     self.waiting.insert(name);
                 }
             }
@@ -182,8 +185,8 @@ impl Shipper {
                 self.upkeep = LaneState::default();
                 self.list_at = now + LIST_EVERY;
                 self.take_listing(&files, abandoned);
-                // A history that is not admitted has none of its moments there.
-                if self.is_admitted || self.belongs_at_remote() {
+                self.is_admitted = self.belongs_at_remote();
+                if self.is_admitted {
                     self.report_moment(&mut actions);
                 }
             }
@@ -241,9 +244,13 @@ impl Shipper {
     }
 
     fn find_waiting(&mut self) {
-        let has =
-            |name: &FileName| self.remote.as_ref().is_some_and(|it| it.files.contains_key(name));
-        self.waiting = self.local.iter().copied().filter(|name| !has(name)).collect();
+        let none = Catalog::default();
+        let remote = self.remote.as_ref().unwrap_or(&none);
+        self.forked = forked_chains(&self.local, remote);
+        let is_due = |name: &FileName| {
+            !remote.files.contains_key(name) && !self.forked.contains(&name.chain)
+        };
+        self.waiting = self.local.iter().copied().filter(is_due).collect();
     }
 
     fn admit(&mut self, actions: &mut Vec<Action>) {
@@ -259,13 +266,27 @@ impl Shipper {
     /// Returns whether the folder's history belongs at the remote. Another store's would make the
     /// retention delete the good one.
     fn belongs_at_remote(&self) -> bool {
-        let Some(remote) = &self.remote else { return false };
+        let Some(remote) = self.remote.as_ref().filter(|_| !self.local.is_empty()) else {
+            return false;
+        };
+        if self.store.is_some() && self.store == self.allowed_store {
+            return true;
+        }
+        let own_marker = self.store.map(marker_of);
+        if self.markers.iter().any(|marker| Some(marker) != own_marker.as_ref()) {
+            // Of several stores, only the one with the newest files goes on unasked.
+            return self.has_newest_chain();
+        }
         let chains: BTreeSet<u64> = self.local.iter().map(|name| name.chain).collect();
-        let is_known =
-            |store| self.allowed_store == Some(store) || self.markers.contains(&marker_of(store));
         remote.files.is_empty()
-            || self.store.is_some_and(is_known)
+            || !self.markers.is_empty()
             || remote.files.keys().any(|name| chains.contains(&name.chain))
+    }
+
+    /// Returns whether the folder has files of the remote's last chain.
+    fn has_newest_chain(&self) -> bool {
+        let last = self.remote.as_ref().and_then(|remote| remote.files.keys().next_back());
+        last.is_some_and(|last| self.local.iter().rev().any(|name| name.chain == last.chain))
     }
 
     fn note_success(&mut self, job: Job, actions: &mut Vec<Action>) {
@@ -273,7 +294,13 @@ impl Shipper {
         let Some(remote) = &mut self.remote else { return };
         match job {
             Job::List => {}
-            Job::Mark(store) => drop(self.markers.insert(marker_of(store))),
+            Job::Mark(store) => {
+                // Another store may have found the remote empty too, so it is listed and judged again.
+                self.markers.insert(marker_of(store));
+                self.remote = None;
+                self.is_admitted = false;
+                self.list_at = Duration::ZERO;
+            }
             Job::Send(files) => {
                 for name in files {
                     remote.files.insert(name, 0);
@@ -309,9 +336,10 @@ impl Shipper {
     fn report_moment(&mut self, actions: &mut Vec<Action>) {
         let moments = self.remote.as_ref().map(Catalog::newest_moments).unwrap_or_default();
         let newest = moments.last().map(|it| it.increment);
-        let own_chain = self.local.last().map(|it| it.chain);
-        if let Some(later) = newest.filter(|it| own_chain.is_some_and(|own| own < it.chain)) {
-            return actions.push(Action::Tell(Report::LaterChain(later.chain)));
+        let Some(own_chain) = self.local.last().map(|it| it.chain) else { return };
+        let last_chain = newest.map_or(own_chain, |it| it.chain.max(own_chain));
+        if last_chain > own_chain || self.forked.contains(&own_chain) {
+            return actions.push(Action::Tell(Report::LaterChain(last_chain)));
         }
         let newest = newest.filter(|it| self.local.contains(it));
         if newest != self.restorable {
@@ -360,6 +388,10 @@ impl Shipper {
             return None;
         }
         self.retention_after = None;
+        // The retention is that of the recorder which has the newest files.
+        if !self.has_newest_chain() {
+            return None;
+        }
         // A file that the folder still has would be sent again.
         let remote = self.remote.as_ref()?;
         let obsolete = remote.obsolete(self.keep_ms).into_iter();
@@ -369,6 +401,25 @@ impl Shipper {
         names.append(&mut self.abandoned);
         if names.is_empty() { None } else { Some(Job::Delete(names)) }
     }
+}
+
+/// Returns the chains of a folder in which the remote has an increment after the last one that both have.
+fn forked_chains(local: &BTreeSet<FileName>, remote: &Catalog) -> BTreeSet<u64> {
+    let increments: Vec<FileName> = local.iter().copied().filter(|it| !it.is_base()).collect();
+    let mut forked = BTreeSet::new();
+    for chain in increments.chunk_by(|one, next| one.chain == next.chain) {
+        let shared = chain.iter().rfind(|it| remote.files.contains_key(it));
+        let Some(from) = shared.or(chain.first()) else { continue };
+        let mut later = remote
+            .files
+            .range(from..)
+            .map(|(name, _)| name)
+            .take_while(|it| it.chain == from.chain);
+        if later.any(|it| it != from && !it.is_base()) {
+            forked.insert(from.chain);
+        }
+    }
+    forked
 }
 
 /// Returns whether an unfinished file belongs to one that is whole by now, or older than all whole ones.
@@ -427,15 +478,27 @@ mod tests {
         shipper
     }
 
-    /// Lets all jobs succeed, and returns them.
+    /// Lets all jobs succeed, and returns them without the listings, which find nothing new.
     fn run(shipper: &mut Shipper, event: Event) -> Vec<Job> {
         let mut jobs = Vec::new();
+        let mut files = Vec::new();
         let mut actions = shipper.step(Duration::ZERO, event);
         while let Some(action) = actions.pop() {
-            if let Action::Start(job) = action {
-                actions.extend(shipper.step(Duration::ZERO, Event::Done(job.clone())));
-                jobs.push(job);
+            if let Some(remote) = &shipper.remote {
+                let names = remote.files.keys().copied().map(remote_name);
+                files = names.map(|name| Listed { name, len: 1 }).collect();
             }
+            let event = match action {
+                Action::Start(Job::List) => {
+                    Event::Listed { files: files.clone(), abandoned: vec![] }
+                }
+                Action::Start(job) => {
+                    jobs.push(job.clone());
+                    Event::Done(job)
+                }
+                Action::Tell(_) => continue,
+            };
+            actions.extend(shipper.step(Duration::ZERO, event));
         }
         jobs
     }
@@ -512,6 +575,43 @@ mod tests {
         shipper.step(Duration::ZERO, Event::Written(moment));
         let done = shipper.step(Duration::ZERO, Event::Done(send("6-0-m")));
         assert_eq!(done, [Action::Tell(Report::Restorable(moment))]);
+    }
+
+    #[test]
+    fn an_older_copy_of_the_folder_sends_nothing_more_of_a_chain_that_has_gone_on_r167() {
+        let remote = "1-0-b0 1-0-m 1-1-m 1-2-m";
+        let mut shipper = shipper("1-0-b0 1-0-m", None);
+        let listed = shipper.step(Duration::ZERO, listing(remote, Some(STORE)));
+        assert_eq!(listed, [Action::Tell(Report::LaterChain(1))]);
+        let branch = FileName { kind: Kind::Moment { time_ms: 999_000 }, ..names("1-1-m")[0] };
+        assert_eq!(run(&mut shipper, Event::Written(branch)), []);
+        assert_eq!(run(&mut shipper, Event::Written(names("2-0-b0")[0])), [send("2-0-b0")]);
+        assert_eq!(run(&mut shipper, listing(&format!("{remote} 2-0-b0"), None)), []);
+
+        // A file that the folder has lost, or has deleted as old, makes no fork.
+        for local in ["1-0-b0 1-0-m 1-2-m 1-3-m", "1-3-m"] {
+            let jobs = run(&mut self::shipper(local, None), listing(remote, Some(STORE)));
+            assert_eq!(jobs, [send("1-3-m")], "{local}");
+        }
+    }
+
+    #[test]
+    fn a_store_that_finds_anothers_marker_after_its_own_sends_nothing_r167() {
+        let mut shipper = shipper("1-0-b0 1-0-m", None);
+        let mut step = |event| shipper.step(Duration::ZERO, event);
+        assert_eq!(step(listing("", None)), [Action::Start(Job::Mark(STORE))]);
+        assert_eq!(step(Event::Done(Job::Mark(STORE))), [Action::Start(Job::List)]);
+        assert_eq!(step(listing("", Some(8))), [Action::Tell(Report::OtherHistory(Some(STORE)))]);
+    }
+
+    #[test]
+    fn the_recorder_of_a_replaced_store_deletes_nothing_and_sends_only_if_it_is_named_r167() {
+        let successor = "2-0-b0 2-0-m 3-0-b0 3-0-m 3-1-m 3-2-m 3-3-m";
+        for (allowed, expected) in [(None, vec![]), (Some(STORE), vec![send("1-0-m")])] {
+            let mut shipper = shipper("1-0-m", allowed);
+            shipper.markers.insert(marker_of(STORE));
+            assert_eq!(run(&mut shipper, listing(successor, Some(8))), expected);
+        }
     }
 
     #[test]

@@ -251,7 +251,7 @@ impl Log {
                 }
             }
             Report::LaterChain(chain) => self.warn(format!(
-                "the remote's chain {chain:013} sorts after this folder's, so a restore from there takes its moments for the newest"
+                "the remote has files of the chain {chain:013} that this folder lacks, and a restore from there takes them for the newest"
             )),
             Report::Deleted(count) => {
                 self.write(&format!("deleted {} at the remote", show::count(*count, "file")))

@@ -9,6 +9,7 @@ use remote::{ENDING, Listed, Recipient, Remote};
 
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
+use transfer::connections::clock::Clock;
 use transfer::histories::times::Now;
 use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
 
@@ -54,7 +55,8 @@ pub(crate) fn run(
 ) -> io::Result<Status> {
     // The backup of one application must not pass for a whole one, nor take its place.
     let own_prefix = application.map(|name| format!("{name}-")).unwrap_or_default();
-    let by_time = || format!("{own_prefix}{}", Now::local().basic_utc());
+    // The names decide which backup is the newest, so they come from the store's clock.
+    let by_time = || format!("{own_prefix}{}", Now::local().by(Clock::beside(client)).basic_utc());
     let stem = args.name.clone().unwrap_or_else(by_time);
     let ending = if args.recipient.is_some() { ENDING } else { "" };
     let name = format!("{stem}{PLAIN_ENDING}{ending}");

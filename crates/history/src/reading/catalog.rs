@@ -204,9 +204,10 @@ impl Catalog {
     /// a base that restores an older moment, so the last good chain always stays (R134).
     #[must_use]
     pub fn obsolete(&self, keep_ms: u64) -> Vec<FileName> {
-        let Some((old, _)) = self.ages_ms().find(|(_, age_ms)| *age_ms >= keep_ms) else {
-            return Vec::new();
-        };
+        // A moment for which the clock was behind seems older than those before it, so they decide.
+        let ages_ms: Vec<(FileName, u64)> = self.ages_ms().collect();
+        let too_old = ages_ms.into_iter().rev().take_while(|(_, age_ms)| *age_ms >= keep_ms);
+        let Some((old, _)) = too_old.last() else { return Vec::new() };
         let mut kept =
             self.newest_moments().iter().rfind(|it| it.increment <= old).map(|it| it.base);
         if mutant!("the only base deleted") {

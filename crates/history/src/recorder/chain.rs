@@ -46,6 +46,11 @@ impl Chain {
         base.kind >= Kind::Base { first: self.next_number() }
     }
 
+    /// Returns whether the files lack keys of a database that is no longer among those `left_out`.
+    pub(super) fn lacks_wanted_keys(&self, left_out: u64) -> bool {
+        self.head.incomplete & !left_out != 0
+    }
+
     /// Returns whether a new base is to begin (R134). `left_out` are the databases that it would lack.
     pub(super) fn needs_base(&self, catalog: &Catalog, left_out: u64, config: &Config) -> bool {
         let base = catalog.newest_base().filter(|base| base.chain == self.last.name.chain);
@@ -58,7 +63,7 @@ impl Chain {
         let since_base = catalog.ages_ms().take_while(|(increment, _)| *increment > base);
         let age_ms = since_base.last().map_or(0, |(_, age_ms)| age_ms);
         let is_outweighed = files.map(|(_, len)| len).sum::<u64>() > base_len;
-        self.head.incomplete & !left_out != 0
+        self.lacks_wanted_keys(left_out)
             || age_ms >= millis(config.base_every_max)
             || (age_ms >= millis(config.base_every_min) && is_outweighed)
     }

@@ -74,7 +74,7 @@ pub enum Event {
     LeaveOut(u64),
     /// The remote can restore the moment of this increment.
     Shipped(FileName),
-    /// The remote has moments of this chain, which sorts after the folder's.
+    /// The remote has later files than the folder, up to this chain.
     RemoteChain(u64),
 }
 
@@ -133,7 +133,7 @@ pub enum Trouble {
     },
     /// So many bases have begun lately that the next one waits.
     BaseDelayed,
-    /// A restore from the remote would take another chain's moment for the newest.
+    /// A restore from the remote would take a moment that the folder lacks for the newest.
     LaterChainAtRemote,
     /// The chain cannot go on from its last file.
     BadFile(Fault),
@@ -165,7 +165,10 @@ impl fmt::Display for Trouble {
                  has none gets no moment until then",
             ),
             Self::LaterChainAtRemote => {
-                write!(f, "the chain has ended: the remote has one with a later name. {NEW_CHAIN}")
+                write!(
+                    f,
+                    "the chain has ended: the remote has later files than the folder. {NEW_CHAIN}"
+                )
             }
             Self::BadFile(fault) => write!(f, "the chain has ended: {fault}. {NEW_CHAIN}"),
             Self::Disk(why) => {

@@ -495,7 +495,10 @@ impl Recorder {
         if !chain.needs_base(&self.catalog, self.left_out, &self.config) {
             return Ok(());
         }
-        if !self.base_budget.spend(self.requests.now) {
+        // Until then all moments would count as whole, and lack those keys. Only an operator's
+        // command leads there, so such bases need no limit.
+        let is_urgent = chain.lacks_wanted_keys(self.left_out);
+        if !is_urgent && !self.base_budget.spend(self.requests.now) {
             self.requests.complain(Trouble::BaseDelayed);
             return Ok(());
         }
