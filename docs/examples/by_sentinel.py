@@ -7,12 +7,12 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 address = urlsplit(environ["REDIS_URL"])
-servers = [server.split(":") for server in environ["RINGCASK_SERVERS"].split(",")]
+servers = [urlsplit(f"//{server}") for server in environ["RINGCASK_SERVERS"].split(",")]
 login: dict[str, str | bool | None] = {"password": address.password}
 if "RINGCASK_TLS_CA" in environ:
     login |= {"ssl": True, "ssl_ca_certs": environ["RINGCASK_TLS_CA"]}
 
 # A short timeout for the look-up skips a server that hangs.
-sentinel = Sentinel([(host, int(port)) for host, port in servers], sentinel_kwargs={**login, "socket_timeout": 5})
+sentinel = Sentinel([(it.hostname, it.port) for it in servers], sentinel_kwargs={**login, "socket_timeout": 5})
 redis = sentinel.master_for(address.username, socket_timeout=120, retry=Retry(NoBackoff(), 0), **login)
 print("visit", redis.incr("visits"))

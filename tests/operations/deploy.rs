@@ -72,7 +72,6 @@ fn machines_with_names_are_deployed_grown_and_renewed_too() {
 #[test]
 fn add_changes_only_the_lists_of_machines_and_renew_only_the_certificates() {
     let place = deployed();
-    shell(&place, "echo '# ours' >>machines/10.0.0.5/server-main.conf").succeeded();
     assert_eq!(
         changed_by(&place, "add prod 10.0.0.8=east"),
         ["deployment.json", "haproxy/haproxy.cfg", "operator.env", "prometheus/prometheus.yml"]
@@ -84,6 +83,33 @@ fn add_changes_only_the_lists_of_machines_and_renew_only_the_certificates() {
     );
     let added = shell(&place, "cd machines/10.0.0.8 && ls && grep -c zone=east *.conf").stdout;
     assert_eq!(added, "ca.pem\nsecret\nserver-main.conf\nserver.key\nserver.pem\nusers\n1\n");
+}
+
+#[test]
+fn a_change_of_the_plan_or_the_users_reaches_all_machines_and_only_changed_files_are_copied() {
+    let place = deployed();
+    deploy(&place, "add prod 10.0.0.8=west").succeeded();
+    let removal = r#"perl -0pi -e 's/,\s*\{[^{]*10.0.0.8[^}]*\}//' deployment.json"#;
+    let own_flags = r#"s/--keep 7d/--keep 9d/; s/"server": ""/"server": "--max-memory 1g"/"#;
+    shell(&place, &format!("{removal} && sed -i '{own_flags}' deployment.json")).succeeded();
+    shell(&place, "echo '# changed' >>users && echo '[s3]' >rclone.conf").succeeded();
+    assert!(deploy(&place, "steps prod").stderr.contains("run `deploy renew` first"));
+
+    let steps = deploy(&place, "renew prod").succeeded().stdout;
+    for copied in [
+        "machines/10.0.0.5 && tar -c users server-main.conf server.pem)",
+        "machines/fd00::7 && tar -c users server-main.conf recorder.conf rclone.conf server.pem)",
+        "Restart one service at a time",
+    ] {
+        assert!(steps.contains(copied) && !steps.contains("10.0.0.8"), "{steps}");
+    }
+    assert!(deploy(&place, "steps prod").succeeded().stdout.contains("tar -c *"));
+
+    // The folder of a removed machine has stayed, with its old users and flags.
+    deploy(&place, "add prod 10.0.0.8=east").succeeded();
+    shell(&place, "cmp users machines/10.0.0.8/users").succeeded();
+    shell(&place, "grep 'zone=east.*--max-memory 1g' machines/10.0.0.8/server-main.conf")
+        .succeeded();
 }
 
 #[test]
@@ -103,12 +129,13 @@ fn only_the_operator_reads_secrets_and_no_machine_gets_the_authoritys_key() {
 }
 
 #[test]
-fn the_authority_lasts_twenty_years_and_every_certificate_has_the_one_address() {
+fn the_authority_lasts_twenty_years_and_every_certificate_has_each_one_address_so_far() {
     if !has_command("openssl") {
         return skip("`openssl` is needed");
     }
     let place = deployed();
     deploy(&place, "add prod 10.0.0.8").succeeded();
+    shell(&place, "sed -i s/ring.example:6379/new.example:6379/ deployment.json").succeeded();
     deploy(&place, "renew prod").succeeded();
     shell(&place, &format!("openssl x509 -in ca.pem -checkend {}", 20 * 365 * 86_400)).succeeded();
     let verify = |host: &str, check: &str| {
@@ -123,6 +150,7 @@ fn the_authority_lasts_twenty_years_and_every_certificate_has_the_one_address() 
     ] {
         assert!(verify(host, &format!("{own} {host}")), "{host}");
         assert!(verify(host, "-verify_hostname ring.example"), "{host}");
+        assert!(verify(host, "-verify_hostname new.example"), "{host}");
         assert!(!verify(host, "-verify_hostname other.example"), "{host}");
     }
 }
@@ -158,6 +186,16 @@ fn a_command_that_is_refused_names_the_cause_and_changes_nothing() {
         ("", "add prod 10.0.0.8 10.0.0.5", 1, "10.0.0.5 is a machine of the deployment already"),
         ("", "add prod ../outside", 2, "neither an IP address nor a host name"),
         ("", "renew prod/machines", 1, "the folder that `deploy new` has made"),
+        ("", "new mixed 127.0.0.1 b c", 1, "other machines cannot connect to 127.0.0.1"),
+        ("", "new taken a b c --one-address a:5153", 1, "a port of that machine's services"),
+        (": >secret", "add prod 10.0.0.8", 1, "a cluster has one secret"),
+        (
+            "sed -i '0,/fd00::7/s//other/' deployment.json",
+            "renew prod",
+            1,
+            "not among the machines",
+        ),
+        ("sed -i 's/7d/$x/' deployment.json", "renew prod", 1, "flags cannot have"),
         ("rm secret", "add prod 10.0.0.8", 1, "cannot read prod/secret"),
         ("rm machines/fd00::7/server.key", "renew prod", 1, "fetch it from the machine"),
         ("echo '{' >deployment.json", "renew prod", 1, "deployment.json: EOF"),

@@ -107,10 +107,16 @@ wait "$writer"
 same 'failures since the kill' "$(<failures)" ''
 same 'lost writes' "$(comm -23 <(sort acknowledged) <(application smembers numbers | sort))" ''
 run 'cmp application.pem prod/ca.pem'
+run 'kvclient deploy steps prod' 'ringcask-recorder'
+
+# The history takes a flush back, by the guide's commands on the recorder's machine.
 count=$(application scard numbers)
-run "until ssh 10.0.0.7 kvclient verify /var/lib/ringcask-history | grep 'application shop'; do sleep 0.5; done"
-run "until [ \"\$(kvclient --app shop-old show numbers | grep -cE '^ *\"?[0-9]+\"?$')\" = $count ]; do
-    kvclient app remove shop-old --yes || true
-    kvclient restore --cluster /run/machines/7/var/lib/ringcask-history --app shop --as shop-old
-    sleep 1
-done"
+last_write_ms=$(date +%s%3N)
+run "until [ \"\$(kvclient info | sed -n 's/^history_restorable_at_ms *//p')\" -gt $last_write_ms ]; do sleep 0.5; done"
+before=$(date +%T.%3N)
+same 'the flush' "$(application flushall)" OK
+# shellcheck disable=SC2016 # The machine's shell expands it.
+rewind='kvclient $CLIENT_FLAGS restore --cluster /var/lib/ringcask-history --at 14:02 --app shop --rewind'
+run "ssh 10.0.0.7 '. /etc/ringcask/recorder.conf; ${rewind/14:02/$before} --yes'" 'shop is as it was'
+if grep 'warning' /run/said; then fail 'the rewind warns'; fi
+same 'the numbers after the rewind' "$(application scard numbers)" "$count"

@@ -1,7 +1,7 @@
 //! Reads and writes the folder of a deployment. Each file gets its name when it is complete.
 //!
-//! A file that people may have changed, or that a machine depends on, is written only if it is
-//! missing. Only certificates, and the files that list all machines, are replaced.
+//! The plan and the originals at the top decide all other files. A machine's key and its copy of the
+//! secret are never replaced.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
@@ -15,7 +15,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use transfer::formats::part::Part;
 
-use super::plan::{Machine, Plan};
+use super::plan::{Host, Machine, Plan};
 use super::settings;
 use crate::certificates::{Authority, Holder, LOOPBACK_NAMES};
 
@@ -27,9 +27,15 @@ const AUTHORITY_NAME: &str = "Ringcask authority";
 /// Twenty years with their leap days. A new authority would need a change at every client.
 const AUTHORITY_LIFETIME: Duration = Duration::from_hours((20 * 365 + 5) * 24);
 
-/// The users of a new cluster, with their permissions.
-const USERS: [(&str, &[&str]); 2] =
-    [("admin", &["read", "write", "admin"]), ("recorder", &["read", "admin"])];
+/// The users of a new cluster. Restores run where the history is, so the recorder's user writes too.
+const USERS: [&str; 2] = ["admin", "recorder"];
+const RIGHTS: [&str; 3] = ["read", "write", "admin"];
+
+/// The description of remotes. If the operator has one, the recorder's machine gets it.
+const RCLONE: &str = "rclone.conf";
+
+/// The names of the files that a command has written into a machine's folder.
+pub(super) type Changed = Vec<&'static str>;
 
 /// Who may read a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,9 +61,9 @@ impl Folder {
 
         write_password(&root.join("secret"))?;
         let users = root.join("users");
-        for (name, rights) in USERS {
+        let rights = RIGHTS.map(str::to_owned);
+        for name in USERS {
             let password = write_password(&root.join(format!("{name}.password")))?;
-            let rights: Vec<String> = rights.iter().copied().map(str::to_owned).collect();
             let text =
                 NewPassword::new(name, &rights, &password).and_then(|new| new.apply_to(&users));
             write(&users, &text.map_err(|error| error.to_string())?, Readers::Owner)?;
@@ -86,7 +92,8 @@ impl Folder {
 
     pub(super) fn read_plan(&self) -> Result<Plan, String> {
         let path = self.root.join(PLAN);
-        serde_json::from_str(&read(&path)?).map_err(|error| format!("{}: {error}", path.display()))
+        let plan = serde_json::from_str(&read(&path)?).map_err(|error| error.to_string());
+        plan.and_then(Plan::checked).map_err(|why| format!("{}: {why}", path.display()))
     }
 
     /// Writes the files that list all machines, and then the plan. `home` is the full path under
@@ -108,53 +115,87 @@ impl Folder {
         Ok(())
     }
 
-    /// Writes the files that a machine's folder lacks, and a new certificate.
-    pub(super) fn write_machine(&self, plan: &Plan, machine: &Machine) -> Result<(), String> {
-        let copy = |name: &'static str| read(&self.root.join(name)).map(|text| (name, text));
-        let key = KeyPair::generate().map_err(cannot_certify)?;
-        let mut files = vec![copy("ca.pem")?, copy("secret")?, copy("users")?];
-        files.push(("server.key", key.serialize_pem()));
-        files.push(("server-main.conf", settings::server(plan, machine)));
-        if plan.nodes.contains(&machine.host) {
-            files.push(("ecs.conf", settings::node(plan, machine)));
-        }
-        if plan.recorder == machine.host {
-            files.push(copy("recorder.password")?);
-            files.push(("recorder.conf", settings::recorder(plan)));
-        }
-        for (name, text) in files {
-            let path = self.file_of(machine, name);
-            if !path.try_exists().map_err(cannot("read", &path))? {
-                write(&path, &text, Readers::Owner)?;
-            }
-        }
-        self.write_certificate(plan, machine, &self.read_key(machine)?)
-    }
-
+    /// Returns the key of a machine that may run already. A new key would not fit its certificate.
     pub(super) fn read_key(&self, machine: &Machine) -> Result<KeyPair, String> {
         read_key(&self.file_of(machine, "server.key")).map_err(|why| {
             format!("{why}; fetch it from the machine, or remove the machine from {PLAN}")
         })
     }
 
-    /// Replaces a machine's certificate.
-    pub(super) fn write_certificate(
+    /// Returns the key of a new machine, which gets one unless its folder has it.
+    pub(super) fn provide_key(&self, machine: &Machine) -> Result<KeyPair, String> {
+        let path = self.file_of(machine, "server.key");
+        if !path.try_exists().map_err(cannot("read", &path))? {
+            let key = KeyPair::generate().map_err(cannot_certify)?;
+            write(&path, &key.serialize_pem(), Readers::Owner)?;
+        }
+        read_key(&path)
+    }
+
+    /// Returns what a machine's folder should have, besides its key and its certificate.
+    pub(super) fn files_for(
+        &self,
+        plan: &Plan,
+        machine: &Machine,
+    ) -> Result<Vec<(&'static str, String)>, String> {
+        let copy = |name: &'static str| read(&self.root.join(name)).map(|text| (name, text));
+        let (_, secret) = copy("secret")?;
+        let own_secret = self.file_of(machine, "secret");
+        if own_secret.exists() && read(&own_secret)? != secret {
+            return Err(format!(
+                "{} differs from the original; a cluster has one secret",
+                own_secret.display()
+            ));
+        }
+        let mut files = vec![copy("ca.pem")?, ("secret", secret), copy("users")?];
+        files.push(("server-main.conf", settings::server(plan, machine)));
+        if plan.nodes.contains(&machine.host) {
+            files.push(("ecs.conf", settings::node(plan, machine)));
+        }
+        if plan.recorder == machine.host {
+            files.push(("recorder.conf", settings::recorder(plan)));
+            files.push(copy("recorder.password")?);
+            if self.root.join(RCLONE).exists() {
+                files.push(copy(RCLONE)?);
+            }
+        }
+        Ok(files)
+    }
+
+    /// Returns whether a machine's folder has these `files` as they are.
+    pub(super) fn has(&self, machine: &Machine, files: &[(&'static str, String)]) -> bool {
+        files
+            .iter()
+            .all(|(name, text)| read(&self.file_of(machine, name)).is_ok_and(|it| it == *text))
+    }
+
+    /// Writes those of `files` that differ from what a machine's folder has.
+    pub(super) fn update(
+        &self,
+        machine: &Machine,
+        files: &[(&'static str, String)],
+    ) -> Result<Changed, String> {
+        let mut changed = Changed::new();
+        for (name, text) in files {
+            let path = self.file_of(machine, name);
+            if read(&path).ok().as_ref() != Some(text) {
+                write(&path, text, Readers::Owner)?;
+                changed.push(name);
+            }
+        }
+        Ok(changed)
+    }
+
+    /// Returns a new certificate for a machine with this key.
+    pub(super) fn certify(
         &self,
         plan: &Plan,
         machine: &Machine,
         key: &KeyPair,
-    ) -> Result<(), String> {
-        let mut hosts = vec![machine.host.to_string()];
-        hosts.extend(plan.one_address.iter().map(|address| address.host.clone()));
-        hosts.extend(LOOPBACK_NAMES.map(str::to_owned));
-        let certificate = self.authority.sign("Ringcask server", Holder::Server(&hosts), key);
-        let path = self.file_of(machine, "server.pem");
-        write(&path, &certificate.map_err(cannot_certify)?, Readers::All)
-    }
-
-    /// Returns whether a machine's copy of the users differs from the original.
-    pub(super) fn has_other_users(&self, machine: &Machine) -> bool {
-        read(&self.file_of(machine, "users")) != read(&self.root.join("users"))
+    ) -> Result<String, String> {
+        let hosts = [&machine.host].into_iter().chain(&plan.certified_hosts).map(Host::to_string);
+        let hosts: Vec<String> = hosts.chain(LOOPBACK_NAMES.map(str::to_owned)).collect();
+        self.authority.sign("Ringcask server", Holder::Server(&hosts), key).map_err(cannot_certify)
     }
 
     fn file_of(&self, machine: &Machine, name: &str) -> PathBuf {

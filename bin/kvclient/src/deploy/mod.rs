@@ -2,9 +2,10 @@
 //!
 //! ```text
 //!   FOLDER/
-//!     deployment.json                  the machines, and the cluster's one address
+//!     deployment.json                  the plan: machines, roles, the one address, and flags
 //!     authority.key, ca.pem            the key never leaves this folder
 //!     secret, users, *.password        the originals, which only `new` writes
+//!     rclone.conf                      the operator's description of remotes, if there is one
 //!     operator.env                     the variables for kvclient
 //!     haproxy/, prometheus/            their settings
 //!     machines/HOST/                   the files for /etc/ringcask
@@ -31,7 +32,7 @@ use terminal::exit_status::{Status, complain};
 use transfer::formats::part::Part;
 
 use crate::answer::Answer;
-use folder::{Folder, cannot};
+use folder::{Changed, Folder, cannot};
 use plan::{Machine, Plan};
 
 /// The words after `deploy`.
@@ -62,8 +63,13 @@ enum Verb {
         #[arg(value_name = "HOST[=ZONE]", required = true, value_delimiter = ',')]
         machines: Vec<Machine>,
     },
-    /// Write each machine's certificate anew, for a year, with the same key and authority.
+    /// Write each machine's certificate anew, for a year, and the files that changes of deployment.json and users concern.
     Renew {
+        /// The folder of `deploy new`.
+        folder: PathBuf,
+    },
+    /// Print the steps that set up all machines again, as after the loss of one or of all. Changes nothing.
+    Steps {
         /// The folder of `deploy new`.
         folder: PathBuf,
     },
@@ -77,6 +83,7 @@ pub(crate) fn run(args: &DeployArgs) -> Answer {
         }
         Verb::Add { folder, machines } => add(folder, machines),
         Verb::Renew { folder } => renew(folder),
+        Verb::Steps { folder } => print_steps(folder),
     };
     steps.map_or_else(|why| Answer::failed(Status::Refused, why), Answer::done)
 }
@@ -98,51 +105,88 @@ fn create(
     let (part, ()) =
         Part::create(&target, |part| fs::create_dir(part)).map_err(cannot("create", path))?;
     let folder = Folder::create(&part.path)?;
-    for machine in &plan.machines {
-        folder.write_machine(&plan, machine)?;
-    }
-    folder.write_plan(&plan, &target)?;
+    write_all(&folder, &plan, &target, |_| Certificate::First)?;
     part.finish().map_err(cannot("create", path))?;
     if plan.zone_count() == 2 {
         complain(
             &"note: with two zones, the loss of one can stop writes; three zones outlive any one",
         );
     }
-    Ok(steps::after_new(path, &plan))
+    let warning = "It has the keys of the whole cluster: keep it safe, and save a copy elsewhere.";
+    Ok(format!("Wrote {}. {warning}\n\n{}", path.display(), steps::for_all(path, &plan)))
 }
 
 fn add(path: &Path, machines: &[Machine]) -> Result<String, String> {
     let folder = Folder::open(path)?;
     let mut plan = folder.read_plan()?;
-    plan.add(machines)?;
-    for machine in machines {
-        folder.write_machine(&plan, machine)?;
-    }
-    finish_change(&folder, &plan, path)?;
-    Ok(steps::after_add(path, machines))
+    plan.machines.extend_from_slice(machines);
+    let plan = plan.checked()?;
+    let is_new = |machine: &Machine| machines.iter().any(|new| new.host == machine.host);
+    let certificate_of =
+        |machine: &Machine| if is_new(machine) { Certificate::First } else { Certificate::Kept };
+    let home = path.canonicalize().map_err(cannot("find", path))?;
+    let mut changes = write_all(&folder, &plan, &home, certificate_of)?;
+    changes.retain(|(machine, _)| !is_new(machine));
+    Ok(steps::after_add(path, machines, &changes))
 }
 
 fn renew(path: &Path) -> Result<String, String> {
     let folder = Folder::open(path)?;
     let plan = folder.read_plan()?;
-    // A new key would not fit the one on the machine, so a missing key changes nothing.
-    let keys = plan.machines.iter().map(|machine| folder.read_key(machine));
-    let keys = keys.collect::<Result<Vec<_>, _>>()?;
-    for (machine, key) in plan.machines.iter().zip(&keys) {
-        folder.write_certificate(&plan, machine, key)?;
-    }
-    finish_change(&folder, &plan, path)?;
-    Ok(steps::after_renew(path, &plan))
+    let home = path.canonicalize().map_err(cannot("find", path))?;
+    let changes = write_all(&folder, &plan, &home, |_| Certificate::Renewed)?;
+    Ok(steps::after_renew(path, &changes))
 }
 
-fn finish_change(folder: &Folder, plan: &Plan, path: &Path) -> Result<(), String> {
-    folder.write_plan(plan, &path.canonicalize().map_err(cannot("find", path))?)?;
-    for machine in plan.machines.iter().filter(|machine| folder.has_other_users(machine)) {
-        complain(&format!(
-            "note: machines/{}/users differs from the original, {}",
-            machine.host,
-            path.join("users").display()
-        ));
+fn print_steps(path: &Path) -> Result<String, String> {
+    let folder = Folder::open(path)?;
+    let plan = folder.read_plan()?;
+    for machine in &plan.machines {
+        if !folder.has(machine, &folder.files_for(&plan, machine)?) {
+            return Err(format!(
+                "the files of {} are not up to date; run `deploy renew` first",
+                machine.host
+            ));
+        }
     }
-    Ok(())
+    Ok(steps::for_all(path, &plan))
+}
+
+/// What a command does with a machine's certificate.
+#[derive(Clone, Copy, Debug)]
+enum Certificate {
+    First,
+    Renewed,
+    Kept,
+}
+
+/// Brings the folder up to date with the plan, and returns the changed files of each machine.
+/// `home` is the full path under which the operator will find the folder.
+fn write_all<'p>(
+    folder: &Folder,
+    plan: &'p Plan,
+    home: &Path,
+    certificate_of: impl Fn(&Machine) -> Certificate,
+) -> Result<Vec<(&'p Machine, Changed)>, String> {
+    // Read all first, so that a missing file changes nothing.
+    let mut wanted = Vec::new();
+    for machine in &plan.machines {
+        let mut files = folder.files_for(plan, machine)?;
+        let key = match certificate_of(machine) {
+            Certificate::First => Some(folder.provide_key(machine)?),
+            Certificate::Renewed => Some(folder.read_key(machine)?),
+            Certificate::Kept => None,
+        };
+        if let Some(key) = key {
+            files.push(("server.pem", folder.certify(plan, machine, &key)?));
+        }
+        wanted.push((machine, files));
+    }
+
+    let mut changes = Vec::new();
+    for (machine, files) in wanted {
+        changes.push((machine, folder.update(machine, &files)?));
+    }
+    folder.write_plan(plan, home)?;
+    Ok(changes)
 }

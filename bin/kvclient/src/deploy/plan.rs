@@ -12,6 +12,13 @@ use terminal::server_address::join;
 /// The nodes of the ECS: the fewest that outlive the loss of one. So many machines are needed too.
 const NODE_COUNT: usize = 3;
 
+pub(super) const ECS_PORT: u16 = 5152;
+pub(super) const SERVER_PORT: u16 = 5153;
+pub(super) const PAGE_PORT: u16 = 8152;
+pub(super) const ECS_METRICS_PORT: u16 = 9152;
+pub(super) const SERVER_METRICS_PORT: u16 = 9153;
+const PORTS: [u16; 5] = [ECS_PORT, SERVER_PORT, PAGE_PORT, ECS_METRICS_PORT, SERVER_METRICS_PORT];
+
 /// An IP address or a host name, in its usual spelling. It is safe as a file's name, and as a word
 /// of a shell or of any settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +34,7 @@ pub(super) struct Machine {
     pub(super) zone: Option<Zone>,
 }
 
-/// The content of `deployment.json`.
+/// The content of `deployment.json`, which operators may edit.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Plan {
@@ -37,11 +44,28 @@ pub(super) struct Plan {
     /// The machine that also runs the recorder.
     pub(super) recorder: Host,
     pub(super) one_address: Option<Endpoint>,
+    /// The hosts that every certificate has besides its own. A one address stays here when it is
+    /// replaced, because clients may still use it.
+    pub(super) certified_hosts: Vec<Host>,
+    pub(super) flags: Flags,
+}
+
+/// The operator's own flags for each kind of service.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Flags {
+    pub(super) server: String,
+    pub(super) ecs: String,
+    pub(super) recorder: String,
 }
 
 impl Host {
     pub(super) fn is_name(&self) -> bool {
         self.0.parse::<IpAddr>().is_err()
+    }
+
+    fn is_loopback(&self) -> bool {
+        self.0 == "localhost" || self.0.parse().is_ok_and(|address: IpAddr| address.is_loopback())
     }
 
     pub(super) fn at(&self, port: u16) -> String {
@@ -112,32 +136,61 @@ impl Plan {
                 "name at least {NODE_COUNT} machines, so that the cluster outlives one"
             ));
         };
-        if let Some(address) = &one_address {
-            address.host.parse::<Host>().map_err(|why| format!("--one-address: {why}"))?;
-        }
         let mut zones = BTreeSet::new();
         let (firsts, others): (Vec<_>, Vec<_>) =
             machines.iter().partition(|machine| zones.insert(machine.zone_name()));
         let nodes = firsts.into_iter().chain(others).take(NODE_COUNT);
-        let mut plan = Self {
-            machines: Vec::new(),
+        let plan = Self {
+            machines: machines.to_vec(),
             nodes: nodes.map(|machine| machine.host.clone()).collect(),
             recorder: last.host.clone(),
             one_address,
+            certified_hosts: Vec::new(),
+            flags: Flags { recorder: "--keep 7d".to_owned(), ..Flags::default() },
         };
-        plan.add(machines)?;
-        Ok(plan)
+        plan.checked()
     }
 
-    /// Adds machines that run only a server.
-    pub(super) fn add(&mut self, machines: &[Machine]) -> Result<(), String> {
-        for machine in machines {
-            if self.hosts().any(|host| *host == machine.host) {
-                return Err(format!("{} is a machine of the deployment already", machine.host));
+    /// Returns the plan with its one address among the certified hosts, if its files would work.
+    pub(super) fn checked(mut self) -> Result<Self, String> {
+        for (index, host) in self.hosts().enumerate() {
+            if self.hosts().take(index).any(|earlier| earlier == host) {
+                return Err(format!("{host} is a machine of the deployment already"));
             }
-            self.machines.push(machine.clone());
+            if host.is_loopback() && !self.hosts().all(Host::is_loopback) {
+                return Err(format!("the other machines cannot connect to {host}"));
+            }
         }
-        Ok(())
+        let is_unknown = |host: &&Host| self.hosts().all(|known| known != *host);
+        if let Some(host) = self.nodes.iter().chain([&self.recorder]).find(is_unknown) {
+            return Err(format!(
+                "{host} runs a node or the recorder, and is not among the machines"
+            ));
+        }
+        if self.nodes.len() < NODE_COUNT {
+            return Err(format!("the ECS needs at least {NODE_COUNT} nodes"));
+        }
+
+        // A shell and systemd must read the same words from the files of flags.
+        let Flags { server, ecs, recorder } = &self.flags;
+        let is_special = |letter: char| letter.is_control() || "\"\\$`".contains(letter);
+        if let Some(flags) = [server, ecs, recorder].iter().find(|it| it.contains(is_special)) {
+            return Err(format!("flags cannot have a line break or any of \" \\ $ `: {flags}"));
+        }
+
+        if let Some(address) = &self.one_address {
+            let host: Host =
+                address.host.parse().map_err(|why| format!("the one address: {why}"))?;
+            if self.hosts().any(|machine| *machine == host) && PORTS.contains(&address.port) {
+                return Err(format!(
+                    "the one address {address} is a port of that machine's services"
+                ));
+            }
+            if !self.certified_hosts.contains(&host) {
+                self.certified_hosts.push(host);
+            }
+        }
+        Ok(self)
     }
 
     pub(super) fn hosts(&self) -> impl Iterator<Item = &Host> {

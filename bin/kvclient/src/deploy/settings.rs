@@ -4,17 +4,13 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use super::plan::{Host, Machine, Plan};
+use super::plan::{
+    ECS_METRICS_PORT, ECS_PORT, Host, Machine, PAGE_PORT, Plan, SERVER_METRICS_PORT, SERVER_PORT,
+};
 use super::steps::quoted;
 
 /// Prometheus's alerts. The file is a link to the manual's.
 pub(super) const ALERTS: &str = include_str!("alerts.yml");
-
-const ECS_PORT: u16 = 5152;
-const SERVER_PORT: u16 = 5153;
-const PAGE_PORT: u16 = 8152;
-const ECS_METRICS_PORT: u16 = 9152;
-const SERVER_METRICS_PORT: u16 = 9153;
 
 /// Where HAProxy listens without a one address: beside an application, as its Redis did.
 pub(super) const LOCAL_PROXY: &str = "127.0.0.1:6379";
@@ -23,9 +19,8 @@ pub(super) const LOCAL_PROXY: &str = "127.0.0.1:6379";
 const SECURITY_FLAGS: &str = "--secret-file /etc/ringcask/secret --users /etc/ringcask/users \
     --tls-ca /etc/ringcask/ca.pem --tls-cert /etc/ringcask/server.pem --tls-key /etc/ringcask/server.key";
 
-/// The first line of a file that lists all machines.
-const REWRITTEN: &str =
-    "# `kvclient deploy add` and `renew` write this file anew, so change only its copies.";
+/// The first line of each file.
+const GENERATED: &str = "# `kvclient deploy` writes this file anew. Make changes in deployment.json, and run `deploy renew`.";
 
 /// Returns `server-main.conf`.
 pub(super) fn server(plan: &Plan, machine: &Machine) -> String {
@@ -33,9 +28,10 @@ pub(super) fn server(plan: &Plan, machine: &Machine) -> String {
     let nodes = list(&plan.nodes, ECS_PORT);
     let one_address = plan.one_address.as_ref().map(|address| format!(" --one-address {address}"));
     let one_address = one_address.unwrap_or_default();
+    let more = &plan.flags.server;
     format!(
-        "# The flags of the service ringcask-server@main; `man kvserver` explains them.\n\
-         FLAGS=\"{own} --bootstrap {nodes} --redis-mode standalone{one_address} {SECURITY_FLAGS}\"\n"
+        "{GENERATED}\n\
+         FLAGS=\"{own} --bootstrap {nodes} --redis-mode standalone{one_address} {SECURITY_FLAGS} {more}\"\n"
     )
 }
 
@@ -43,21 +39,23 @@ pub(super) fn server(plan: &Plan, machine: &Machine) -> String {
 pub(super) fn node(plan: &Plan, machine: &Machine) -> String {
     let own = own_flags(machine, ECS_PORT, ECS_METRICS_PORT);
     let nodes = list(&plan.nodes, ECS_PORT);
+    let more = &plan.flags.ecs;
     format!(
-        "# The flags of the service ringcask-ecs; `man ecs` explains them.\n\
-         FLAGS=\"{own} --join {nodes} --page-port {PAGE_PORT} {SECURITY_FLAGS}\"\n"
+        "{GENERATED}\n\
+         FLAGS=\"{own} --join {nodes} --page-port {PAGE_PORT} {SECURITY_FLAGS} {more}\"\n"
     )
 }
 
 /// Returns `recorder.conf`.
 pub(super) fn recorder(plan: &Plan) -> String {
-    let servers = list(plan.hosts(), SERVER_PORT);
+    // It learns of all other servers, so a new machine does not change this file.
+    let servers = list(&plan.nodes, SERVER_PORT);
+    let flags = &plan.flags.recorder;
     format!(
-        "# The flags of the service ringcask-recorder; `man kvclient-backup` explains them.\n\
+        "{GENERATED}\n\
          CLIENT_FLAGS=\"--servers {servers} --tls-ca /etc/ringcask/ca.pem --user recorder \
          --password-file /etc/ringcask/recorder.password\"\n\
-         # To send the history off the site, add --remote and --recipient, and describe the remote in rclone.conf.\n\
-         FLAGS=\"--keep 7d\"\n\
+         FLAGS=\"{flags}\"\n\
          RCLONE_CONFIG=/etc/ringcask/rclone.conf\n"
     )
 }
@@ -68,7 +66,7 @@ pub(super) fn operator(plan: &Plan, home: &Path) -> String {
     let authority = quoted(&home.join("ca.pem"));
     let password = quoted(&home.join("admin.password"));
     format!(
-        "{REWRITTEN}\n\
+        "{GENERATED}\n\
          export RINGCASK_SERVERS='{servers}'\n\
          export RINGCASK_TLS_CA={authority}\n\
          export RINGCASK_USER=admin\n\
@@ -89,7 +87,11 @@ pub(super) fn haproxy(plan: &Plan) -> String {
         },
     };
     let mut text = format!(
-        r#"{REWRITTEN}
+        r#"{GENERATED}
+global
+    user haproxy
+    group haproxy
+
 listen ringcask
     bind {bind}
     mode tcp
@@ -118,7 +120,7 @@ pub(super) fn prometheus(plan: &Plan) -> String {
     let nodes = plan.nodes.iter().map(|host| host.at(ECS_METRICS_PORT));
     let servers = plan.hosts().map(|host| host.at(SERVER_METRICS_PORT));
     let mut text = format!(
-        "{REWRITTEN}
+        "{GENERATED}
 rule_files: [ringcask-alerts.yml]
 scrape_configs:
   - job_name: ringcask

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use super::folder::Changed;
 use super::plan::{Host, Machine, Plan};
 use super::settings::LOCAL_PROXY;
 use crate::local::caller;
@@ -10,15 +11,9 @@ use crate::local::caller;
 /// Lets root write a file, and the services read it.
 const INSTALL: &str = "sudo install -m 640 -g ringcask";
 
-pub(super) fn after_new(folder: &Path, plan: &Plan) -> String {
-    let mut lines = vec![
-        format!(
-            "Wrote {}. It has the keys of the whole cluster: keep it safe, and save a copy elsewhere.",
-            quoted(folder)
-        ),
-        String::new(),
-        "1. Install the package on each machine, and copy its folder:".to_owned(),
-    ];
+/// Returns the steps that set up all machines.
+pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
+    let mut lines = vec!["1. Install the package on each machine, and copy its folder:".to_owned()];
     lines.extend(plan.hosts().flat_map(|host| copy(folder, host, "*")));
     lines.extend(advice_on_names(&plan.machines));
 
@@ -28,7 +23,7 @@ pub(super) fn after_new(folder: &Path, plan: &Plan) -> String {
         let node = if plan.nodes.contains(host) { "ringcask-ecs " } else { "" };
         lines.push(start(host, &format!("--no-block {node}ringcask-server@main")));
     }
-    lines.push("3. Wait for the cluster, and start the recorder of its history:".to_owned());
+    lines.push("3. Wait for the cluster, and start the recorder of its history. After a loss, restore before you start it:".to_owned());
     lines.push(format!("    . {}", quoted(&Path::new(".").join(folder).join("operator.env"))));
     lines.push("    kvclient cluster health --wait 60".to_owned());
     lines.push(start(&plan.recorder, "ringcask-recorder"));
@@ -45,34 +40,60 @@ pub(super) fn after_new(folder: &Path, plan: &Plan) -> String {
     lines.join("\n")
 }
 
-pub(super) fn after_add(folder: &Path, machines: &[Machine]) -> String {
+pub(super) fn after_add(
+    folder: &Path,
+    machines: &[Machine],
+    others: &[(&Machine, Changed)],
+) -> String {
     let mut lines =
         vec!["1. Install the package on each new machine, and copy its folder:".to_owned()];
     lines.extend(machines.iter().flat_map(|machine| copy(folder, &machine.host, "*")));
     lines.extend(advice_on_names(machines));
     lines.push("2. Start its server, which joins the cluster:".to_owned());
     lines.extend(machines.iter().map(|machine| start(&machine.host, "ringcask-server@main")));
-    let [haproxy, prometheus] =
-        ["haproxy/haproxy.cfg", "prometheus/prometheus.yml"].map(|name| quoted(&folder.join(name)));
-    lines.push(format!(
-        "3. Copy {haproxy} and {prometheus} again, and reload HAProxy and Prometheus."
-    ));
+    lines.push(format!("3. {}", copy_lists(folder)));
+    if others.iter().any(|(_, changed)| !changed.is_empty()) {
+        lines.push("4. Copy the files that have changed for the other machines:".to_owned());
+        lines.extend(copy_changes(folder, others));
+    }
     lines.join("\n")
 }
 
-pub(super) fn after_renew(folder: &Path, plan: &Plan) -> String {
+pub(super) fn after_renew(folder: &Path, changes: &[(&Machine, Changed)]) -> String {
     let mut lines = vec![
-        "The new certificates hold for a year. Copy them; nothing needs a restart, and clients keep their ca.pem:"
+        "The new certificates hold for a year, and clients keep their ca.pem. Copy the files that have changed:"
             .to_owned(),
     ];
-    lines.extend(plan.hosts().flat_map(|host| copy(folder, host, "server.pem")));
+    lines.extend(copy_changes(folder, changes));
+    lines.push(format!("If machines or the one address have changed: {}", copy_lists(folder)));
     lines.join("\n")
+}
+
+/// Returns the commands that copy only changed files, so that no other file on a machine is replaced.
+fn copy_changes(folder: &Path, changes: &[(&Machine, Changed)]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (machine, changed) in changes.iter().filter(|(_, changed)| !changed.is_empty()) {
+        lines.extend(copy(folder, &machine.host, &changed.join(" ")));
+    }
+    if changes.iter().flat_map(|(_, changed)| changed).any(|name| name.ends_with(".conf")) {
+        lines.push(
+            "A file *.conf holds from its service's next start on. Restart one service at a time."
+                .to_owned(),
+        );
+    }
+    lines
+}
+
+fn copy_lists(folder: &Path) -> String {
+    let [haproxy, prometheus] =
+        ["haproxy/haproxy.cfg", "prometheus/prometheus.yml"].map(|name| quoted(&folder.join(name)));
+    format!("Copy {haproxy} and {prometheus} again, and reload HAProxy and Prometheus.")
 }
 
 /// Returns the commands that copy the `files` of a machine's folder into its `/etc/ringcask`.
 fn copy(folder: &Path, host: &Host, files: &str) -> [String; 2] {
-    let source = quoted(&folder.join("machines").join(host.to_string()));
-    // The archive carries the files' modes, so no other user of the machine can read them meanwhile.
+    let source = quoted(&Path::new(".").join(folder).join("machines").join(host.to_string()));
+    // The archive carries the files' modes, so no other user of the machine reads them meanwhile.
     let send = format!(
         "    (cd {source} && tar -c {files}) | ssh {host} 'mkdir -p ringcask-new && tar -x -C ringcask-new'"
     );
