@@ -31,7 +31,7 @@ def die_with_parent() -> None:
 
 def environment(additions: Mapping[str, str]) -> dict[str, str]:
     """Returns this process's variables without those that would redirect or configure a child."""
-    kept = {name: value for name, value in os.environ.items() if not name.startswith(("RINGCASK_", "REDIS"))}
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(("RINGCASK_", "REDIS", "AWS_"))}
     return kept | dict(additions)
 
 

@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import unittest
 from pathlib import Path
+from typing import ClassVar
 
 import yaml
 
@@ -214,7 +215,7 @@ class Applications(unittest.TestCase):
     SECRET = "Secret/r-ringcask-app-shop"
     HOOK = "Job/r-ringcask-apps"
     # They have all databases that a cluster has for applications.
-    FULL = {name: {"kind": "store", "databases": 16} for name in ["a", "b", "c"]}
+    FULL: ClassVar = {name: {"kind": "store", "databases": 16} for name in ["a", "b", "c"]}
 
     @staticmethod
     def shop(**settings):

@@ -18,8 +18,8 @@ fn from_guide(start: &str) -> String {
     let guide = pages.map(|page| fs::read_to_string(top().join(page)).unwrap()).concat();
     let line =
         guide.lines().filter_map(|it| it.strip_prefix("$ ")).find(|it| it.starts_with(start));
-    let line = line.unwrap().replace("s3:bucket/ringcask", "remote").replace(" 14", " 2");
-    let line = line.replace("s3:bucket/history", "remote");
+    let line = line.unwrap().replace("s3:bucket/ringcask", "./remote").replace(" 14", " 2");
+    let line = line.replace("s3:bucket/history", "./remote");
     line.replace("scripts/", &format!("{}/scripts/", top().display()))
 }
 

@@ -110,9 +110,9 @@ run 'kvclient -s 10.0.0.5:5153 cluster discard 10.0.0.6:5153' 'nothing to discar
 stop ecs
 run 'ecs rebuild --from 10.0.0.5:5153,10.0.0.6:5153,10.0.0.7:5153 --dir /var/lib/ringcask-ecs-new --secret-file /etc/ringcask/secret'
 rebuilt='-a 10.0.0.4 -d /var/lib/ringcask-ecs-new --secret-file /etc/ringcask/secret --users /etc/ringcask/users'
-start 'ecs … --elastic on --scale-up-bytes 60000000000 --spawn-max 3 --spawn-command "kvserver --standby -b {ecs} -a 10.0.0.4 -p 0 --secret-file /etc/ringcask/secret --users /etc/ringcask/users --dir {dir}/data"' "$rebuilt"
+start 'ecs … --elastic on --scale-up-bytes 60GiB --spawn-max 3 --spawn-command "kvserver --standby -b {ecs} -a 10.0.0.4 -p 0 --secret-file /etc/ringcask/secret --users /etc/ringcask/users --dir {dir}/data"' "$rebuilt"
 stop ecs
-start 'ecs … --elastic on --scale-up-bytes 60000000000 --scale-down-bytes 30000000000' "$rebuilt"
+start 'ecs … --elastic on --scale-up-bytes 60GiB --scale-down-bytes 30GiB' "$rebuilt"
 start 'kvserver … --standby' "-a 10.0.0.8 -d 8 $member"
 until [[ $(kvclient -s 10.0.0.5:5153 cluster status) == *10.0.0.8* ]]; do sleep 0.1; done
 # Nothing is lost here. tests/cluster/lost_copies.rs recovers from a real loss.

@@ -93,7 +93,7 @@ pub struct Retention {
 
 /// Decides which files go, now that `new` is stored. `kept_count` backups of the series stay: the
 /// new one, and the newest others. Of the rest, the newest that is over twice as large as the new
-/// one stays too. What earlier failures have left goes.
+/// one stays too, and so on from that one. What earlier failures have left goes.
 #[must_use]
 pub fn retention(files: &[Listed], new: &Listed, series: Series<'_>, kept_count: u32) -> Retention {
     let mut retention = Retention::default();
@@ -105,10 +105,15 @@ pub fn retention(files: &[Listed], new: &Listed, series: Series<'_>, kept_count:
         retention.warnings.push(Warning::Later(newest.name.clone()));
     }
     let other_count = kept_count.saturating_sub(is_in_series.into()) as usize;
-    let mut surplus: Vec<_> = others.into_iter().skip(other_count).collect();
-    if let Some(index) = surplus.iter().position(|old| old.len > new.len.saturating_mul(2)) {
-        let old = surplus.remove(index).clone();
-        retention.warnings.push(Warning::Larger { old, new_len: new.len });
+    let mut surplus = Vec::new();
+    let mut largest_len = new.len;
+    for old in others.into_iter().skip(other_count) {
+        if old.len > largest_len.saturating_mul(2) {
+            largest_len = old.len;
+            retention.warnings.push(Warning::Larger { old: old.clone(), new_len: new.len });
+        } else {
+            surplus.push(old);
+        }
     }
     // A later part may be that of a backup which is under way.
     let is_earlier = |file: &Listed| file.name < new.name || file.name.starts_with(&new.name);
@@ -134,6 +139,7 @@ mod tests {
         for (before, new, obsolete, warning_count) in [
             ("j-0:20 j-1:20 j-2", "j-3", "j-0 j-1", 0),
             ("j-0:21 j-1:21 j-2 j-3", "j-4", "j-0 j-2", 1),
+            ("j-0:900 j-1:900 j-2:21 j-3", "j-4", "j-0", 2),
             ("j-8 j-9", "j-1", "j-8", 1),
             ("j-1 j-2 j-3", "by-hand", "j-1", 0),
             ("j-old k-1 j-1.txt j-2 j-3.backup.zst.age", "j-4", "j-2", 0),

@@ -16,7 +16,11 @@ pub(crate) const WRONG_KEY: io::ErrorKind = io::ErrorKind::InvalidInput;
 
 /// The public key for which files are encrypted.
 #[derive(Clone)]
-pub struct Recipient(Arc<dyn age::Recipient + Send + Sync>);
+pub struct Recipient {
+    key: Arc<dyn age::Recipient + Send + Sync>,
+    /// The key as the user has given it.
+    pub(crate) text: String,
+}
 
 impl std::fmt::Debug for Recipient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -31,11 +35,11 @@ impl FromStr for Recipient {
         #[expect(deprecated, reason = "age-keygen makes such keys by default")]
         let classic = text.parse::<x25519::Recipient>();
         if let Ok(key) = classic {
-            return Ok(Self(Arc::new(key)));
+            return Ok(Self { key: Arc::new(key), text: text.to_owned() });
         }
         let key = text.parse::<pq::Recipient>().ok();
         let key = key.ok_or("it is no public key; `age-keygen -y KEY_FILE` prints one, age1…")?;
-        Ok(Self(Arc::new(key)))
+        Ok(Self { key: Arc::new(key), text: text.to_owned() })
     }
 }
 
@@ -46,7 +50,7 @@ impl Recipient {
         output: &mut dyn Write,
         write: impl FnOnce(&mut dyn Write) -> io::Result<T>,
     ) -> io::Result<T> {
-        let key: &dyn age::Recipient = &*self.0;
+        let key: &dyn age::Recipient = &*self.key;
         let encryptor = Encryptor::with_recipients([key].into_iter()).map_err(io::Error::other)?;
         let encrypted = encryptor.wrap_output(output)?;
         let mut compressed = zstd::Encoder::new(encrypted, zstd::DEFAULT_COMPRESSION_LEVEL)?;

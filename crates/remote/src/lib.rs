@@ -14,6 +14,7 @@
 //! | `call` | one run of `rclone` |
 //! | `transport` | lists, stores, reads and deletes a remote's files; half a file never gets its name |
 //! | `encryption` | the keys, and the form `.zst.age` |
+//! | `key_change` | notices that a history gets another key |
 //! | `shipper` | the state machine that decides which files of a history are sent and deleted |
 //! | `shipping` | its host, on threads of its own |
 //! | `remote_folder` | reads a history at a remote |
@@ -22,12 +23,14 @@
 pub mod backups;
 mod call;
 mod encryption;
+mod key_change;
 mod remote_folder;
 mod shipper;
 mod shipping;
 mod transport;
 
 pub use encryption::{ENDING, Identities, Recipient};
+pub use key_change::last_chain_of_other_key;
 pub use remote_folder::RemoteFolder;
 pub use shipper::Report;
 pub use shipping::{Destination, Shipping, Source};

@@ -228,7 +228,8 @@ impl Shipper {
     }
 
     fn take_listing(&mut self, files: &[Listed], abandoned: Vec<String>) {
-        let names = files.iter().filter_map(|it| file_of(&it.name));
+        // An empty object is what a failed store has left, and its file is sent again.
+        let names = files.iter().filter(|it| it.len > 0).filter_map(|it| file_of(&it.name));
         let names = names.chain(self.sent_lately.drain(..));
         // The catalog keeps both of two files with one number, or one would be sent again and again.
         let catalog =
@@ -612,6 +613,13 @@ mod tests {
             shipper.markers.insert(marker_of(STORE));
             assert_eq!(run(&mut shipper, listing(successor, Some(8))), expected);
         }
+    }
+
+    #[test]
+    fn a_file_whose_object_is_empty_is_sent_again_r167() {
+        let files = vec![Listed { name: remote_name(names("1-0-m")[0]), len: 0 }];
+        let jobs = run(&mut shipper("1-0-m", None), Event::Listed { files, abandoned: vec![] });
+        assert_eq!(jobs, [Job::Mark(STORE), send("1-0-m")]);
     }
 
     #[test]

@@ -286,7 +286,7 @@ impl Host {
 }
 
 /// Returns a folder's files by their names alone, which is cheap also for a week of them.
-fn files_in(folder: &Path) -> io::Result<BTreeSet<FileName>> {
+pub(crate) fn files_in(folder: &Path) -> io::Result<BTreeSet<FileName>> {
     let mut files = BTreeSet::new();
     for entry in fs::read_dir(folder)? {
         files.extend(entry?.file_name().to_str().and_then(FileName::parse));

@@ -4,6 +4,7 @@ The rows share one cluster and one history, in their order. No recorder runs bet
 """
 
 import json
+import shutil
 import signal
 import time
 from collections.abc import Callable, Iterator
@@ -11,6 +12,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+from bucket import bucket
 from processes import RUN_SECONDS_MAX, Server, client, output_of
 from resp import expect, try_call
 from results import Figures
@@ -26,6 +28,8 @@ UNRECORDED = replace(CLUSTER, purpose="no history")
 EVERY_SECONDS = 10
 CHANGE_COUNT = 1000
 INCREMENTS_IN_AN_HOUR = 360
+FILES_IN_A_WEEK = 7 * 24 * INCREMENTS_IN_AN_HOUR
+REQUEST_SECONDS = 0.1
 # The servers finish the syncs of writes, or a recorder's last request, in this time.
 SETTLE_SECONDS = 0.3
 LOOK_SECONDS = 0.1
@@ -49,13 +53,13 @@ def history(store: Store) -> Path:
 
 
 @contextmanager
-def recording(turn: Turn) -> Iterator[None]:
+def recording(turn: Turn, *flags: object) -> Iterator[None]:
     """Runs a recorder. It takes a moment at its start, which can be restored when the block begins."""
     store = turn.store
-    command = kvclient(store, "backup", "--to", history(store), "--follow", "--every", f"{every_seconds(turn)}s")
+    command = kvclient(store, "backup", "--to", history(store), "--follow", *(flags or ("--every", f"{every_seconds(turn)}s")))
     recorder = Server(command, store.folder / "recorder.log", {})
     try:
-        recorder.wait_until(lambda: "can be restored" in recorder.output())
+        recorder.wait_until(lambda: ("the remote has the moment" if "--remote" in flags else "can be restored") in recorder.output())
         yield
     finally:
         recorder.stop(signal.SIGTERM)
@@ -107,10 +111,10 @@ def increment_cost(turn: Turn) -> Figures:
     return {"value": (ended_cpu - begun_cpu - idle_seconds) * 1000, "idle_ms": idle_seconds * 1000, "bytes": history_len(store) - len_before}
 
 
-def restore_seconds(turn: Turn, source: Path) -> float:
+def restore_seconds(turn: Turn, *source: object) -> float:
     with temporary(turn.store) as empty:
         begun_at = time.monotonic()
-        output_of(*kvclient(empty, "restore", "--cluster", source))
+        output_of(*kvclient(empty, "restore", "--cluster", *source))
         seconds = time.monotonic() - begun_at
         expect(try_call(empty.ports[0], "DBSIZE"), turn.settings.history_keys)
     return seconds
@@ -165,7 +169,7 @@ def longest_wait(turn: Turn) -> Figures:
     return {"value": turns_of(turn.store).pop(0)["slowest_ms"]}
 
 
-def greatest_age(turn: Turn, work: Callable[[], list[object]]) -> Figures:
+def greatest_age(turn: Turn, work: Callable[[], list[object]], *flags: object) -> Figures:
     """Watches the newest moment under load, while the command that `work` returns runs, and until a moment follows it."""
     prepare(turn)
     store = turn.store
@@ -174,7 +178,7 @@ def greatest_age(turn: Turn, work: Callable[[], list[object]]) -> Figures:
     def newest_at() -> float:
         return figure(store, "history_restorable_at_ms") / 1000
 
-    with recording(turn), client(load) as clients:
+    with recording(turn, *flags), client(load) as clients:
         time.sleep(SETTLE_SECONDS)
         begun_at = time.time()
         ended_at = float("inf")
@@ -194,6 +198,51 @@ def steady_age(turn: Turn) -> Figures:
     return greatest_age(turn, lambda: ["sleep", 1.5 * every_seconds(turn)])
 
 
+def recipient(store: Store) -> str:
+    """Returns the public key for the store's remote, whose secret key is in the file `key`."""
+    store.once("key", lambda: output_of("age-keygen", "--output", store.folder / "key"))
+    return output_of("age-keygen", "-y", store.folder / "key").strip()
+
+
+def ship(store: Store, remote: str) -> None:
+    output_of(*kvclient(store, "ship", history(store), "--once", "--remote", remote, "--recipient", recipient(store)))
+
+
+def remote_restore_ratio(turn: Turn) -> Figures:
+    """Empty files of an older chain fill both places up to a week's number. They are only listed."""
+    prepare(turn)
+    store = turn.store
+    files = store.folder / "week/bucket/history"
+    copy = store.folder / "week-folder"
+    ship(store, str(files))
+    shutil.copytree(history(store), copy)
+    for number in range(turn.settings.scaled(FILES_IN_A_WEEK)):
+        name = f"{1:013}-{number:013}-{number * EVERY_SECONDS * 1000:013}.moment"
+        (copy / name).touch()
+        (files / f"{name}.zst.age").touch()
+    folder_seconds = restore_seconds(turn, copy)
+    with bucket(store.folder / "week", REQUEST_SECONDS) as remote:
+        # The bucket's server computes each file's digest at its first listing.
+        output_of("rclone", "size", f"{remote}/history")
+        begun_at = time.monotonic()
+        output_of("rclone", "size", f"{remote}/history")
+        listing_seconds = time.monotonic() - begun_at
+        seconds = restore_seconds(turn, f"{remote}/history", "--identity", store.folder / "key")
+    return {"value": seconds / folder_seconds, "seconds": seconds, "folder_seconds": folder_seconds, "listing_seconds": listing_seconds}
+
+
+def remote_age(turn: Turn) -> Figures:
+    prepare(turn)
+    store = turn.store
+    # The recorder catches up first, and the remote gets all that is old.
+    with recording(turn):
+        pass
+    ship(store, str(store.folder / "s3/bucket/history"))
+    with bucket(store.folder / "s3", REQUEST_SECONDS) as remote:
+        flags = ("--every", "1s", "--remote", f"{remote}/history", "--recipient", recipient(store))
+        return greatest_age(turn, lambda: ["sleep", 2 * every_seconds(turn)], *flags)
+
+
 def age_in_rebalance(turn: Turn) -> Figures:
     store = turn.store
 
@@ -210,9 +259,11 @@ def rows(_: Settings) -> list[Row]:
     return [
         Row("history-increment", "an increment of 1,000 changes", "ms of processor", increment_cost, RECORDED, {}, is_new=True),
         Row("history-restore", "a restore from a base and an hour of increments", "× the time from a file", restore_ratio, RECORDED, {}, has_one_round=True, is_new=True),
+        Row("history-restore-remote", "the same from a remote with a week of files", "× the time from a folder", remote_restore_ratio, RECORDED, {}, has_one_round=True, is_new=True),
         Row("history-rate", "puts a second", PER_SECOND, client_rate, RECORDED, without, is_new=True, has_fixed_turns=True),
         Row("history-wait", "the slowest put, ms", "ms", longest_wait, RECORDED, without, is_new=True),
         Row("history-age", "the greatest age of the newest moment, under load", "s", steady_age, RECORDED, {}, has_one_round=True, is_new=True),
+        Row("history-age-remote", "the same at a remote, with a moment each second", "s", remote_age, RECORDED, {}, has_one_round=True, is_new=True),
         # It adds a server, so it comes last.
         Row("history-age-rebalance", "the same while a fourth server joins", "s", age_in_rebalance, RECORDED, {}, has_one_round=True, is_new=True),
     ]

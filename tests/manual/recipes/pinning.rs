@@ -67,9 +67,9 @@ fn pin_queue(site: &Site, shell: &mut Shell<'_>, commands: &mut VecDeque<String>
     let address = Address::printed_in(&shell.run_through(commands, "--adopt 2"));
     let asking: Vec<_> = commands.drain(..2).collect();
     shell.run_all(asking.into_iter().map(|command| command + " --yes"));
-    assert!(shell.run("kvclient app show billing --json").contains(r#""form":"pinned""#));
+    assert!(shell.run("kvclient app show invoices --json").contains(r#""form":"pinned""#));
     assert_eq!(site.client(2).number("DBSIZE"), Some(0));
     let connect = || site.production.connect_by(&address).unwrap();
     queue.moved_to(connect(), connect()).assert_kept();
-    shell.run("kvclient app remove billing --yes");
+    shell.run("kvclient app remove invoices --yes");
 }

@@ -111,6 +111,7 @@ fn a_folder_keeps_the_newest_backups_of_a_series_and_unsafe_options_are_refused_
         ("--to PATH --keep-count=2", "--series"),
         ("--to - --keep-count=2 --series=job-", "needs a file"),
         ("--remote PATH", "--recipient"),
+        ("--remote s3/bucket --no-encryption", "has a colon"),
         ("--remote PATH --recipient=word", "no public key"),
         ("--remote PATH --no-encryption --to PATH", "either"),
         ("--remote PATH --no-encryption --to PATH --follow", "--no-encryption"),
@@ -134,5 +135,6 @@ fn a_restore_does_not_take_the_backup_of_an_emptied_store_for_the_newest() {
     machine.run(&empty, back_up).succeeded();
     let restore = "restore --cluster s3:bucket/all";
     machine.ends(&empty, restore, 1, "20010101T000000Z.backup is over twice as large");
-    machine.ends(&empty, &format!("{restore}/20010101T000000Z.backup"), 0, "stored 1");
+    machine.run(&empty, &format!("{restore}/20010101T000000Z.backup")).succeeded();
+    assert_eq!(Resp::connect(empty.address()).last_of("STRLEN large"), ":500001");
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::tool::Group;
-use harness::{Server, eventually, eventually_some, figure};
+use harness::{Launch, Server, eventually, eventually_some, figure};
 use rustix::process::Signal;
 
 use super::bucket::{Machine, needs_more_permissions, start_server};
@@ -101,7 +102,7 @@ fn the_history_ages_while_uploads_fail_and_the_recorder_goes_on_r167() {
         later.count() > 3 && machine.log().contains("warning: the remote lacks")
     });
     assert!(reported_ms(&server) <= *machine.times_in(STORED).last().unwrap());
-    assert!(machine.log().contains("403"), "{}", machine.log());
+    assert!(machine.log().contains("AccessDenied"), "{}", machine.log());
 
     set(&server, "late");
     machine.refuse(|_| false);
@@ -115,7 +116,7 @@ fn the_history_ages_while_uploads_fail_and_the_recorder_goes_on_r167() {
 #[ignore = "heavy: needs rclone, age and zstd"]
 fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169() {
     let Some(machine) = Machine::new() else { return };
-    let mut server = start_server();
+    let mut server = Launch::new(&["--sync", "never"]).at(free_address()).start();
     let recorder = machine.record(&server, RECORD);
     set(&server, "old");
     (0..3).for_each(|_| wait_for_report(&server));
@@ -139,7 +140,7 @@ fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169
     machine.forget_requests();
     assert_eq!(restored_word(&machine, RESTORE), "new");
     assert!(machine.requests(&format!("GET /bucket/history/{}", old_moments[1])).is_empty());
-    machine.ends(&start_server(), &at_old_time, 1, "403");
+    machine.ends(&start_server(), &at_old_time, 1, "AccessDenied");
     machine.ends(&server, "fetch s3:bucket/history copy --identity backup.key", 1, &archived);
     assert_eq!(machine.names_in("copy").len(), names.len() - 1);
     assert_eq!(restored_word(&machine, "restore --cluster copy"), "new");
@@ -230,4 +231,28 @@ fn a_new_folder_sends_its_own_store_unasked_and_another_only_by_its_id_r167() {
     assert_eq!(machine.names_in(STORED), before);
     machine.run(&other, &format!("{SHIP} --store {id}")).succeeded();
     assert!(machine.names_in(STORED).len() > before.len());
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn a_new_key_and_an_older_copy_of_the_folder_each_begin_a_chain_that_restores_r167() {
+    let Some(machine) = Machine::new() else { return };
+    let server = start_server();
+    let new_key = machine.shell("age-keygen -o new.key && age-keygen -y new.key");
+    let with_new_key = RECORD.replace("KEY", new_key.trim());
+    for (before, words, value, key_file) in [
+        ("true", RECORD, "first", "backup.key"),
+        ("true", &with_new_key, "second", "new.key"),
+        ("cp -a past older", &with_new_key, "third", "new.key"),
+        ("rm -r past && mv older past", &with_new_key, "fourth", "new.key"),
+    ] {
+        machine.shell(before);
+        let recorder = machine.record(&server, words);
+        set(&server, value);
+        (0..2).for_each(|_| wait_for_report(&server));
+        assert_eq!(stop(recorder), Some(0), "{}", machine.log());
+        assert_eq!(restored_word(&machine, &RESTORE.replace("backup.key", key_file)), value);
+    }
+    let names = machine.names_in(STORED);
+    assert_eq!(BTreeSet::from_iter(names.iter().map(|name| &name[..13])).len(), 3, "{names:?}");
 }

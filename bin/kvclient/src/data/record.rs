@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use client::{Client, Config};
 use history::{Event, Notice};
 use indicatif::{HumanBytes, HumanDuration};
-use remote::{Destination, Report, Shipping};
+use remote::{Destination, Report, Shipping, last_chain_of_other_key};
 
 use terminal::exit_status::{Status, complain};
 use terminal::show;
@@ -144,6 +144,7 @@ fn start_shipping(
     recording: &Recording,
 ) -> io::Result<Shipping> {
     let tell_recorder = recording.remote_listener();
+    tell_recorder(Event::RemoteChain(last_chain_of_other_key(path, &destination.recipient)?));
     let mut log = Log::new();
     Shipping::start(ship::source_at(path), destination, move |report| {
         match report {

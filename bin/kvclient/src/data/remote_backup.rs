@@ -2,7 +2,6 @@
 
 use std::io::{self, Write};
 
-use clap::builder::NonEmptyStringValueParser;
 use client::Client;
 use remote::backups::{PLAIN_ENDING, Series};
 use remote::{ENDING, Listed, Recipient, Remote};
@@ -24,7 +23,7 @@ const EXPECTED_LEN_MIN: u64 = 625 << 30;
 #[group(multiple = true, conflicts_with_all = ["cluster", "no_confirm", "confirm", "end_history", "folder"])]
 pub(crate) struct RemoteArgs {
     /// Send the backup, or with --follow the history, to this folder as rclone names it, such as s3:bucket/ringcask. It counts for the alerts only when it is there.
-    #[arg(long, value_name = "REMOTE", requires = "encryption", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "REMOTE", requires = "encryption", value_parser = parse_remote)]
     pub(crate) remote: Option<String>,
     /// With --remote: compress each file, and encrypt it for this public key from age-keygen.
     #[arg(long, value_name = "PUBLIC_KEY", requires = "remote", group = "encryption")]
@@ -35,6 +34,18 @@ pub(crate) struct RemoteArgs {
     /// With --remote: the backup's name, without its ending [default: the time in UTC].
     #[arg(long, value_name = "NAME", requires = "remote", conflicts_with = "follow", value_parser = parse_name)]
     name: Option<String>,
+}
+
+/// rclone would take a name that lacks its colon for a folder on this machine.
+pub(super) fn parse_remote(text: &str) -> Result<String, &'static str> {
+    let first_part = text.split('/').next().unwrap_or_default();
+    let is_local = text.starts_with('/') || matches!(first_part, "." | "..");
+    if !is_local && !first_part.contains(':') {
+        return Err(
+            "a remote has a colon, as in s3:bucket/folder; a local folder begins with / or ./",
+        );
+    }
+    Ok(text.to_owned())
 }
 
 fn parse_name(text: &str) -> Result<String, &'static str> {

@@ -14,6 +14,7 @@ use terminal::signals::Signals;
 use transfer::histories::disk_folder::DiskFolder;
 
 use super::record::{Log, parse_keep, parse_store};
+use super::remote_backup::parse_remote;
 
 /// The arguments of `ship`.
 #[derive(Debug, clap::Args)]
@@ -21,7 +22,7 @@ pub(crate) struct ShipArgs {
     /// The folder of the history.
     folder: PathBuf,
     /// The folder as rclone names it, such as s3:bucket/history.
-    #[arg(long, value_name = "REMOTE", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "REMOTE", value_parser = parse_remote)]
     remote: String,
     /// Compress each file, and encrypt it for this public key from age-keygen.
     #[arg(long, value_name = "PUBLIC_KEY")]

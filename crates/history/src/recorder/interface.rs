@@ -74,7 +74,7 @@ pub enum Event {
     LeaveOut(u64),
     /// The remote can restore the moment of this increment.
     Shipped(FileName),
-    /// The remote has later files than the folder, up to this chain.
+    /// No chain up to this one can go on at the remote: it has later files, or those of another key.
     RemoteChain(u64),
 }
 
@@ -133,7 +133,7 @@ pub enum Trouble {
     },
     /// So many bases have begun lately that the next one waits.
     BaseDelayed,
-    /// A restore from the remote would take a moment that the folder lacks for the newest.
+    /// A restore from the remote would not give this chain's new moments.
     LaterChainAtRemote,
     /// The chain cannot go on from its last file.
     BadFile(Fault),
@@ -167,7 +167,7 @@ impl fmt::Display for Trouble {
             Self::LaterChainAtRemote => {
                 write!(
                     f,
-                    "the chain has ended: the remote has later files than the folder. {NEW_CHAIN}"
+                    "the chain has ended: the remote has later files, or those of another key. {NEW_CHAIN}"
                 )
             }
             Self::BadFile(fault) => write!(f, "the chain has ended: {fault}. {NEW_CHAIN}"),

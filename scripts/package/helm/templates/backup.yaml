@@ -41,6 +41,8 @@ spec:
                 {{- include "ringcask.memberEnv" . | nindent 16 }}
                 {{- include "ringcask.serviceEnv" . | nindent 16 }}
                 {{- include "ringcask.rcloneEnv" $rclone | nindent 16 }}
+                # rclone keeps a stream there if the remote cannot take one.
+                - {name: TMPDIR, value: /backups}
               {{- with $rclone.existingSecret }}
               envFrom: [{secretRef: {name: {{ quote . }}}}]
               {{- end }}
