@@ -98,8 +98,11 @@ impl Admission {
     }
 
     /// Compares the policies of a backup's applications with the target's. Those of plain
-    /// databases are restored with them, or are not in the backup.
+    /// databases are restored with them, or are not in the backup. The keys of a cache need not fit.
     pub fn compare_with_backup(&mut self, contents: &Contents) {
+        let is_cache =
+            |database: &&u8| contents.plain_settings.rule_of(**database).policy.evicts_any_key();
+        self.caches.extend(contents.plain.iter().filter(is_cache));
         for saved in &contents.applications {
             let policy = Policy(saved.policy.name().to_owned());
             self.compared.extend(&saved.databases);
