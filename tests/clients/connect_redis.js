@@ -1,6 +1,7 @@
 // A web application in Express whose sessions connect-redis keeps.
 const assert = require('node:assert/strict');
-const { RedisStore } = require('connect-redis');
+// The package is only for `import`, which does not look in NODE_PATH. So its file is named.
+const { RedisStore } = require(`${process.env.NODE_PATH}/connect-redis/dist/connect-redis.js`);
 const express = require('express');
 const session = require('express-session');
 const { createClient } = require('redis');
