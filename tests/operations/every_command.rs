@@ -10,6 +10,7 @@ use std::process::Command;
 /// Commands in order, each with a part of its output. `HOME` is a folder, `THIRD` a server, and `REDIS` the first as a Redis.
 const SCRIPT: &[(&str, &str)] = &[
     ("ping", "pong from"),
+    ("deploy new prod a b c", "Wrote prod"),
     ("put a:1 one", "stored a:1"),
     ("put a:2 two words --ttl 1h", "stored a:2"),
     ("put a* star", "stored a*"),
@@ -126,8 +127,10 @@ fn every_command_of_kvclient_works_with_tls_and_users() {
         listed(&run(&mut kvclient("--help")), "").into_iter().collect();
     left.extend(listed(&run(&mut kvclient("cluster --help")), "cluster "));
     left.extend(listed(&run(&mut kvclient("app --help")), "app "));
-    // `Secrets` has run the first two, which need no server.
-    left.retain(|name| !["local", "passwd", "cluster watch"].contains(&name.as_str()));
+    // `Secrets` has run the first two, and `remotes` runs the next two. None of them needs a server.
+    left.retain(|name| {
+        !["local", "passwd", "ship", "fetch", "cluster watch"].contains(&name.as_str())
+    });
     assert!(left.len() > 20, "{left:?}");
     for (words, said) in SCRIPT {
         let ended = run(&mut kvclient(words));
