@@ -33,12 +33,14 @@ use std::{fs, iter, thread};
 const FLAGS: [&str; 4] = ["--sync", "never", "--redis-port", "0"];
 
 /// The cases that an application leaves out.
-const PLAIN_CASES: [&str; 4] = [
+const PLAIN_CASES: [&str; 5] = [
     // Such a password is for the file of users, so the connection leaves its application (R119).
     "HELLO AUTH takes the default user of a server without a password",
     "AUTH on a server without a password",
     // A transaction stays in one application (R121).
     "AUTH, SELECT and CLIENT are queued like others",
+    // The commands behind it would go to the wrong database, so it aborts an application's transaction.
+    "a SELECT that is refused does not end its transaction",
     // Only the operator changes an application's limit and policy (R122).
     "CONFIG SET changes the limit and the policy",
 ];
