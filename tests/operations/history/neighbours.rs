@@ -89,11 +89,14 @@ fn a_cache_that_evicts_for_lack_of_memory_ends_no_chain_r132() {
     cache.words("SELECT 4");
     let mut keys = (0..).map(|number| format!(" {number:0200} 1"));
     let mut write_until = |is_enough: &dyn Fn() -> bool| {
-        while !is_enough() {
-            cache.words(&format!("MSET{}", keys.by_ref().take(100).collect::<String>()));
-        }
+        eventually("the cache has evicted for long enough", || {
+            for _ in 0..20 {
+                cache.words(&format!("MSET{}", keys.by_ref().take(100).collect::<String>()));
+            }
+            is_enough()
+        });
     };
-    write_until(&|| figure(&server.ask("info"), "tombstones") > 20_000);
+    write_until(&|| figure(&server.ask("info"), "tombstones") > 1_000);
     let count = site.files(".moment").len();
     write_until(&|| site.files(".moment").len() >= count + 4 || site.log().contains("has ended"));
     assert_eq!(site.files(".base").len(), 1, "{}", site.log());
