@@ -15,6 +15,7 @@
 //! | `transport` | lists, stores, reads and deletes a remote's files; half a file never gets its name |
 //! | `encryption` | the keys, and the form `.zst.age` |
 //! | `key_change` | notices that a history gets another key |
+//! | `markers` | whose history a remote has |
 //! | `shipper` | the state machine that decides which files of a history are sent and deleted |
 //! | `shipping` | its host, on threads of its own |
 //! | `remote_folder` | reads a history at a remote |
@@ -24,6 +25,7 @@ pub mod backups;
 mod call;
 mod encryption;
 mod key_change;
+mod markers;
 mod remote_folder;
 mod shipper;
 mod shipping;

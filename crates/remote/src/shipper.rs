@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use history::{Catalog, FileName};
 
+use crate::markers::{Marker, Markers};
 use crate::remote_folder::{file_of, remote_name};
 use crate::transport::Listed;
 
@@ -31,14 +32,6 @@ const ORDERED_COUNT_MAX: usize = 16;
 /// The most increments in one job, when the remote is further behind.
 const BATCH_COUNT_MAX: usize = 512;
 
-/// How the name of a marker begins. The id of a store follows.
-const MARKER_PREFIX: &str = ".store-";
-
-/// Returns the name of the file which says that a remote has this store's history.
-pub(crate) fn marker_of(store: u128) -> String {
-    format!("{MARKER_PREFIX}{store:032x}")
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
     Increments,
@@ -50,7 +43,7 @@ pub(crate) enum Lane {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Job {
     List,
-    Mark(u128),
+    Mark(Marker),
     Send(Vec<FileName>),
     Delete(Vec<String>),
 }
@@ -105,7 +98,8 @@ pub enum Report {
     NotSent(String),
     /// Old files stay, for this reason. Their deletion is tried again in an hour.
     NotDeleted(String),
-    /// Nothing is sent, because the remote has another history than the folder, whose store this is.
+    /// Nothing is sent, because the remote has another history than the folder. An operator may
+    /// allow this store.
     OtherHistory(Option<u128>),
 }
 
@@ -126,7 +120,7 @@ pub(crate) struct Shipper {
     local: BTreeSet<FileName>,
     /// The remote's files, from its first listing on.
     remote: Option<Catalog>,
-    markers: BTreeSet<String>,
+    markers: Markers,
     /// The files that the folder has and the remote lacks.
     waiting: BTreeSet<FileName>,
     /// The folder's chains that go on differently at the remote. Their files would spoil those.
@@ -156,7 +150,13 @@ impl Shipper {
 
     /// Returns how many of the folder's files the remote lacks, as far as is known.
     pub(crate) fn waiting_count(&self) -> usize {
-        self.waiting.len()
+        let is_lacking =
+            |name: &&FileName| self.remote.as_ref().is_none_or(|it| !it.files.contains_key(name));
+        // The moments of a forked chain are made good only by a later chain.
+        let last_chain = self.local.last().map(|name| name.chain);
+        let forked_end = last_chain.filter(|chain| self.forked.contains(chain));
+        let unsent = self.local.iter().rev().take_while(|name| Some(name.chain) == forked_end);
+        self.waiting.len() + unsent.filter(is_lacking).count()
     }
 
     /// Returns whether a job runs.
@@ -234,8 +234,7 @@ impl Shipper {
         // The catalog keeps both of two files with one number, or one would be sent again and again.
         let catalog =
             Catalog { files: names.map(|name| (name, 0)).collect(), ..Catalog::default() };
-        let markers = files.iter().filter(|it| it.name.starts_with(MARKER_PREFIX));
-        self.markers.extend(markers.map(|it| it.name.clone()));
+        self.markers.0.extend(files.iter().filter_map(|it| Marker::parse(&it.name)));
         self.abandoned = abandoned;
         self.parts = files.iter().filter(|it| it.is_part()).map(|it| it.name.clone()).collect();
         self.remote = Some(catalog);
@@ -260,7 +259,8 @@ impl Shipper {
         }
         self.is_admitted = self.belongs_at_remote();
         if !self.is_admitted {
-            actions.push(Action::Tell(Report::OtherHistory(self.store)));
+            let may_be_named = self.store.filter(|store| !self.markers.was_replaced(*store));
+            actions.push(Action::Tell(Report::OtherHistory(may_be_named)));
         }
     }
 
@@ -270,18 +270,17 @@ impl Shipper {
         let Some(remote) = self.remote.as_ref().filter(|_| !self.local.is_empty()) else {
             return false;
         };
-        if self.store.is_some() && self.store == self.allowed_store {
-            return true;
+        if let Some(store) = self.store {
+            // `--store` may have stayed from an earlier change, so it takes no remote back.
+            if self.markers.was_replaced(store) {
+                return false;
+            }
+            if self.markers.is_owner(store) || self.allowed_store == Some(store) {
+                return true;
+            }
         }
-        let own_marker = self.store.map(marker_of);
-        if self.markers.iter().any(|marker| Some(marker) != own_marker.as_ref()) {
-            // Of several stores, only the one with the newest files goes on unasked.
-            return self.has_newest_chain();
-        }
-        let chains: BTreeSet<u64> = self.local.iter().map(|name| name.chain).collect();
-        remote.files.is_empty()
-            || !self.markers.is_empty()
-            || remote.files.keys().any(|name| chains.contains(&name.chain))
+        let is_unused = remote.files.is_empty() && self.markers.0.is_empty();
+        is_unused || self.has_newest_chain()
     }
 
     /// Returns whether the folder has files of the remote's last chain.
@@ -295,9 +294,9 @@ impl Shipper {
         let Some(remote) = &mut self.remote else { return };
         match job {
             Job::List => {}
-            Job::Mark(store) => {
+            Job::Mark(marker) => {
                 // Another store may have found the remote empty too, so it is listed and judged again.
-                self.markers.insert(marker_of(store));
+                self.markers.0.insert(marker);
                 self.remote = None;
                 self.is_admitted = false;
                 self.list_at = Duration::ZERO;
@@ -357,9 +356,9 @@ impl Shipper {
         if !self.is_admitted {
             return None;
         }
-        let unmarked = self.store.filter(|store| !self.markers.contains(&marker_of(*store)));
+        let unmarked = self.store.filter(|store| !self.markers.is_owner(*store));
         match (lane, unmarked) {
-            (Lane::Increments, Some(store)) => Some(Job::Mark(store)),
+            (Lane::Increments, Some(store)) => Some(Job::Mark(self.markers.next(store))),
             (_, Some(_)) => None,
             (Lane::Increments, None) => self.next_increments(),
             (Lane::Bases, None) => {
@@ -456,12 +455,19 @@ mod tests {
         words.split_whitespace().map(name).collect()
     }
 
+    fn mark(number: u32) -> Job {
+        Job::Mark(Marker { number, store: STORE })
+    }
+
     fn send(words: &str) -> Job {
         Job::Send(names(words))
     }
 
     fn listing(words: &str, marked: Option<u128>) -> Event {
-        let names = names(words).into_iter().map(remote_name).chain(marked.map(marker_of));
+        let names = names(words)
+            .into_iter()
+            .map(remote_name)
+            .chain(marked.map(|store| Marker { number: 1, store }.name()));
         Event::Listed {
             files: names.map(|name| Listed { name, len: 1 }).collect(),
             abandoned: vec![],
@@ -546,9 +552,9 @@ mod tests {
             ("1-0-m", None, None, vec![]),
             ("1-0-m", Some(8), Some(9), vec![]),
             ("1-0-m", Some(STORE), None, vec![send("2-1-m")]),
-            ("1-0-m", Some(8), Some(STORE), vec![Job::Mark(STORE), send("2-1-m")]),
-            ("2-0-m", None, None, vec![Job::Mark(STORE), send("2-1-m")]),
-            ("", None, None, vec![Job::Mark(STORE), send("2-1-m")]),
+            ("1-0-m", Some(8), Some(STORE), vec![mark(2), send("2-1-m")]),
+            ("2-0-m", None, None, vec![mark(1), send("2-1-m")]),
+            ("", None, None, vec![mark(1), send("2-1-m")]),
         ] {
             let jobs = run(&mut shipper("2-1-m", allowed), listing(remote, marked));
             assert_eq!(jobs, expected, "{remote} {marked:?} {allowed:?}");
@@ -586,6 +592,7 @@ mod tests {
         assert_eq!(listed, [Action::Tell(Report::LaterChain(1))]);
         let branch = FileName { kind: Kind::Moment { time_ms: 999_000 }, ..names("1-1-m")[0] };
         assert_eq!(run(&mut shipper, Event::Written(branch)), []);
+        assert_eq!(shipper.waiting_count(), 1);
         assert_eq!(run(&mut shipper, Event::Written(names("2-0-b0")[0])), [send("2-0-b0")]);
         assert_eq!(run(&mut shipper, listing(&format!("{remote} 2-0-b0"), None)), []);
 
@@ -600,18 +607,19 @@ mod tests {
     fn a_store_that_finds_anothers_marker_after_its_own_sends_nothing_r167() {
         let mut shipper = shipper("1-0-b0 1-0-m", None);
         let mut step = |event| shipper.step(Duration::ZERO, event);
-        assert_eq!(step(listing("", None)), [Action::Start(Job::Mark(STORE))]);
-        assert_eq!(step(Event::Done(Job::Mark(STORE))), [Action::Start(Job::List)]);
+        assert_eq!(step(listing("", None)), [Action::Start(mark(1))]);
+        assert_eq!(step(Event::Done(mark(1))), [Action::Start(Job::List)]);
         assert_eq!(step(listing("", Some(8))), [Action::Tell(Report::OtherHistory(Some(STORE)))]);
     }
 
     #[test]
-    fn the_recorder_of_a_replaced_store_deletes_nothing_and_sends_only_if_it_is_named_r167() {
-        let successor = "2-0-b0 2-0-m 3-0-b0 3-0-m 3-1-m 3-2-m 3-3-m";
-        for (allowed, expected) in [(None, vec![]), (Some(STORE), vec![send("1-0-m")])] {
-            let mut shipper = shipper("1-0-m", allowed);
-            shipper.markers.insert(marker_of(STORE));
-            assert_eq!(run(&mut shipper, listing(successor, Some(8))), expected);
+    fn a_replaced_store_never_takes_its_remote_back_and_its_successor_needs_no_flag_again_r167() {
+        for (own_number, allowed, expected) in
+            [(0, None, vec![]), (0, Some(STORE), vec![]), (2, None, vec![send("4-0-m")])]
+        {
+            let mut shipper = shipper("4-0-m", allowed);
+            shipper.markers.0.insert(Marker { number: own_number, store: STORE });
+            assert_eq!(run(&mut shipper, listing("3-0-b0 3-0-m", Some(8))), expected);
         }
     }
 
@@ -619,7 +627,7 @@ mod tests {
     fn a_file_whose_object_is_empty_is_sent_again_r167() {
         let files = vec![Listed { name: remote_name(names("1-0-m")[0]), len: 0 }];
         let jobs = run(&mut shipper("1-0-m", None), Event::Listed { files, abandoned: vec![] });
-        assert_eq!(jobs, [Job::Mark(STORE), send("1-0-m")]);
+        assert_eq!(jobs, [mark(1), send("1-0-m")]);
     }
 
     #[test]

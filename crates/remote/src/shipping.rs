@@ -14,8 +14,9 @@ use crossbeam_channel::{Receiver, Sender, unbounded};
 use history::{FileName, Folder, Notice};
 
 use crate::encryption::Recipient;
+use crate::markers::Marker;
 use crate::remote_folder::remote_name;
-use crate::shipper::{Action, Event, Job, Report, Shipper, marker_of};
+use crate::shipper::{Action, Event, Job, Report, Shipper};
 use crate::transport::Remote;
 
 /// How often the shipper's pauses and the interrupt are looked at.
@@ -230,6 +231,8 @@ impl Host {
             Event::Written(name) => Vec::from_iter(self.store_of(*name)),
             // The file may have left the folder.
             Event::Failed(Job::Send(_), _) => self.read_folder(report),
+            // Another process may have sent a new file, which would look like another folder's.
+            Event::Listed { .. } => self.read_folder(report),
             _ => Vec::new(),
         };
         events.push(event);
@@ -312,7 +315,7 @@ impl Worker {
                 }
                 Err(error) => Err(error),
             },
-            Job::Mark(store) => self.mark(*store),
+            Job::Mark(marker) => self.mark(*marker),
             Job::Send(files) => self.send(files),
             Job::Delete(names) => self.remote.delete(names),
         };
@@ -322,10 +325,11 @@ impl Worker {
         }
     }
 
-    fn mark(&self, store: u128) -> io::Result<()> {
+    fn mark(&self, marker: Marker) -> io::Result<()> {
         let mut spool = Spool::new()?;
-        let text = format!("This folder has the history of the Ringcask store {store:032x}.\n");
-        fs::write(spool.add(marker_of(store)), text)?;
+        let text =
+            format!("This folder has the history of the Ringcask store {:032x}.\n", marker.store);
+        fs::write(spool.add(marker.name()), text)?;
         spool.store_at(&self.remote)
     }
 

@@ -65,6 +65,10 @@ pub(super) fn after_renew(folder: &Path, changes: &[(&Machine, Changed)]) -> Str
             .to_owned(),
     ];
     lines.extend(copy_changes(folder, changes));
+    lines.push(
+        "If you have not copied those of an earlier run, `deploy steps` prints how to copy all."
+            .to_owned(),
+    );
     lines.push(format!("If machines or the one address have changed: {}", copy_lists(folder)));
     lines.join("\n")
 }
