@@ -45,7 +45,7 @@ fi
 # Private items are documented too, so a link to one leads somewhere.
 RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" step cargo doc --workspace --no-deps --document-private-items --quiet
 if command -v shellcheck >/dev/null; then
-    step shellcheck scripts/*sh scripts/package/debian/p* scripts/package/*/*.sh tests/{clients,operations,released}/*.sh tests/containers/*sh tests/clients/*/*.sh tests/packages/* docs/examples/*.sh .ci/run
+    step shellcheck scripts/*sh scripts/package/debian/p* scripts/package/*/*.sh bin/kvclient/src/deploy/*.sh tests/{clients,operations,released}/*.sh tests/containers/*sh tests/clients/*/*.sh tests/packages/* docs/examples/*.sh .ci/run
 else
     skip "shellcheck is not installed"
 fi

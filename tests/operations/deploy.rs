@@ -82,11 +82,14 @@ fn add_changes_only_the_lists_of_machines_and_renew_only_the_certificates() {
         hosts.map(|host| format!("machines/{host}/server.pem"))
     );
     let added = shell(&place, "cd machines/10.0.0.8 && ls && grep -c zone=east *.conf").stdout;
-    assert_eq!(added, "ca.pem\nsecret\nserver-main.conf\nserver.key\nserver.pem\nusers\n1\n");
+    assert_eq!(
+        added,
+        "ca.pem\ninstall.sh\nsecret\nserver-main.conf\nserver.key\nserver.pem\nusers\n1\n"
+    );
 }
 
 #[test]
-fn a_change_of_the_plan_or_the_users_reaches_all_machines_and_only_changed_files_are_copied() {
+fn a_change_of_the_plan_or_the_users_reaches_all_machines_also_after_a_second_renewal() {
     let place = deployed();
     deploy(&place, "add prod 10.0.0.8=west").succeeded();
     let removal = r#"perl -0pi -e 's/,\s*\{[^{]*10.0.0.8[^}]*\}//' deployment.json"#;
@@ -95,14 +98,13 @@ fn a_change_of_the_plan_or_the_users_reaches_all_machines_and_only_changed_files
     shell(&place, "echo '# changed' >>users && echo '[s3]' >rclone.conf").succeeded();
     assert!(deploy(&place, "steps prod").stderr.contains("run `deploy renew` first"));
 
-    let steps = deploy(&place, "renew prod").succeeded().stdout;
-    for copied in [
-        "machines/10.0.0.5 && tar -c users server-main.conf server.pem)",
-        "machines/fd00::7 && tar -c users server-main.conf recorder.conf rclone.conf server.pem)",
-        "Restart one service at a time",
-    ] {
-        assert!(steps.contains(copied) && !steps.contains("10.0.0.8"), "{steps}");
+    for _ in 0..2 {
+        let steps = deploy(&place, "renew prod").succeeded().stdout;
+        assert!(steps.matches("tar -c *)").count() == 3 && !steps.contains("10.0.0.8"), "{steps}");
     }
+    let recorders =
+        "cd machines/fd00::7 && grep 9d recorder.conf && cmp rclone.conf ../../rclone.conf";
+    shell(&place, &format!("cmp users machines/10.0.0.5/users && {recorders}")).succeeded();
     assert!(deploy(&place, "steps prod").succeeded().stdout.contains("tar -c *"));
 
     // The folder of a removed machine has stayed, with its old users and flags.

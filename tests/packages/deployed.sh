@@ -94,6 +94,15 @@ run "until kvclient cluster status | grep -F 10.0.0.8:5153 && kvclient cluster h
 start_haproxy
 writes_go_on
 
+# A change on a machine is not overwritten unasked.
+run "ssh 10.0.0.6 'echo FLAGS= >>/etc/ringcask/ecs.conf'"
+run 'kvclient deploy renew prod'
+mapfile -t copying < <(grep -F 10.0.0.6 /run/said)
+run "${copying[0]}"
+run "! ${copying[1]}" 'ecs.conf: FAILED'
+run 'ssh 10.0.0.6 grep -x FLAGS= /etc/ringcask/ecs.conf'
+run 'ssh 10.0.0.6 rm /etc/ringcask/installed.sha256'
+
 run 'kvclient deploy renew prod'
 follow_steps
 for place in 5:5152 5:5153 6:5153 7:5153 8:5153; do

@@ -135,6 +135,7 @@ fn a_restore_does_not_take_the_backup_of_an_emptied_store_for_the_newest() {
     machine.run(&empty, back_up).succeeded();
     let restore = "restore --cluster s3:bucket/all";
     machine.ends(&empty, restore, 1, "20010101T000000Z.backup is over twice as large");
+    machine.ends(&empty, "verify s3:bucket/all", 0, "is over twice as large");
     machine.run(&empty, &format!("{restore}/20010101T000000Z.backup")).succeeded();
     assert_eq!(Resp::connect(empty.address()).last_of("STRLEN large"), ":500001");
 }

@@ -109,7 +109,8 @@ impl RemoteBackup {
     /// Returns the backup's plain bytes, and says which backup that is.
     pub(super) fn read(&self) -> io::Result<Box<dyn Read>> {
         if self.is_newest {
-            drop(writeln!(io::stderr(), "reading the newest backup, {}", self.name));
+            let doubt = self.doubt.as_ref().map(|it| format!("; but {it}")).unwrap_or_default();
+            drop(writeln!(io::stderr(), "reading the newest backup, {}{doubt}", self.name));
         }
         let download = self.remote.download(&self.name)?;
         if self.name.ends_with(ENDING) {

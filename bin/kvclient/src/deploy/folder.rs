@@ -34,9 +34,6 @@ const RIGHTS: [&str; 3] = ["read", "write", "admin"];
 /// The description of remotes. If the operator has one, the recorder's machine gets it.
 const RCLONE: &str = "rclone.conf";
 
-/// The names of the files that a command has written into a machine's folder.
-pub(super) type Changed = Vec<&'static str>;
-
 /// Who may read a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Readers {
@@ -148,6 +145,7 @@ impl Folder {
             ));
         }
         let mut files = vec![copy("ca.pem")?, ("secret", secret), copy("users")?];
+        files.push(("install.sh", include_str!("install.sh").to_owned()));
         files.push(("server-main.conf", settings::server(plan, machine)));
         if plan.nodes.contains(&machine.host) {
             files.push(("ecs.conf", settings::node(plan, machine)));
@@ -169,21 +167,15 @@ impl Folder {
             .all(|(name, text)| read(&self.file_of(machine, name)).is_ok_and(|it| it == *text))
     }
 
-    /// Writes those of `files` that differ from what a machine's folder has.
+    /// Writes `files` into a machine's folder.
     pub(super) fn update(
         &self,
         machine: &Machine,
         files: &[(&'static str, String)],
-    ) -> Result<Changed, String> {
-        let mut changed = Changed::new();
-        for (name, text) in files {
-            let path = self.file_of(machine, name);
-            if read(&path).ok().as_ref() != Some(text) {
-                write(&path, text, Readers::Owner)?;
-                changed.push(name);
-            }
-        }
-        Ok(changed)
+    ) -> Result<(), String> {
+        files
+            .iter()
+            .try_for_each(|(name, text)| write(&self.file_of(machine, name), text, Readers::Owner))
     }
 
     /// Returns a new certificate for a machine with this key.

@@ -8,7 +8,7 @@
 //!     rclone.conf                      the operator's description of remotes, if there is one
 //!     operator.env                     the variables for kvclient
 //!     haproxy/, prometheus/            their settings
-//!     machines/HOST/                   the files for /etc/ringcask
+//!     machines/HOST/                   the files for /etc/ringcask, and the script that puts them there
 //! ```
 //!
 //! `new` gives the folder its name when it is complete. `add` stores the plan last, so the same
@@ -28,11 +28,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use cluster::Endpoint;
+use rcgen::KeyPair;
 use terminal::exit_status::{Status, complain};
 use transfer::formats::part::Part;
 
 use crate::answer::Answer;
-use folder::{Changed, Folder, cannot};
+use folder::{Folder, cannot};
 use plan::{Machine, Plan};
 
 /// The words after `deploy`.
@@ -105,7 +106,8 @@ fn create(
     let (part, ()) =
         Part::create(&target, |part| fs::create_dir(part)).map_err(cannot("create", path))?;
     let folder = Folder::create(&part.path)?;
-    write_all(&folder, &plan, &target, |_| Certificate::First)?;
+    write_machines(&folder, &plan, &plan.machines, Folder::provide_key)?;
+    folder.write_plan(&plan, &target)?;
     part.finish().map_err(cannot("create", path))?;
     if plan.zone_count() == 2 {
         complain(
@@ -121,21 +123,17 @@ fn add(path: &Path, machines: &[Machine]) -> Result<String, String> {
     let mut plan = folder.read_plan()?;
     plan.machines.extend_from_slice(machines);
     let plan = plan.checked()?;
-    let is_new = |machine: &Machine| machines.iter().any(|new| new.host == machine.host);
-    let certificate_of =
-        |machine: &Machine| if is_new(machine) { Certificate::First } else { Certificate::Kept };
-    let home = path.canonicalize().map_err(cannot("find", path))?;
-    let mut changes = write_all(&folder, &plan, &home, certificate_of)?;
-    changes.retain(|(machine, _)| !is_new(machine));
-    Ok(steps::after_add(path, machines, &changes))
+    write_machines(&folder, &plan, machines, Folder::provide_key)?;
+    folder.write_plan(&plan, &path.canonicalize().map_err(cannot("find", path))?)?;
+    Ok(steps::after_add(path, machines))
 }
 
 fn renew(path: &Path) -> Result<String, String> {
     let folder = Folder::open(path)?;
     let plan = folder.read_plan()?;
-    let home = path.canonicalize().map_err(cannot("find", path))?;
-    let changes = write_all(&folder, &plan, &home, |_| Certificate::Renewed)?;
-    Ok(steps::after_renew(path, &changes))
+    write_machines(&folder, &plan, &plan.machines, Folder::read_key)?;
+    folder.write_plan(&plan, &path.canonicalize().map_err(cannot("find", path))?)?;
+    Ok(steps::after_renew(path, &plan))
 }
 
 fn print_steps(path: &Path) -> Result<String, String> {
@@ -152,41 +150,24 @@ fn print_steps(path: &Path) -> Result<String, String> {
     Ok(steps::for_all(path, &plan))
 }
 
-/// What a command does with a machine's certificate.
-#[derive(Clone, Copy, Debug)]
-enum Certificate {
-    First,
-    Renewed,
-    Kept,
-}
-
-/// Brings the folder up to date with the plan, and returns the changed files of each machine.
-/// `home` is the full path under which the operator will find the folder.
-fn write_all<'p>(
+/// Writes the folders of `machines`, each with a new certificate for the key that `key_of` returns.
+fn write_machines(
     folder: &Folder,
-    plan: &'p Plan,
-    home: &Path,
-    certificate_of: impl Fn(&Machine) -> Certificate,
-) -> Result<Vec<(&'p Machine, Changed)>, String> {
-    // Read all first, so that a missing file changes nothing.
-    let mut wanted = Vec::new();
+    plan: &Plan,
+    machines: &[Machine],
+    key_of: fn(&Folder, &Machine) -> Result<KeyPair, String>,
+) -> Result<(), String> {
+    // The other machines have the cluster's secret, so they are checked too.
     for machine in &plan.machines {
+        folder.files_for(plan, machine)?;
+    }
+    // Get all keys first, so that a missing one changes nothing.
+    let keys = machines.iter().map(|machine| key_of(folder, machine));
+    let keys = keys.collect::<Result<Vec<KeyPair>, String>>()?;
+    for (machine, key) in machines.iter().zip(&keys) {
         let mut files = folder.files_for(plan, machine)?;
-        let key = match certificate_of(machine) {
-            Certificate::First => Some(folder.provide_key(machine)?),
-            Certificate::Renewed => Some(folder.read_key(machine)?),
-            Certificate::Kept => None,
-        };
-        if let Some(key) = key {
-            files.push(("server.pem", folder.certify(plan, machine, &key)?));
-        }
-        wanted.push((machine, files));
+        files.push(("server.pem", folder.certify(plan, machine, key)?));
+        folder.update(machine, &files)?;
     }
-
-    let mut changes = Vec::new();
-    for (machine, files) in wanted {
-        changes.push((machine, folder.update(machine, &files)?));
-    }
-    folder.write_plan(plan, home)?;
-    Ok(changes)
+    Ok(())
 }

@@ -3,18 +3,14 @@
 
 use std::path::Path;
 
-use super::folder::Changed;
 use super::plan::{Host, Machine, Plan};
 use super::settings::LOCAL_PROXY;
 use crate::local::caller;
 
-/// Lets root write a file, and the services read it.
-const INSTALL: &str = "sudo install -m 640 -g ringcask";
-
 /// Returns the steps that set up all machines.
 pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
     let mut lines = vec!["1. Install the package on each machine, and copy its folder:".to_owned()];
-    lines.extend(plan.hosts().flat_map(|host| copy(folder, host, "*")));
+    lines.extend(plan.hosts().flat_map(|host| copy(folder, host)));
     lines.extend(advice_on_names(&plan.machines));
 
     // A server's start returns only when the ECS answers, which waits for all its nodes.
@@ -40,52 +36,29 @@ pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
     lines.join("\n")
 }
 
-pub(super) fn after_add(
-    folder: &Path,
-    machines: &[Machine],
-    others: &[(&Machine, Changed)],
-) -> String {
+pub(super) fn after_add(folder: &Path, machines: &[Machine]) -> String {
     let mut lines =
         vec!["1. Install the package on each new machine, and copy its folder:".to_owned()];
-    lines.extend(machines.iter().flat_map(|machine| copy(folder, &machine.host, "*")));
+    lines.extend(machines.iter().flat_map(|machine| copy(folder, &machine.host)));
     lines.extend(advice_on_names(machines));
     lines.push("2. Start its server, which joins the cluster:".to_owned());
     lines.extend(machines.iter().map(|machine| start(&machine.host, "ringcask-server@main")));
     lines.push(format!("3. {}", copy_lists(folder)));
-    if others.iter().any(|(_, changed)| !changed.is_empty()) {
-        lines.push("4. Copy the files that have changed for the other machines:".to_owned());
-        lines.extend(copy_changes(folder, others));
-    }
     lines.join("\n")
 }
 
-pub(super) fn after_renew(folder: &Path, changes: &[(&Machine, Changed)]) -> String {
+pub(super) fn after_renew(folder: &Path, plan: &Plan) -> String {
     let mut lines = vec![
-        "The new certificates hold for a year, and clients keep their ca.pem. Copy the files that have changed:"
+        "The new certificates hold for a year, and clients keep their ca.pem. Copy each machine's folder:"
             .to_owned(),
     ];
-    lines.extend(copy_changes(folder, changes));
+    lines.extend(plan.hosts().flat_map(|host| copy(folder, host)));
     lines.push(
-        "If you have not copied those of an earlier run, `deploy steps` prints how to copy all."
+        "Certificates and users need no restart. For changed flags, restart one service at a time."
             .to_owned(),
     );
     lines.push(format!("If machines or the one address have changed: {}", copy_lists(folder)));
     lines.join("\n")
-}
-
-/// Returns the commands that copy only changed files, so that no other file on a machine is replaced.
-fn copy_changes(folder: &Path, changes: &[(&Machine, Changed)]) -> Vec<String> {
-    let mut lines = Vec::new();
-    for (machine, changed) in changes.iter().filter(|(_, changed)| !changed.is_empty()) {
-        lines.extend(copy(folder, &machine.host, &changed.join(" ")));
-    }
-    if changes.iter().flat_map(|(_, changed)| changed).any(|name| name.ends_with(".conf")) {
-        lines.push(
-            "A file *.conf holds from its service's next start on. Restart one service at a time."
-                .to_owned(),
-        );
-    }
-    lines
 }
 
 fn copy_lists(folder: &Path) -> String {
@@ -94,16 +67,15 @@ fn copy_lists(folder: &Path) -> String {
     format!("Copy {haproxy} and {prometheus} again, and reload HAProxy and Prometheus.")
 }
 
-/// Returns the commands that copy the `files` of a machine's folder into its `/etc/ringcask`.
-fn copy(folder: &Path, host: &Host, files: &str) -> [String; 2] {
+/// Returns the commands that copy a machine's folder into its `/etc/ringcask`. They always copy all
+/// files, because nobody here knows which of them the machine has got.
+fn copy(folder: &Path, host: &Host) -> [String; 2] {
     let source = quoted(&Path::new(".").join(folder).join("machines").join(host.to_string()));
     // The archive carries the files' modes, so no other user of the machine reads them meanwhile.
     let send = format!(
-        "    (cd {source} && tar -c {files}) | ssh {host} 'mkdir -p ringcask-new && tar -x -C ringcask-new'"
+        "    (cd {source} && tar -c *) | ssh {host} 'mkdir -p ringcask-new && tar -x -C ringcask-new'"
     );
-    let install =
-        format!("    ssh -t {host} '{INSTALL} ringcask-new/* /etc/ringcask && rm -r ringcask-new'");
-    [send, install]
+    [send, format!("    ssh -t {host} sudo sh ringcask-new/install.sh")]
 }
 
 fn start(host: &Host, services: &str) -> String {
