@@ -2,6 +2,10 @@
 # Runs the quick tier: the tests of `cargo test --workspace`, without those that tests/tiers.txt gives another tier.
 # The simulations use the processors while other tests wait for servers, and their output comes last.
 # From anywhere: scripts/test.sh. To choose tests, use `cargo test`.
+#
+# Tests without time limits run beside the others, at idle priority. It starts three tests for each processor and at most
+# 16, or RUST_TEST_THREADS in all. It builds faster than cargo alone, because it optimizes the libraries but not the test
+# programs.
 set -euo pipefail
 case ${1-} in
 '') ;;

@@ -1,4 +1,19 @@
-"""Measures rows. All sides of a row run at the same time, and take their turns in random order."""
+"""Measures rows. All sides of a row run at the same time, and take their turns in random order.
+
+* A store's merges slow down whoever is next. That is why the order is random, and why a pause
+  precedes each turn. A merge that ends in the pause is not counted.
+* A turn of a rate lasts 3 s, after a warm-up of up to a third of that. Imports and backups run
+  once, without a warm-up.
+* A rate is measured anew with turns of 6 s, and then of 12 s, while one of Ringcask's rounds is
+  over 10 % from their median. The last try counts, and the page shows its lowest and its highest
+  round. Gets from an empty page cache keep their 3 s, because a longer turn would fill the cache.
+* A ratio is the median of the rounds' ratios, so a disturbance of one round affects both sides.
+* Replies are checked, except by redis-benchmark. An error or a wrong reply fails that side of the
+  row, and the page refuses such a run.
+* A preloaded library (syncs.c) delays the syncs of every store alike. It also counts them and their
+  bytes. A row prints both for the busiest server, and the processor time of all servers without the
+  ECS.
+"""
 
 import random
 import subprocess

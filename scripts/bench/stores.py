@@ -1,6 +1,17 @@
 """The stores that are measured: Ringcask, Redis and Valkey, standalone or replicated.
 
 Every server listens on a free port of 127.0.0.1, and keeps its files in the run's temporary folder.
+
+Each peer promises what Ringcask promises in that row:
+
+* Redis has `appendfsync always` where Ringcask syncs every write, and no persistence where Ringcask
+  does not sync. It never rewrites its log during a turn, which favours it.
+* Beside a cluster stands a Valkey with two replicas and `appendfsync always`. After each write or
+  pipeline it gets `WAIT 2 0` and `WAITAOF 1 2 0`. The `WAIT` is for Valkey's benefit: `WAITAOF`
+  alone often waits a second for a replica's next report.
+* Beside a relaxed database stand two Valkeys without persistence. One has two replicas and gets
+  `WAIT 2 0` after each write, and the other has none.
+* For a failover Valkey has three Sentinels, and a new set of servers in each round.
 """
 
 import random

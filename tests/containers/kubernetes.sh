@@ -10,6 +10,9 @@
 # Let nothing else run meanwhile: the pods request little processor time, and a build beside them starves them until Sidekiq times out.
 #
 # Between its steps it waits only for what Kubernetes waits for: that the pods are ready.
+#
+# It upgrades from the last release and back, updates while a pod is down, grows, shrinks, and loses a volume. It also
+# tests the hooks of applications, the recorder, backups to a claim, `port-forward`, zones, and two servers without TLS.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

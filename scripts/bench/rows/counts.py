@@ -1,4 +1,17 @@
-"""Where does an operation's time go? Instructions, syncs and processor time repeat better than rates."""
+"""Where does an operation's time go? Instructions, syncs and processor time repeat better than rates.
+
+* `count-instr-*`: callgrind counts 3,000 operations on a standalone server that syncs every write.
+  The median of the rounds leaves out one that meets the trim of memory. What an idle server
+  executes is subtracted, function by function. A server counts as idle from 30 s after its last
+  write. `count-instr-info` and `count-instr-setbit` count 200 calls, to compare two versions.
+* `count-syncs-*`: the median latency of an operation is divided by that of a SET. "After a pause"
+  means that the syncs which follow the last reply have ended. A row also prints `all_syncs`, the
+  busiest server's syncs for one operation, awaited or not.
+* `count-cpu-*`: the servers' processor time for a fixed number of operations, with the work just
+  after the last reply. It depends on what waking a thread costs, so compare only runs on a quiet
+  machine. The pipeline runs with six sets of names, because its cost depends on how many primaries
+  they have.
+"""
 
 import random
 import re

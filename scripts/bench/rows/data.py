@@ -1,4 +1,8 @@
-"""With much data: how much memory does a server need, how fast is it, and how soon is it back after a crash?"""
+"""With much data: how much memory does a server need, how fast is it, and how soon is it back after a crash?
+
+The rows set the page cache before each turn of gets and before each restart, and wait for hint
+files after writes. The rows of gets print `disk_mb`, what the server read from the disk in a turn.
+"""
 
 import os
 import time

@@ -1,6 +1,31 @@
 """What does a history cost three servers, how fresh is it, and how long does its restore take?
 
 The rows share one cluster and one history, in their order. No recorder runs between their turns.
+
+The cluster has a million values of 100 bytes. Its clients are 50 connections of kvbench that
+overwrite random keys as fast as they can. A recorder takes a moment at its start and goes on with
+its folder. So the rows start one for each increment that they need, and do not wait ten seconds for
+it.
+
+* `history-increment`: the servers' processor time for an increment of 1,000 changes, less what they
+  use idle in that time. It includes the recorder's new connections. The row also prints the file's
+  `bytes`. The goal is about the same with ten times the keys.
+* `history-restore`: the time of a restore from the base and 360 increments of 1,000 changes,
+  divided by that from a file with the same keys. Each goes into three new servers. The goal is 2 at
+  most.
+* `history-rate`: a turn lasts ten seconds, and has one moment with its increment in the middle. The
+  peer is a second cluster with the same keys, which never had a recorder. The goal is 0.9 of the
+  peer's.
+* `history-wait`: the slowest put in each of those turns. What it exceeds the peer's by is the wait
+  that a moment adds. The goal is 50 ms more.
+* `history-age`, `history-age-rebalance`: the greatest age of the newest moment that a server knows:
+  for 20 s, and from the start of a fourth server until a moment follows its last copy. The goal is
+  20 s.
+* `history-age-remote`: the same for 20 s with `--every 1s` and a remote: `rclone serve s3` behind a
+  relay that adds 100 ms to each request. The goal is 5 s.
+* `history-restore-remote`: the time of a restore from that remote, divided by that from a folder.
+  Empty files of an older chain fill both up to a week's 60,480. That server lists slowly, so the
+  row also prints `listing_seconds`. The goal is 2 at most.
 """
 
 import json

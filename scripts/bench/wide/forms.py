@@ -1,4 +1,11 @@
-"""The four forms, and the Valkey beside each."""
+"""The four forms, and the Valkey beside each.
+
+| form | Ringcask | its Valkey |
+|---|---|---|
+| cache | three servers, `app add --cache` | has two replicas and no persistence, and does not wait |
+| queue, store | three servers, `app add --queue` or `--store` | has two replicas, syncs, and waits for their disks after each write |
+| standalone | one server | is one server that syncs each write |
+"""
 
 from dataclasses import dataclass, replace
 
