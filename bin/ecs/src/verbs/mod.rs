@@ -1,7 +1,143 @@
-//! The commands of operators and clients: one line, one reply. `docs/reference/ecs-commands.md` has a table of the verbs.
+//! The commands of operators and clients: one line, one reply.
 //!
-//! Replies end in CR LF. Long ones are one line of JSON. A server or node is named by its id, by an unambiguous
-//! beginning of it, or by its address. A node that does not lead answers with the leader's address, and never forwards.
+//! `kvclient cluster` sends them. A node that does not lead never forwards.
+//!
+//! The ECS has its own port, which a server names in its reply to `ecs`. Lines are as at a server,
+//! and have at most 4,096 bytes. The reply is `<command>_success` with any JSON, or
+//! `<command>_error <reason>`. `join`, `leave`, `discard` and `force_complete` put the server's id
+//! after the first word. A malformed request gets `error <what>`.
+//!
+//! The requests:
+//!
+//! * `status`, `ring`, `nodes`, `join <server>`, `leave <server>`, `rebalance [bytes | ops]`,
+//!   `spread`, `raise_level`, `remove_node <node>`: as in `kvclient cluster`.
+//! * `map`: shows the whole cluster map.
+//! * `plan`: shows the copies that are being made, or will be if absent servers stay away. Before
+//!   `join`, `leave`, `rebalance` or `spread`, it shows those of that command.
+//! * `pin <database>`, `unpin <database>`: set an empty database's form, also for 16 to 63.
+//! * `leave <server> lose_data`: leaves even if slots wait for the server's last whole copy.
+//! * `recover [<server> ...]`: shows what would become of unserved slots if these servers never
+//!   came back.
+//! * `recover lose_data <number> [<server> ...]`: does what `recover` showed under this number, if
+//!   nothing has changed.
+//! * `force_complete <server> lose_data`: serves slots without a provably complete copy from this
+//!   server, which held them last. Prefer `recover`, which does more and shows the loss first.
+//! * `discard <server> lose_data`: as in `kvclient cluster`.
+//! * `keyrange`, `keyrange_read`, `ecs`, `auth`, `ping`, `quit`: as at a server.
+//!
+//! **All commands with `lose_data` can lose acknowledged writes.** Success means that the decision
+//! is durable, and the copies follow. A repeated command succeeds again.
+//!
+//! A `<server>` or `<node>` is an id, a unique beginning of one, or `ip:port`. If several servers
+//! have had an address, it means the one that runs there, or else the one that has not left. For
+//! `recover` it means one that does not run.
+//!
+//! Every node answers `nodes` and the requests that are as at a server. Only the leader answers the
+//! rest. So a request can also get these replies:
+//!
+//! * `error not the leader; ask <address>; the nodes are <address>,…`: nothing was done.
+//! * `error no leader; the nodes are <address>,…`: nothing was done; an election takes about half a
+//!   second.
+//! * `error unknown outcome: <why>`: the leader was deposed, or could not store for a minute.
+//!
+//! The ECS closes a connection after 60 s of silence (a server's: 30 s), or when a request takes
+//! 5 s to arrive or a reply is not read for 5 s.
+//!
+//! Readers of the JSON must ignore unknown fields, because later versions may add some. Bytes are 0
+//! for some seconds after the ECS starts. `docs/reference/status.md` explains the states.
+//!
+//! The fields of `status`:
+//!
+//! * `cluster`, `version`, `slot_count`, `replica_count`, `program`: the cluster's id, its map's
+//!   version, its slots, `--replicas`, and the ECS's version.
+//! * `servers`, `group`, `hints`: the next list, the reply to `nodes`, and the lines with `!`.
+//! * `slots`, adding up to all: `complete` (as far as the ring allows), `without_primary`,
+//!   `with_learner`, `short` (of copies, without a learner yet), `moving`.
+//! * `slots`, further counts: `without_backup`, `short_of_copies` (fewer than `replica_count`),
+//!   `refusing_writes`, `waiting`.
+//! * `moves`: for each receiver `to`: slots `done` and `to_do`, `bytes_to_do`, `hand_overs` (slots
+//!   that it holds and will lead), and `from`: each sending `server` with `slots` and `bytes`.
+//! * `is_stopped`: the ECS sees fewer than half of the servers, and changes nothing by itself.
+//! * `is_starting`: the ECS has just started, and does not hear all servers yet.
+//! * `level`, `level_obstacles`: the format level, and a sentence for each process that keeps it
+//!   from rising.
+//! * `zones`: `name`, `server_count`, `voter_count`, and what its loss would cost: `slots_at_risk`,
+//!   `is_ecs_at_risk`, and `slots_not_ready`, which would take no writes although the layout allows
+//!   it to go (absent with one zone).
+//! * `slots_to_spread`: how many slots wait for `spread`.
+//! * `databases`: each that has keys or is pinned: `database`, `is_pinned`, `keys`, `bytes`,
+//!   `policy`, `writes`, `voted_writes`, `connections`, `total`, `recent`, and any `application`.
+//! * `applications`: `name`, stored `databases`, `is_pinned`, `policy`, `is_cache`, `keys`,
+//!   `bytes`, `max_bytes` (0 for none), `largest_bytes` (of a collection), `connections`, `total`,
+//!   `recent`, `shares`, `warnings`.
+//! * `total`, `recent`: since the servers' starts, and in the last ten seconds: `requests`,
+//!   `request_us`, `errors`, `slow_commands`, `slow_us`, `refusals`, `evictions`.
+//! * `shares`: for each divided thing (`of`): the `server` at which the application is nearest to
+//!   its share, with `used` and `max`.
+//! * `history`: if one is kept: `age_s`, and `restorable_at_ms` and `chain_ended_ago_s` or `null`.
+//! * `differences`: each pair whose copies differ: `server`, `address`, `primary`,
+//!   `primary_address`, `slot_count`.
+//! * `waits`: for each server and `reason`: `server`, `address`, `slot_count`, the `awaited`
+//!   servers. A `reason` is `rejoin_grace`, `whole_copy`, `better_copy` or `set_aside`.
+//! * `shortages`: copies that wait for room: `server`, `address`, ranges of `slots`, `slot_count`,
+//!   `bytes`, `free_bytes`.
+//! * `strangers`: how many servers reject this ECS, because its folder is old or another cluster's.
+//! * `next`: the next decision of `--elastic`, or `null`: `mode` (`suggest`, `on`), `step`,
+//!   `server`, `why`, `in_ms`, and the `slots`, `bytes` and `transfer_ms` of its copies. `step` is
+//!   `add`, `start`, `drain`, `rebalance` or `none`.
+//! * `decided`: its last decision since the ECS started, or `null`: `why`, `ago_ms`.
+//! * `spawned`: `null` without `--spawn-command`: `max`, the last `failure` and `retry_ms`, and
+//!   `processes` with `number`, `pid`, `server`, `address`, `state`. That is `starting`, `found`
+//!   (by a restarted ECS), `working`, `idle` or `ending`.
+//!
+//! The fields of a server in `status`:
+//!
+//! * `id`, `address`, `zone`, `incarnation`, `program`: which process it is, and its version.
+//! * `standing`: `standby`, `serving`, `leaving` or `away`.
+//! * `is_seen`, `silent_ms`: whether it is connected and was heard lately; its silence, or `null`
+//!   if this ECS has not heard it.
+//! * `has_failed`, `is_full`: its disk has failed; its disk or its memory is full.
+//! * `is_memory_full`, `is_stopping`, `lacks_records`: present only if true: its memory is full; it
+//!   stops or has stopped in good order; damage has taken records.
+//! * `aside`: the `name` and `bytes` of any folders `aside-…`.
+//! * `usage`: once it has answered: `memory_bytes`, `max_memory_bytes`, `connections`,
+//!   `max_connections`, `is_refusing`.
+//! * `owned`, `primary`, `backup`, `learner`: slots that the ring gives it, and in which it has
+//!   each role.
+//! * `bytes`, `operations_a_second`: what it stores, and what it answers as primary.
+//!
+//! Other replies:
+//!
+//! * `ring`: `version`, `slot_count`, and `tokens` in ring order: `slot` and `token` (the arc's
+//!   last), `slots`, `server`, `address`.
+//! * `plan`: `refusal` or `null`, `moves`, total `slots` and `bytes`, `shares` (slots of each
+//!   `server` `before` and `after`), `next`, `spawned`, `hints`; any `shortages`, and the `loss` of
+//!   a `leave` with `lost`, `found` and `partial`.
+//! * `map`: `cluster`, `replica_count`, `from` (0), `to` (the version), `servers`, `ring`, `slots`,
+//!   and `level` unless it is 0.
+//! * `nodes`: this `node`, its `election_count` and its slowest recent `sync_us`; the `leader` or
+//!   `null`, `generation`, `term`, `commit_index`, `spare_count` (voters that can still be lost),
+//!   `differing_flags`, `hints`.
+//! * its list `nodes`: `id`, `address`, `zone` (if given), `role` (`leader`, `follower`,
+//!   `learner`), `is_seen`, `silent_ms`, `lag` in entries (only at the leader), `program`.
+//! * `recover`: `number`, `refusal`, `slots`; the servers `away`, `lost` and `found`, each with
+//!   `slots` and `bytes`; the ranges that would be `empty` (they had `empty_bytes`) or served from
+//!   a `partial` copy.
+//!
+//! A server of a cluster answers these requests in the same way:
+//!
+//! * `map`: the newest map that it knows, with the ECS's `generation`, and `has_ecs` while it is
+//!   connected.
+//! * `members`: the others by gossip: `server`, `address`, `seen` (`alive`, `suspect`, `dead`,
+//!   `left`), `incarnation`, map `version`, and their last reports: `keys`, `bytes`,
+//!   `operations_a_second` (`null` before the first), `told_ms_ago`.
+//! * `keycounts`: the number of keys of each database in the slots that it leads.
+//! * `databases`, `applications`: its part of these fields of `status`.
+//! * `copies`: what its disk has of each `slot`: all committed records up to the lsn `commit` and
+//!   none above `last`, `bytes`, `is_damaged`.
+//! * `promise <generation>`: makes it ignore every ECS of a lower generation, for `ecs rebuild`. It
+//!   needs `admin` or the secret. The reply says `stored`, or `unstored` if the disk fails or
+//!   hangs.
 //!
 //! **Owns** no state.
 //!

@@ -1,4 +1,4 @@
-//! `docs/reference/ecs-commands.md` and `--help` name what there is.
+//! The comment of `verbs/mod.rs` names each command and each field that there is.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::played::{Played, start};
 
-const DOCUMENT: &str = include_str!("../../../../docs/reference/ecs-commands.md");
+const DOCUMENT: &str = include_str!("../../src/verbs/mod.rs");
 
 /// Adds the names of all fields.
 fn names(value: &Value, found: &mut BTreeSet<String>) {
