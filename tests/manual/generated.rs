@@ -57,38 +57,64 @@ fn entries(paragraph: &str) -> Vec<(&str, String)> {
     entries
 }
 
-/// Returns the sections for a command and its subcommands. It leaves out the `inherited` rows,
-/// which the commands above it have.
-fn flag_sections(words: &[&str], inherited: &BTreeSet<String>) -> String {
+/// Returns the sections for a command and its subcommands.
+///
+/// It leaves out the `inherited` items, which the commands above it have. A long item that the page
+/// has `explained` already gets only its name, and the command that has it first.
+fn flag_sections(
+    words: &[&str],
+    inherited: &BTreeSet<String>,
+    explained: &mut BTreeMap<String, String>,
+) -> String {
+    /// A shorter meaning is quicker to read than to look up.
+    const LONG_LEN_MIN: usize = 40;
+    let title = words.join(" ");
     let mut command = Command::new(binary(words[0]));
     let help = run(command.args(&words[1..]).arg("-h").env_clear()).succeeded().stdout;
     let (about, rest) = help.split_once("Usage: ").unwrap();
-    let usage = rest.lines().next().unwrap();
     let mut subcommands = Vec::new();
-    let mut rows = Vec::new();
+    let mut arguments = Vec::new();
     for paragraph in rest.split("\n\n") {
         match paragraph.lines().next().unwrap_or_default() {
             "Commands:" => subcommands.extend(entries(paragraph).into_iter().map(|it| it.0)),
             "Examples:" | "Environment:" => {}
-            heading if heading.ends_with(':') => rows.extend(entries(paragraph)),
+            heading if heading.ends_with(':') => arguments.extend(entries(paragraph)),
             _ => {}
         }
     }
-    rows.retain(|(name, _)| !["-h, --help", "-V, --version"].contains(name));
-    let row = |(name, meaning): &(&str, String)| {
-        format!("| {} | {} |\n", escaped(&format!("`{name}`")), escaped(meaning))
-    };
-    let rows: Vec<_> = rows.iter().map(row).filter(|row| !inherited.contains(row)).collect();
+    arguments.retain(|(name, meaning)| {
+        !meaning.is_empty() && !["-h, --help", "-V, --version"].contains(name)
+    });
+
+    let mut inherited = inherited.clone();
+    let mut list = String::new();
+    let mut repeated: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (name, meaning) in arguments {
+        let item = format!("* `{name}`: {}\n", escaped(&meaning));
+        if !inherited.insert(item.clone()) {
+            continue;
+        }
+        let first = explained.entry(item.clone()).or_insert_with(|| title.clone());
+        // The arguments without a flag keep their order, so they are never left out.
+        if *first == title || meaning.len() < LONG_LEN_MIN || !name.starts_with('-') {
+            list += &item;
+        } else {
+            let flag = name.split(" <").next().unwrap();
+            repeated.entry(first.clone()).or_default().push(format!("`{flag}`"));
+        }
+    }
+    for (first, flags) in repeated {
+        list += &format!("* {}: as for `{first}`\n", flags.join(", "));
+    }
 
     let about = escaped(about.trim().trim_end_matches('.'));
-    let mut text = format!("## {}\n\n`{usage}`: {about}.\n\n", words.join(" "));
-    if !rows.is_empty() {
-        text += &format!("| argument | meaning |\n|---|---|\n{}\n", rows.concat());
+    let mut text = format!("## {title}\n\n{about}.\n\n");
+    if !list.is_empty() {
+        text += &format!("{list}\n");
     }
-    let inherited = inherited.iter().cloned().chain(rows).collect();
     // `kvclient bench` has the flags of `kvbench`, and `local` has a page of its own.
     for name in subcommands.into_iter().filter(|name| !["help", "bench", "local"].contains(name)) {
-        text += &flag_sections(&[words, &[name]].concat(), &inherited);
+        text += &flag_sections(&[words, &[name]].concat(), &inherited, explained);
     }
     text
 }
@@ -97,7 +123,7 @@ fn flag_sections(words: &[&str], inherited: &BTreeSet<String>) -> String {
 fn the_pages_of_flags_are_current() {
     for command in ["ecs", "kvbench", "kvclient", "kvclient local", "kvserver"] {
         let words: Vec<_> = command.split(' ').collect();
-        let sections = flag_sections(&words, &BTreeSet::new());
+        let sections = flag_sections(&words, &BTreeSet::new(), &mut BTreeMap::new());
         let text = format!(
             "# Flags of {command}\n\n`{command} --help` says more. [Settings](settings.md) has \
              advice, and explains variables.\n\n{sections}"
@@ -183,7 +209,7 @@ fn the_pages_of_metrics_are_current() {
         "# Metrics of a server\n\nWhat `--metrics-port` shows: the figures of [`info`](info.md) in \
          base units, and counts by application. Each `ringcask_database_` metric is of the databases \
          that belong to no application. The duration of a pipelined request is that of its whole batch. \
-         [Alerts](alerts.md) names the metrics that matter most, and the ECS has \
+         [The alerts](../alerts.yml) read the metrics that matter most, and the ECS has \
          [its own](metrics-ecs.md).\n\n{servers}"
     );
     assert_current("metrics", &text);
