@@ -9,6 +9,7 @@
 mod applications;
 mod cluster;
 mod defaults;
+mod documents;
 mod exclusive;
 mod manual;
 mod operations;

@@ -11,6 +11,7 @@ Each peer promises what Ringcask promises in that row:
   alone often waits a second for a replica's next report.
 * Beside a relaxed database stand two Valkeys without persistence. One has two replicas and gets
   `WAIT 2 0` after each write, and the other has none.
+* Kvrocks is the peer for JSON documents. It has `rocksdb.write_options.sync yes`.
 * For a failover Valkey has three Sentinels, and a new set of servers in each round.
 """
 
@@ -43,7 +44,7 @@ REDIS_PERSISTENCE = {
 class Spec:
     """Describes a store. Consecutive rows with equal specs share one running store."""
 
-    kind: Literal["ringcask", "redis", "valkey"]
+    kind: Literal["ringcask", "redis", "valkey", "kvrocks"]
     server_count: int = 1
     sync: Literal["always", "interval=1000", "never"] = "always"
     flags: tuple[str, ...] = ()
@@ -63,12 +64,15 @@ REDIS = Spec("redis")
 CLUSTER = Spec("ringcask", 3)
 PINNED = replace(CLUSTER, ecs_flags=("--pin", "0"))
 VALKEY = Spec("valkey", 3)
+KVROCKS = Spec("kvrocks")
 
 
 @cache
 def peer_program(kind: str) -> str:
     if kind == "valkey":
         return output_of(TOP / "tests/clients/peers.sh", "valkey9").strip()
+    if kind == "kvrocks":
+        return output_of(TOP / "tests/clients/peers.sh", kind).strip()
     return "redis-server"
 
 
@@ -109,6 +113,8 @@ class Store:
         (self.folder / "delay").write_bytes(bytes(8))
         if self.spec.kind == "ringcask":
             self.start_ringcask()
+        elif self.spec.kind == "kvrocks":
+            self.start_kvrocks()
         else:
             self.start_peer()
 
@@ -160,6 +166,12 @@ class Store:
                 self.servers[0].wait_until(lambda: str(client.call("INFO", "replication")).count("state=online") == 2)
                 client.write("SET", "probe", 1)
                 client.write("DEL", "probe")
+
+    def start_kvrocks(self) -> None:
+        port = free_port()
+        server = self.launch([peer_program("kvrocks"), "--bind", "127.0.0.1", "--port", port, "--dir", self.folder / "0", "--rocksdb.write_options.sync", "yes"])
+        server.wait_until(partial(try_call, port, "PING"))
+        self.ports.append(port)
 
     def launch(self, command: Arguments) -> Server:
         variables = {}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the path of a reference server of another version than Debian's: tests/clients/peers.sh redis6|redis74|redis8|valkey9
+# Prints the path of a reference server other than Debian's Redis: tests/clients/peers.sh redis6|redis74|redis8|valkey9|kvrocks
 # The first call installs it from conda-forge. Exits with 3 if that is not possible.
 set -euo pipefail
 # shellcheck source=scripts/steps.bash
@@ -10,8 +10,9 @@ redis6) package=redis-server=6.2 ;;
 redis74) package=redis-server=7.4 ;;
 redis8) package=redis-server=8 ;;
 valkey9) package=valkey-server=9 ;;
+kvrocks) package=kvrocks=2 ;;
 *)
-    echo "peers.sh: name redis6, redis74, redis8 or valkey9" >&2
+    echo "peers.sh: name redis6, redis74, redis8, valkey9 or kvrocks" >&2
     exit 2
     ;;
 esac

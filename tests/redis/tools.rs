@@ -53,7 +53,8 @@ fn fields_of_info_and_categories_of_commands_are_those_of_redis() {
     differing.retain(|name, ours| theirs.get(name).is_some_and(|theirs| theirs != ours));
     let wanted: Vec<_> = differing.keys().map(|name| &theirs[name]).collect();
     assert!(differing.is_empty(), "{differing:?}, but Redis has {wanted:?}");
-    assert_eq!(client.last_of("ACL CAT"), redis.last_of("ACL CAT"));
+    // This Redis has no modules.
+    assert_eq!(client.last_of("ACL CAT"), redis.last_of("ACL CAT") + " json");
     let geo = |client: &mut Resp| -> BTreeSet<String> {
         client.last_of("ACL CAT geo").split(' ').map(str::to_owned).collect()
     };
@@ -62,9 +63,9 @@ fn fields_of_info_and_categories_of_commands_are_those_of_redis() {
     let theirs = info_fields(redis);
     let ours = info_fields(client);
     let own: Vec<_> = ours.keys().filter(|name| !theirs.contains_key(*name)).collect();
-    assert_eq!(own, ["ringcask_id", "ringcask_version"]);
+    assert_eq!(own, ["module", "ringcask_id", "ringcask_version"]);
     assert_eq!(ours["total_system_memory"], theirs["total_system_memory"]);
-    for request in ["MODULE LIST", "LATENCY LATEST", "LATENCY RESET", "ACL WHOAMI", "ACL CAT x"] {
+    for request in ["LATENCY LATEST", "LATENCY RESET", "ACL WHOAMI", "ACL CAT x"] {
         assert_eq!(client.last_of(request), redis.last_of(request), "{request}");
     }
 }

@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 36] = [
+const FLOORS: [(&str, i8); 37] = [
     ("mutant", -1),
     ("budget", 0),
     ("spare", 0),
@@ -15,6 +15,7 @@ const FLOORS: [(&str, i8); 36] = [
     ("hashring", 0),
     ("resp", 0),
     ("rdb", 0),
+    ("json", 0),
     ("bitcask", 0),
     ("journal", 0),
     ("protocol", 1),

@@ -119,6 +119,16 @@ pub(crate) fn is_buffered_list(value: &[u8]) -> bool {
     matches!(value.strip_prefix(&PREFIX), Some([BUFFERED_LIST, ..]))
 }
 
+/// The byte after the prefix in a JSON document, which needs `RCMANIA`.
+pub const DOCUMENT: u8 = b'j';
+
+/// Returns whether a value is a JSON document.
+#[must_use]
+#[inline]
+pub fn is_document(value: &[u8]) -> bool {
+    is_reserved(value) && value.get(PREFIX.len()) == Some(&DOCUMENT)
+}
+
 /// The byte after the prefix in an *outline*: what a reader gets in place of a long string if it needs
 /// only the length. That follows in 4 bytes, the lowest first. No record has an outline as its value.
 const OUTLINE: u8 = 0x7f;

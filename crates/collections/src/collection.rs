@@ -166,6 +166,16 @@ impl<'k> Database<'k> {
         })
     }
 
+    /// Returns the text of a key's JSON document, if it has one. The look counts as no hit or miss.
+    pub(crate) fn document_text(&self, key: &[u8]) -> Outcome<Option<Vec<u8>>> {
+        let mut text = None;
+        self.access.keyspace.borrow_mut().read(&self.settings.name(key), &mut |current| {
+            let live = current.filter(|it| it.is_live_at(self.settings.now_ms));
+            text = live.and_then(|it| names::document::text_in(it.value)).map(<[u8]>::to_vec);
+        })?;
+        Ok(text)
+    }
+
     /// Opens a key's collection.
     ///
     /// # Errors
@@ -237,7 +247,9 @@ impl<'k> Database<'k> {
             *found = Head::parse(value);
             outcome = match found {
                 Some(_) => Ok(expires_at_ms),
-                None if is_head(value) => Err(DAMAGED.into()),
+                None if is_head(value) && names::document::text_in(value).is_none() => {
+                    Err(DAMAGED.into())
+                }
                 None => Err(Failure::WRONG_TYPE),
             };
         })?;

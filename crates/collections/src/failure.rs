@@ -42,3 +42,9 @@ impl From<String> for Failure {
         Self(text.into())
     }
 }
+
+impl From<json::Error> for Failure {
+    fn from(error: json::Error) -> Self {
+        format!("ERR {error}").into()
+    }
+}

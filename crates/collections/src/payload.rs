@@ -45,7 +45,7 @@ fn dumped_id(id: Id) -> rdb::Id {
     rdb::Id::from_bytes(id.to_bytes())
 }
 
-/// Returns the type of a payload's collection, or `None` for a string.
+/// Returns the type of a payload's collection, or `None` for a string or a document.
 pub fn kind_of(kind: rdb::Kind) -> Option<Kind> {
     KINDS.into_iter().find(|(_, dumped)| *dumped == kind).map(|(stored, _)| stored)
 }
@@ -60,9 +60,13 @@ pub fn check_len(value: &[u8], len_max: usize) -> Outcome<()> {
 
 /// Returns the payload of a key's value, if it has one.
 pub fn dump(db: &Database<'_>, key: &[u8]) -> Outcome<Option<Vec<u8>>> {
-    if let Some(value) = db.string(key)? {
+    let single = match db.string(key)? {
+        Some(value) => Some((rdb::Kind::String, value)),
+        None => db.document_text(key)?.map(|text| (rdb::Kind::Document, text)),
+    };
+    if let Some((kind, value)) = single {
         db.collect(value.len())?;
-        let mut writer = PayloadWriter::new(rdb::Kind::String);
+        let mut writer = PayloadWriter::new(kind);
         writer.add(&Element::Bytes(value))?;
         return Ok(Some(writer.finish()?));
     }

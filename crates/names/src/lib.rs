@@ -12,10 +12,11 @@
 //!
 //! A collection's key has its *head* as value. A head begins with the same prefix, which no string may. Its
 //! type (1 byte) and the id of its pages follow. The id is zero if it has no anchor. A large string that
-//! has been edited has a head too (R91).
+//! has been edited has a head too (R91), and so has a [JSON document](document).
 
 pub mod cursors;
 mod cut;
+pub mod document;
 mod field_expiry;
 mod forms;
 mod head_summary;
@@ -96,7 +97,7 @@ pub fn users_key_in(name: &[u8]) -> Option<(u8, &[u8])> {
     key_in(name).filter(|(database, _)| *database != SYSTEM_DATABASE)
 }
 
-/// Returns whether a value is the head of a collection, or of a string in pages.
+/// Returns whether a value is the head of a collection or of a string in pages, or is a document.
 #[must_use]
 #[inline]
 pub fn is_head(value: &[u8]) -> bool {

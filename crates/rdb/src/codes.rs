@@ -66,6 +66,19 @@ pub(crate) mod encoding {
     pub(crate) const ARRAY: u8 = 28;
 }
 
+/// The numbers in the value of a module's key.
+pub(crate) mod module {
+    /// The type `ReJSON-RL` in version 3 of its encoding: one string with the text.
+    pub(crate) const DOCUMENT: u64 = 0x45e2_5238_df91_2c03;
+    /// Version 2 has the definition of an index behind that.
+    pub(crate) const OLDER_DOCUMENT: u64 = DOCUMENT - 1;
+
+    /// The tag before a string.
+    pub(crate) const STRING: u64 = 5;
+    /// The tag that ends the value.
+    pub(crate) const END: u64 = 0;
+}
+
 /// The first byte of a record that is no key.
 pub(crate) mod opcode {
     /// No encoding is as high as this.

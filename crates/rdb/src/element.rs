@@ -12,6 +12,8 @@ pub enum Kind {
     SortedSet,
     Hash,
     Stream,
+    /// A JSON document, as the modules of Redis and Valkey save it. Its one element is its text.
+    Document,
 }
 
 /// A key of a file.
@@ -47,7 +49,7 @@ pub enum Item {
 #[derive(Clone, Debug, PartialEq)]
 #[allow(missing_docs, reason = "the names of the fields say it")]
 pub enum Element {
-    /// A string, an element of a list, or a member of a set.
+    /// A string, a document's text, an element of a list, or a member of a set.
     Bytes(Vec<u8>),
     /// A member of a sorted set. Its score is never NaN.
     Scored { member: Vec<u8>, score: f64 },

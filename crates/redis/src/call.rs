@@ -47,6 +47,8 @@ pub struct CallContext {
     pub leaf_len_max: usize,
     /// Whether all servers know the cursors that have at most 14 digits (R152).
     pub has_short_cursors: bool,
+    /// Whether all servers know JSON documents (R51).
+    pub has_documents: bool,
     /// The order in which the keys of a slot are scanned (R108).
     pub scan_order: ScanOrder,
     /// The bytes of a chunk of a string that moves into pages. Tests use less (R91).
@@ -91,6 +93,7 @@ impl CallContext {
 
             leaf_len_max: LEAF_LEN_MAX,
             has_short_cursors: true,
+            has_documents: true,
             scan_order: ScanOrder::FULL_RING,
             chunk_len: CHUNK_LEN,
             plain_len_max: PLAIN_LEN_MAX,

@@ -10,8 +10,9 @@ const HEAD_LEN_MAX: usize = 32;
 /// Longest string, and most items, that a reply may announce: twice what Redis allows.
 const COUNT_MAX: usize = 1 << 30;
 
-/// How deeply arrays may contain each other.
-const DEPTH_MAX: usize = 64;
+/// How deeply arrays may contain each other. `JSON.RESP` has the 128 levels of a document, and a
+/// transaction and forwarding add a few.
+const DEPTH_MAX: usize = 160;
 
 /// A reply. Its texts refer to the received bytes.
 #[derive(Clone, Debug, PartialEq)]

@@ -115,7 +115,7 @@ class Operation:
     """A case with its inputs drawn. The data that it shares with other operations is stored."""
 
     def __init__(self, case: Case, data: Data, random: Random, *, is_peer: bool = False) -> None:
-        self.inputs = Inputs(data, case.name, case.kind, case.size, random)
+        self.inputs = Inputs(data, case.name, case.kind, case.size, random, is_peer=is_peer)
         if case.flushes:
             self.inputs.preparation += self.inputs.fill("")
         elif case.kind in (KEYS, DATABASE):

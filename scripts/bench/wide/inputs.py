@@ -13,7 +13,7 @@ from random import Random
 
 from resp import Command, Reply
 from settings import Settings
-from wide.kinds import DATABASE, KEYS, SMALL_VALUE_LEN, STRING, Element, Kind, Size
+from wide.kinds import DATABASE, DOCUMENT, KEYS, SMALL_VALUE_LEN, STRING, Element, Kind, Size, document_text
 
 # With a large --divisor, the cases still need some elements to use up.
 LARGE_COUNT_MIN = 200
@@ -51,8 +51,9 @@ class Data:
 
 
 class Inputs(Mapping[str, object]):
-    def __init__(self, data: Data, case_name: str, kind: Kind, size: Size, random: Random) -> None:
+    def __init__(self, data: Data, case_name: str, kind: Kind, size: Size, random: Random, *, is_peer: bool) -> None:
         self.data = data
+        self.is_peer = is_peer
         self.case_name = case_name
         self.kind = kind
         self.is_large = size.is_large
@@ -79,7 +80,9 @@ class Inputs(Mapping[str, object]):
         return Element(index, f"{index:06}-{self.data.drawn(self.data_name, 9)}")
 
     def fill(self, key: str, first_index: int = 0) -> Iterable[Command]:
-        if self.kind is STRING:
+        if self.kind is DOCUMENT and not self.is_peer:
+            return [("JSON.SET", key, "$", self.stored)]
+        if self.kind in (STRING, DOCUMENT):
             return [("SET", key, self.stored)]
         return self.kind.fill(key, [self.element_at(first_index + offset) for offset in range(self.size)])
 
@@ -175,7 +178,9 @@ class Inputs(Mapping[str, object]):
 
     @property
     def stored(self) -> str:
-        """The string in `key`, or the value of `element`."""
+        """The string or the document in `key`, or the value of `element`."""
+        if self.kind is DOCUMENT:
+            return document_text(self.size)
         if self.kind is STRING:
             return self.data.drawn(self.data_name, self.size)
         return self.element_at(self.index).value()

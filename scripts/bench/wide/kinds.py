@@ -4,8 +4,10 @@ The element with index i has a name of 16 bytes that begins with i, so names ris
 positions and ids. Where an element has a value, that is its name twice.
 """
 
+import json
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import cache
 
 from resp import Command
 
@@ -87,9 +89,20 @@ def key_and_value(element: Element) -> Command:
     return element.name, element.value().ljust(SMALL_VALUE_LEN, ".")
 
 
+@cache
+def document_text(length: int) -> str:
+    """Returns compact JSON of this length. Most of it is an array of small objects."""
+    items = [{"id": index, "title": f"item {index:06} of the list", "price": index + 0.5} for index in range(length // 80)]
+    document = {"name": "", "count": 2, "flag": True, "list": [1, 2, 3], "items": items}
+    document["name"] = "n" * (length - len(json.dumps(document, separators=(",", ":"))))
+    return json.dumps(document, separators=(",", ":"))
+
+
 # For cases that find no data.
 NOTHING = Kind("nothing", (Size("", 0),))
 STRING = Kind("string", (BYTES_100, MB_1))
+# An operation edits a copy of its own, also of the longer one.
+DOCUMENT = Kind("document", (KB_1, Size(KB_100.label, KB_100.amount)))
 HASH = Kind("hash", COUNTS, lambda key: ("HSET", key), lambda element: (element.name, element.value()))
 LIST = Kind("list", COUNTS, lambda key: ("RPUSH", key))
 SET = Kind("set", COUNTS, lambda key: ("SADD", key))

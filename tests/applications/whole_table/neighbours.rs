@@ -11,7 +11,8 @@ pub(super) fn seed(marker: &str) -> Vec<String> {
     let requests = format!(
         "DEL l h set z x geo hll new awaited,MSET s {marker} n 7 {marker} {marker},\
          RPUSH l a s {marker},HSET h f {marker},SADD set a {marker},ZADD z 1 a 2 {marker},\
-         XADD x 1-1 f {marker},XGROUP CREATE x g 0,GEOADD geo 1 1 a 2 2 {marker},PFADD hll {marker}"
+         XADD x 1-1 f {marker},XGROUP CREATE x g 0,GEOADD geo 1 1 a 2 2 {marker},PFADD hll {marker},\
+         JSON.SET doc $ [\"{marker}\"]"
     );
     requests.split(',').map(str::to_owned).collect()
 }

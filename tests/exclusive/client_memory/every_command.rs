@@ -60,6 +60,9 @@ impl Words {
 fn store_data(client: &mut Resp) -> Words {
     let mut words = Words::default();
     words.0.insert("<value>", vec![b'v'; MIB]);
+    // Parsed, it takes several MiB.
+    let objects = vec![r#"{"n":1,"s":"text","t":true}"#; 10 * ELEMENT_COUNT].join(",");
+    words.0.insert("<document>", format!(r#"{{"a":[{objects}]}}"#).into());
     words.0.insert("<script>", SCRIPT.into());
     words.0.insert("<library>", library("large", MIB / 2).into());
     words.0.insert("<count>", ELEMENT_COUNT.to_string().into());

@@ -6,7 +6,7 @@ use std::process::Command;
 use super::binaries::top;
 use super::wait::skip;
 
-/// Returns the program of `redis6`, `redis74`, `redis8` or `valkey9`, and installs it if necessary.
+/// Returns the program of `redis6`, `redis74`, `redis8`, `valkey9` or `kvrocks`, and installs it.
 /// Where that is not possible, it reports the test as skipped.
 pub fn peer(name: &str) -> Option<PathBuf> {
     let mut script = Command::new(top().join("tests/clients/peers.sh"));

@@ -14,7 +14,7 @@ use crate::keydir::entry::{Entry, EntryInfo};
 use crate::lsn::Lsn;
 use crate::reserved::{
     FIRST_HIGH_DATABASE, Space, cleared_database, has_expiring_fields, is_buffered_list,
-    is_paged_string, is_pinned, is_reserved,
+    is_document, is_paged_string, is_pinned, is_reserved,
 };
 use crate::slot_id::{Generation, SlotId};
 use crate::write::{Op, Request, Write};
@@ -85,6 +85,7 @@ impl Batch {
                 Some(1..) => Version::PagedStrings,
                 _ => Version::ReservedKeys,
             },
+            Space::Database(_) if is_document(value) => Version::Documents,
             Space::Database(FIRST_HIGH_DATABASE..) => Version::HighDatabases,
             Space::Database(_) if is_pinned(head.key) => Version::PinnedDatabases,
             Space::Database(0) if is_reserved(head.key) => Version::PagedStrings,

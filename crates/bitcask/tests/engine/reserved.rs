@@ -175,6 +175,7 @@ fn a_database_a_page_an_anchor_or_a_head_raises_the_version_also_in_backups() {
     let expiring_hash = key("\x06");
     let paged_string = key("\x07");
     let buffered_list = key("\x08");
+    let document = key("j");
     for (name, value, version) in [
         (key("d\x01k"), &plain, b"RCMANI5\n"),
         (key("p"), &plain, b"RCMANI5\n"),
@@ -190,6 +191,8 @@ fn a_database_a_page_an_anchor_or_a_head_raises_the_version_also_in_backups() {
         ([&key("d")[..], b"\x10k"].concat(), &plain, b"RCMANI9\n"),
         ([&key("d")[..], b"\x90k"].concat(), &plain, b"RCMANI9\n"),
         ([&key("d")[..], b"\xbfk"].concat(), &paged_string, b"RCMANI9\n"),
+        (plain.clone(), &document, b"RCMANIA\n"),
+        ([&key("d")[..], b"\xbfk"].concat(), &document, b"RCMANIA\n"),
     ] {
         let (world, vote) = (SimWorld::new(1), key("v"));
         let config = Config { value_len_max: 5, ..config() };

@@ -15,6 +15,8 @@ use super::level::Level;
 pub enum Feature {
     /// Clients get cursors below 10^14, which older servers would misread (R152).
     ShortCursors,
+    /// Keys may hold JSON documents (R51).
+    Documents,
     /// Servers tell each other which masters they name to Sentinel clients (R125).
     SharedMasters,
     /// Primaries tell how many copies their slots have, for `WAIT` (R145).
@@ -53,6 +55,7 @@ impl Level {
     pub fn needed_for(feature: Feature) -> Self {
         match feature {
             Feature::ShortCursors
+            | Feature::Documents
             | Feature::SharedMasters
             | Feature::CopyCounts
             | Feature::CopiesAtMoments

@@ -2,7 +2,7 @@
 
 use std::io::Read;
 
-use super::foreign;
+use super::foreign::{self, ModuleValue};
 use super::input::{Counted, Input};
 use super::value::ValueReader;
 use crate::codes::{Dialect, encoding, opcode};
@@ -144,7 +144,12 @@ impl State {
         let expires_at_ms = self.expires_at_ms.take();
         let key = Key { database: self.database, name: input.string()?, expires_at_ms };
         Ok(match code {
-            encoding::MODULE => Item::ForeignKey(key, foreign::skip_module(input)?),
+            encoding::MODULE => match foreign::read_module_value(input)? {
+                ModuleValue::Document(text) => {
+                    Item::Key(key, self.value.insert(ValueReader::Document(Some(text))).kind())
+                }
+                ModuleValue::Skipped(type_name) => Item::ForeignKey(key, type_name),
+            },
             encoding::ARRAY if self.dialect == Dialect::Redis => {
                 foreign::skip_array(input)?;
                 Item::ForeignKey(key, "array".to_owned())

@@ -1,14 +1,40 @@
-//! Skips and names what has no [`Kind`](crate::Kind): modules' data and arrays.
+//! Skips and names what has no [`Kind`](crate::Kind): modules' data and arrays. Of all modules'
+//! values, only a JSON document is read.
 
 use super::input::Input;
-use crate::error::{Error, Result};
+use crate::codes::module;
+use crate::error::{Error, Result, ensure};
 
 /// The letters of a module type's name. Its id has nine of them, and then 10 bits of version.
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
+/// The value of a module's key.
+pub(super) enum ModuleValue {
+    /// The text of a JSON document.
+    Document(Vec<u8>),
+    /// The name of another type, whose data was skipped.
+    Skipped(String),
+}
+
+/// Reads a module's id and value.
+pub(super) fn read_module_value(input: &mut Input<'_>) -> Result<ModuleValue> {
+    let id = input.number()?;
+    if !matches!(id, module::DOCUMENT | module::OLDER_DOCUMENT) {
+        return skip_behind(id, input).map(ModuleValue::Skipped);
+    }
+    ensure(input.number()? == module::STRING, "a document's text")?;
+    let text = input.string()?;
+    skip_module_data(input)?;
+    Ok(ModuleValue::Document(text))
+}
+
 /// Skips a module's id and data, and returns the name of its type.
 pub(super) fn skip_module(input: &mut Input<'_>) -> Result<String> {
-    let id = input.number()?;
+    skip_behind(input.number()?, input)
+}
+
+/// Does the same when the id has been read.
+fn skip_behind(id: u64, input: &mut Input<'_>) -> Result<String> {
     skip_module_data(input)?;
     let letters = (0..9).filter_map(|index| LETTERS.get((id >> (58 - 6 * index) & 0x3f) as usize));
     Ok(letters.copied().map(char::from).collect())
@@ -18,11 +44,11 @@ pub(super) fn skip_module(input: &mut Input<'_>) -> Result<String> {
 fn skip_module_data(input: &mut Input<'_>) -> Result<()> {
     loop {
         match input.number()? {
-            0 => return Ok(()),
+            module::END => return Ok(()),
             1 | 2 => _ = input.number()?,
             3 => _ = input.array::<4>()?,
             4 => _ = input.array::<8>()?,
-            5 => _ = input.string()?,
+            module::STRING => _ = input.string()?,
             _ => return Err(Error::Damaged { expected: "a module's data" }),
         }
     }

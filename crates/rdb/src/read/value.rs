@@ -3,6 +3,7 @@
 //! Apart from a stream, a value is a number of *units*. A unit is an element, or a string that has
 //! several packed into it.
 
+use super::foreign::{ModuleValue, read_module_value};
 use super::input::Input;
 use super::packed::{Packed, Packing};
 use super::stream::StreamReader;
@@ -19,6 +20,8 @@ const PACKED_NODE: u64 = 2;
 pub(super) enum ValueReader {
     Units(Units),
     Stream(Box<StreamReader>),
+    /// The text of a document, until it is taken.
+    Document(Option<Vec<u8>>),
 }
 
 pub(super) struct Units {
@@ -40,6 +43,11 @@ impl ValueReader {
         storage: Storage,
         input: &mut Input<'_>,
     ) -> Result<Self> {
+        if code == encoding::MODULE
+            && let ModuleValue::Document(text) = read_module_value(input)?
+        {
+            return Ok(Self::Document(Some(text)));
+        }
         let (kind, packing) = layout(code, dialect).ok_or(Error::Unsupported { code })?;
         if kind == Kind::Stream {
             return Ok(Self::Stream(Box::new(StreamReader::open(code, storage, input)?)));
@@ -60,6 +68,7 @@ impl ValueReader {
         match self {
             Self::Units(units) => units.kind,
             Self::Stream(_) => Kind::Stream,
+            Self::Document(_) => Kind::Document,
         }
     }
 
@@ -67,6 +76,7 @@ impl ValueReader {
         match self {
             Self::Units(units) => units.next(input),
             Self::Stream(stream) => stream.next(input),
+            Self::Document(text) => Ok(text.take().map(Element::Bytes)),
         }
     }
 }

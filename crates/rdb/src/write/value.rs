@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Write};
 use super::length_form::LengthForm;
 use super::output::Output as _;
 use super::stream::StreamWriter;
-use crate::codes::{encoding, version};
+use crate::codes::{encoding, module, version};
 use crate::element::{Element, Kind};
 use crate::error::{Error, Result};
 use crate::read::input::Counted;
@@ -32,6 +32,12 @@ impl ValueWriter {
         match (self.kind, element) {
             (Kind::Stream, _) => self.stream.add(element)?,
             (Kind::String, Element::Bytes(bytes)) if self.count == 1 => self.body.string(bytes)?,
+            (Kind::Document, Element::Bytes(text)) if self.count == 1 => {
+                self.body.number(module::DOCUMENT)?;
+                self.body.number(module::STRING)?;
+                self.body.string(text)?;
+                self.body.number(module::END)?;
+            }
             (Kind::List | Kind::Set, Element::Bytes(bytes)) => self.body.string(bytes)?,
             (Kind::SortedSet, Element::Scored { member, score }) if !score.is_nan() => {
                 self.body.string(member)?;
@@ -53,6 +59,7 @@ impl ValueWriter {
     pub(super) fn encoding(&self) -> u8 {
         match self.kind {
             Kind::String => encoding::STRING,
+            Kind::Document => encoding::MODULE,
             Kind::List => encoding::LIST,
             Kind::Set => encoding::SET,
             Kind::SortedSet => encoding::SORTED_SET,
@@ -77,7 +84,7 @@ impl ValueWriter {
             Kind::Stream => return self.stream.finish(out),
             _ if self.count == 0 => return Err(Error::Unwritable { expected: "an element" }),
             Kind::Hash => return self.finish_hash(out),
-            Kind::String => {}
+            Kind::String | Kind::Document => {}
             Kind::List | Kind::Set | Kind::SortedSet => out.number(self.count)?,
         }
         io::copy(&mut self.body, out)?;

@@ -27,6 +27,7 @@ fn the_version_is_the_oldest_that_holds_the_data() {
     let counters = |added_count| Element::Counters(Counters { added_count, ..Counters::default() });
     for (kind, element, header) in [
         (Kind::String, Element::Bytes(Vec::new()), "REDIS0009"),
+        (Kind::Document, Element::Bytes(b"{}".into()), "REDIS0009"),
         (Kind::Hash, field(None), "REDIS0009"),
         (Kind::Hash, field(Some(5)), "REDIS0012"),
         (Kind::Stream, counters(None), "REDIS0009"),

@@ -56,7 +56,7 @@ pub(crate) enum Flag {
     Cluster,
     /// Argument 3 is a payload, each byte of which may be an element.
     Unpacks,
-    /// It changes a part of a string.
+    /// It changes a part of a string or of a document.
     Edits,
     /// It deletes keys.
     Deletes,
@@ -145,6 +145,7 @@ pub(crate) enum Group {
     Geo,
     Hash,
     HyperLogLog,
+    Json,
     List,
     PubSub,
     Scripting,
@@ -186,6 +187,7 @@ impl Group {
             Self::Geo => "geo",
             Self::Hash => "hash",
             Self::HyperLogLog => "hyperloglog",
+            Self::Json => "json",
             Self::List => "list",
             Self::PubSub => "pubsub",
             Self::Scripting => "scripting",

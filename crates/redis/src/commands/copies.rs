@@ -47,7 +47,7 @@ impl Transfer<'_> {
         }
         let (mut is_collection, mut copy) = (false, None);
         keyspace.look_at(from, &mut |current| {
-            is_collection = current.is_some_and(|current| is_head(current.value));
+            is_collection = current.is_some_and(|current| may_have_pages(current.value));
             copy = current.filter(|_| !is_moved).map(|it| (it.value.to_vec(), it.expires_at_ms));
             Change::Same
         })?;
@@ -64,6 +64,11 @@ impl Transfer<'_> {
         }
         Ok(true)
     }
+}
+
+/// A document has a head too, but is one record like a string.
+fn may_have_pages(value: &[u8]) -> bool {
+    is_head(value) && names::document::text_in(value).is_none()
 }
 
 fn rename_key_use(_: &Call<'_>, index: usize) -> KeyUse {

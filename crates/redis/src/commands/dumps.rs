@@ -12,6 +12,7 @@ use crate::base::flag::{Flag, Group};
 use crate::call::Call;
 use crate::command::Run::{Collections, Keys};
 use crate::command::{Command, command};
+use crate::commands::documents::Documents;
 use crate::run_state::keyspace::Keyspace;
 use crate::script::check_time;
 
@@ -105,7 +106,7 @@ fn restore(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -
             if is_live { restored.save(db, expires_at_ms) } else { Ok(()) }
         })?;
     } else {
-        let value = read_string(call, &mut reader)?;
+        let value = read_value(call, keyspace, &mut reader)?;
         if is_live {
             keyspace.put(&name, Some((value, expires_at_ms)))?;
         }
@@ -117,11 +118,19 @@ fn restore(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -
     Ok(())
 }
 
-fn read_string(call: &Call<'_>, reader: &mut PayloadReader<'_>) -> Outcome<Vec<u8>> {
+/// Returns the stored form of a string or a document.
+fn read_value(
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    reader: &mut PayloadReader<'_>,
+) -> Outcome<Vec<u8>> {
     let (Some(Element::Bytes(value)), None) = (reader.next_element()?, reader.next_element()?)
     else {
         return Err(BAD_FORMAT.into());
     };
+    if reader.kind() == rdb::Kind::Document {
+        return Documents::new(call, keyspace).stored_form(&value);
+    }
     payload::check_len(&value, call.cx.value_len_max)?;
     if names::is_head(&value) { Err(Failure::RESERVED_VALUE) } else { Ok(value) }
 }

@@ -2,7 +2,7 @@
 
 use collections::collection::Head;
 use collections::{Keys as _, PresentValue};
-use names::PagedString;
+use names::{PagedString, document};
 use resp::{Writer, parse_integer};
 
 use crate::base::change::Change;
@@ -62,7 +62,11 @@ fn exists(
 }
 
 fn kind(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    let kind = |value| Head::parse(value).map_or("string", |head| head.names().0);
+    let kind = |value| match Head::parse(value) {
+        Some(head) => head.names().0,
+        None if document::text_in(value).is_some() => document::TYPE_NAME,
+        None => "string",
+    };
     out.simple(current.map_or("none", |current| kind(current.value)));
     Ok(Change::Same)
 }
@@ -88,7 +92,7 @@ fn encoding(
     describe(current, out, |value, out| match Head::parse(value) {
         Some(head) => out.bulk(head.names().1),
         None if parse_integer(value).is_some() => out.bulk("int"),
-        None if value.len() <= EMBEDDED_LEN_MAX => out.bulk("embstr"),
+        None if value.len() <= EMBEDDED_LEN_MAX && !names::is_head(value) => out.bulk("embstr"),
         None => out.bulk("raw"),
     })
 }

@@ -11,6 +11,7 @@ pub(crate) mod arguments;
 mod bits;
 mod conditions;
 mod copies;
+mod documents;
 mod dumps;
 mod expiry;
 mod geo;
@@ -35,6 +36,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     bits::COMMANDS,
     conditions::COMMANDS,
     copies::COMMANDS,
+    documents::COMMANDS,
     dumps::COMMANDS,
     expiry::COMMANDS,
     geo::COMMANDS,

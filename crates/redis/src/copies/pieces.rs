@@ -14,6 +14,7 @@ pub type Row = Vec<Vec<u8>>;
 #[allow(missing_docs, reason = "the names say it")]
 pub enum Part {
     String,
+    Document,
     Hash,
     List,
     Set,
@@ -38,8 +39,9 @@ pub enum Column {
 
 impl Part {
     /// All parts, in their order.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::String,
+        Self::Document,
         Self::Hash,
         Self::List,
         Self::Set,
@@ -57,6 +59,7 @@ impl Part {
         use Column::{Bytes, Id, Number, OptionalNumber, Score};
         match self {
             Self::String => ("string", &[("value", Bytes)]),
+            Self::Document => ("json", &[("text", Bytes)]),
             Self::Hash => ("hash", &[("field", Bytes), ("value", Bytes)]),
             Self::List => ("list", &[("element", Bytes)]),
             Self::Set => ("set", &[("member", Bytes)]),
@@ -91,7 +94,11 @@ impl Part {
 
     /// Returns the type of its key, as `TYPE` does.
     pub fn type_name(self) -> &'static str {
-        if self >= Self::Groups { "stream" } else { self.name() }
+        match self {
+            Self::Document => names::document::TYPE_NAME,
+            _ if self >= Self::Groups => "stream",
+            _ => self.name(),
+        }
     }
 }
 
@@ -120,6 +127,9 @@ pub fn write_commands(
         add(&[b"XGROUP", b"DESTROY", key, b"-"]);
     }
     match part {
+        Part::Document => {
+            rows.iter().flatten().for_each(|text| add(&[b"JSON.SET", key, b"$", text]))
+        }
         Part::Hash => write_fields(key, rows, add),
         Part::List => add(&with_all(b"RPUSH")),
         Part::Set => add(&with_all(b"SADD")),

@@ -9,9 +9,14 @@ use crate::base::digits;
 use crate::copies::piece_body::{PieceBody, PieceHead};
 use crate::copies::pieces::Part;
 
-/// Encodes the collection whose head is `value` as one piece. Returns `false` for a stream, and for
-/// a value with pages or expiring fields.
+/// Encodes a document, or the collection whose head is `value`, as one piece. Returns `false` for a
+/// stream, and for a value with pages or expiring fields.
 pub fn encode_small_collection(piece: PieceHead<'_>, value: &[u8], body: &mut PieceBody) -> bool {
+    if let Some(text) = names::document::text_in(value) {
+        body.begin(piece, Part::Document);
+        body.add_row(&[text]);
+        return true;
+    }
     let Some(collection) = SmallCollection::parse(value) else { return false };
     let part = match collection.kind() {
         Kind::List => Part::List,

@@ -9,7 +9,7 @@ pub(crate) const NEW: u8 = b'n';
 pub(crate) const KEYSPACE: u8 = b'K';
 pub(crate) const KEYEVENT: u8 = b'E';
 
-/// What `A` stands for. There are no modules (`d`).
+/// What `A` stands for. Documents have the class of modules, `d`.
 const ALL: &[u8] = b"g$lshzxetd";
 const OTHERS: &[u8] = &[NEW, KEYSPACE, KEYEVENT];
 
@@ -22,6 +22,7 @@ pub(super) fn class_of(group: Group) -> u8 {
         Group::Hash => HASH,
         Group::SortedSet | Group::Geo => b'z',
         Group::Stream => b't',
+        Group::Json => b'd',
         _ => b'$',
     }
 }

@@ -67,6 +67,8 @@ pub(crate) struct Keyspace<'a> {
     pub(super) new_ids: HashSet<PagesId, FixedState>,
     /// Bytes of strings in pages that the request has read and written.
     strings_len: usize,
+    /// The request's work on documents, as bytes of pages that take as long. `None` once it is long.
+    work_len: Option<usize>,
     memory: RunMemory,
     notices: Vec<Notice>,
     /// The events so far, if notifications are on, and the time by which a key counts as new.
@@ -127,6 +129,7 @@ impl<'a> Keyspace<'a> {
             len_max,
             new_ids: HashSet::default(),
             strings_len: 0,
+            work_len: Some(0),
             memory: RunMemory::default(),
             notices: Vec::new(),
             event_log: None,
@@ -395,6 +398,23 @@ impl Keyspace<'_> {
         }
         self.memory.set(part, len);
         self.reserve_with(self.len)
+    }
+
+    /// Counts work that takes as long as `len` bytes of pages. The run may have to leave its way for
+    /// that, or becomes long (R87).
+    pub(crate) fn expect_work(&mut self, len: usize) -> Outcome<()> {
+        let Some(work_len) = &mut self.work_len else { return Ok(()) };
+        *work_len += len;
+        let stored = &mut *self.source.records.stored;
+        // A batch allows any number of pages, and becomes long by its changes.
+        if *work_len > stored.allowance().pages_len.min(stored.allowance().changes_len) {
+            if stored.exit(Exit::Size) {
+                // This only ends the run, which counts for nothing.
+                return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
+            }
+            self.work_len = None;
+        }
+        Ok(())
     }
 
     /// Returns the bytes of memory that are claimed for this request alone.

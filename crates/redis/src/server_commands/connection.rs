@@ -116,7 +116,7 @@ fn hello(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     out.bulk("id");
     out.integer(cx.session.registration.info.id);
     ["mode", mode, "role", "master", "modules"].iter().for_each(|text| out.bulk(text));
-    out.array(0);
+    super::server::modules::write_list(&mut out);
     Ok(())
 }
 

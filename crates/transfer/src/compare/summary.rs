@@ -97,6 +97,7 @@ fn element(part: Part, index: usize, row: &Row) -> Option<(u64, Option<End>)> {
         (Part::String, [value]) if value.starts_with(b"HYLL") && value.len() > 16 => {
             (value.get(..8), value.get(16..)).hash(&mut hasher);
         }
+        (Part::Document, [text]) => sorted_text(text).as_ref().unwrap_or(text).hash(&mut hasher),
         (Part::List, _) => (index, row).hash(&mut hasher),
         (Part::Hash, [field, value, rest @ ..]) => {
             (field, value).hash(&mut hasher);
@@ -112,6 +113,13 @@ fn element(part: Part, index: usize, row: &Row) -> Option<(u64, Option<End>)> {
         _ => row.hash(&mut hasher),
     }
     Some((hasher.finish(), end))
+}
+
+/// Returns a document with its members in order. Redis moves another one when it deletes a member.
+fn sorted_text(text: &[u8]) -> Option<Vec<u8>> {
+    let mut root = json::Value::parse(text, &mut json::Cost::default()).ok()?;
+    root.sort_members();
+    root.to_text(&mut json::Cost::default()).ok()
 }
 
 fn parse<T: FromStr>(word: &[u8]) -> Option<T> {

@@ -309,7 +309,7 @@ mod tests {
             rows: vec![vec![b"\xff\0".into(), Vec::new()]],
             ..Piece::new(database, b"k".into(), Some(End(u64::MAX)), part)
         };
-        Part::ALL.into_iter().zip(6..).map(piece).collect()
+        Part::ALL.into_iter().zip(5..).map(piece).collect()
     }
 
     fn write(pieces: &[Piece]) -> Vec<u8> {

@@ -4,6 +4,7 @@
 //!   {"key":"jobs","list":["a",{"base64":"/w=="}],"more":true}
 //!   {"key":"jobs","piece":2,"list":["c"]}
 //!   {"database":1,"key":"due","zset":[["a",1.5],["b","inf"]]}
+//!   {"key":"ann","json":{"age":41}}
 //! ```
 //!
 //! The field with the rows has the name of their part. A row of one word, and the only row of a string
@@ -36,6 +37,22 @@ const BASE64: &str = "base64";
 /// How many bytes of a wrong word are shown.
 const SHOWN_LEN_MAX: usize = 40;
 
+/// The rows of a piece, as they are written.
+pub(crate) enum Written {
+    Rows(Value),
+    /// A `Value` would reorder its members.
+    Document(Box<RawValue>),
+}
+
+impl serde::Serialize for Written {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Rows(rows) => rows.serialize(serializer),
+            Self::Document(text) => text.serialize(serializer),
+        }
+    }
+}
+
 fn has_one_row(part: Part) -> bool {
     matches!(part, Part::String | Part::LastId)
 }
@@ -49,8 +66,15 @@ fn columns(part: Part) -> impl Iterator<Item = (&'static str, Column)> {
     part.layout().1.iter().copied().chain(std::iter::repeat(further))
 }
 
-/// Returns rows as JSON.
-pub(crate) fn write(part: Part, rows: &[Row]) -> Value {
+/// Returns rows as JSON. A document stands for itself.
+pub(crate) fn write(part: Part, rows: &[Row]) -> serde_json::Result<Written> {
+    match (part, rows.first().and_then(|row| row.first())) {
+        (Part::Document, Some(text)) => serde_json::from_slice(text).map(Written::Document),
+        _ => Ok(Written::Rows(write_rows(part, rows))),
+    }
+}
+
+fn write_rows(part: Part, rows: &[Row]) -> Value {
     let wrap = |mut items: Vec<Value>, is_bare: bool| match is_bare {
         true => items.pop().unwrap_or_default(),
         false => Value::Array(items),
@@ -76,6 +100,12 @@ fn write_word(word: &[u8], kind: Column) -> Value {
 /// Parses rows.
 pub(crate) fn read(part: Part, json: &RawValue) -> Result<Vec<Row>, String> {
     let name = part.name();
+    if part == Part::Document {
+        // The server must not refuse it after it has deleted the old value.
+        let cost = &mut json::Cost::default();
+        let text = json::Value::parse(json.get().as_bytes(), cost).and_then(|it| it.to_text(cost));
+        return Ok(vec![vec![text.map_err(|why| format!("{name}: {why}"))?]]);
+    }
     if has_one_row(part) {
         return Ok(vec![read_row(part, json).map_err(|why| format!("{name}: {why}"))?]);
     }
@@ -204,6 +234,7 @@ mod tests {
     fn rows_are_written_as_they_were_read() {
         for (part, text) in [
             (Part::String, r#"{"base64":"/w=="}"#),
+            (Part::Document, r#"{"z":18446744073709551615,"base64":[null]}"#),
             (Part::List, r#"["a","",{"base64":"AA=="},"7"]"#),
             (Part::Hash, r#"[[{"base64":"/w=="},"v\n"],["f","v",1700000000000]]"#),
             (Part::SortedSet, r#"[["a",0.1],["b","-inf"],["c",9007199254740991.0]]"#),
@@ -213,7 +244,8 @@ mod tests {
             (Part::Stream, "[]"),
             (Part::LastId, r#"["18446744073709551615-0",7,"0-0"]"#),
         ] {
-            assert_eq!(write(part, &parse(part, text).unwrap()).to_string(), text);
+            let written = write(part, &parse(part, text).unwrap()).unwrap();
+            assert_eq!(serde_json::to_string(&written).unwrap(), text);
         }
     }
 
@@ -235,7 +267,8 @@ mod tests {
         for score in scores.chain([-0.0, 5e-324, f64::MAX, f64::INFINITY]).filter(|it| !it.is_nan())
         {
             let rows = [vec![b"m".to_vec(), format!("{score:.16e}").into_bytes()]];
-            let read = parse(Part::SortedSet, &write(Part::SortedSet, &rows).to_string()).unwrap();
+            let read =
+                parse(Part::SortedSet, &write_rows(Part::SortedSet, &rows).to_string()).unwrap();
             let found: f64 = str::from_utf8(&read[0][1]).unwrap().parse().unwrap();
             assert_eq!(found.to_bits(), score.to_bits());
         }
@@ -245,6 +278,7 @@ mod tests {
     fn a_wrong_row_is_named_with_what_was_expected() {
         for (part, text, said) in [
             (Part::List, r#""a""#, "list is no array"),
+            (Part::Document, "[1e999]", "json: invalid JSON: number out of range"),
             (Part::Set, "[]", "set is empty"),
             (Part::List, r#"["a",null]"#, "element 2 of list: for the element, expected a string"),
             (Part::List, r#"[{"base64":"*"}]"#, "expected a string"),

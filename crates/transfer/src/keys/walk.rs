@@ -1,4 +1,4 @@
-//! Reads one collection in pieces with Redis's commands. It has no I/O: the caller executes each request.
+//! Reads one collection or document in pieces with Redis's commands. It has no I/O: the caller executes each request.
 //!
 //! ```text
 //!   request ──▶ a server, or a folder's records ──▶ take ──▶ pop
@@ -24,7 +24,8 @@ const COUNT_FIRST: usize = 100;
 const COUNT_GROWTH_MAX: usize = 10;
 
 /// The errors for a key or a group that was deleted or replaced meanwhile.
-const GONE: [&str; 3] = ["WRONGTYPE", "NOGROUP", "ERR no such key"];
+const GONE: [&str; 4] =
+    ["WRONGTYPE", "Existing key has wrong Redis type", "NOGROUP", "ERR no such key"];
 
 /// The error of a server whose fields cannot expire, such as Redis before 7.4.
 const NO_DEADLINES: &str = "ERR unknown command";
@@ -86,10 +87,11 @@ pub struct Walk {
 }
 
 impl Walk {
-    /// Begins with a key of that `TYPE`. Returns `None` if this is no type of collection.
+    /// Begins with a key of that `TYPE`. Returns `None` for a string, or a type that Ringcask lacks.
     pub fn new(database: u8, key: &[u8], type_name: &str, end: Option<End>) -> Option<Self> {
-        let types = [Part::Hash, Part::List, Part::Set, Part::SortedSet, Part::Stream];
-        let part = types.into_iter().find(|part| part.name() == type_name)?;
+        let types =
+            [Part::Document, Part::Hash, Part::List, Part::Set, Part::SortedSet, Part::Stream];
+        let part = types.into_iter().find(|part| part.type_name() == type_name)?;
         let parts = match part {
             Part::Stream => vec![Part::Groups, Part::Stream, Part::LastId],
             _ => vec![part],
@@ -141,6 +143,7 @@ impl Walk {
         let [from, last] = [at.0, last].map(|number| number.to_string().into_bytes());
         let id = format!("{}-{}", at.0, at.1).into_bytes();
         let words: &[&[u8]] = match part {
+            Part::Document => &[b"JSON.GET", key],
             Part::Hash => &[b"HSCAN", key, &from, b"COUNT", &count],
             Part::Set => &[b"SSCAN", key, &from, b"COUNT", &count],
             Part::SortedSet => &[b"ZSCAN", key, &from, b"COUNT", &count],
@@ -266,6 +269,11 @@ fn with_deadlines(rows: Vec<Row>, reply: &Reply<'_>) -> Option<Vec<Row>> {
 
 /// Returns the rows in the reply to a step, and the cursor of a scan.
 fn rows_of(step: &Step, reply: &Reply<'_>, now: End) -> Option<(Vec<Row>, u64)> {
+    match (step.part, reply) {
+        (Part::Document, Reply::Bulk(text)) => return Some((vec![vec![text.to_vec()]], 0)),
+        (Part::Document, Reply::Null) => return Some((Vec::new(), 0)),
+        _ => {}
+    }
     let all = items(reply)?;
     let rows: Option<Vec<Row>> = match step.part {
         Part::Hash | Part::Set | Part::SortedSet => {

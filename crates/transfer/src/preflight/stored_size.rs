@@ -54,7 +54,7 @@ impl Entries {
     fn of_row(part: Part, row: &Row) -> Self {
         let word_len = |index: usize| row.get(index).map_or(0, Vec::len);
         let (count, len) = match part {
-            Part::String => (0, len_of(row)),
+            Part::String | Part::Document => (0, len_of(row)),
             Part::List => (1, word_len(0) + 2),
             Part::Set => (1, word_len(0) + 10),
             // A deadline is found by its field and by its time.
@@ -107,6 +107,7 @@ pub(super) fn record_overhead_len(route: &Route) -> u64 {
 pub(super) fn head_len(part: Part) -> u64 {
     match part {
         Part::String => 0,
+        Part::Document => names::document::HEAD_LEN as u64,
         Part::Hash | Part::List | Part::Set | Part::SortedSet => HEAD_LEN,
         _ => STREAM_HEAD_LEN,
     }

@@ -122,7 +122,7 @@ impl<W: Write> EntryWriter<W> {
         if piece.number > 1 {
             object.serialize_entry(PIECE, &piece.number)?;
         }
-        object.serialize_entry(piece.part.name(), &json_pieces::write(piece.part, &piece.rows))?;
+        object.serialize_entry(piece.part.name(), &json_pieces::write(piece.part, &piece.rows)?)?;
         if let Some(end) = piece.end.filter(|_| self.extras.has_ends) {
             object.serialize_entry(EXPIRES_AT, &end.to_string())?;
         }

@@ -56,6 +56,8 @@ pub struct RdbSink<W: Write> {
     loader: Option<Loader>,
     /// Pieces do not say when a consumer was last seen, so all get this time.
     now_ms: u64,
+    /// Whether it has a document, without whose module no server loads it.
+    has_document: bool,
 }
 
 impl<W: Write + Seek> RdbSink<W> {
@@ -67,7 +69,7 @@ impl<W: Write + Seek> RdbSink<W> {
             }
             Some(Loader::NewerRedis | Loader::NewerValkey) => LengthForm::Shortest,
         };
-        Ok(Self { file: FileWriter::new(file, form)?, loader, now_ms: now.0 })
+        Ok(Self { file: FileWriter::new(file, form)?, loader, now_ms: now.0, has_document: false })
     }
 
     /// Writes a library of functions. Returns `false` if the server that will load the dump has none.
@@ -80,10 +82,11 @@ impl<W: Write + Seek> RdbSink<W> {
     }
 
     /// Completes the dump, and returns which servers load it.
-    pub fn finish(self) -> io::Result<&'static str> {
+    pub fn finish(self) -> io::Result<String> {
         let servers = self.file.loaded_by();
         self.file.finish()?;
-        Ok(servers)
+        let module = if self.has_document { ", with the module for JSON" } else { "" };
+        Ok(format!("{servers}{module}"))
     }
 }
 
@@ -100,6 +103,7 @@ impl<W: Write + Seek> Sink for RdbSink<W> {
                 word.len()
             )));
         }
+        self.has_document |= part == Part::Document;
         if piece.number == 1 {
             self.file.begin(kind_of(part));
         }
@@ -129,6 +133,7 @@ impl<W: Write + Seek> Sink for RdbSink<W> {
 fn kind_of(part: Part) -> Kind {
     match part {
         Part::String => Kind::String,
+        Part::Document => Kind::Document,
         Part::Hash => Kind::Hash,
         Part::List => Kind::List,
         Part::Set => Kind::Set,
@@ -143,7 +148,7 @@ fn element_of(part: Part, row: Row, now_ms: u64) -> Option<Element> {
     let mut words = row.into_iter();
     let first = words.next()?;
     Some(match part {
-        Part::String | Part::List | Part::Set => Element::Bytes(first),
+        Part::String | Part::Document | Part::List | Part::Set => Element::Bytes(first),
         Part::SortedSet => Element::Scored { member: first, score: number(words.next())? },
         Part::Hash => Element::Field {
             name: first,

@@ -1,6 +1,6 @@
 """The cases, by family."""
 
-from wide.cases import collections, keys, scripts, server, shapes, sorted_sets, streams, strings
+from wide.cases import collections, documents, keys, scripts, server, shapes, sorted_sets, streams, strings
 
 # The families of the product's table of commands.
 COMMAND_FAMILIES = {
@@ -14,6 +14,7 @@ COMMAND_FAMILIES = {
     "sorted-set": sorted_sets.SORTED_SETS,
     "geo": sorted_sets.GEO,
     "stream": streams.STREAMS,
+    "json": documents.DOCUMENTS,
     "scripting": scripts.SCRIPTING,
     "transactions": scripts.TRANSACTIONS,
     "pubsub": server.PUBSUB,

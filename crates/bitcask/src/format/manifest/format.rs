@@ -25,6 +25,7 @@
 //! | `RCMANI7` | they may also have strings in pages, which earlier programs would take for damaged collections, and clearings of further databases |
 //! | `RCMANI8` | they may also have keys of pinned databases, which earlier programs would place in other slots |
 //! | `RCMANI9` | they may also have keys of databases above 15, which earlier programs would leave out of counts, copies and backups |
+//! | `RCMANIA` | they may also have JSON documents, which earlier programs would take for damaged collections |
 //!
 //! A folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
 //! first record that needs a higher one is appended. The version never falls.
@@ -49,6 +50,8 @@ const MAGIC_WITH_PAGED_STRINGS: &[u8; 8] = b"RCMANI7\n";
 const MAGIC_WITH_PINNED_DATABASES: &[u8; 8] = b"RCMANI8\n";
 /// The magic of version 9.
 const MAGIC_WITH_HIGH_DATABASES: &[u8; 8] = b"RCMANI9\n";
+/// The magic of version 10.
+const MAGIC_WITH_DOCUMENTS: &[u8; 8] = b"RCMANIA\n";
 /// The magic of version 1.
 const OLD_MAGIC: &[u8; 8] = b"RCMANI1\n";
 const HEADER_LEN: usize = 28;
@@ -115,6 +118,7 @@ pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'stati
             MAGIC_WITH_PAGED_STRINGS => Version::PagedStrings,
             MAGIC_WITH_PINNED_DATABASES => Version::PinnedDatabases,
             MAGIC_WITH_HIGH_DATABASES => Version::HighDatabases,
+            MAGIC_WITH_DOCUMENTS => Version::Documents,
             _ => return None,
         };
         let store_id = reader.u128()?;
@@ -171,6 +175,7 @@ pub(crate) fn encode(store_id: u128, state: &State) -> (Vec<u8>, u64) {
         Version::PagedStrings => MAGIC_WITH_PAGED_STRINGS,
         Version::PinnedDatabases => MAGIC_WITH_PINNED_DATABASES,
         Version::HighDatabases => MAGIC_WITH_HIGH_DATABASES,
+        Version::Documents => MAGIC_WITH_DOCUMENTS,
     };
     let mut bytes = encode_header(magic, store_id).to_vec();
     for edit in state.edits() {
@@ -248,7 +253,7 @@ mod tests {
     #[test]
     fn a_manifest_of_each_known_version_is_read_and_one_of_an_unknown_version_refused() {
         let edit = Edit::Begun(FileId(3));
-        let unknown = b"RCMANIA\n";
+        let unknown = b"RCMANIZ\n";
         for (magic, is_read) in [
             (OLD_MAGIC, true),
             (MAGIC, true),
@@ -259,6 +264,7 @@ mod tests {
             (MAGIC_WITH_PAGED_STRINGS, true),
             (MAGIC_WITH_PINNED_DATABASES, true),
             (MAGIC_WITH_HIGH_DATABASES, true),
+            (MAGIC_WITH_DOCUMENTS, true),
             (unknown, false),
         ] {
             let mut bytes = encode_header(magic, 9).to_vec();

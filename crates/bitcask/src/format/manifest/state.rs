@@ -60,6 +60,8 @@ pub(crate) enum Version {
     PinnedDatabases = 8,
     /// Keys and clearings of the databases above 15.
     HighDatabases = 9,
+    /// JSON documents.
+    Documents = 10,
 }
 
 /// How far a manifest has come. No edit lowers it, and it does not depend on how the edits are

@@ -24,7 +24,7 @@ pub(crate) static COMMANDS: &[Command] = &[
 ];
 
 /// All categories, in Redis's order.
-const CATEGORIES: [&str; 21] = [
+const CATEGORIES: [&str; 22] = [
     "keyspace",
     "read",
     "write",
@@ -46,6 +46,7 @@ const CATEGORIES: [&str; 21] = [
     "connection",
     "transaction",
     "scripting",
+    "json",
 ];
 
 /// The commands whose group does not tell their categories, with those that their flags do not tell.

@@ -108,8 +108,8 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
                 );
             }
             "Keyspace" => write_keyspace(call, cx, fields),
-            // There are no modules.
-            _ => {}
+            "Modules" => super::modules::info_lines().for_each(|line| fields.add("module", line)),
+            _ => unreachable!("each section has its function"),
         }
     }
     out.verbatim(&text);

@@ -168,8 +168,8 @@ fn list(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     let takes = |name: &&str| match &words[..] {
         [_, b"pattern", pattern] => glob::matches(pattern, name.as_bytes()),
         [_, b"aclcat", category] => is_in(table, name, category),
-        // There are no modules.
-        [_, b"module", _] => false,
+        [_, b"module", module] => super::modules::group_of(module)
+            .is_some_and(|it| is_in(table, name, it.name().as_bytes())),
         _ => true,
     };
     if !matches!(&words[..], [] | [b"filterby", b"pattern" | b"aclcat" | b"module", _]) {

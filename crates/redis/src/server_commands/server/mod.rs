@@ -5,6 +5,7 @@
 //! | `mod` | `WAIT`, `MONITOR` and their like, and the rows of `SLOWLOG` |
 //! | `info`, `config` | the fields of `INFO`; the settings of `CONFIG` |
 //! | `introspection`, `acl` | what `COMMAND` says of each command; their categories |
+//! | `modules` | the modules of Redis that are built in |
 //!
 //! **Owns** no state.
 //!
@@ -14,6 +15,7 @@ pub(super) mod acl;
 pub(super) mod config;
 mod info;
 pub(super) mod introspection;
+pub(super) mod modules;
 
 use std::time::Duration;
 
@@ -41,7 +43,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("latency|latest", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(nothing), Group::Server.since("2.8.13"), "Returns no events, because the latency monitor is off").with_all(&[Flag::Confined, Flag::Inspects]),
     command("latency|reset", -2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(latency_reset), Group::Server.since("2.8.13"), "Has no effect").with(Flag::Confined),
     command("memory|stats", 2, &[], (0, 0, 0), Session(memory_stats), Group::Server.since("4.0.0"), "Describes the server's memory"),
-    command("module|list", 2, &[Admin, NoScript], (0, 0, 0), Session(nothing), Group::Server.since("4.0.0"), "Returns no modules, because there are none").with_all(&[Flag::Confined, Flag::Inspects]),
+    command("module|list", 2, &[Admin, NoScript], (0, 0, 0), Session(modules::list), Group::Server.since("4.0.0"), "Names the modules of Redis whose commands are built in").with_all(&[Flag::Confined, Flag::Inspects]),
     command("monitor", 1, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(monitor), Group::Server.since("1.0.0"), "Shows the commands of this server's clients").with_all(&[Flag::NoMulti, Flag::Confined, Flag::Inspects]),
     command("slowlog|get", -2, &[Admin, Loading, Stale], (0, 0, 0), Session(slow_log::get), Group::Server.since("2.2.12"), "Returns the latest slow commands").with_all(&[Flag::Confined, Flag::Inspects]),
     command("slowlog|len", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slow_log::len), Group::Server.since("2.2.12"), "Counts the entries of the slow log").with_all(&[Flag::Confined, Flag::Inspects]),

@@ -243,7 +243,12 @@ impl<'j> Fields<'j> {
                 first.name(),
                 second.name()
             )),
-            (first, _) => Ok(first),
+            (Some(only), None) => Ok(Some(only)),
+            // Only a document can be `null` itself.
+            (None, _) => {
+                let name = Part::Document.name();
+                Ok(self.one(name)?.filter(|_| form.key != name).map(|it| (Part::Document, it)))
+            }
         }
     }
 
@@ -305,8 +310,12 @@ impl<'j> Fields<'j> {
         let number = number.ok_or("piece is no whole number from 1")?;
         let has_more: bool =
             self.text(MORE, "false")?.parse().or(Err("more is not true or false"))?;
-        if piece.part == Part::String && (has_more || number > 1) {
-            return Err("a string has only one piece".to_owned());
+        if has_more || number > 1 {
+            match piece.part {
+                Part::String => return Err("a string has only one piece".to_owned()),
+                Part::Document => return Err("a document has only one piece".to_owned()),
+                _ => {}
+            }
         }
         let rows = json_pieces::read(piece.part, rows)?;
         Ok(Piece { number, is_last: !has_more, rows, ..piece })

@@ -180,6 +180,7 @@ pub(crate) fn row_of(kind: Kind, element: Element) -> Option<(Part, Row)> {
     Some(match element {
         Element::Bytes(bytes) if kind == Kind::List => (Part::List, vec![bytes]),
         Element::Bytes(bytes) if kind == Kind::Set => (Part::Set, vec![bytes]),
+        Element::Bytes(bytes) if kind == Kind::Document => (Part::Document, vec![bytes]),
         Element::Bytes(bytes) => (Part::String, vec![bytes]),
         // The shortest digits that give the same bits, with an exponent where that is shorter.
         Element::Scored { member, score } => {

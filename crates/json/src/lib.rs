@@ -1,0 +1,43 @@
+//! JSON documents, and paths into them. Nothing here knows a command or a record.
+//!
+//! ```text
+//! text ─▶ Value::parse ─▶ Value ─▶ Path::select ─▶ the values that match
+//!                           │  └─▶ Path::locate ─▶ their locations, for an edit
+//!                           └────▶ TextWriter ───▶ text
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `value` | a document in memory, which borrows its strings from the text |
+//! | `parse`, `write` | convert between that and text, by `serde_json` |
+//! | `path/` | JSONPath, and Redis's older paths |
+//! | `edit` | changes the values at some locations |
+//! | `arithmetic` | compares and combines numbers without rounding an integer |
+//! | `cost` | counts steps and memory, so that a caller can stop the work |
+//!
+//! The value type and the paths are our own. `serde_json`'s value keeps the order of members only
+//! with a feature that would reorder every map of the workspace. The libraries for JSONPath refuse
+//! Redis's dialect, and cannot be stopped in the middle of a path.
+//!
+//! A [`Cost`] is the simplest [`Meter`], so `&mut Cost::default()` serves wherever one is needed.
+
+mod arithmetic;
+mod cost;
+mod edit;
+mod error;
+mod parse;
+mod path;
+mod value;
+mod write;
+
+pub use serde_json::Number;
+
+pub use self::{
+    arithmetic::Operator,
+    cost::{Cost, Meter, STEP_COUNT_MAX, STEP_LEN},
+    edit::Location,
+    error::Error,
+    path::{FILTER_DEPTH_MAX, PATH_LEN_MAX, Path, Target},
+    value::{DEPTH_MAX, Members, Value},
+    write::{Layout, TextWriter},
+};

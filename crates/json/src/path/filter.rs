@@ -1,0 +1,114 @@
+//! Decides whether a value passes a filter.
+//!
+//! A query in a comparison stands for a value only if it matches exactly one. Otherwise only `!=`
+//! holds, as it does between values of different types.
+
+use std::cmp::Ordering;
+
+use super::pattern::Pattern;
+use super::select::{self, Matches};
+use super::syntax::{Comparison, Filter, Operand, Query};
+use crate::arithmetic;
+use crate::cost::{Cost, Meter};
+use crate::error::Error;
+use crate::value::Value;
+
+/// The test of one value.
+pub(super) struct Test<'v, 'm> {
+    /// What `$` stands for.
+    pub(super) root: &'v Value<'v>,
+    /// What `@` stands for.
+    pub(super) current: &'v Value<'v>,
+    pub(super) meter: &'m mut dyn Meter,
+}
+
+impl<'v> Test<'v, '_> {
+    pub(super) fn passes(&mut self, filter: &'v Filter) -> Result<bool, Error> {
+        self.meter.spend(Cost::steps(1))?;
+        match filter {
+            Filter::Any(filters) => self.has_outcome(filters, true),
+            Filter::All(filters) => Ok(!self.has_outcome(filters, false)?),
+            Filter::Not(filter) => Ok(!self.passes(filter)?),
+            Filter::Exists(query) => Ok(self.matches(query)?.values().next().is_some()),
+            Filter::Compare(left, comparison, right) => {
+                let (Some(left), Some(right)) = (self.value(left)?, self.value(right)?) else {
+                    return Ok(*comparison == Comparison::NotEqual);
+                };
+                self.meter.spend(Cost::steps(left.step_count()))?;
+                Ok(comparison.holds(left, right))
+            }
+            Filter::Matches(text, pattern) => self.has_pattern(text, pattern),
+            Filter::MatchesQuery(text, query) => {
+                let source = self.matches(query)?.only_value().and_then(Value::as_str);
+                let Some(source) = source else { return Ok(false) };
+                let pattern = Pattern::compile(source, self.meter)?;
+                pattern.map_or(Ok(false), |pattern| self.has_pattern(text, &pattern))
+            }
+        }
+    }
+
+    /// Returns whether one of the filters has this outcome, and tests none behind that one.
+    fn has_outcome(&mut self, filters: &'v [Filter], outcome: bool) -> Result<bool, Error> {
+        for filter in filters {
+            if self.passes(filter)? == outcome {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn has_pattern(&mut self, text: &'v Operand, pattern: &Pattern) -> Result<bool, Error> {
+        let text = self.value(text)?.and_then(Value::as_str);
+        text.map_or(Ok(false), |text| pattern.is_in(text, self.meter))
+    }
+
+    fn matches(&mut self, query: &Query) -> Result<Matches<'v, 'v>, Error> {
+        let start = if query.is_from_root { self.root } else { self.current };
+        select::matches(&query.segments, start, self.root, self.meter)
+    }
+
+    fn value(&mut self, operand: &'v Operand) -> Result<Option<&'v Value<'v>>, Error> {
+        match operand {
+            Operand::Literal(value) => Ok(Some(value)),
+            Operand::Query(query) => Ok(self.matches(query)?.only_value()),
+        }
+    }
+}
+
+impl Comparison {
+    fn holds(self, left: &Value<'_>, right: &Value<'_>) -> bool {
+        match self {
+            Self::Equal => are_equal(left, right),
+            Self::NotEqual => !are_equal(left, right),
+            Self::Less => order(left, right).is_some_and(Ordering::is_lt),
+            Self::LessOrEqual => order(left, right).is_some_and(Ordering::is_le),
+            Self::Greater => order(left, right).is_some_and(Ordering::is_gt),
+            Self::GreaterOrEqual => order(left, right).is_some_and(Ordering::is_ge),
+        }
+    }
+}
+
+/// Orders two values of one type. Arrays and objects have no order.
+fn order(left: &Value<'_>, right: &Value<'_>) -> Option<Ordering> {
+    match (left, right) {
+        (Value::Null, Value::Null) => Some(Ordering::Equal),
+        (Value::Bool(left), Value::Bool(right)) => Some(left.cmp(right)),
+        (Value::Number(left), Value::Number(right)) => arithmetic::compare(left, right),
+        (Value::String(left), Value::String(right)) => Some(left.cmp(right)),
+        _ => None,
+    }
+}
+
+/// Unlike `==`, this takes 1 for equal to 1.0.
+fn are_equal(left: &Value<'_>, right: &Value<'_>) -> bool {
+    match (left, right) {
+        (Value::Array(left), Value::Array(right)) => {
+            left.len() == right.len() && left.iter().zip(right).all(|(a, b)| are_equal(a, b))
+        }
+        (Value::Object(left), Value::Object(right)) => {
+            left.len() == right.len()
+                && left.iter().all(|(name, a)| right.get(&**name).is_some_and(|b| are_equal(a, b)))
+        }
+        _ => order(left, right) == Some(Ordering::Equal),
+    }
+}

@@ -1,0 +1,46 @@
+//! The regular expressions of `=~`, in the syntax of the crate `regex`, as in Redis.
+//!
+//! A search cannot be interrupted, so its worst case is counted before it begins: the length of the
+//! text times the states of the automaton.
+
+use regex_automata::nfa::thompson::{self, WhichCaptures, pikevm::PikeVM};
+
+use crate::cost::{Cost, Meter};
+use crate::error::Error;
+
+/// Most bytes of an automaton. `\w{20}` fits.
+const AUTOMATON_LEN_MAX: usize = 1 << 20;
+
+/// The steps that one byte of a pattern may take to compile. Classes of Unicode are slow.
+const COMPILE_STEP_COUNT: usize = 256;
+
+/// So many states cost one step for each byte of text. Most are not active at the same time.
+const STATES_PER_STEP: usize = 16;
+
+/// A compiled regular expression.
+#[derive(Clone, Debug)]
+pub(super) struct Pattern(PikeVM);
+
+impl Pattern {
+    /// Compiles a pattern. Returns `None` if it is invalid or too large.
+    pub(super) fn compile(text: &str, meter: &mut dyn Meter) -> Result<Option<Self>, Error> {
+        meter.spend(Cost::steps(COMPILE_STEP_COUNT.saturating_mul(text.len())))?;
+        let config = thompson::Config::new()
+            .nfa_size_limit(Some(AUTOMATON_LEN_MAX))
+            .which_captures(WhichCaptures::Implicit);
+        let Ok(engine) = PikeVM::builder().thompson(config).build(text) else {
+            // The attempt may have built an automaton up to the limit.
+            meter.spend(Cost::steps(Cost::allocation(AUTOMATON_LEN_MAX).step_count))?;
+            return Ok(None);
+        };
+        meter.spend(Cost::allocation(engine.get_nfa().memory_usage()))?;
+        Ok(Some(Self(engine)))
+    }
+
+    /// Returns whether the pattern matches any part of a text.
+    pub(super) fn is_in(&self, text: &str, meter: &mut dyn Meter) -> Result<bool, Error> {
+        let steps_per_byte = 1 + self.0.get_nfa().states().len() / STATES_PER_STEP;
+        meter.spend(Cost::steps(steps_per_byte.saturating_mul(text.len() + 1)))?;
+        Ok(self.0.is_match(&mut self.0.create_cache(), text))
+    }
+}

@@ -1,0 +1,78 @@
+//! The parts of a path, by the names that RFC 9535 gives them.
+
+use super::pattern::Pattern;
+use crate::value::Value;
+
+/// One step of a path, such as `.a`, `[1,2]` or `..*`.
+#[derive(Clone, Debug)]
+pub(super) struct Segment {
+    /// Whether the selectors also apply to everything inside a value.
+    pub(super) is_descendant: bool,
+    pub(super) selectors: Vec<Selector>,
+}
+
+impl Segment {
+    /// Returns whether it selects at most one child of a value.
+    pub(super) fn is_singular(&self) -> bool {
+        !self.is_descendant && matches!(*self.selectors, [Selector::Name(_) | Selector::Index(_)])
+    }
+}
+
+/// Chooses some children of a value.
+#[derive(Clone, Debug)]
+pub(super) enum Selector {
+    Name(String),
+    Wildcard,
+    /// A negative index counts from the end.
+    Index(i64),
+    Slice(Slice),
+    Filter(Box<Filter>),
+}
+
+/// `start:end:step`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Slice {
+    pub(super) start: Option<i64>,
+    pub(super) end: Option<i64>,
+    pub(super) step: i64,
+}
+
+/// A condition on a child.
+#[derive(Clone, Debug)]
+pub(super) enum Filter {
+    Any(Vec<Filter>),
+    All(Vec<Filter>),
+    Not(Box<Filter>),
+    /// The query matches something.
+    Exists(Query),
+    Compare(Operand, Comparison, Operand),
+    /// `=~` with a pattern that the path has.
+    Matches(Operand, Pattern),
+    /// `=~` with a pattern that the document has.
+    MatchesQuery(Operand, Query),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Comparison {
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+}
+
+/// One side of a comparison.
+#[derive(Clone, Debug)]
+pub(super) enum Operand {
+    Literal(Value<'static>),
+    Query(Query),
+}
+
+/// A path inside a filter.
+#[derive(Clone, Debug)]
+pub(super) struct Query {
+    /// Whether it begins with `$`. Otherwise it begins with `@`, the child that is tested.
+    pub(super) is_from_root: bool,
+    pub(super) segments: Vec<Segment>,
+}

@@ -1,0 +1,212 @@
+//! Reads and stores the documents of one command, and counts its work.
+//!
+//! [`Documents`] is the meter for all that the command parses, selects and writes. Its steps count
+//! against the run's allowance, so long work leaves the server's lock (R87). Its memory is reserved
+//! as it grows (R78).
+
+use collections::{Keys as _, PresentValue};
+use json::{Cost, Layout, Meter, Path, TextWriter, Value};
+use names::document;
+
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag;
+use crate::base::memory_limits::REPLY_LEN_MAX;
+use crate::call::Call;
+use crate::counts::hits;
+use crate::run_state::keyspace::{Keyspace, MemoryUse};
+use crate::script::check_time;
+
+/// The error of most commands for a key without a value.
+pub(super) const NO_KEY: &str = "ERR could not perform this operation on a key that doesn't exist";
+
+const OLD_LEVEL: &str =
+    "ERR JSON documents need format level 9: finish the upgrade of all servers first";
+
+/// A step takes about as long as so many bytes of pages, in which allowances are counted.
+const STEP_WORK_LEN: usize = 8;
+
+/// Steps are reported in advance, so many at a time.
+const REPORTED_STEP_COUNT: usize = 128;
+
+/// A script's clock is read after so many steps: about a tenth of a millisecond.
+const UNTIMED_STEP_COUNT: usize = 4096;
+
+/// Memory is reserved when it has grown by so many bytes.
+const UNRESERVED_LEN_MAX: usize = 64 << 10;
+
+/// A copy of a stored document.
+pub(super) struct Document {
+    /// Its head and its text.
+    stored: Vec<u8>,
+    pub(super) expires_at_ms: Option<u64>,
+}
+
+impl Document {
+    pub(super) fn text(&self) -> &[u8] {
+        document::text_in(&self.stored).unwrap_or_default()
+    }
+}
+
+/// The documents that a command can use.
+pub(in crate::commands) struct Documents<'d, 'k> {
+    call: &'d Call<'d>,
+    keyspace: &'d mut Keyspace<'k>,
+    spent: Cost,
+    /// What the keyspace knows of.
+    reported: Cost,
+}
+
+impl<'d, 'k> Documents<'d, 'k> {
+    pub(in crate::commands) fn new(call: &'d Call<'d>, keyspace: &'d mut Keyspace<'k>) -> Self {
+        Self { call, keyspace, spent: Cost::default(), reported: Cost::default() }
+    }
+
+    /// Parses the path in an argument. Without that argument it is the root, as an older path.
+    pub(super) fn path(&mut self, index: usize) -> Outcome<Path> {
+        Ok(Path::parse(path_text(self.call, index), self)?)
+    }
+
+    /// Gives a key's live value of any type to `look`, and returns the result.
+    pub(super) fn look<T>(
+        &mut self,
+        key: &[u8],
+        mut look: impl FnMut(PresentValue<'_>) -> T,
+    ) -> Outcome<Option<T>> {
+        let cx = &self.call.cx;
+        let mut seen = None;
+        self.keyspace
+            .read(&cx.name(key), &mut |current| seen = cx.alive(current).map(&mut look))?;
+        if self.call.command.is(Flag::ReadOnly) {
+            hits::note(seen.is_some());
+        }
+        Ok(seen)
+    }
+
+    /// Returns a key's document. The inner error says that the key has another type.
+    pub(super) fn find(&mut self, key: &[u8]) -> Outcome<Option<Outcome<Document>>> {
+        let found = self.look(key, |PresentValue { value, expires_at_ms }| {
+            document::text_in(value).ok_or(Failure::WRONG_TYPE)?;
+            Ok(Document { stored: value.to_vec(), expires_at_ms })
+        })?;
+        if let Some(Ok(document)) = &found {
+            self.spend(Cost::allocation(document.stored.len()))?;
+        }
+        Ok(found)
+    }
+
+    /// Returns a key's document, or an error if the key has another type.
+    pub(super) fn load(&mut self, key: &[u8]) -> Outcome<Option<Document>> {
+        self.find(key)?.transpose()
+    }
+
+    /// Returns the stored form of a root, if that is within the limits. `text_len` is a guess.
+    pub(super) fn encode(
+        &mut self,
+        root: &Value<'_>,
+        text_len: usize,
+        expires_at_ms: Option<u64>,
+    ) -> Outcome<Document> {
+        if !self.call.cx.has_documents {
+            return Err(OLD_LEVEL.into());
+        }
+        let ceiling = bitcask::Config::VALUE_LEN_CEILING - document::HEAD_LEN;
+        let len_max = self.call.cx.value_len_max.min(ceiling);
+        let mut stored = document::head(text_len);
+        TextWriter::new(&mut stored, Layout::default(), len_max, self).value(root)?;
+        Ok(Document { stored, expires_at_ms })
+    }
+
+    /// Returns the stored form of a JSON text, if that is valid and within the limits.
+    pub(in crate::commands) fn stored_form(&mut self, text: &[u8]) -> Outcome<Vec<u8>> {
+        let root = Value::parse(text, self)?;
+        Ok(self.encode(&root, text.len(), None)?.stored)
+    }
+
+    /// Gives a key a document, or deletes the key.
+    pub(super) fn store(&mut self, key: &[u8], document: Option<Document>) -> Outcome<()> {
+        let written = document.map(|document| (document.stored, document.expires_at_ms));
+        self.keyspace.put(&self.call.cx.name(key), written)
+    }
+
+    /// Stores the edited root of the call's document, unless it has stayed the same.
+    pub(super) fn update(&mut self, old: &Document, root: &Value<'_>) -> Outcome<()> {
+        let text_len = old.text().len() + self.call.unshared_len();
+        let new = self.encode(root, text_len, old.expires_at_ms)?;
+        if new.stored == old.stored { Ok(()) } else { self.store(self.call.key(), Some(new)) }
+    }
+
+    /// Returns the text of a reply that `write` writes.
+    pub(super) fn reply_text(
+        &mut self,
+        layout: Layout<'_>,
+        write: impl FnOnce(&mut TextWriter<'_>) -> Result<(), json::Error>,
+    ) -> Outcome<Vec<u8>> {
+        let mut text = Vec::new();
+        write(&mut TextWriter::new(&mut text, layout, REPLY_LEN_MAX, self))?;
+        Ok(text)
+    }
+
+    fn report(&mut self) -> Outcome<()> {
+        let Cost { step_count, memory_len } = self.spent;
+        if step_count > self.reported.step_count {
+            let old_count = self.reported.step_count;
+            let new_count = step_count + REPORTED_STEP_COUNT;
+            self.reported.step_count = new_count;
+            self.keyspace.expect_work((new_count - old_count) * STEP_WORK_LEN)?;
+            let is_due = new_count / UNTIMED_STEP_COUNT > old_count / UNTIMED_STEP_COUNT;
+            if is_due && self.call.cx.is_in_script {
+                check_time()?;
+            }
+        }
+        if memory_len > self.reported.memory_len + UNRESERVED_LEN_MAX {
+            self.reported.memory_len = memory_len;
+            self.keyspace.reserve(MemoryUse::Command, memory_len)?;
+        }
+        Ok(())
+    }
+}
+
+impl Meter for Documents<'_, '_> {
+    fn spend(&mut self, cost: Cost) -> Result<(), json::Error> {
+        self.spent.spend(cost)?;
+        // The whole request or script ends then, with an error of its own.
+        self.report().or(Err(json::Error::Stopped))
+    }
+}
+
+/// Returns the path in an argument, or that of the root if the call has no such argument.
+fn path_text<'c>(call: &'c Call<'_>, index: usize) -> &'c [u8] {
+    call.args.get(index).map_or(b".", |arg| arg)
+}
+
+/// Returns the error for an older path that matches nothing, or no value of the wanted type.
+pub(super) fn no_match(call: &Call<'_>, index: usize, wanted: Option<&str>) -> Failure {
+    let path = String::from_utf8_lossy(path_text(call, index));
+    let other_cause = wanted.map(|wanted| format!(" or not {wanted}")).unwrap_or_default();
+    format!("ERR Path '{path:.200}' does not exist{other_cause}").into()
+}
+
+/// Refuses a call with more than so many arguments, the name among them.
+pub(super) fn check_arg_count(call: &Call<'_>, count_max: usize) -> Outcome<()> {
+    if call.args.len() > count_max { Err(wrong_arg_count(call)) } else { Ok(()) }
+}
+
+pub(super) fn wrong_arg_count(call: &Call<'_>) -> Failure {
+    format!("ERR wrong number of arguments for '{}' command", call.command.name).into()
+}
+
+/// Returns the error for an option that Ringcask or Redis does not have.
+pub(super) fn unknown_option(option: &[u8]) -> Failure {
+    let option = String::from_utf8_lossy(option);
+    format!("ERR syntax error: the option '{option:.40}' is not supported here").into()
+}
+
+/// Returns an index as counted from the start of an array. It may lie outside.
+pub(super) fn from_start(index: i64, len: usize) -> i64 {
+    if index < 0 { index + crate::base::digits::count(len) } else { index }
+}
+
+/// Returns the nearest position from 0 to `position_max` for an index into `len` elements.
+pub(super) fn nearest(index: i64, len: usize, position_max: usize) -> usize {
+    usize::try_from(from_start(index, len)).unwrap_or(0).min(position_max)
+}

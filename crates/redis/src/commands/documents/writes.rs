@@ -1,0 +1,245 @@
+//! The commands that replace, add and remove values of any type. A document keeps its expiry.
+
+use std::collections::BTreeMap;
+
+use json::{Location, Meter, Path, Target, Value};
+use resp::Writer;
+
+use super::access::{Document, Documents, NO_KEY, check_arg_count};
+use super::access::{unknown_option, wrong_arg_count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
+use crate::run_state::keyspace::Keyspace;
+
+/// What a write does.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// Replaces the path's matches, or adds a value if there is none.
+    Set,
+    /// `NX`.
+    OnlyAdd,
+    /// `XX`.
+    OnlyReplace,
+    /// Applies the value to the matches as a merge patch, or adds it.
+    Merge,
+}
+
+/// A value for a path.
+struct Write<'a> {
+    path: Path,
+    value: Value<'a>,
+    /// The length of the value's argument.
+    text_len: usize,
+    mode: Mode,
+}
+
+impl<'a> Write<'a> {
+    /// Parses the path and the value that follow the key in an argument.
+    fn parse(
+        call: &'a Call<'_>,
+        key_index: usize,
+        mode: Mode,
+        documents: &mut Documents<'_, '_>,
+    ) -> Outcome<Self> {
+        let path = documents.path(key_index + 1)?;
+        let text = call.arg(key_index + 2);
+        Ok(Self { path, value: Value::parse(text, documents)?, text_len: text.len(), mode })
+    }
+
+    /// Returns what a document becomes, or `None` if the write does not apply.
+    fn apply(
+        &self,
+        old: Option<&Document>,
+        documents: &mut Documents<'_, '_>,
+    ) -> Outcome<Option<Document>> {
+        let expires_at_ms = old.and_then(|old| old.expires_at_ms);
+        let new = match (old, self.path.is_root(), self.mode) {
+            (None, _, Mode::OnlyReplace) | (Some(_), true, Mode::OnlyAdd) => return Ok(None),
+            (None, false, _) => return Err("ERR new objects must be created at the root".into()),
+            (None, true, _) | (Some(_), true, Mode::Set | Mode::OnlyReplace) => {
+                documents.encode(&self.value, self.text_len, expires_at_ms)?
+            }
+            (Some(old), ..) => {
+                let mut root = Value::parse(old.text(), documents)?;
+                if !self.edit(&mut root, documents)? {
+                    return Ok(None);
+                }
+                documents.encode(&root, old.text().len() + self.text_len, expires_at_ms)?
+            }
+        };
+        Ok(Some(new))
+    }
+
+    /// Changes a parsed document. Returns whether the write applies.
+    fn edit(&self, root: &mut Value<'_>, meter: &mut dyn Meter) -> Outcome<bool> {
+        let mut locations = self.path.locate(root, meter)?;
+        match (locations.is_empty(), self.mode) {
+            (true, Mode::OnlyReplace) | (false, Mode::OnlyAdd) => return Ok(false),
+            (true, _) => return self.add_member(root, meter),
+            (false, _) => Location::keep_outermost(&mut locations),
+        }
+        root.edit_each(&locations, |matched| match self.mode {
+            Mode::Merge => matched.merge(&self.value, meter),
+            _ => self.value.copy(meter).map(|copy| *matched = copy),
+        })?;
+        Ok(true)
+    }
+
+    /// Adds the value as the member that the path names. Returns whether its object exists.
+    fn add_member(&self, root: &mut Value<'_>, meter: &mut dyn Meter) -> Outcome<bool> {
+        let (parent, name) = match self.path.target() {
+            Some(Target::Member { parent, name }) => (parent, name),
+            Some(_) => return Err("ERR array index out of range".into()),
+            None => return Err("ERR wrong static path: it matches nothing to replace".into()),
+        };
+        let locations = parent.locate(root, meter)?;
+        let added = root.edit_each(&locations, |parent| -> Outcome<bool> {
+            let Value::Object(members) = parent else { return Ok(false) };
+            members.insert(name.to_owned().into(), self.value.copy(meter)?);
+            Ok(true)
+        })?;
+        Ok(added.contains(&true))
+    }
+}
+
+/// `JSON.SET key path value [NX | XX]`.
+pub(super) fn set(
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    let mut mode = Mode::Set;
+    for index in 4..call.args.len() {
+        let given = if call.is(index, "nx") {
+            Mode::OnlyAdd
+        } else if call.is(index, "xx") {
+            Mode::OnlyReplace
+        } else {
+            return Err(unknown_option(call.arg(index)));
+        };
+        if mode != Mode::Set {
+            return Err(Failure::SYNTAX);
+        }
+        mode = given;
+    }
+    write_one(mode, call, keyspace, out)
+}
+
+/// `JSON.MERGE key path value`.
+pub(super) fn merge(
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    if let Some(option) = call.args.get(4) {
+        return Err(unknown_option(option));
+    }
+    write_one(Mode::Merge, call, keyspace, out)
+}
+
+fn write_one(
+    mode: Mode,
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    let documents = &mut Documents::new(call, keyspace);
+    let write = Write::parse(call, 1, mode, documents)?;
+    let old = documents.load(call.key())?;
+    match write.apply(old.as_ref(), documents)? {
+        Some(new) => {
+            documents.store(call.key(), Some(new))?;
+            out.simple("OK");
+        }
+        None => out.null(),
+    }
+    Ok(())
+}
+
+/// `JSON.MSET key path value …`. As in Redis, a member whose object is missing is skipped.
+pub(super) fn mset(
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    if call.args.len() % 3 != 1 {
+        return Err(wrong_arg_count(call));
+    }
+    // A script may catch an error and go on, so nothing is stored before all writes have succeeded.
+    let documents = &mut Documents::new(call, keyspace);
+    let mut changed = BTreeMap::new();
+    for key_index in (1..call.args.len()).step_by(3) {
+        let key = call.arg(key_index);
+        let write = Write::parse(call, key_index, Mode::Set, documents)?;
+        let new = match changed.get(key) {
+            Some(old) => write.apply(Some(old), documents)?,
+            None => write.apply(documents.load(key)?.as_ref(), documents)?,
+        };
+        changed.extend(new.map(|new| (key, new)));
+    }
+    // The events follow the order of the arguments.
+    for key in call.named_keys() {
+        if let Some(new) = changed.remove(key) {
+            documents.store(key, Some(new))?;
+        }
+    }
+    out.simple("OK");
+    Ok(())
+}
+
+/// `JSON.DEL key [path]`.
+pub(super) fn del(
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    check_arg_count(call, 3)?;
+    let documents = &mut Documents::new(call, keyspace);
+    let path = documents.path(2)?;
+    let removed_count = match documents.load(call.key())? {
+        None => 0,
+        Some(_) if path.is_root() => {
+            documents.store(call.key(), None)?;
+            1
+        }
+        Some(old) => {
+            let mut root = Value::parse(old.text(), documents)?;
+            let removed_count = root.remove_each(path.locate(&root, documents)?);
+            documents.update(&old, &root)?;
+            removed_count
+        }
+    };
+    out.integer(count(removed_count));
+    Ok(())
+}
+
+/// `JSON.CLEAR key [path]`. What is empty or 0 already does not count.
+pub(super) fn clear(
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    check_arg_count(call, 3)?;
+    let documents = &mut Documents::new(call, keyspace);
+    let path = documents.path(2)?;
+    let old = documents.load(call.key())?.ok_or(NO_KEY)?;
+    let mut root = Value::parse(old.text(), documents)?;
+    let mut locations = path.locate(&root, documents)?;
+    Location::keep_outermost(&mut locations);
+    let cleared = root.edit_each(&locations, |value| Outcome::Ok(clear_value(value)))?;
+    documents.update(&old, &root)?;
+    out.integer(count(cleared.into_iter().filter(|was_cleared| *was_cleared).count()));
+    Ok(())
+}
+
+/// Returns whether the value has changed.
+fn clear_value(value: &mut Value<'_>) -> bool {
+    match value {
+        Value::Array(elements) if !elements.is_empty() => elements.clear(),
+        Value::Object(members) if !members.is_empty() => members.clear(),
+        Value::Number(number) if number.as_f64() != Some(0.0) => *number = 0.into(),
+        _ => return false,
+    }
+    true
+}

@@ -1,0 +1,79 @@
+//! A request that passes a limit of documents gets an error, and changes nothing.
+
+use harness::resp::Resp;
+use harness::{Server, Setup};
+
+use super::{NO_SYNC, ask, ask_at, bulk};
+
+fn nested(depth: usize) -> String {
+    "[".repeat(depth) + &"]".repeat(depth)
+}
+
+#[test]
+fn a_document_has_128_levels_also_after_an_edit() {
+    let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
+    let deepest = nested(128);
+    let innermost = format!("${}", "[0]".repeat(127));
+    let filters = format!("${}{}", "[?@".repeat(32), "]".repeat(32));
+    for server in &cluster.servers {
+        let client = &mut Resp::connect(server.address());
+        assert_eq!(ask(client, &format!("JSON.SET k $ {deepest}")), "+OK");
+        for request in [
+            format!("JSON.SET k $ {}", nested(129)),
+            format!("JSON.SET k $ {}", nested(100_000)),
+            format!("JSON.SET k {innermost} {deepest}"),
+            format!("JSON.ARRAPPEND k {innermost} []"),
+        ] {
+            assert!(ask(client, &request).contains("at most 128 levels"), "{request:.40}");
+        }
+        assert_eq!(ask(client, "JSON.GET k"), bulk(&deepest));
+        assert_eq!(ask(client, &format!("JSON.GET k {filters}")), bulk(&deepest));
+        assert!(ask(client, "JSON.RESP k").ends_with("*1 +["));
+        let objects = r#"{"a":"#.repeat(128) + "1" + &"}".repeat(128);
+        assert_eq!(ask(client, &format!("JSON.MERGE k $ {objects} ; JSON.GET k")), bulk(&objects));
+    }
+}
+
+#[test]
+fn a_document_is_as_long_as_a_value_may_be() {
+    let flags = ["--sync=never", "--max-value-bytes=100000"];
+    let cluster = Setup::steady(3).with_servers(&flags).start();
+    let longest = format!("\"{}\"", "v".repeat(100_000 - 2));
+    assert_eq!(ask_at(&cluster.servers[0], &format!("JSON.SET k $ {longest}")), "+OK");
+    for server in &cluster.servers {
+        let refusal = ask_at(server, "JSON.STRAPPEND k $ \"v\"");
+        assert_eq!(refusal, "-ERR the JSON text would have more than 100000 bytes");
+        assert_eq!(ask_at(server, "JSON.GET k"), bulk(&longest));
+    }
+}
+
+#[test]
+fn long_work_leaves_the_servers_lock_and_takes_effect_once_r87() {
+    let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
+    let standalone = Server::start(&NO_SYNC);
+    let zeros = vec!["0"; 400_000].join(",");
+    for server in [&standalone, &cluster.servers[0]] {
+        let client = &mut Resp::connect(server.address());
+        assert_eq!(ask(client, &format!("JSON.SET k $ [{zeros}]")), "+OK");
+        assert!(ask(client, "JSON.NUMINCRBY k $[*] 1").ends_with(",1,1]"));
+        assert_eq!(ask(client, "JSON.ARRAPPEND k . 7"), ":400001");
+        assert_eq!(ask(client, "JSON.GET k $[?(@!=1)]"), "$3 [7]");
+    }
+}
+
+#[test]
+fn a_path_that_needs_too_many_steps_or_too_much_memory_is_refused_r78() {
+    let server = Server::start(&["--sync=never", "--max-memory=128MiB"]);
+    let client = &mut Resp::connect(server.address());
+    let document = format!(r#"[{},"{}"]"#, nested(100), "a".repeat(1 << 20));
+    assert_eq!(ask(client, &format!("JSON.SET k $ {document}")), "+OK");
+    for (request, refusal) in [
+        (format!("JSON.DEL k ${}", "..*".repeat(20)), "-OOM"),
+        (format!("JSON.GET k $[{}]", vec!["1"; 400].join(",")), "-OOM"),
+        ("JSON.DEL k $[?(@=~'a{5000}b')]".to_owned(), "-ERR the path or the document needs more"),
+    ] {
+        let reply = ask(client, &request);
+        assert!(reply.starts_with(refusal), "{request:.40}: {reply:.200}");
+    }
+    assert!(ask(client, "JSON.GET k") == bulk(&document));
+}

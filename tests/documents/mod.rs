@@ -1,0 +1,28 @@
+//! JSON documents in whole servers.
+
+mod kvrocks;
+mod limits;
+mod replies;
+mod storage;
+mod travel;
+
+use harness::Server;
+use harness::resp::Resp;
+
+const NO_SYNC: [&str; 2] = ["--sync", "never"];
+
+/// Sends requests that are separated by ` ; `. Returns the last reply, with spaces for line ends.
+fn ask(client: &mut Resp, requests: &str) -> String {
+    let reply = requests.split(" ; ").fold(String::new(), |_, request| client.words(request));
+    reply.trim_end().replace("\r\n", " ")
+}
+
+/// Does the same on a new connection.
+fn ask_at(server: &Server, requests: &str) -> String {
+    ask(&mut Resp::connect(server.address()), requests)
+}
+
+/// Returns how [`ask`] shows a string.
+fn bulk(text: &str) -> String {
+    format!("${} {text}", text.len())
+}

@@ -1,0 +1,104 @@
+//! A document as a stored value: restarts, older versions, other protocols and eviction.
+
+use std::fs;
+
+use harness::resp::Resp;
+use harness::{Server, Setup, eventually, kvclient};
+use resp::{Reply, read_reply};
+
+use super::{NO_SYNC, ask, ask_at, bulk};
+
+/// What Redis 7.0 with its module 2.8 has replied to `DUMP`.
+const PAYLOAD: &[u8] = b"\x07\x81E\xe2R8\xdf\x91,\x03\x05@D\
+    {\"a\":1,\"s\":\"x\xc3\xa9\",\"r\":[1,2,3],\"o\":{\"a\":2.5,\"t\":true,\"r\":[]},\"n\":null}\
+    \x00\n\x00=S\xc7\xfc\x890\xbf\xe4";
+
+fn manifest_version(server: &Server) -> String {
+    let manifest = fs::read(server.dir().join("MANIFEST")).unwrap();
+    String::from_utf8_lossy(&manifest[..7]).into()
+}
+
+#[test]
+fn a_document_survives_a_kill_in_a_folder_that_older_versions_refuse_r51() {
+    let mut server = Server::start(&[]);
+    assert_eq!(ask_at(&server, "HSET h f v"), ":1");
+    assert_ne!(manifest_version(&server), "RCMANIA");
+    assert_eq!(ask_at(&server, "JSON.SET k $ [1] ; JSON.ARRAPPEND k . 2"), ":2");
+    server.kill();
+    assert_eq!(manifest_version(&server), "RCMANIA");
+    server.start_again();
+    assert_eq!(ask_at(&server, "JSON.GET k"), "$5 [1,2]");
+}
+
+#[test]
+fn a_cluster_stores_no_document_before_level_9_r48() {
+    let setup = Setup::steady(3).with_ecs(&["--max-format-level=8"]);
+    let cluster = setup.with_servers(&NO_SYNC).start();
+    for server in &cluster.servers {
+        let client = &mut Resp::connect(server.address());
+        let restored = client.ask(&[b"RESTORE", &b"k"[..], b"0", PAYLOAD]);
+        let mut replies = vec![String::from_utf8(restored).unwrap()];
+        for request in ["JSON.SET k $ 1", "EVAL return(redis.call('JSON.MERGE','k','$',1)) 1 k"] {
+            replies.push(ask(client, request));
+        }
+        assert!(replies.iter().all(|it| it.contains("need format level 9")), "{replies:?}");
+        assert_eq!(ask(client, "EXISTS k"), ":0");
+    }
+    assert!(cluster.ask(&cluster.ecs, "raise_level").starts_with("raise_level_success"));
+    for server in &cluster.servers {
+        eventually("the level has risen", || ask_at(server, "JSON.SET k $ 1") == "+OK");
+    }
+}
+
+#[test]
+fn dump_and_restore_have_the_payload_of_redis() {
+    let server = Server::start(&NO_SYNC);
+    let client = &mut Resp::connect(server.address());
+    assert_eq!(client.ask(&[b"RESTORE", &b"k"[..], b"900000", PAYLOAD]), b"+OK\r\n");
+    assert_eq!(ask(client, "JSON.GET k $..a"), "$7 [1,2.5]");
+    assert!(client.number("TTL k") > Some(800));
+    let reply = client.ask(&["DUMP", "k"]);
+    let Ok(Some((Reply::Bulk(payload), _))) = read_reply(&reply) else { panic!("{reply:?}") };
+    // The version and the checksum end a payload.
+    assert_eq!(payload[..payload.len() - 10], PAYLOAD[..PAYLOAD.len() - 10]);
+    assert_eq!(client.ask(&[b"RESTORE", &b"copy"[..], b"0", payload]), b"+OK\r\n");
+    assert_eq!(ask(client, "JSON.GET copy"), ask(client, "JSON.GET k"));
+}
+
+#[test]
+fn listings_know_the_type_and_the_line_protocol_shows_no_document() {
+    let server = Server::start(&NO_SYNC);
+    ask_at(&server, r#"SET s v ; HSET h f v ; JSON.SET k $ {"secret":1}"#);
+    assert_eq!(ask_at(&server, "SCAN 0 COUNT 5000 TYPE ReJSON-RL"), "*2 $1 0 *1 $1 k");
+    assert_eq!(ask_at(&server, "SCAN 0 COUNT 5000 TYPE string"), "*2 $1 0 *1 $1 s");
+    for request in ["get k", "read k"] {
+        assert!(server.ask(request).contains("only Redis clients can read"), "{request}");
+    }
+    let exported = kvclient(&server, &["export", "-", "--format", "put"]).succeeded().stdout;
+    assert_eq!(exported.trim_end(), "put s v");
+    let shown = kvclient(&server, &["show", "k"]).succeeded().stdout;
+    assert_eq!(shown, "ReJSON-RL, never expires\n{\"secret\":1}\n");
+}
+
+#[test]
+fn a_cache_evicts_documents_and_a_store_refuses_more() {
+    let server = Server::start(&NO_SYNC);
+    let client = &mut Resp::connect(server.address());
+    let text = format!("\"{}\"", "v".repeat(10_000));
+    let limit = "CONFIG SET maxmemory 1mb maxmemory-policy";
+    assert_eq!(ask(client, &format!("{limit} allkeys-lru")), "+OK");
+    for number in 0..300 {
+        assert_eq!(ask(client, &format!("JSON.SET k{number} $ {text}")), "+OK");
+    }
+    eventually("documents are evicted", || client.number("DBSIZE") < Some(110));
+
+    assert_eq!(ask(client, &format!("{limit} noeviction")), "+OK");
+    assert_eq!(ask(client, &format!("FLUSHALL ; JSON.SET kept $ {text}")), "+OK");
+    let mut numbers = 0..;
+    eventually("the limit is reached", || {
+        let request = format!("JSON.SET more{} $ {text}", numbers.next().unwrap());
+        ask(client, &request).starts_with("-OOM")
+    });
+    assert_eq!(ask(client, "JSON.GET kept"), bulk(&text));
+    assert_eq!(ask(client, "JSON.DEL kept"), ":1");
+}

@@ -1,0 +1,114 @@
+//! Documents on their way through backups, exports, imports and moves.
+
+use std::fs;
+
+use harness::addresses::Address;
+use harness::resp::Resp;
+use harness::{Server, Setup, eventually, folder, kvclient};
+
+use super::{NO_SYNC, ask, ask_at, bulk};
+use crate::operations::moving::Running;
+
+/// Each key with its database and its text.
+fn documents() -> Vec<(u8, &'static str, String)> {
+    vec![
+        (0, "object", r#"{"z":18446744073709551615,"base64":"é\n","a":[0.1,1e-7]}"#.to_owned()),
+        (0, "null", "null".to_owned()),
+        (0, "deep", "[".repeat(128) + &"]".repeat(128)),
+        (3, "string", "\"text\"".to_owned()),
+        (3, "large", format!("[\"{}\"]", "v".repeat(3 << 20))),
+    ]
+}
+
+fn store_all(server: &Server) {
+    for (database, key, text) in documents() {
+        assert_eq!(ask_at(server, &format!("SELECT {database} ; JSON.SET {key} $ {text}")), "+OK");
+    }
+    assert_eq!(ask_at(server, "EXPIREAT object 4000000000"), ":1");
+}
+
+fn assert_has_all(server: &Server) {
+    for (database, key, text) in documents() {
+        let found = ask_at(server, &format!("SELECT {database} ; JSON.GET {key}"));
+        assert!(found == bulk(&text), "{key}: {found:.100}");
+    }
+    assert_eq!(ask_at(server, "EXPIRETIME object"), ":4000000000");
+}
+
+#[test]
+fn documents_come_back_from_each_kind_of_backup_and_export() {
+    let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
+    let source = &cluster.servers[0];
+    store_all(source);
+    let home = folder();
+    for (save, name, load) in [
+        (&["backup", "--cluster"][..], "folders", &["restore", "--cluster"][..]),
+        (&["backup", "--to"], "all.backup", &["restore", "--cluster"]),
+        (&["export"], "all.jsonl", &["import"]),
+        (&["export"], "all.rdb", &["import"]),
+    ] {
+        let path = home.path().join(name).display().to_string();
+        kvclient(source, &[save, &[&path]].concat()).succeeded();
+        if save[0] == "backup" {
+            kvclient(source, &["verify", &path]).succeeded();
+        }
+        let target = Server::start(&NO_SYNC);
+        if save[0] == "export" {
+            assert_eq!(ask_at(&target, "RPUSH object replaced"), ":1");
+        }
+        kvclient(&target, &[load, &[&path]].concat()).succeeded();
+        assert_has_all(&target);
+    }
+    let lines = fs::read_to_string(home.path().join("all.jsonl")).unwrap();
+    assert!(lines.contains(r#"{"key":"object","json":{"z":18446744073709551615,"#));
+}
+
+#[test]
+fn an_invalid_document_in_a_file_leaves_the_old_value() {
+    let server = Server::start(&NO_SYNC);
+    assert_eq!(ask_at(&server, "SET k old"), "+OK");
+    let home = folder();
+    let path = home.path().join("bad.jsonl");
+    fs::write(&path, "{\"key\":\"k\",\"json\":[1e999]}\n").unwrap();
+    let ended = kvclient(&server, &["import", path.to_str().unwrap()]);
+    assert!(ended.code() == 1 && ended.stderr.contains("number out of range"), "{ended:?}");
+    assert_eq!(ask_at(&server, "GET k"), "$3 old");
+}
+
+#[test]
+fn a_scan_copies_documents_and_compare_ignores_only_the_order_of_members() {
+    let [source, target] = [(); 2].map(|()| Server::start(&NO_SYNC));
+    store_all(&source);
+    let url = format!("redis://{}", source.address());
+    kvclient(&target, &["import", &url]).succeeded();
+    assert_has_all(&target);
+    ask_at(&target, "JSON.DEL object $.z ; JSON.SET object $.z 18446744073709551615");
+    kvclient(&target, &["compare", &url]).succeeded();
+    ask_at(&target, "JSON.SET object $.z 18446744073709551614");
+    let ended = kvclient(&target, &["compare", &url]);
+    assert!(ended.code() == 1 && ended.stdout.contains("the ReJSON-RL differs"), "{ended:?}");
+}
+
+#[test]
+fn a_rewind_from_a_history_brings_a_document_back() {
+    let server = Server::start(&NO_SYNC);
+    let address = Address::add(&server, &["shop", "--store"]);
+    let connect = || -> Resp { address.connect_at(server.address()) };
+    let home = folder();
+    let past = home.path().join("past").display().to_string();
+    let mut record = std::process::Command::new(harness::binaries::binary("kvclient"));
+    record.args(["-s", &server.address().to_string(), "backup", "--to", &past]);
+    let recorder = Running::start(record.args(["--follow", "--every", "1s"]));
+    assert_eq!(ask(&mut connect(), "JSON.SET k $ [1] ; JSON.ARRAPPEND k . 2"), ":2");
+    eventually("a moment has the document", || {
+        let copy = Server::start(&NO_SYNC);
+        kvclient(&copy, &["restore", "--cluster", &past]);
+        kvclient(&copy, &["--app", "shop", "show", "k"]).stdout.contains("[1,2]")
+    });
+    recorder.stop();
+
+    assert_eq!(ask(&mut connect(), "JSON.CLEAR k"), ":1");
+    kvclient(&server, &["restore", "--cluster", &past, "--app", "shop", "--rewind", "--yes"])
+        .succeeded();
+    assert_eq!(ask(&mut connect(), "JSON.GET k"), "$5 [1,2]");
+}
