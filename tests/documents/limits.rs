@@ -77,3 +77,18 @@ fn a_path_that_needs_too_many_steps_or_too_much_memory_is_refused_r78() {
     }
     assert!(ask(client, "JSON.GET k") == bulk(&document));
 }
+
+#[test]
+fn a_command_for_many_documents_needs_memory_for_one_parsed_document_at_a_time_r78() {
+    let server = Server::start(&["--sync=never", "--max-memory=128MiB"]);
+    let client = &mut Resp::connect(server.address());
+    // All of them together would take about 200 MB.
+    let document = format!("[{}]", vec!["[0]"; 8000].join(","));
+    let keys: Vec<_> = (0..100).map(|number| format!("k{number}")).collect();
+    let triples: Vec<_> = keys.iter().map(|key| format!("{key} $ {document}")).collect();
+    assert_eq!(ask(client, &format!("JSON.MSET {}", triples.join(" "))), "+OK");
+    for (path, text) in [("$[0]", "[[0]]"), (".", &document)] {
+        let reply = ask(client, &format!("JSON.MGET {} {path}", keys.join(" ")));
+        assert!(reply == format!("*100 {}", vec![bulk(text); 100].join(" ")), "{reply:.200}");
+    }
+}

@@ -146,6 +146,13 @@ impl<'d, 'k> Documents<'d, 'k> {
         Ok(text)
     }
 
+    /// Says that the command is done with a key, and holds only `kept_len` bytes from now on.
+    pub(super) fn release(&mut self, kept_len: usize) -> Outcome<()> {
+        self.spent.memory_len = kept_len;
+        self.reported.memory_len = kept_len;
+        self.keyspace.reserve(MemoryUse::Command, kept_len)
+    }
+
     fn report(&mut self) -> Outcome<()> {
         let Cost { step_count, memory_len } = self.spent;
         if step_count > self.reported.step_count {

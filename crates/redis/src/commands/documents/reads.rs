@@ -6,7 +6,7 @@ use resp::{Protocol, Writer};
 
 use super::access::{Documents, NO_KEY, check_arg_count, nearest, no_match};
 use super::access::{unknown_option, wrong_arg_count};
-use super::replies::{write_bytes, write_value};
+use super::replies::{check_reply_len, write_bytes, write_value};
 use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
@@ -94,15 +94,19 @@ fn get_root(
 ) -> Outcome<()> {
     let written = documents.look(call.key(), |current| {
         let text = document::text_in(current.value).ok_or(Failure::WRONG_TYPE)?;
-        let parts: &[&[u8]] = if path.is_legacy() { &[text] } else { &[b"[", text, b"]"] };
-        let len = parts.iter().map(|part| part.len()).sum();
-        out.bulk_of(len, |out| parts.iter().for_each(|part| out.extend_from_slice(part)));
+        write_root(text, path, out);
         Ok(())
     })?;
     if written.is_none() {
         out.null();
     }
     written.unwrap_or(Ok(()))
+}
+
+fn write_root(text: &[u8], path: &Path, out: &mut Writer<'_>) {
+    let parts: &[&[u8]] = if path.is_legacy() { &[text] } else { &[b"[", text, b"]"] };
+    let len = parts.iter().map(|part| part.len()).sum();
+    out.bulk_of(len, |out| parts.iter().for_each(|part| out.extend_from_slice(part)));
 }
 
 /// Keeps the first of equal paths, since they become the names of an object.
@@ -131,20 +135,34 @@ pub(super) fn mget(
     let documents = &mut Documents::new(call, keyspace);
     let path_index = call.args.len() - 1;
     let path = documents.path(path_index)?;
+    let start = out.written_len();
     out.array(path_index - 1);
     for key_index in 1..path_index {
-        let Some(Ok(document)) = documents.find(call.arg(key_index))? else {
-            out.null();
-            continue;
-        };
-        let root = Value::parse(document.text(), documents)?;
-        let values = path.select(&root, documents)?;
-        if path.is_legacy() && values.is_empty() {
-            out.null();
-            continue;
+        match documents.find(call.arg(key_index))? {
+            Some(Ok(document)) if path.is_root() => write_root(document.text(), &path, out),
+            Some(Ok(document)) => write_part(document.text(), &path, documents, out)?,
+            _ => out.null(),
         }
+        check_reply_len(out)?;
+        documents.release(out.written_len() - start)?;
+    }
+    Ok(())
+}
+
+/// Writes the matches in one document of `JSON.MGET`.
+fn write_part(
+    text: &[u8],
+    path: &Path,
+    documents: &mut Documents<'_, '_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    let root = Value::parse(text, documents)?;
+    let values = path.select(&root, documents)?;
+    if path.is_legacy() && values.is_empty() {
+        out.null();
+    } else {
         let write = |text: &mut TextWriter<'_>| write_matches(&values, path.is_legacy(), text);
-        write_bytes(&documents.reply_text(Layout::default(), write)?, documents, out)?;
+        out.bulk(documents.reply_text(Layout::default(), write)?);
     }
     Ok(())
 }

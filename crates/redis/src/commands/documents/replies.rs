@@ -11,11 +11,13 @@ use crate::run_state::keyspace::too_long;
 /// About the bytes that the protocol adds to an item.
 const ITEM_LEN: usize = 16;
 
+pub(super) fn check_reply_len(out: &Writer<'_>) -> Outcome<()> {
+    if out.written_len() > REPLY_LEN_MAX { Err(too_long()) } else { Ok(()) }
+}
+
 /// Counts an item of `len` bytes before it is written. A path can select one value many times.
 fn count_item(len: usize, meter: &mut dyn Meter, out: &Writer<'_>) -> Outcome<()> {
-    if out.written_len() > REPLY_LEN_MAX {
-        return Err(too_long());
-    }
+    check_reply_len(out)?;
     Ok(meter.spend(Cost::allocation(ITEM_LEN + len))?)
 }
 

@@ -169,6 +169,7 @@ pub(super) fn mset(
     // A script may catch an error and go on, so nothing is stored before all writes have succeeded.
     let documents = &mut Documents::new(call, keyspace);
     let mut changed = BTreeMap::new();
+    let mut changed_len = 0;
     for key_index in (1..call.args.len()).step_by(3) {
         let key = call.arg(key_index);
         let write = Write::parse(call, key_index, Mode::Set, documents)?;
@@ -176,8 +177,14 @@ pub(super) fn mset(
             Some(old) => write.apply(Some(old), documents)?,
             None => write.apply(documents.load(key)?.as_ref(), documents)?,
         };
-        changed.extend(new.map(|new| (key, new)));
+        if let Some(new) = new {
+            changed_len += new.text().len();
+            changed_len -= changed.insert(key, new).map_or(0, |old| old.text().len());
+        }
+        documents.release(changed_len)?;
     }
+    // From here on the documents count as changes.
+    documents.release(0)?;
     // The events follow the order of the arguments.
     for key in call.named_keys() {
         if let Some(new) = changed.remove(key) {
