@@ -92,7 +92,8 @@ def redis_benchmark(store: Store, count: int, *words: object) -> Figures:
     with metered(store) as usage:
         output = output_of("redis-benchmark", "--csv", "-h", "127.0.0.1", "-p", store.ports[0], "-r", 100_000, "-d", 100, "-n", count, *words)
     # The columns are the test, the rate, and the mean, least, p50, p95, p99 and highest latency in ms.
-    cells = output.splitlines()[-1].strip('"').split('","')
+    # The test is named by its words, whose quotes are not escaped.
+    cells = output.splitlines()[-1].strip('"').rsplit('","', 7)
     return {"value": float(cells[1]), "p99_us": float(cells[6]) * 1000, **usage.per_operation(count)}
 
 
