@@ -58,7 +58,7 @@ pub use node::Node;
 pub use peer::accept::{Accepted, PeerConnection};
 pub use peer::broadcast::Broadcast;
 pub use request::front_end::{Attempt, Client};
-pub use request::key_pages::CURSOR_END;
+pub use request::key_pages::{CURSOR_END, KeyQuery, SlotKeys};
 pub use request::multi_key::{COLLECTION_REASON, MultiKey};
 pub use request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 pub use request::outcomes::{OperationOutcome, Outcomes};

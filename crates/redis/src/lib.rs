@@ -90,7 +90,7 @@ pub use connection::stats::Meter;
 pub use copies::pieces;
 pub use counts::hits::Tally;
 pub use entry::receive::Accepted;
-pub use host::{CURSOR_END, Facts, KeyPage, ProcessorTimes, ServerSettings, Traffic};
+pub use host::{CURSOR_END, Facts, KeyPage, KeySearch, ProcessorTimes, ServerSettings, Traffic};
 pub use peers::exchange::{Exchange, Peers};
 pub use peers::sentinel::Sentinel;
 pub use pubsub::envelope::Notices;

@@ -90,14 +90,30 @@ fn reads_of_a_quiet_slot_need_no_state_machine_and_stay_at_a_member_r87() {
 }
 
 #[test]
-fn a_scan_of_an_empty_database_asks_one_arc_and_then_each_server_once_r98() {
+fn a_question_about_all_keys_asks_each_server_once_at_most_r98() {
     in_each_layout(&[], |servers| {
         let client = &mut client_at(servers, 0);
-        // A slot that is not quiet yet costs a question of its own.
-        eventually("a scan with few questions", || {
-            let before = sum_of(servers, "requests_forwarded");
-            assert_eq!(client.words("SCAN 0"), "*2\r\n$1\r\n0\r\n*0\r\n");
-            sum_of(servers, "requests_forwarded") - before <= servers.len() as u64
-        });
+        let mut assert_asks = |command: &str, reply_start: &str, question_count_max: usize| {
+            // A slot that is not served yet costs a question of its own.
+            eventually(command, || {
+                let before = sum_of(servers, "requests_forwarded");
+                let reply = client.words(command);
+                assert!(reply.starts_with(reply_start), "{command}: {reply}");
+                sum_of(servers, "requests_forwarded") - before <= question_count_max as u64
+            });
+        };
+        let other_count = servers.len() - 1;
+        let mset = |keys: std::ops::Range<usize>| {
+            let pairs: String = keys.map(|number| format!(" key{number} v")).collect();
+            assert_eq!(client_at(servers, 0).last_of(&format!("MSET{pairs}")), "+OK");
+        };
+        assert_asks("SCAN 0", "*2\r\n$1\r\n0\r\n*0\r\n", other_count);
+        mset(0..10);
+        assert_asks("SCAN 0 COUNT 11", "*2\r\n$1\r\n0\r\n*10\r\n", other_count);
+        assert_asks("KEYS *", "*10\r\n", other_count);
+        mset(10..5000);
+        assert_asks("KEYS key123*", "*11\r\n", other_count);
+        assert_asks("DBSIZE", ":5000\r\n", other_count);
+        assert_asks("RANDOMKEY", "$", 1);
     });
 }

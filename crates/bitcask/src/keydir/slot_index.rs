@@ -2,6 +2,7 @@
 //! The index is brought up to date together with the totals.
 
 use super::Slot;
+use super::by_database::ByDatabase;
 use super::changed_slots::{WORD_COUNT, WORD_LEN, slots_in};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
@@ -36,12 +37,14 @@ impl Holding {
 }
 
 /// What the index knows of a slot.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Known {
     /// A bit for each set that has the slot.
     sets: u128,
     /// None of its values expires before this time.
     unexpired_until_ms: u64,
+    /// Its values, expired or not.
+    value_counts: ByDatabase<usize>,
 }
 
 impl Known {
@@ -57,10 +60,11 @@ impl Known {
         ] {
             sets |= u128::from(is_held) << holding.number();
         }
-        for database in slot.table.used_databases() {
-            sets |= 1 << Holding::Values(database).number();
+        let value_counts = slot.table.value_counts();
+        for (database, _) in value_counts.as_slice() {
+            sets |= 1 << Holding::Values(*database).number();
         }
-        Self { sets, unexpired_until_ms: until_ms.unwrap_or(u64::MAX) }
+        Self { sets, unexpired_until_ms: until_ms.unwrap_or(u64::MAX), value_counts }
     }
 }
 
@@ -69,6 +73,8 @@ impl Known {
 pub(super) struct SlotIndex {
     known: Vec<Known>,
     sets: Vec<[u64; WORD_COUNT]>,
+    /// The values of all slots, expired or not.
+    value_counts: ByDatabase<usize>,
 }
 
 impl SlotIndex {
@@ -81,6 +87,12 @@ impl SlotIndex {
         let index = usize::from(id.index());
         let Some(known) = self.known.get_mut(index) else { return };
         let old = std::mem::replace(known, Known::of(slot));
+        for (database, count) in old.value_counts.as_slice() {
+            *self.value_counts.get_mut(*database) -= count;
+        }
+        for (database, count) in known.value_counts.as_slice() {
+            *self.value_counts.get_mut(*database) += count;
+        }
         let mut changed = old.sets ^ known.sets;
         while changed != 0 {
             let set = self.sets.get_mut(changed.trailing_zeros() as usize);
@@ -94,6 +106,26 @@ impl SlotIndex {
     pub(super) fn slots_with(&self, wanted: Holding) -> Vec<SlotId> {
         let Some(set) = self.sets.get(wanted.number() as usize) else { return Vec::new() };
         set.iter().enumerate().flat_map(|(position, word)| slots_in(position, *word)).collect()
+    }
+
+    pub(super) fn value_count(&self, database: u8) -> usize {
+        self.value_counts.get(database)
+    }
+
+    /// Returns the wanted slots that have values of a database, each with its count of live ones.
+    /// That is `None` if any value of the slot may have expired.
+    pub(super) fn live_counts(
+        &self,
+        database: u8,
+        now_ms: u64,
+        is_wanted: impl Fn(SlotId) -> bool,
+    ) -> Vec<(SlotId, Option<usize>)> {
+        let count_of = |slot: SlotId| {
+            let known = self.known.get(usize::from(slot.index()))?;
+            (now_ms < known.unexpired_until_ms).then(|| known.value_counts.get(database))
+        };
+        let slots = self.slots_with(Holding::Values(database)).into_iter();
+        slots.filter(|slot| is_wanted(*slot)).map(|slot| (slot, count_of(slot))).collect()
     }
 
     pub(super) fn slots_expired_by(&self, now_ms: u64) -> Vec<SlotId> {

@@ -170,6 +170,22 @@ impl Keydir {
         self.present_totals().index.slots_with(wanted)
     }
 
+    /// Counts a database's values, expired or not. The caller must have no slot locked.
+    pub(crate) fn value_count(&self, database: u8) -> usize {
+        self.present_totals().index.value_count(database)
+    }
+
+    /// Returns the counts of a database's live values that the index knows, and `None` for the slots
+    /// that must be visited. The caller must have no slot locked.
+    pub(crate) fn live_counts(
+        &self,
+        database: u8,
+        now_ms: u64,
+        is_wanted: impl Fn(SlotId) -> bool,
+    ) -> Vec<(SlotId, Option<usize>)> {
+        self.present_totals().index.live_counts(database, now_ms, is_wanted)
+    }
+
     /// Returns the slots in which a value may have expired. The caller must have no slot locked.
     pub(crate) fn slots_expired_by(&self, now_ms: u64) -> Vec<SlotId> {
         self.present_totals().index.slots_expired_by(now_ms)

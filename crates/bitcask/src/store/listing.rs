@@ -16,14 +16,19 @@ impl Store {
     /// their [prefix](crate::reserved::DATABASE).
     #[must_use]
     pub fn keys_in(&self, database: u8, slot: SlotId) -> Vec<Vec<u8>> {
-        let now_ms = self.engine.config.clock.now_ms();
         let mut keys = Vec::new();
+        self.visit_keys_in(database, slot, |key| keys.push(key.to_vec()));
+        keys
+    }
+
+    /// Gives the same keys to `visit`, which must be quick because the slot is locked.
+    pub fn visit_keys_in(&self, database: u8, slot: SlotId, mut visit: impl FnMut(&[u8])) {
+        let now_ms = self.engine.config.clock.now_ms();
         let mut walk = Walk::new(slot);
         while let Some((locked, at)) = walk.step(&self.engine.keydir) {
             let alive = locked.table.lives(at, database).filter(|(_, until_ms)| *until_ms > now_ms);
-            keys.extend(alive.map(|(key, _)| key.to_vec()));
+            alive.for_each(|(key, _)| visit(key));
         }
-        keys
     }
 
     /// Returns about `count` of the same keys, from a scan hash on, and where the next ones begin. Its
@@ -36,24 +41,41 @@ impl Store {
         from: ScanHash,
         count: usize,
     ) -> (Vec<Vec<u8>>, Option<ScanHash>) {
+        let mut keys = Vec::new();
+        let next = self.visit_keys_from(database, slot, from, count, |key| keys.push(key.to_vec()));
+        (keys, next)
+    }
+
+    /// Gives the keys of [`keys_from`](Self::keys_from) to `visit`, which must be quick because the
+    /// slot is locked. Returns where the next ones begin.
+    pub fn visit_keys_from(
+        &self,
+        database: u8,
+        slot: SlotId,
+        from: ScanHash,
+        count: usize,
+        mut visit: impl FnMut(&[u8]),
+    ) -> Option<ScanHash> {
         let now_ms = self.engine.config.clock.now_ms();
         let is_live = |_: &[u8], entry: &Entry, until_ms: Option<u64>| {
             entry.space == Space::Database(database) && until_ms > Some(now_ms)
         };
-        let mut keys = Vec::new();
+        let mut visited_count = 0;
         let mut part_count = 0;
         let mut walk = Walk::from(slot, from);
-        while keys.len() < count
+        while visited_count < count
             && part_count < PAGE_PART_COUNT_MAX
             && let Some((locked, at)) = walk.step(&self.engine.keydir)
         {
             if locked.table.has_values(at, database) {
-                let count = count - keys.len();
-                walk.next = locked.table.page(at, count, is_live, |key, _| keys.push(key.to_vec()));
+                walk.next = locked.table.page(at, count - visited_count, is_live, |key, _| {
+                    visited_count += 1;
+                    visit(key);
+                });
                 part_count += 1;
             }
         }
-        (keys, walk.next)
+        walk.next
     }
 
     /// Returns up to `count_max` keys of the slot, of any database, whose values have expired by
@@ -80,6 +102,26 @@ impl Store {
     #[must_use]
     pub fn mean_page_len(&self, slot: SlotId) -> u64 {
         self.engine.keydir.lock(slot).table.mean_page_len()
+    }
+
+    /// Counts a database's values in all slots, expired ones too. It looks only at the slots that
+    /// have changed.
+    #[must_use]
+    pub fn value_count(&self, database: u8) -> usize {
+        self.engine.keydir.value_count(database)
+    }
+
+    /// Counts a database's live keys in each wanted slot that may have any. It looks only at the
+    /// slots that have changed, or in which a value may have expired.
+    pub fn live_counts(
+        &self,
+        database: u8,
+        is_wanted: impl Fn(SlotId) -> bool,
+    ) -> Vec<(SlotId, usize)> {
+        let now_ms = self.engine.config.clock.now_ms();
+        let known = self.engine.keydir.live_counts(database, now_ms, is_wanted).into_iter();
+        let visit = |slot| self.key_counts_in(database, [slot]).live;
+        known.map(|(slot, count)| (slot, count.unwrap_or_else(|| visit(slot)))).collect()
     }
 
     /// Counts a database's keys in these slots whose values have not expired.

@@ -39,6 +39,11 @@ pub enum Feature {
     CachePages,
     /// A recorder's report names its store (R133).
     ReportsForStores,
+    /// A new expiry moves a long string into a single page, whose head then stands for the reply to
+    /// a `GETEX` (R47, R91).
+    SinglePages,
+    /// All primaries can be asked for their keys at once, and one for a random key (R98).
+    KeysOfAllPrimaries,
 }
 
 impl Level {
@@ -65,6 +70,8 @@ impl Level {
             | Feature::UnownedDatabases
             | Feature::CachePages
             | Feature::ReportsForStores
+            | Feature::SinglePages
+            | Feature::KeysOfAllPrimaries
             | Feature::CompleteSettings => Self::SAFE_DEFAULTS,
         }
     }

@@ -40,6 +40,18 @@ impl SlotSet {
         Some(Self { words: words.map(u64::from_le_bytes), first: 0 })
     }
 
+    /// Returns the slots whose indexes lie in a range.
+    #[must_use]
+    pub fn of_range(indexes: std::ops::Range<usize>) -> Self {
+        // The bits of a word that stand for the slots from `index` on.
+        let from = |index: usize, position: usize| {
+            let skipped_count = index.saturating_sub(position * WORD_LEN);
+            if skipped_count < WORD_LEN { u64::MAX << skipped_count } else { 0 }
+        };
+        let word = |position| from(indexes.start, position) & !from(indexes.end, position);
+        Self { words: std::array::from_fn(word), first: 0 }
+    }
+
     /// Adds a slot.
     #[inline]
     pub fn insert(&mut self, slot: SlotId) {
@@ -179,6 +191,16 @@ impl FromIterator<SlotId> for SlotSet {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_range_has_the_slots_between_its_ends() {
+        let ends = [0, 1, 63, 64, 65, 130, 4095, 4096, usize::MAX];
+        for range in ends.into_iter().flat_map(|start| ends.map(|end| start..end)) {
+            let set = SlotSet::of_range(range.clone());
+            let expected = (0..4096).filter(|index| range.contains(index));
+            assert!(set.iter().map(|slot| usize::from(slot.index())).eq(expected), "{range:?}");
+        }
+    }
 
     #[test]
     fn sets_combine_and_travel_slot_by_slot() {

@@ -2,9 +2,11 @@
 //!
 //! | question | answer |
 //! |---|---|
-//! | `scan <cursor> <count> [database]` | an array: the next cursor, and keys |
+//! | `keysfrom <needle> <cursor> <end> <count> [database]` | from format level 9 on: the [keys](super::scans) of its slots between the cursors |
+//! | `scan <cursor> <count> [database]` | an array: the next cursor, and keys of one arc |
+//! | `anykey [database]` | from format level 9 on: a random key of a pinned database, or a null |
 //! | `slotsizes [database]` | the [counts](super::exact_count) of single slots |
-//! | `emptyslots [database]` | the slots that a [scan](super::scans) may skip |
+//! | `emptyslots [database]` | the slots that a scan may skip; only release 0.1.15 asks |
 //! | `syncedterms <ms>` | the [digest](super::relaxed_writes) of its terms, once its early replies are committed |
 //! | `replicacount` | from format level 9 on: the [fewest replicas](super::copy_counts) of any slot |
 //! | `script\|load <source> [application]` | `OK` |
@@ -15,10 +17,12 @@
 
 use cluster::txn::Wire as _;
 use cluster::{SlotId, SlotSet};
-use node::{Listed, Node};
+use node::{KeyQuery, Listed, Node};
+use redis::KeyPage;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
 use super::relaxed_writes;
+use super::scans::{self, Share};
 use crate::context::server_context::ServerContext;
 
 /// The answer to `slotsizes`: the counted slots, and the counts of those that may have keys.
@@ -56,11 +60,26 @@ pub(crate) fn answer_question(
             context.redis.load_script_of(str::from_utf8(application).ok()?, source);
             out.simple("OK");
         }
+        (b"keysfrom", [_, needle, cursor, end, count, rest @ ..]) => {
+            let database = database_in(rest)?;
+            let cursors = number(cursor)?..number(end)?;
+            let query = KeyQuery { database, cursors, count: number(count)?, needle };
+            out.bulk(Share(node.led_keys(&query)).to_bytes());
+        }
+        (b"anykey", [_, rest @ ..]) => {
+            let database = database_in(rest)?;
+            match node.sample_key(database, scans::pinned_slot(node, database)) {
+                Some(key) => out.bulk(key),
+                None => out.null(),
+            }
+        }
         // The cursor of the next page comes first.
         (b"scan", [_, cursor, count, rest @ ..]) => {
             let cursor = number(cursor)?;
             let count = number(count)?;
-            let Some((keys, next)) = node.key_page(database_in(rest)?, cursor, count) else {
+            let Some(KeyPage { keys, next, .. }) =
+                scans::arc_page(node, database_in(rest)?, cursor, count)
+            else {
                 return Some(PeerAnswer::NotReady);
             };
             out.array(keys.len() + 1);

@@ -7,7 +7,7 @@ use names::{Pinned, token_of};
 use node::request_counts::Kind;
 use redis::cache::HotKey;
 use redis::host::{Caches, MemoryUsage, Servers, Status, Unconfirmed};
-use redis::{Exchange, Facts, Failure, KeyPage, Request};
+use redis::{Exchange, Facts, Failure, KeyPage, KeySearch, Request};
 
 use super::handle::ServerHandle;
 use super::{copy_counts, exact_count, key_counts, questions, scans, sync_waits};
@@ -46,8 +46,12 @@ impl Servers for ServerHandle {
         self.node.slot_of(token_of(key)).index()
     }
 
-    fn keys_from(&self, database: u8, cursor: u64, count: usize) -> redis::Outcome<KeyPage> {
-        scans::page(self, database, cursor, count)
+    fn keys_from(&self, search: KeySearch<'_>) -> redis::Outcome<KeyPage> {
+        scans::page(self, search)
+    }
+
+    fn sample_key(&self, database: u8) -> redis::Outcome<Option<Vec<u8>>> {
+        scans::sample_key(self, database)
     }
 
     fn key_count(&self, database: u8) -> redis::Outcome<usize> {

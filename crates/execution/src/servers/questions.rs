@@ -122,7 +122,13 @@ pub(crate) fn read_key_page(answer: &[u8]) -> redis::Outcome<KeyPage> {
         let resp::Reply::Bulk(key) = item else { return Err(UNREADABLE.into()) };
         keys.push(key.to_vec());
     }
-    Ok(KeyPage { keys, next: number(next).ok_or(UNREADABLE)? })
+    Ok(KeyPage { keys, skipped_count: 0, next: number(next).ok_or(UNREADABLE)? })
+}
+
+/// Returns the string that an answer is, if it is one.
+pub(crate) fn read_string(answer: &[u8]) -> Option<Vec<u8>> {
+    let Ok(Some((resp::Reply::Bulk(bytes), _))) = read_reply(answer) else { return None };
+    Some(bytes.to_vec())
 }
 
 /// Parses an answer that is one string in the servers' binary form.

@@ -8,14 +8,19 @@
 //! refuses a whole pinned database. A page has 250 keys at least, since smaller ones would each
 //! look at a whole part of the table for a few keys. It looks at 16 parts at most (R108).
 
+use std::ops::Range;
+
 use bitcask::reserved::{DATABASE_PREFIX_LEN, is_reserved};
 use bitcask::{KeyCounts, ScanHash};
 use cluster::{SlotId, SlotSet};
+use memchr::memmem::Finder;
 use names::cursors::{PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, at_scan_hash, scan_hash_in};
+use names::varint::put_bytes;
 
 use crate::node::Node;
 use crate::request::listing::Listed;
-use crate::storage::conversions::engine_slot;
+use crate::storage::conversions::{engine_slot, ring_slots};
+use crate::wall_clock;
 
 /// Bits of a cursor.
 const CURSOR_BITS: u32 = 52;
@@ -23,69 +28,180 @@ const CURSOR_BITS: u32 = 52;
 /// The cursor after the last key.
 pub const CURSOR_END: u64 = 1 << CURSOR_BITS;
 
-/// After this many empty slots, a page finds all other empty slots in one look-up, which costs
-/// about as much as visiting this many.
-const EMPTY_COUNT_MAX: usize = 8;
+/// Among more slots than this, one look-up in the index finds those with keys. It costs about as
+/// much as visiting so many.
+const VISITED_COUNT_MAX: u32 = 32;
 
-impl Node {
-    /// Returns about `count` keys of a database from a cursor on, and the next cursor, which is
-    /// zero at the end. The page stops at a slot that cannot be listed here, such as one whose
-    /// primary is another server. Returns `None` if the cursor's own slot cannot be listed.
-    pub fn key_page(&self, database: u8, from: u64, count: usize) -> Option<(Vec<Vec<u8>>, u64)> {
-        let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
-        let mut keys = Vec::new();
-        let mut cursor = from;
-        let mut empty_count = 0;
-        let mut empty_slots = None;
-        while keys.len() < count
-            && let Some(slot) = self.slot_at(cursor)
-        {
-            // A slot that is not served here ends the page.
-            let list = |_| self.slot_page(database, slot, cursor, count - keys.len());
-            let Some((_, (mut found, next))) = self.list_slots(&[slot], list).pop() else {
-                if cursor == from {
-                    return None;
-                }
-                break;
-            };
-            cursor = next.unwrap_or((cursor / slot_len + 1) * slot_len);
-            for name in found.iter_mut().filter(|name| is_reserved(name)) {
-                name.drain(..DATABASE_PREFIX_LEN);
-            }
-            empty_count += usize::from(found.is_empty());
-            keys.append(&mut found);
-            if next.is_some() {
-                break;
-            }
+/// A random key is chosen among so many sampled ones, because some of them may have expired.
+const SAMPLE_COUNT: usize = 4;
 
-            // In a sparse database, jump over the empty slots.
-            if empty_count >= EMPTY_COUNT_MAX {
-                let empty = empty_slots.get_or_insert_with(|| self.empty_slots(database));
-                cursor = self.skip_slots(cursor, empty);
+/// The keys that a primary is asked for.
+#[derive(Clone, Debug)]
+pub struct KeyQuery<'a> {
+    /// The stored number of their database.
+    pub database: u8,
+    /// Their cursors. The end is the start of a slot.
+    pub cursors: Range<u64>,
+    /// About how many keys are looked at.
+    pub count: usize,
+    /// Keys that do not contain these bytes are only counted.
+    pub needle: &'a [u8],
+}
+
+/// The keys of a slot, or a page of those of a large slot.
+#[derive(Debug, Default)]
+pub struct SlotKeys {
+    /// The keys that contain the needle, each behind its length.
+    pub keys: Vec<u8>,
+    /// How many keys were looked at.
+    pub seen_count: usize,
+    /// The cursor of the next page, if the slot has more.
+    pub next: Option<u64>,
+}
+
+/// A query while it is answered.
+struct Search<'a> {
+    node: &'a Node,
+    query: &'a KeyQuery<'a>,
+    needle: Finder<'a>,
+}
+
+impl Search<'_> {
+    /// Returns all keys of a small slot, or one page of a large slot. The slots before it have had
+    /// `earlier_count` keys.
+    fn list(&self, slot: SlotId, earlier_count: usize) -> SlotKeys {
+        let KeyQuery { database, ref cursors, count, .. } = *self.query;
+        let cursor = cursors.start.max(self.node.slot_start(slot.index().into()));
+        let store = &self.node.store;
+        let slot = engine_slot(slot);
+        let mut found = SlotKeys::default();
+        let visit = |name: &[u8]| {
+            let key = key_in(name);
+            found.seen_count += 1;
+            if self.needle.find(key).is_some() {
+                put_bytes(key, &mut found.keys);
             }
+        };
+        let is_large = store.slot_stats(slot).is_some_and(|it| it.key_count > SLOT_KEY_COUNT_MAX);
+        if let Some(from) = scan_hash_in(cursor).or(is_large.then_some(ScanHash::FIRST)) {
+            let count = count.saturating_sub(earlier_count).max(PAGE_KEY_COUNT_MIN);
+            let next = store.visit_keys_from(database, slot, from, count, visit);
+            found.next = next.map(|next| at_scan_hash(cursor, next));
+        } else {
+            store.visit_keys_in(database, slot, visit);
         }
-        let next = if cursor >= CURSOR_END { 0 } else { cursor };
-        Some((keys, next))
+        found
     }
 
-    /// Returns all names of a small slot, or one page of a large slot's names. Also returns the
-    /// next cursor if the slot has more.
-    fn slot_page(
-        &self,
-        database: u8,
-        slot: SlotId,
-        cursor: u64,
-        count: usize,
-    ) -> (Vec<Vec<u8>>, Option<u64>) {
-        let slot = engine_slot(slot);
-        let is_large =
-            self.store.slot_stats(slot).is_some_and(|it| it.key_count > SLOT_KEY_COUNT_MAX);
-        let Some(from) = scan_hash_in(cursor).or(is_large.then_some(ScanHash::FIRST)) else {
-            return (self.store.keys_in(database, slot), None);
+    /// Lists the quiet ones among the wanted slots, in order, until the query has its keys. The
+    /// result leaves out the slots behind that.
+    fn list_quiet(&self, wanted: &SlotSet) -> Listed<SlotKeys> {
+        let mut last = None;
+        let mut listed = self.node.list_quiet_slots(|quiet| {
+            let mut slots = if wanted.count() > VISITED_COUNT_MAX {
+                ring_slots(self.node.store.slots_with_keys(self.query.database)).collect()
+            } else {
+                wanted.clone()
+            };
+            slots.intersect(wanted);
+            slots.intersect(quiet);
+            let mut found = Vec::new();
+            let mut seen_count = 0;
+            for slot in slots.iter() {
+                let keys = self.list(slot, seen_count);
+                seen_count += keys.seen_count;
+                let is_last = keys.next.is_some() || seen_count >= self.query.count;
+                found.push((slot, keys));
+                if is_last {
+                    last = Some(slot);
+                    break;
+                }
+            }
+            found
+        });
+        if let Some(last) = last {
+            listed.slots.intersect(&SlotSet::of_range(0..usize::from(last.index()) + 1));
+        }
+        listed
+    }
+}
+
+/// Returns the key in the name of a user's key.
+fn key_in(name: &[u8]) -> &[u8] {
+    if is_reserved(name) { name.get(DATABASE_PREFIX_LEN..).unwrap_or_default() } else { name }
+}
+
+impl Node {
+    /// Lists the slots of a query whose primary this server is, in order. It stops when it has seen
+    /// enough keys, inside a large slot, and before a slot that cannot be listed now.
+    pub fn led_keys(&self, query: &KeyQuery<'_>) -> Listed<SlotKeys> {
+        let search = Search { node: self, query, needle: Finder::new(query.needle) };
+        let mut wanted = self.slots_of(&query.cursors);
+        wanted.intersect(&self.map().slots_led_by(self.id));
+        let quiet = search.list_quiet(&wanted);
+
+        // Merge the quiet slots that have keys with the busy ones, which may have to wait (R77).
+        let mut visited = wanted.clone();
+        visited.remove_all(&quiet.slots);
+        visited.extend(quiet.found.iter().map(|(slot, _)| *slot));
+        let mut quiet_keys = quiet.found.into_iter().peekable();
+        let mut found = Vec::new();
+        let mut seen_count = 0;
+        let mut end = usize::MAX;
+        for slot in visited.iter() {
+            let list_busy = || self.list_slots(&[slot], |_| search.list(slot, seen_count)).pop();
+            let Some((_, keys)) = quiet_keys.next_if(|(of, _)| *of == slot).or_else(list_busy)
+            else {
+                end = slot.index().into();
+                break;
+            };
+            seen_count += keys.seen_count;
+            let is_last = keys.next.is_some() || seen_count >= query.count;
+            if keys.seen_count > 0 || is_last {
+                found.push((slot, keys));
+            }
+            if is_last {
+                end = usize::from(slot.index()) + 1;
+                break;
+            }
+        }
+        wanted.intersect(&SlotSet::of_range(0..end));
+        Listed { slots: wanted, found }
+    }
+
+    /// Returns a random key of a database from a slot whose primary this server is, if a few looks
+    /// find one.
+    pub fn sample_key(&self, database: u8, slot: SlotId) -> Option<Vec<u8>> {
+        let sample = |slot| {
+            let is_wanted = |of, _| of == database;
+            let random = fastrand::u64(..);
+            let mut keys = self.store.sample(engine_slot(slot), SAMPLE_COUNT, random, is_wanted);
+            keys.retain(|sampled| sampled.lives_until_ms > wall_clock::now_ms());
+            fastrand::choice(keys)
         };
-        let (names, next) =
-            self.store.keys_from(database, slot, from, count.max(PAGE_KEY_COUNT_MIN));
-        (names, next.map(|next| at_scan_hash(cursor, next)))
+        let (_, sampled) = self.list_slots(&[slot], sample).pop()?;
+        Some(key_in(&sampled?.key).to_vec())
+    }
+
+    /// Estimates the keys of a database in the whole cluster, from this server's copies.
+    pub fn estimate_key_count(&self, database: u8) -> u64 {
+        let map = self.map();
+        let held_count = map.slots_like(|slot| map.slot(slot).is_member(self.id)).count();
+        self.store.value_count(database) as u64 * u64::from(map.slot_count())
+            / u64::from(held_count.max(1))
+    }
+
+    /// Returns the cursor at which the slot of this index begins, or the end if there is none.
+    pub fn slot_start(&self, index: u64) -> u64 {
+        let slot_count = u64::from(self.welcome.slot_count);
+        index.min(slot_count) * (CURSOR_END / slot_count)
+    }
+
+    /// Returns the slots of some cursors, whose end is the start of a slot.
+    pub fn slots_of(&self, cursors: &Range<u64>) -> SlotSet {
+        let count = self.welcome.slot_count;
+        let index_of = |cursor| self.slot_at(cursor).map_or(count, SlotId::index).into();
+        SlotSet::of_range(index_of(cursors.start)..index_of(cursors.end))
     }
 
     /// Returns the slot at a cursor, unless that is the end.
@@ -107,7 +223,9 @@ impl Node {
 impl Node {
     /// Returns slots of this primary that are known to have no keys of a database.
     pub fn empty_slots(&self, database: u8) -> SlotSet {
-        let Listed { mut slots, found } = self.list_quiet_slots(database, |_| ());
+        let occupied = || ring_slots(self.store.slots_with_keys(database));
+        let Listed { mut slots, found } =
+            self.list_quiet_slots(|_| occupied().map(|slot| (slot, ())).collect());
         for (slot, ()) in found {
             slots.remove(slot);
         }
@@ -116,16 +234,20 @@ impl Node {
 
     /// Returns the first cursor at or after `cursor` that lies in none of the skipped slots.
     pub fn skip_slots(&self, cursor: u64, skipped: &SlotSet) -> u64 {
-        let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
         let Some(slot) = self.slot_at(cursor) else { return cursor };
-        cursor.max(skipped.next_gap(slot) as u64 * slot_len)
+        cursor.max(self.slot_start(skipped.next_gap(slot) as u64))
     }
 
     /// Counts the keys of a database in the slots whose primary this server is, without the slots
     /// whose keys are not complete here.
     pub fn slot_key_counts(&self, database: u8) -> Listed<usize> {
         let count = |slot| self.store.key_counts_in(database, [engine_slot(slot)]).live;
-        let mut counts = self.list_quiet_slots(database, count);
+        let mut counts = self.list_quiet_slots(|quiet| {
+            let on_ring = |slot: bitcask::SlotId| SlotId::new(slot.index());
+            let is_quiet = |slot| on_ring(slot).is_some_and(|slot| quiet.contains(slot));
+            let counts = self.store.live_counts(database, is_quiet).into_iter();
+            counts.filter_map(|(slot, count)| Some((on_ring(slot)?, count))).collect()
+        });
         let mut busy = self.map().slots_led_by(self.id);
         busy.remove_all(&counts.slots);
         if busy.is_empty() {

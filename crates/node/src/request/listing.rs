@@ -8,7 +8,6 @@ use cluster::{ListMark, ListState, SlotId, SlotSet, Version};
 
 use crate::host::machine::Core;
 use crate::node::Node;
-use crate::storage::conversions::ring_slots;
 use crate::{clock, wall_clock};
 
 /// Pause between two checks whether open votes, and writes that may extend a key's expiry, have
@@ -16,7 +15,7 @@ use crate::{clock, wall_clock};
 const CHECK_EVERY: Duration = Duration::from_micros(200);
 
 /// What was found in slots whose keys are complete here.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Listed<T> {
     /// The slots that were listed.
     pub slots: SlotSet,
@@ -25,21 +24,18 @@ pub struct Listed<T> {
 }
 
 impl Node {
-    /// Lists the quiet slots of this primary. It waits for nothing, and calls `list` only for the
-    /// slots that may have keys of the database (R98).
+    /// Gives the quiet slots of this primary to `list`, and returns what that finds in those which
+    /// are still quiet afterwards. It waits for nothing (R98).
     pub(super) fn list_quiet_slots<T>(
         &self,
-        database: u8,
-        list: impl Fn(SlotId) -> T,
+        list: impl FnOnce(&SlotSet) -> Vec<(SlotId, T)>,
     ) -> Listed<T> {
         let version = self.map().version();
         // Take the time first: no write after the check renews a value that had expired by then
         // (R76).
         let now_ms = wall_clock::now_ms();
         let mut slots = self.quiet_led_slots(version);
-        let occupied = ring_slots(self.store.slots_with_keys(database));
-        let found = occupied.filter(|slot| slots.contains(*slot)).map(|slot| (slot, list(slot)));
-        let mut found: Vec<_> = wall_clock::as_of(now_ms, || found.collect());
+        let mut found = wall_clock::as_of(now_ms, || list(&slots));
         // Like any read, the list is valid only if this server's role and leases still hold after
         // it (R13).
         slots.intersect(&self.quiet_led_slots(version));

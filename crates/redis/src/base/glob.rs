@@ -31,6 +31,19 @@ pub(crate) fn matches(pattern: &[u8], text: &[u8]) -> bool {
     }
 }
 
+/// Most bytes of a needle. More would hardly rule out more texts.
+const NEEDLE_LEN_MAX: usize = 64;
+
+/// Returns bytes that every text contains which matches `pattern`. A search for them takes linear
+/// time, so other servers can do it under a lock, whatever the pattern is.
+pub(crate) fn needle_of(pattern: &[u8]) -> &[u8] {
+    let plain = pattern.split(|byte| matches!(byte, b'[' | b'\\')).next().unwrap_or_default();
+    let literals = plain.split(|byte| matches!(byte, b'*' | b'?'));
+    let longest = literals.max_by_key(|literal| literal.len()).unwrap_or_default();
+    // Keys tend to share their beginnings.
+    longest.split_at(longest.len().saturating_sub(NEEDLE_LEN_MAX)).1
+}
+
 /// Matches one byte. Returns the rest of the pattern if it does.
 fn match_one(pattern: &[u8], byte: Option<u8>) -> Option<&[u8]> {
     let byte = byte?;
@@ -99,6 +112,20 @@ mod tests {
         ] {
             let found = matches(pattern.as_bytes(), text.as_bytes());
             assert_eq!(found, is_match, "{pattern} {text}");
+        }
+    }
+
+    #[test]
+    fn every_text_that_matches_a_pattern_contains_its_needle() {
+        assert_eq!(needle_of(b"user:*:sessions[ab]and more than that"), b":sessions");
+        assert_eq!(needle_of(&[b'a'; NEEDLE_LEN_MAX + 1]).len(), NEEDLE_LEN_MAX);
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut draw =
+            || Vec::from_iter((0..rng.usize(..6)).map(|_| b"aab*?[]\\^-"[rng.usize(..10)]));
+        for _ in 0..100_000 {
+            let [pattern, text] = [draw(), draw()];
+            let has_needle = memchr::memmem::find(&text, needle_of(&pattern)).is_some();
+            assert!(has_needle || !matches(&pattern, &text), "{pattern:?} {text:?}");
         }
     }
 

@@ -5,11 +5,26 @@ use std::time::Duration;
 /// The cursor after the last key. Cursors fit into the numbers of all clients.
 pub const CURSOR_END: u64 = 1 << 52;
 
+/// The keys that a command wants next.
+#[derive(Clone, Copy, Debug)]
+pub struct KeySearch<'a> {
+    /// The stored number of their database.
+    pub database: u8,
+    /// Where they begin.
+    pub cursor: u64,
+    /// About how many keys are looked at.
+    pub count: usize,
+    /// Keys that do not contain these bytes may be skipped.
+    pub needle: &'a [u8],
+}
+
 /// Some successive keys.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct KeyPage {
     /// The keys.
     pub keys: Vec<Vec<u8>>,
+    /// How many further keys were looked at, and left out.
+    pub skipped_count: usize,
     /// The cursor of the next page; zero is the end.
     pub next: u64,
 }

@@ -30,8 +30,8 @@ use crate::run_state::request::Request;
 use crate::waiters::clients::Alarm;
 
 pub use facts::{
-    AwaitedKey, CURSOR_END, ConnectionRoom, Facts, KeyPage, MemoryUsage, ProcessorTimes, Report,
-    ServerSettings, Traffic, Unconfirmed,
+    AwaitedKey, CURSOR_END, ConnectionRoom, Facts, KeyPage, KeySearch, MemoryUsage, ProcessorTimes,
+    Report, ServerSettings, Traffic, Unconfirmed,
 };
 
 pub use crate::sentinel::address::HostPort;
@@ -124,11 +124,19 @@ pub trait Servers {
     /// Returns the slot of a key. Keys of one slot change together with the least work.
     fn slot_of(&self, key: &[u8]) -> u16;
 
-    /// Returns about `count` keys of a database from a cursor on, or whole slots.
+    /// Returns the next keys of a search: about as many as it asks for, or whole slots.
     ///
     /// # Errors
     /// The server that has these keys cannot be asked.
-    fn keys_from(&self, database: u8, cursor: u64, count: usize) -> Outcome<KeyPage>;
+    fn keys_from(&self, search: KeySearch<'_>) -> Outcome<KeyPage>;
+
+    /// Returns a random key of a database, if one can be found without listing keys.
+    ///
+    /// # Errors
+    /// The server that has the keys cannot be asked.
+    fn sample_key(&self, _database: u8) -> Outcome<Option<Vec<u8>>> {
+        Ok(None)
+    }
 
     /// Returns how many keys a database has.
     ///

@@ -11,8 +11,10 @@ use resp::{Protocol, Writer};
 use super::inquiry::{Describe, Inquiry};
 use super::listing::{Filter, Listing};
 use crate::base::failure::Outcome;
+use crate::base::glob;
 use crate::base::memory_limits::check_request;
 use crate::call::Call;
+use crate::host::KeySearch;
 use crate::queries::keys::{PAGE_COUNT, walk};
 use crate::run_state::keyspace::Keyspace;
 
@@ -164,7 +166,9 @@ impl Answers {
         self.footprint.take_question(call)?;
         let mut found = Vec::new();
         let mut taken = Ok(());
-        walk(cx, (filter.database, 0, PAGE_COUNT), |mut page, _| {
+        let needle = glob::needle_of(filter.pattern.as_deref().unwrap_or_default());
+        let search = KeySearch { database: filter.database, cursor: 0, count: PAGE_COUNT, needle };
+        walk(cx, search, |mut page| {
             page.keys.retain(|key| filter.matches(key));
             taken =
                 self.footprint.take(page.keys.iter().map(|key| ITEM_HEAD_LEN + key.len()).sum());

@@ -8,7 +8,7 @@ use resp::{Writer, parse_integer};
 
 use crate::base::failure::{Failure, Outcome};
 use crate::call::{Call, CallContext};
-use crate::host::{CURSOR_END, KeyPage};
+use crate::host::{CURSOR_END, KeyPage, KeySearch};
 use crate::queries::Inquiry;
 use crate::run_state::request::Request;
 
@@ -71,21 +71,21 @@ pub(crate) fn parse_cursor(text: &[u8]) -> Option<u64> {
     }
 }
 
-/// Gives all keys of a database from a cursor on to `take`, page by page, with the number of keys on the page that
-/// the user may not read.
+/// Gives all keys of a search to `take`, page by page. Those that the user may not read count as
+/// skipped.
 pub(crate) fn walk(
     cx: &mut Inquiry<'_>,
-    (database, mut cursor, count): (u8, u64, usize),
-    mut take: impl FnMut(KeyPage, usize) -> ControlFlow<()>,
+    mut search: KeySearch<'_>,
+    mut take: impl FnMut(KeyPage) -> ControlFlow<()>,
 ) -> Outcome<()> {
-    cx.check_database(database)?;
-    while cursor < CURSOR_END {
-        let mut page = cx.servers.keys_from(database, cursor, count)?;
-        cursor = if page.next == 0 { CURSOR_END } else { page.next };
+    cx.check_database(search.database)?;
+    while search.cursor < CURSOR_END {
+        let mut page = cx.servers.keys_from(search)?;
+        search.cursor = if page.next == 0 { CURSOR_END } else { page.next };
         let all_count = page.keys.len();
         page.keys.retain(|key| cx.may_read(key));
-        let hidden_count = all_count - page.keys.len();
-        if take(page, hidden_count).is_break() {
+        page.skipped_count += all_count - page.keys.len();
+        if take(page).is_break() {
             break;
         }
     }

@@ -15,7 +15,7 @@ use super::inquiry::Inquiry;
 use crate::base::failure::Outcome;
 use crate::base::glob;
 use crate::call::{Call, CallContext};
-use crate::host::CURSOR_END;
+use crate::host::{CURSOR_END, KeySearch};
 use crate::queries::keys::{PAGE_COUNT, keep_type};
 
 /// A scan that passes the end of its listing gets this many times as much. So a scan of a million
@@ -153,8 +153,8 @@ impl Listing {
             }
 
             // List one page, up to the next known part.
-            let page =
-                cx.servers.keys_from(database, cursor, PAGE_COUNT.min(goal - self.seen_count))?;
+            let count = PAGE_COUNT.min(goal - self.seen_count);
+            let page = cx.servers.keys_from(KeySearch { database, cursor, count, needle: b"" })?;
             let known = self.parts.range(cursor..).next().map_or(CURSOR_END, |(start, _)| *start);
             let end = if page.next == 0 { known } else { page.next.min(known) };
             let mut seen: Vec<_> = page

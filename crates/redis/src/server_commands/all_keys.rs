@@ -22,7 +22,7 @@ use crate::call::{Call, CallContext};
 use crate::command::Run::Session;
 use crate::command::{Command, command};
 use crate::connection::session::Context;
-use crate::host::{CURSOR_END, KeyPage, Retries, Servers};
+use crate::host::{CURSOR_END, KeyPage, KeySearch, Retries, Servers};
 use crate::queries::Inquiry;
 use crate::queries::keys::{PAGE_COUNT, ScanOptions, keep_type, walk, write_cursor, write_keys};
 use crate::requests::run::CLEAR;
@@ -57,23 +57,20 @@ const USUAL_KEY_LEN: usize = 128;
 /// A key that is kept is in memory twice: in the list, and in the reply.
 const KEPT_FACTOR: usize = 2;
 
-/// Stretches of the ring that `FLUSHALL` walks at the same time, so that several primaries have work.
-const STRETCH_COUNT: u64 = 8;
-
 /// Gives the pages of a database's keys to `take`, like [`walk`], and reserves their memory first.
 /// `take` returns the bytes of all keys that it has kept.
 fn walk_within_memory(
     cx: &mut Context<'_>,
-    (database, mut cursor, count): (u8, u64, usize),
-    mut take: impl FnMut(KeyPage, usize) -> ControlFlow<usize, usize>,
+    mut search: KeySearch<'_>,
+    mut take: impl FnMut(KeyPage) -> ControlFlow<usize, usize>,
 ) -> Outcome<()> {
     let mut kept_len = 0;
-    while cursor < CURSOR_END {
-        cx.reserve(KEPT_FACTOR * kept_len + count * USUAL_KEY_LEN)?;
+    while search.cursor < CURSOR_END {
+        cx.reserve(KEPT_FACTOR * kept_len + search.count * USUAL_KEY_LEN)?;
         let mut taken = ControlFlow::Break(kept_len);
-        walk(&mut cx.inquiry(), (database, cursor, count), |page, hidden_count| {
-            cursor = if page.next == 0 { CURSOR_END } else { page.next };
-            taken = take(page, hidden_count);
+        walk(&mut cx.inquiry(), search, |page| {
+            search.cursor = if page.next == 0 { CURSOR_END } else { page.next };
+            taken = take(page);
             ControlFlow::Break(())
         })?;
         let (ControlFlow::Break(len) | ControlFlow::Continue(len)) = taken;
@@ -107,8 +104,11 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let ScanOptions { cursor, count, pattern, kind } = ScanOptions::parse(call)?;
     let count = affordable_count(count, call.cx);
     let (mut found, mut found_len, mut seen_count, mut next) = (Vec::new(), 0, 0, 0);
-    walk_within_memory(cx, (call.cx.database, cursor, count), |page, hidden_count| {
-        (seen_count, next) = (seen_count + page.keys.len() + hidden_count, page.next);
+    let needle = glob::needle_of(pattern.unwrap_or_default());
+    let search = KeySearch { database: call.cx.database, cursor, count, needle };
+    walk_within_memory(cx, search, |page| {
+        seen_count += page.keys.len() + page.skipped_count;
+        next = page.next;
         found_len += keep_matching(page.keys, pattern, &mut found);
         if seen_count >= count {
             ControlFlow::Break(found_len)
@@ -130,7 +130,9 @@ fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let mut found_len = 0;
     let len_max = request_len_max();
     let count = affordable_count(PAGE_COUNT, call.cx);
-    walk_within_memory(cx, (call.cx.database, 0, count), |page, _| {
+    let needle = glob::needle_of(call.arg(1));
+    let search = KeySearch { database: call.cx.database, cursor: 0, count, needle };
+    walk_within_memory(cx, search, |page| {
         found_len += keep_matching(page.keys, Some(call.arg(1)), &mut found);
         // The keys of a command that is refused are dropped.
         if found_len > len_max { ControlFlow::Break(0) } else { ControlFlow::Continue(found_len) }
@@ -150,11 +152,16 @@ fn randomkey(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Out
     Ok(())
 }
 
-/// Returns a key of the first slot with keys from a random one on.
+/// Returns a sampled key of a pinned database, or a key of the first slot with keys from a random
+/// one on.
 fn random_key(cx: &mut Inquiry<'_>, of: CallContext) -> Outcome<Option<Vec<u8>>> {
-    let mut first_from = |from| {
+    cx.check_database(of.database)?;
+    if let Some(key) = cx.servers.sample_key(of.database)?.filter(|key| cx.may_read(key)) {
+        return Ok(Some(key));
+    }
+    let mut first_from = |cursor| {
         let mut found = None;
-        walk(cx, (of.database, from, 1), |page, _| {
+        walk(cx, KeySearch { database: of.database, cursor, count: 1, needle: b"" }, |page| {
             found = fastrand::choice(page.keys).map(|key| (key, page.next));
             if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
@@ -240,28 +247,13 @@ fn clear_slots(cleared: CallContext, cx: &mut Context<'_>) -> Vec<Vec<u8>> {
 /// Lists the keys, and deletes them.
 fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut bool) -> Outcome<()> {
     let del = cleared.table.find(b"del").ok_or(Failure::SYNTAX)?;
-    let stretch_len = CURSOR_END / STRETCH_COUNT;
-    let mut stretches: Vec<_> =
-        (0..STRETCH_COUNT).map(|at| at * stretch_len..(at + 1) * stretch_len).collect();
-    while !stretches.is_empty() {
-        let (mut found, count) =
-            (Vec::new(), affordable_count(PAGE_COUNT, cleared) / stretches.len());
-        let mut found_len = 0;
-        for stretch in &mut stretches {
-            let page = cx.servers().keys_from(cleared.database, stretch.start, count)?;
-            stretch.start = if page.next == 0 { CURSOR_END } else { page.next };
-            found_len += page.keys.iter().map(Vec::len).sum::<usize>();
-            found.push(page.keys);
-            // A page has whole slots, so it can be far longer than `count` says.
-            if found_len > request_len_max() / PAGE_PART {
-                break;
-            }
-        }
-        stretches.retain(|stretch| !stretch.is_empty());
-        let parts = found
-            .iter()
-            .flat_map(|page| by_slot(page, cleared, cx.servers()))
-            .flat_map(|keys| keys.chunks(KEY_COUNT_MAX));
+    let count = affordable_count(PAGE_COUNT, cleared);
+    let mut search = KeySearch { database: cleared.database, cursor: 0, count, needle: b"" };
+    while search.cursor < CURSOR_END {
+        let page = cx.servers().keys_from(search)?;
+        search.cursor = if page.next == 0 { CURSOR_END } else { page.next };
+        let parts =
+            by_slot(&page.keys, cleared, cx.servers()).flat_map(|keys| keys.chunks(KEY_COUNT_MAX));
         // A key that is stored may be longer than this server lets clients write.
         let unlimited = CallContext { key_len_max: usize::MAX, ..cleared };
         let deletes = parts

@@ -22,6 +22,7 @@ use crate::call::Call;
 use crate::command::Run::Session;
 use crate::command::{Command, command};
 use crate::connection::session::Context;
+use crate::host::KeySearch;
 use crate::queries::keys::{PAGE_COUNT, walk};
 use crate::sentinel::address::HostPort;
 use crate::sentinel::master::Candidate;
@@ -159,7 +160,9 @@ fn countkeysinslot(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) 
     let slot =
         slot.filter(|slot| *slot < HASH_SLOT_COUNT).ok_or(Failure::from("ERR Invalid slot"))?;
     let mut key_count = 0;
-    walk(&mut cx.inquiry(), (call.cx.numbering.home().unwrap_or(0), 0, PAGE_COUNT), |page, _| {
+    let database = call.cx.numbering.home().unwrap_or(0);
+    let search = KeySearch { database, cursor: 0, count: PAGE_COUNT, needle: b"" };
+    walk(&mut cx.inquiry(), search, |page| {
         key_count += page.keys.iter().filter(|key| usize::from(hash_slot(key)) == slot).count();
         ControlFlow::Continue(())
     })?;

@@ -197,8 +197,12 @@ impl Table {
         self.sums.pages_len.checked_div(self.sums.page_count as u64).unwrap_or(0)
     }
 
-    /// Returns the databases that have values, expired or not. One may come several times.
-    pub(in crate::keydir) fn used_databases(&self) -> impl Iterator<Item = u8> {
-        self.database_counts().filter(|(_, it)| it.value_count > 0).map(|(number, _)| *number)
+    /// Counts the values, expired or not, of the databases that have any.
+    pub(in crate::keydir) fn value_counts(&self) -> ByDatabase<usize> {
+        let mut counts = ByDatabase::default();
+        for (number, database) in self.database_counts().filter(|(_, it)| it.value_count > 0) {
+            *counts.get_mut(*number) += database.value_count;
+        }
+        counts
     }
 }

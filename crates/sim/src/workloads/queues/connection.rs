@@ -223,7 +223,7 @@ impl Servers for Host<'_> {
         unreachable!("{UNUSED}")
     }
 
-    fn keys_from(&self, _: u8, _: u64, _: usize) -> Outcome<KeyPage> {
+    fn keys_from(&self, _: redis::KeySearch<'_>) -> Outcome<KeyPage> {
         unreachable!("{UNUSED}")
     }
 
