@@ -77,6 +77,45 @@ fn a_bit_of_a_large_string_costs_a_page_and_the_string_survives_a_restart_r91() 
 }
 
 #[test]
+fn a_new_deadline_writes_a_long_string_once_and_then_only_its_head_r91() {
+    let mut alone = [Server::start(&[])];
+    // One of the four servers must forward the commands.
+    let mut cluster = Setup::steady(4).start();
+    for servers in [&mut alone[..], &mut cluster.servers] {
+        for len in [100_000, LEN] {
+            let text = text_of(len);
+            let mut client = Resp::connect(servers[0].address());
+            client.ask(&["SET", "k", &text]);
+            assert_eq!(client.last_of("EXPIRE k 1000"), ":1");
+            for server in &*servers {
+                let mut client = Resp::connect(server.address());
+                let disk_lens: Vec<_> = servers.iter().map(disk_len).collect();
+                let read_before = read_len(servers);
+                assert_eq!(client.last_of("EXPIRE k 2000,PERSIST k,PEXPIRE k 3000000"), ":1");
+                assert!(read_len(servers) - read_before < TOUCHED_LEN_MAX);
+                assert!(client.last_of("GETEX k EX 4000") == text);
+                for (server, before) in servers.iter().zip(disk_lens) {
+                    let written_len = disk_len(server) - before;
+                    assert!(written_len < 1000, "{written_len} bytes for four deadlines");
+                }
+                assert!(client.last_of("GET k") == text && client.last_of("MGET k") == text);
+                assert!(client.number("TTL k") > Some(3000));
+            }
+            let expected = format!("get_success k {text}");
+            eventually("the line protocol has it", || {
+                servers.iter().any(|it| it.ask("get k") == expected)
+            });
+        }
+        servers.iter_mut().for_each(Server::kill);
+        servers.iter_mut().for_each(Server::start_again);
+        let mut client = Resp::connect(servers[0].address());
+        eventually("it has the string", || client.last_of("GET k") == text_of(LEN));
+        eventually("it expires", || client.last_of("PEXPIRE k 50") == ":1");
+        await_pages(servers, 0);
+    }
+}
+
+#[test]
 fn the_length_type_and_expiry_of_a_long_record_are_told_without_reading_it() {
     // One of the four servers must forward the reads.
     let alone = [Server::start(&[])];
@@ -241,6 +280,9 @@ fn exports_and_backups_hold_a_string_in_pages_as_one_value_r91() {
         client.words("SETRANGE sparse 50000 x");
         stored.push((database, "sparse", "\0".repeat(50_000) + "x"));
         client.words("EXPIRE k 5000");
+        client.ask(&["SET", "renewed", &text_of(5000)]);
+        client.words("EXPIRE renewed 5000");
+        stored.push((database, "renewed", text_of(5000)));
     }
     let home = folder();
     let paths = ["out.jsonl", "file.backup", "copies"].map(|it| home.path().join(it));
@@ -262,7 +304,11 @@ fn exports_and_backups_hold_a_string_in_pages_as_one_value_r91() {
                 client.last_of(&format!("SELECT {database},GET {key}")) == *text,
                 "{save:?}: {key}"
             );
-            assert_eq!(client.number(&format!("TTL {key}")) > Some(0), *key == "k", "{save:?}");
+            assert_eq!(
+                client.number(&format!("TTL {key}")) > Some(0),
+                *key != "sparse",
+                "{save:?}"
+            );
         }
     }
     kvclient(old, &["verify", copies]).succeeded();

@@ -204,6 +204,8 @@ pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
     ("a cut swept like a collection", "R64"),
     ("a page swept before its children", "R64"),
     ("a trim that records no cut", "R64"),
+    ("a string's page without an anchor", "R91"),
+    ("a repeated GETEX reads the present string", "R47"),
     ("a message sent before its commit", "R56"),
     ("a slow subscriber skipped", "R56"),
     ("subscribers kept after a gap", "R56"),

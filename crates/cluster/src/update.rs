@@ -64,6 +64,17 @@ pub trait Compute: fmt::Debug + Send + Sync {
     fn reply_of(&self, _code: i64) -> Vec<u8> {
         Vec::new()
     }
+
+    /// Returns whether its reply is the string that it leaves under its key. If that lies in a
+    /// single page, the short head is kept in place of the reply (R47).
+    fn replies_with_string(&self) -> bool {
+        false
+    }
+
+    /// Returns the reply that [such a string](Self::replies_with_string) stands for.
+    fn reply_with_string(&self, _string: &[u8]) -> Vec<u8> {
+        Vec::new()
+    }
 }
 
 /// A shared [`Compute`]. Two are equal if they are the same object.

@@ -17,6 +17,7 @@
 //! | `members`, `scores` | hashes, sets and sorted sets |
 //! | `deadlines` | the expiry of hash fields |
 //! | `string` | large strings in pages, and access to parts of any string |
+//! | `single_page` | a string whose expiry changes, in one page |
 //! | `hyperloglog/` | a string that estimates a number of distinct elements |
 //! | `payload` | converts values for `DUMP` and `RESTORE` |
 //! | `small` | lists a collection without pages, for a backup |
@@ -42,6 +43,7 @@ pub mod list;
 pub mod members;
 pub mod payload;
 pub mod scores;
+pub mod single_page;
 pub mod small;
 mod source;
 pub mod stream;

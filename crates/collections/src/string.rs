@@ -11,10 +11,11 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use names::varint::put_number;
-use names::{StringLayout, is_head, is_paged_string};
+use names::{SinglePage, StringLayout, is_head, is_paged_string};
 
 use crate::collection::{Collection, Database, Head, Kind};
 use crate::failure::{Failure, Outcome};
+use crate::single_page;
 use crate::source::DAMAGED;
 use crate::value::PresentValue;
 
@@ -144,11 +145,14 @@ impl<'k> Database<'k> {
         Ok(string)
     }
 
-    /// Returns what a key has, and when that expires.
+    /// Returns what a key has, and when that expires. A string in a single page counts as plain, so
+    /// an edit divides it into new pages and never changes that page.
     fn find_string(&self, key: &[u8]) -> Outcome<(Stored, Option<u64>)> {
         let mut found = (Stored::Nothing, None);
+        let mut page = None;
         self.look(&self.settings.name(key), &mut |PresentValue { value, expires_at_ms }| {
             let stored = if is_paged_string(value) {
+                page = SinglePage::in_head(value);
                 Stored::Paged(Head::parse(value))
             } else if is_head(value) {
                 Stored::Collection
@@ -157,6 +161,12 @@ impl<'k> Database<'k> {
             };
             found = (stored, expires_at_ms);
         })?;
+        if let Some(page) = page {
+            let keys = &mut **self.access.keyspace.borrow_mut();
+            if let Some(value) = single_page::look_at(keys, page, <[u8]>::to_vec)? {
+                found.0 = Stored::Plain(value);
+            }
+        }
         Ok(found)
     }
 

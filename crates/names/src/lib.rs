@@ -12,7 +12,7 @@
 //!
 //! A collection's key has its *head* as value. A head begins with the same prefix, which no string may. Its
 //! type (1 byte) and the id of its pages follow. The id is zero if it has no anchor. A large string that
-//! has been edited has a head too (R91), and so has a [JSON document](document).
+//! has been edited or renewed has a head too (R91), and so has a [JSON document](document).
 
 pub mod cursors;
 mod cut;
@@ -22,6 +22,7 @@ mod forms;
 mod head_summary;
 mod numbering;
 mod paged_string;
+mod single_page;
 mod token_cache;
 pub mod varint;
 
@@ -40,6 +41,7 @@ pub use self::{
     head_summary::summarize_head,
     numbering::Numbering,
     paged_string::{PagedString, ReadPage, StringLayout},
+    single_page::SinglePage,
     token_cache::cached_token_of,
 };
 

@@ -32,8 +32,8 @@ pub struct StringLayout {
 pub struct PagedString<'h> {
     /// The string's length and chunks.
     pub layout: StringLayout,
-    id: Option<PagesId>,
-    root: &'h [u8],
+    pub(crate) id: Option<PagesId>,
+    pub(crate) root: &'h [u8],
 }
 
 impl StringLayout {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bitcask::reserved::DATABASE_PREFIX_LEN;
 use collections::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
+use collections::single_page::{self, RENEWED_LEN_MAX};
 use collections::string::{CHUNK_LEN, PLAIN_LEN_MAX};
 use collections::{PresentValue, Settings};
 use eviction::Databases;
@@ -55,6 +56,10 @@ pub struct CallContext {
     pub chunk_len: u16,
     /// An edited string of up to so many bytes stays one record. Tests use less (R91).
     pub plain_len_max: u16,
+    /// Whether a new expiry may move a string into a single page (R91).
+    pub has_single_pages: bool,
+    /// A string of up to so many bytes stays one record when it gets a new expiry. Tests use less.
+    pub renewed_len_max: u16,
     /// A removal of so many whole pages leaves them to the sweep (R64).
     pub cut_count_min: u16,
     /// The plain databases that have their own channels (R104).
@@ -97,6 +102,8 @@ impl CallContext {
             scan_order: ScanOrder::FULL_RING,
             chunk_len: CHUNK_LEN,
             plain_len_max: PLAIN_LEN_MAX,
+            has_single_pages: true,
+            renewed_len_max: RENEWED_LEN_MAX,
             cut_count_min: CUT_COUNT_MIN,
             own_channels: OwnChannels::NONE,
 
@@ -166,6 +173,24 @@ impl CallContext {
     /// Returns whether an edit that leaves a string of this length moves it into pages.
     pub(crate) fn converts_string_of(&self, len: usize) -> bool {
         len > self.plain_len_max.into()
+    }
+
+    /// Returns the string that a change moves into a single page, with its new deadline (R91).
+    #[inline]
+    pub(crate) fn moved_by<'c>(
+        &self,
+        change: &Change,
+        current: Option<PresentValue<'c>>,
+    ) -> Option<PresentValue<'c>> {
+        let value = current?.value;
+        let is_long =
+            value.len() > self.renewed_len_max.into() && value.len() <= single_page::LEN_MAX;
+        if !is_long || !self.has_single_pages || names::is_head(value) {
+            return None;
+        }
+        // A string that loses its deadline will hardly be written again for another.
+        let expires_at_ms = change.as_expiry_of(value)?;
+        expires_at_ms.map(|_| PresentValue { value, expires_at_ms })
     }
 
     /// Returns the subscriptions of a kind that its messages reach.

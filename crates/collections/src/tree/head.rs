@@ -32,7 +32,7 @@ pub enum Kind {
     SortedSet = 4,
     /// A stream.
     Stream = 5,
-    /// A large string that has been edited (R91).
+    /// A large string that has been edited, or has got a new expiry (R91).
     String = PAGED_STRING as isize,
 }
 

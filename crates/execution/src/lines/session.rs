@@ -12,7 +12,7 @@ use bitcask::Found;
 use bitcask::reserved::DATABASE_PREFIX_LEN;
 use cluster::Time;
 use hashring::Token;
-use names::{Pinned, key_of, token_of};
+use names::{Pinned, SinglePage, key_of, token_of};
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
 use node::{
     BATCH_COUNT_MAX, KeyRead, MultiKey, Node, OperationOutcome, Outcomes, Pipeline, engine_slot,
@@ -439,16 +439,27 @@ impl LineSession {
         let (key, dialect) = (key_of(read.key), self.context.dialect);
         // A large value must wait for memory first.
         let len_max = LARGE_REPLY_LEN.min(replies.quota_len()) - 1;
-        let mut has_pages = false;
-        let answer = |found: Option<Found<'_>>| match found {
-            Some(head) if names::is_paged_string(head.value) => has_pages = true,
-            found => read_replies::answer(kind == Kind::Read, key, found, dialect, replies),
+        let mut reply_with = |found: Option<Found<'_>>| {
+            read_replies::answer(kind == Kind::Read, key, found, dialect, replies);
         };
-        let is_answered = self.node.read_by_permit(read, &mut self.record, len_max, answer);
+        let mut paged = None;
+        let answer = |found: Option<Found<'_>>| match found {
+            Some(head) if names::is_paged_string(head.value) => {
+                paged = Some((SinglePage::in_head(head.value), Found { value: &[], ..head }));
+            }
+            found => reply_with(found),
+        };
+        let mut is_answered = self.node.read_by_permit(read, &mut self.record, len_max, answer);
+        if let Some((page, head)) = paged {
+            let answer = |value: &[u8]| reply_with(Some(Found { value, ..head }));
+            is_answered = page.filter(|page| page.len <= len_max).is_some_and(|page| {
+                self.node.read_single_page(read.slot, page, &mut self.record, answer)
+            });
+        }
         if self.record.capacity() > RECORD_LEN_KEPT {
             self.record = Vec::new();
         }
-        is_answered && !has_pages
+        is_answered
     }
 
     /// Limits the values that wait in memory for the outcome of earlier writes, and claims memory for a large value. Returns whether

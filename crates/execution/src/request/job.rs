@@ -16,6 +16,7 @@ use cluster::ways::read::Unanswered;
 use cluster::ways::{Budget, Choice, Way};
 use cluster::{Compute, Durability, Extent, Records, SlotId, Time, Update};
 use eviction::Databases;
+use names::SinglePage;
 use net::LARGE_REPLY_LEN;
 use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
 use node::server::{ServerView, WriteRules};
@@ -111,6 +112,15 @@ pub(crate) struct RecordRead {
     pub(crate) begun_at: Time,
     /// The longest value that is read.
     pub(crate) len_max: usize,
+}
+
+/// The head of a string in pages, as a read has found it.
+#[derive(Clone, Copy)]
+struct PagedRead {
+    /// How many bytes the command reads from the pages.
+    len: usize,
+    single_page: Option<SinglePage>,
+    expires_at_ms: Option<u64>,
 }
 
 /// Appends the reply of a run without its tally, which becomes part of the caller's.
@@ -231,12 +241,20 @@ impl<'a> Job<'a> {
         buf: &mut Vec<u8>,
         out: &mut Vec<u8>,
     ) -> Result<(), Unanswered> {
-        // A command for one string needs no run, unless the string is in pages.
+        // A command for one string needs no run, unless the string is in several pages.
         if self.route.access == Access::Read && !attempt.is_update {
-            let Some(paged_len) = self.read_record(node, limits, buf, out)? else { return Ok(()) };
-            let needs_claim = paged_len >= LARGE_REPLY_LEN || paged_len > limits.len_max;
+            let Some(paged) = self.read_record(node, limits, buf, out)? else { return Ok(()) };
+            let needs_claim = paged.len >= LARGE_REPLY_LEN || paged.len > limits.len_max;
             if needs_claim && !attempt.may_be_large {
                 return Err(Unanswered::NotNow);
+            }
+            let PagedRead { single_page, expires_at_ms, .. } = paged;
+            let answer = |value: &[u8]| {
+                self.request.read(Some(PresentValue { value, expires_at_ms }), out);
+            };
+            if single_page.is_some_and(|it| node.read_single_page(self.route.slot, it, buf, answer))
+            {
+                return Ok(());
             }
         }
         if self.choice.way != Way::Read {
@@ -248,7 +266,7 @@ impl<'a> Job<'a> {
     }
 
     /// Appends the reply that the key's record gives. If that is the head of a string in pages, it
-    /// returns instead how many bytes the command reads from them.
+    /// returns the head instead.
     #[inline]
     fn read_record(
         &self,
@@ -256,7 +274,7 @@ impl<'a> Job<'a> {
         RecordRead { begun_at, len_max }: RecordRead,
         buf: &mut Vec<u8>,
         out: &mut Vec<u8>,
-    ) -> Result<Option<usize>, Unanswered> {
+    ) -> Result<Option<PagedRead>, Unanswered> {
         let read = KeyRead { slot: self.route.slot, key: self.key(), begun_at };
         // The index alone knows whether a key exists.
         if self.request.is_blind() {
@@ -266,17 +284,21 @@ impl<'a> Job<'a> {
         }
         let extent =
             if self.request.needs_only_outline() { Extent::Outline } else { Extent::Whole };
-        let mut paged_len = None;
+        let mut paged = None;
         let answer = |found: Option<Found<'_>>| {
             let current =
                 |Found { value, expires_at_ms, .. }| PresentValue { value, expires_at_ms };
             if !self.request.read(found.map(current), out) {
-                paged_len = found.map(|head| self.request.paged_read_len(head.value));
+                paged = found.map(|head| PagedRead {
+                    len: self.request.paged_read_len(head.value),
+                    single_page: SinglePage::in_head(head.value),
+                    expires_at_ms: head.expires_at_ms,
+                });
             }
         };
         let is_permitted =
             self.reading(|| node.read_extent_by_permit(read, extent, buf, len_max, answer));
-        if is_permitted { Ok(paged_len) } else { Err(Unanswered::NotNow) }
+        if is_permitted { Ok(paged) } else { Err(Unanswered::NotNow) }
     }
 
     /// Returns a reply with the counts of its run.
@@ -539,7 +561,7 @@ impl Compute for Job<'_> {
 
     fn budget(&self) -> &Budget {
         let is_string_read = self.route.access != Access::Write && !self.may_run_long();
-        if is_string_read { &STRING_READ } else { self.budget }
+        if is_string_read || self.request.is_renewal() { &STRING_READ } else { self.budget }
     }
 
     fn may_run_long(&self) -> bool {
@@ -565,6 +587,16 @@ impl Compute for Job<'_> {
 
     fn reply_of(&self, code: i64) -> Vec<u8> {
         format!(":{code}\r\n").into_bytes()
+    }
+
+    fn replies_with_string(&self) -> bool {
+        self.request.is_renewal()
+    }
+
+    fn reply_with_string(&self, string: &[u8]) -> Vec<u8> {
+        let mut reply = Vec::new();
+        resp::Writer::new(&mut reply, self.request.call().protocol()).bulk(string);
+        reply
     }
 }
 

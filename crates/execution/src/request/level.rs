@@ -15,6 +15,7 @@ pub(crate) fn can_serve_by(map: &Map) -> bool {
 pub(crate) fn set_level(cx: &mut CallContext, map: &Map) {
     cx.has_short_cursors = map.allows(Feature::ShortCursors);
     cx.has_documents = map.allows(Feature::Documents);
+    cx.has_single_pages = map.allows(Feature::SinglePages);
     cx.scan_order = ScanOrder { slot_bits: map.slot_count().ilog2().try_into().unwrap_or(u8::MAX) };
 }
 

@@ -3,6 +3,7 @@
 
 use bitcask::{CACHED_LEN_MAX, Found, Intent};
 use cluster::{Extent, Forms, SlotId, Time, has_just_expired};
+use names::SinglePage;
 
 use crate::clock;
 use crate::node::Node;
@@ -119,6 +120,20 @@ impl Node {
         let Some(found) = found else { return false };
         answer(found);
         true
+    }
+
+    /// Gives the string in a single page to `answer`, after a permit has shown its head. Returns
+    /// `false` instead if the page is gone or cannot be read. It never changes, so it needs no
+    /// permit of its own (R91).
+    pub fn read_single_page(
+        &self,
+        slot: SlotId,
+        page: SinglePage,
+        buf: &mut Vec<u8>,
+        answer: impl FnOnce(&[u8]),
+    ) -> bool {
+        let stored = self.store.get(engine_slot(slot), &page.name(), buf).ok().flatten();
+        stored.and_then(|stored| page.string_in(stored.value)).map(answer).is_some()
     }
 
     /// Returns the version of a key, if this server may read its slot now. It waits for no sync.

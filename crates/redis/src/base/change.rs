@@ -67,6 +67,12 @@ impl Change {
         })
     }
 
+    /// Returns the new expiry of `value`, if the change leaves its bytes as they are.
+    pub(crate) fn as_expiry_of(&self, value: &[u8]) -> Option<Option<u64>> {
+        let Self::Edit(edit) = self else { return None };
+        (edit.bytes.is_empty() && edit.len == value.len()).then_some(edit.expires_at_ms)
+    }
+
     /// Returns the change of a whole string as one of its head. Only the expiry may be edited.
     pub(crate) fn for_head(self, head: Option<PresentValue<'_>>) -> Self {
         let (Self::Edit(edit), Some(head)) = (&self, head) else { return self };

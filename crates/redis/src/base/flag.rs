@@ -58,6 +58,8 @@ pub(crate) enum Flag {
     Unpacks,
     /// It changes a part of a string or of a document.
     Edits,
+    /// It changes the expiry of a string, and replies with that string.
+    Renews,
     /// It deletes keys.
     Deletes,
     /// It moves an element between lists, which workers must be able to do on a full disk.

@@ -26,7 +26,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("append", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(on_record), Group::String.since("2.0.0"), "Adds bytes to the end of a value").on_parts(append).with(Edits),
     command("get", 2, &[ReadOnly, Fast], (1, 1, 1), One(get), Group::String.since("1.0.0"), "Returns the value of a key"),
     command("getdel", 2, &[Write, Fast], (1, 1, 1), One(getdel), Group::String.since("6.2.0"), "Returns the value of a key and deletes it"),
-    command("getex", -2, &[Write, Fast], (1, 1, 1), One(getex), Group::String.since("6.2.0"), "Returns the value of a key and changes its time to live").events(getex_events),
+    command("getex", -2, &[Write, Fast], (1, 1, 1), One(getex), Group::String.since("6.2.0"), "Returns the value of a key and changes its time to live").with(Flag::Renews).events(getex_events),
     command("getrange", 4, &[ReadOnly], (1, 1, 1), One(on_record), Group::String.since("2.4.0"), "Returns a part of a value").on_parts(getrange),
     command("getset", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(getset), Group::String.since("1.0.0"), "Stores a value and returns the old one").events(|it| it.replaced("set")),
     command("psetex", 4, &[Write, DenyOom], (1, 1, 1), One(psetex), Group::String.since("2.6.0"), "Stores a value with a time to live in milliseconds").only_writes().put(|call| timed_put(call, Unit::Milliseconds)).confirms_its_change().with(Flag::AnyType).events(setex_events),

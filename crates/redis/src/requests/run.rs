@@ -73,14 +73,17 @@ impl Request<'_> {
         let key = self.key();
         let mut written = None;
         let mut needs_pages = false;
+        let reply_start = out.len();
         let look = |current: Option<PresentValue<'_>>| match self.call.at(time).change(current, out)
         {
             Change::NeedsPages => needs_pages = true,
+            change if self.call.cx.moved_by(&change, current).is_some() => needs_pages = true,
             change => written = change.into_written(current),
         };
         let extent = if self.needs_only_outline() { Extent::Outline } else { Extent::Whole };
         records.read(extent, key, look)?;
         if needs_pages {
+            out.truncate(reply_start);
             return self.run_steps(records, out, notices);
         }
         // Write its change, unless a blocked client must go first.

@@ -4,14 +4,13 @@ use collections::collection::Database;
 use collections::{Keys as _, PresentValue};
 use resp::Writer;
 
-use crate::base::change::Change;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag;
 use crate::base::memory_limits::REPLY_LEN_MAX;
 use crate::call::Call;
 use crate::command::Run;
 use crate::run_state::keyspace::{Keyspace, too_long};
-use crate::run_state::strings::execute_on_pages;
+use crate::run_state::strings::execute_on_value;
 
 /// Executes a command whose lengths have been checked: appends the reply, and changes the keyspace.
 pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) {
@@ -54,15 +53,7 @@ fn execute_one(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) 
         return if is_look { bitcask::counting_uses(false, read) } else { read() };
     }
     if !call.command.is(Flag::Blind) {
-        let mut needs_pages = false;
-        keyspace.look_at(key, &mut |current| match call.change(current, out) {
-            Change::NeedsPages => {
-                needs_pages = true;
-                Change::Same
-            }
-            change => change,
-        })?;
-        return if needs_pages { execute_on_pages(call, keyspace, out) } else { Ok(()) };
+        return execute_on_value(call, key, keyspace, out);
     }
     let current = keyspace.has_value(key, call.cx.now_ms)?.then_some(PresentValue::UNSEEN);
     call.change(current, out).into_written(current).map_or(Ok(()), |it| keyspace.put(key, it))

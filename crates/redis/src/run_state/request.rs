@@ -8,7 +8,7 @@ use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 use access::Login;
 use collections::PresentValue;
 use foldhash::quality::FixedState;
-use names::{PagedString, Pinned};
+use names::{PagedString, Pinned, SinglePage};
 use resp::{Arg, parse_integer};
 
 use crate::base::change::Change;
@@ -592,9 +592,18 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn paged_read_len(&self, value: &[u8]) -> usize {
-        match PagedString::parse(value) {
-            Some(string) if self.is_simple() => self.call.read_len_of(string.layout.len),
-            _ => 0,
+        let Some(string) = PagedString::parse(value).filter(|_| self.is_simple()) else { return 0 };
+        match SinglePage::in_head(value) {
+            Some(page) if self.call.reads_single_page() => page.len,
+            Some(_) => 0,
+            None => self.call.read_len_of(string.layout.len),
         }
+    }
+
+    /// Returns whether it is a `GETEX`: its reply is its key's string, whose expiry it may change.
+    #[must_use]
+    #[inline]
+    pub fn is_renewal(&self) -> bool {
+        self.call.command.is(Flag::Renews)
     }
 }

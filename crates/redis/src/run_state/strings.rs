@@ -1,10 +1,10 @@
 //! Runs a command for a string, whether that is one record or lies in pages (R91).
 //!
-//! | the command | on one record | on pages |
-//! |---|---|---|
-//! | has a function for [parts](OnParts) | its patches become one edit | it reads and writes the chunks that it needs |
-//! | needs the whole value | gets it | gets a copy that is put together |
-//! | takes any type, like `EXPIRE` | gets the value | gets the head |
+//! | the command | on one record | on a single page | on chunks |
+//! |---|---|---|---|
+//! | has a function for [parts](OnParts) | its patches become one edit | as on one record | it reads and writes the chunks that it needs |
+//! | needs the whole value | gets it | gets it | gets a copy that is put together |
+//! | takes any type, like `EXPIRE` | gets the value, and may move it into a single page | gets the head | gets the head |
 //!
 //! Each command first runs on its key's record. If that returns [`Change::NeedsPages`], it has done
 //! nothing, and [`execute_on_pages`] runs it again.
@@ -14,17 +14,17 @@ use std::cell::Cell;
 use std::ops::Range;
 
 use bitcask::reserved::PREFIX;
-use collections::PresentValue;
 use collections::collection::Database;
 use collections::string::{Parts, Patch, within};
-use names::{is_head, is_paged_string};
+use collections::{PresentValue, single_page};
+use names::{SinglePage, is_head, is_paged_string};
 use resp::Writer;
 
 use crate::base::change::Change;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag;
 use crate::call::{Call, CallContext};
-use crate::command::OnParts;
+use crate::command::{KeyUse, OnParts};
 use crate::run_state::keyspace::Keyspace;
 
 /// A string of which only the length is known. It counts the bytes that it is asked for.
@@ -64,6 +64,15 @@ impl Call<'_> {
         _ = run(self, &string, &mut Writer::new(&mut Vec::new(), self.cx.protocol));
         string.asked_len.get()
     }
+
+    /// Returns whether a command for one key reads the page of a string that has only one.
+    pub(crate) fn reads_single_page(&self) -> bool {
+        if self.command.is(Flag::AnyType) {
+            // That is a `SET` which returns or compares the old value.
+            return self.command.key_use.is_some_and(|of| matches!(of(self, 0), KeyUse::Both));
+        }
+        !self.command.is(Flag::NoValue)
+    }
 }
 
 /// Runs a command's function for parts on a string in one record.
@@ -96,13 +105,53 @@ fn patched(string: &dyn Parts, patches: &[Patch<'_>], range: Range<usize>) -> Ve
     bytes
 }
 
-/// Executes a command whose string lies in pages, or moves there.
-#[cold]
-pub(super) fn execute_on_pages(
+/// Executes a command that needs the value of its key, whose name is `name`.
+#[inline]
+pub(super) fn execute_on_value(
     call: &Call<'_>,
+    name: &[u8],
     keyspace: &mut Keyspace<'_>,
     out: &mut Vec<u8>,
 ) -> Outcome<()> {
+    let mut needs_pages = false;
+    let mut moved = None;
+    // A value that this request writes anyway stays one record, as after `MULTI`, `SET`, `EXPIRE`.
+    let may_move = keyspace.changes.is_empty() || !keyspace.changes.contains_key(name);
+    keyspace.look_at(name, &mut |current| {
+        let change = call.change(current, out);
+        if may_move && let Some(string) = call.cx.moved_by(&change, current) {
+            moved = Some((string.value.to_vec(), string.expires_at_ms));
+            return Change::Same;
+        }
+        needs_pages = matches!(change, Change::NeedsPages);
+        if needs_pages { Change::Same } else { change }
+    })?;
+    match moved {
+        Some((string, expires_at_ms)) => single_page::store(keyspace, name, &string, expires_at_ms),
+        None if needs_pages => execute_on_pages(call, name, keyspace, out),
+        None => Ok(()),
+    }
+}
+
+/// Executes a command whose string lies in pages, or moves there.
+#[cold]
+fn execute_on_pages(
+    call: &Call<'_>,
+    name: &[u8],
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Vec<u8>,
+) -> Outcome<()> {
+    let on_single_page = look_at_single_page(&call.cx, keyspace, name, |whole| {
+        let change = call.change(Some(whole), out);
+        if change.as_expiry_of(whole.value).is_some() {
+            change
+        } else {
+            change.into_whole(Some(whole))
+        }
+    })?;
+    if let Some(change) = on_single_page.filter(|change| *change != Change::NeedsPages) {
+        return change_head(keyspace, name, change);
+    }
     if let Some(run) = call.command.on_parts {
         let out = &mut Writer::new(out, call.cx.protocol);
         return Database::with(call.for_collections(), keyspace, |db| {
@@ -111,12 +160,32 @@ pub(super) fn execute_on_pages(
     }
     let mut change = Change::Same;
     look_at_pages(&call.cx, keyspace, call.key(), &mut |whole| change = call.change(whole, out))?;
+    change_head(keyspace, name, change)
+}
+
+/// Applies the change of a whole string to its head.
+fn change_head(keyspace: &mut Keyspace<'_>, name: &[u8], mut change: Change) -> Outcome<()> {
     if change == Change::Same {
         return Ok(());
     }
-    keyspace.look_at(&call.cx.name(call.key()), &mut |head| {
-        std::mem::replace(&mut change, Change::Same).for_head(head)
-    })
+    keyspace.look_at(name, &mut |head| std::mem::replace(&mut change, Change::Same).for_head(head))
+}
+
+/// Returns what `look` makes of a key's live string, if that lies in a single page.
+fn look_at_single_page<T>(
+    cx: &CallContext,
+    keyspace: &mut Keyspace<'_>,
+    name: &[u8],
+    mut look: impl FnMut(PresentValue<'_>) -> T,
+) -> Outcome<Option<T>> {
+    let mut found = None;
+    keyspace.read_outline(name, &mut |current| {
+        let page_of =
+            |head: PresentValue<'_>| Some((SinglePage::in_head(head.value)?, head.expires_at_ms));
+        found = cx.alive(current).and_then(page_of);
+    })?;
+    let Some((page, expires_at_ms)) = found else { return Ok(None) };
+    single_page::look_at(keyspace, page, |value| look(PresentValue { value, expires_at_ms }))
 }
 
 fn edit_pages(
@@ -146,15 +215,20 @@ pub(crate) fn look_at_whole(
     key: &[u8],
     mut look: impl FnMut(Option<PresentValue<'_>>),
 ) -> Outcome<()> {
+    let name = cx.name(key);
     let mut has_pages = false;
-    keyspace.look_at(&cx.name(key), &mut |current| {
+    keyspace.look_at(&name, &mut |current| {
         match cx.alive(current) {
             Some(head) if is_paged_string(head.value) => has_pages = true,
             current => look(current),
         }
         Change::Same
     })?;
-    if has_pages { look_at_pages(cx, keyspace, key, &mut look) } else { Ok(()) }
+    if !has_pages || look_at_single_page(cx, keyspace, &name, |whole| look(Some(whole)))?.is_some()
+    {
+        return Ok(());
+    }
+    look_at_pages(cx, keyspace, key, &mut look)
 }
 
 fn look_at_pages(

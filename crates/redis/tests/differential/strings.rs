@@ -1,7 +1,7 @@
 //! Large strings in pages (R91).
 
 use bitcask::reserved::PREFIX;
-use names::{PagedString, PagesId, is_page, is_paged_string};
+use names::{PagedString, PagesId, SinglePage, is_page, is_paged_string};
 use redis::Request;
 
 use super::compare::{Side as _, compare_sequence};
@@ -59,6 +59,7 @@ fn strings_in_tiny_pages_get_the_replies_of_redis_r91() {
         let mut local = Local::new([16, 64][turn / 6 % 2]);
         local.cx.chunk_len = [1, 3, 20][turn % 3];
         local.cx.plain_len_max = 4 * local.cx.chunk_len;
+        local.cx.renewed_len_max = 0;
         let compared = compare_sequence(&steps, &mut local, &mut reference.remote);
         assert_eq!(compared.and_then(|()| local.check_pages()), Ok(()), "seed {seed}");
         paged_count += local.check_paged_strings();
@@ -77,14 +78,100 @@ fn a_string_moves_into_pages_when_an_edit_leaves_it_long_r91() {
         (1, "BITFIELD k SET u8 800000 1", true),
         (100_000, "SETBIT k 0 0", false),
         (100_000, "BITFIELD k GET u8 0", false),
-        (100_000, "EXPIRE k 100", false),
     ] {
         let mut local = Local::new(1024);
-        local.set_long("k", len);
-        local.raw("PEXPIREAT k 5000000000000");
+        local.say(&[b"SET", b"k", &vec![b'a'; len], b"PXAT", b"5000000000000"]);
         local.raw(edit);
         assert_eq!(local.is_paged("k"), is_paged, "{edit} in {len} bytes");
         assert!(local.records[&b"k"[..]].1.is_some(), "{edit} keeps the expiry");
+    }
+}
+
+#[test]
+fn a_new_deadline_moves_a_long_string_into_a_single_page_r91() {
+    let set_and_expire = "EVAL redis.call('append',KEYS[1],'x')redis.call('expire',KEYS[1],9) 1 k";
+    for (len, command, is_moved) in [
+        (4096, "EXPIRE k 100", false),
+        (4097, "EXPIRE k 100", true),
+        (4097, "GETEX k PX 100000", true),
+        (4097, "GETEX k", false),
+        (4097, "EXPIRE k 100 NX", false),
+        (4097, "PERSIST k", false),
+        (4097, set_and_expire, false),
+        (8 << 20, "EXPIRE k 100", true),
+        ((8 << 20) + 1, "EXPIRE k 100", false),
+    ] {
+        for has_single_pages in [false, true] {
+            let mut local = Local::new(1024);
+            local.cx.has_single_pages = has_single_pages;
+            local.say(&[b"SET", b"k", &vec![b'a'; len], b"EX", b"1000"]);
+            assert!(!local.raw(command).starts_with('-'), "{command}");
+            let page = SinglePage::in_head(&local.records[&b"k"[..]].0);
+            assert_eq!(page.is_some(), is_moved && has_single_pages, "{command} of {len} bytes");
+            assert_eq!(local.check_pages(), Ok(()));
+        }
+    }
+}
+
+#[test]
+fn commands_reply_the_same_for_a_single_page_and_never_change_that_page_r91() {
+    for len in [5000, 20_000] {
+        for line in [
+            "GET k",
+            "MGET k k",
+            "STRLEN k",
+            "GETRANGE k 4 9",
+            "GETBIT k 9",
+            "BITCOUNT k",
+            "BITPOS k 0",
+            "DUMP k",
+            "TYPE k",
+            "OBJECT ENCODING k",
+            "MEMORY USAGE k",
+            "TTL k",
+            "LPUSH k x",
+            "INCR k",
+            "PFADD k x",
+            "LCS k x LEN",
+            "APPEND k x",
+            "SETRANGE k 3 x",
+            "SETBIT k 7 0",
+            "BITFIELD k INCRBY u8 0 1",
+            "BITOP NOT c k",
+            "GETEX k PERSIST",
+            "GETEX k EX 7",
+            "GETEX k PXAT 1",
+            "PERSIST k",
+            "GETDEL k",
+            "GETSET k x",
+            "SET k x GET KEEPTTL",
+            "SET k x IFEQ y",
+            "COPY k c",
+            "RENAME k c",
+            "MOVE k 1",
+        ] {
+            let [plain, paged] = [false, true].map(|has_single_pages| {
+                let mut local = Local { is_clock_stopped: true, ..Local::new(1024) };
+                local.cx.has_single_pages = has_single_pages;
+                // A tree leaves out the zeros at the end of a chunk, and a single page does not.
+                local.say(&[b"SET", b"k", &[vec![b'a'; len], vec![0; 3]].concat()]);
+                local.raw("EXPIRE k 100");
+                let mut pages = local.records.clone();
+                pages
+                    .retain(|name, _| PagesId::in_name(name).is_some_and(|id| id.page(1) == *name));
+                assert_eq!(pages.len(), usize::from(has_single_pages));
+
+                let replies = [line, "GET k", "PTTL k", "GET c", "PTTL c"].map(|line| {
+                    let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+                    format!("{:?}", local.say(&args))
+                });
+                assert!(pages.iter().all(|(name, page)| local.records[name] == *page), "{line}");
+                assert_eq!(local.check_pages(), Ok(()), "{line}");
+                local.check_paged_strings();
+                replies
+            });
+            assert!(plain == paged, "{line} of {len} bytes");
+        }
     }
 }
 
@@ -161,18 +248,20 @@ fn a_string_in_pages_cannot_be_made_to_begin_like_a_head_r51() {
 
 #[test]
 fn a_string_with_a_missing_page_is_an_error_and_can_be_replaced_r52() {
-    let mut local = Local::new(1024);
-    local.set_long("k", 100_000);
-    local.raw("APPEND k x");
-    let head = local.records[&b"k"[..]].0.clone();
-    local.records.remove(&PagesId::in_head(&head).unwrap().page(1));
-    for command in
-        ["GET k", "MGET k", "GETDEL k", "BITPOS k 0 1 -1 BIT", "SETRANGE k 1 x", "DUMP k"]
-    {
-        assert!(local.raw(command).starts_with("-ERR a page of this key"), "{command}");
-        assert_eq!(local.costs.write_count, 0, "{command}");
+    for move_into_pages in ["APPEND k x", "EXPIRE k 1000"] {
+        let mut local = Local::new(1024);
+        local.set_long("k", 100_000);
+        local.raw(move_into_pages);
+        let head = local.records[&b"k"[..]].0.clone();
+        local.records.remove(&PagesId::in_head(&head).unwrap().page(1));
+        for command in
+            ["GET k", "MGET k", "GETDEL k", "BITPOS k 0 1 -1 BIT", "SETRANGE k 1 x", "DUMP k"]
+        {
+            assert!(local.raw(command).starts_with("-ERR a page of this key"), "{command}");
+            assert_eq!(local.costs.write_count, 0, "{command}");
+        }
+        assert_eq!(local.raw("SET k v KEEPTTL"), "+OK\r\n");
     }
-    assert_eq!(local.raw("SET k v KEEPTTL"), "+OK\r\n");
 }
 
 #[test]

@@ -60,6 +60,10 @@ const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
     ("request ids ignored", "R47", 5),
 ];
 
+/// Defects that strings find, each with the index of its plan.
+const FOUND_BY_STRINGS: &[(&str, u64)] =
+    &[("a string's page without an anchor", 0), ("a repeated GETEX reads the present string", 0)];
+
 /// Asserts that a defect fails a seed from `first` on, which passes without it.
 fn assert_found(name: &'static str, first: u64, plan: fn(u64) -> Plan) {
     let fails = |seed: &u64| run::run(&plan(*seed)).violation.is_some();
@@ -85,6 +89,7 @@ fn every_defect_of_collections_is_planted_by_some_test() {
             include_str!("../../../cluster/tests/machine/full_disks.rs"),
         ];
         let is_planted = FOUND_BY_LISTS.iter().any(|it| it.0 == *name)
+            || FOUND_BY_STRINGS.iter().any(|it| it.0 == *name)
             || by_hand.iter().any(|tests| tests.contains(name));
         assert!(is_planted, "no test plants {name:?}");
     }
@@ -110,6 +115,18 @@ fn lists_that_drain_full_disks_keep_each_element_once_whatever_else_fails_r65() 
         plan.kinds.push((Kind::FullDisk, plan.kinds.iter().map(|(_, weight)| weight).sum()));
         let report = run::run_told(&plan);
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
+    }
+}
+
+#[test]
+fn strings_keep_their_values_through_new_deadlines_unless_a_defect_is_planted_r91() {
+    for index in 0..8 {
+        let storage = if index == 0 { Under::Engine } else { Under::Model };
+        let report = run::run_told(&Plan { storage, ..Plan::with_strings(index) });
+        assert!(report.violation.is_none(), "plan {index}: {:?}", report.violation);
+    }
+    for (name, first) in FOUND_BY_STRINGS {
+        assert_found(name, *first, Plan::with_strings);
     }
 }
 

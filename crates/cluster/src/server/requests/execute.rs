@@ -12,6 +12,7 @@
 //! that meets a locked key waits, and runs again.
 
 use budget::Exit;
+use names::SinglePage;
 
 use super::operation::{Begun, ClientOperation};
 use super::packed_reply;
@@ -278,19 +279,29 @@ impl Server {
             return records;
         }
         let Some(until_ms) = compute.reply_until_ms() else { return records };
+        let kept = head_for_reply(compute, &ran.changes).unwrap_or(&ran.reply);
         if let Some(code) = compute.code_of(&ran.reply)
             && let Some(packed) = packed_reply::pack(request, code)
         {
             records.entry = Some(packed);
-        } else if ran.reply.len() <= REPLY_LEN_MAX
-            && ran.reply.len() + ran.changes_len(&operation.key) <= CHANGES_LEN_MAX
+        } else if kept.len() <= REPLY_LEN_MAX
+            && kept.len() + ran.changes_len(&operation.key) <= CHANGES_LEN_MAX
             // If the update has a put, the reply's space was claimed with the changes.
-            && (ran.has_put() || self.claim_spare_space(slot, Edit::HEAD_LEN + ran.reply.len(), storage))
+            && (ran.has_put() || self.claim_spare_space(slot, Edit::HEAD_LEN + kept.len(), storage))
         {
-            records.reply = Some(ledger::reply_record(request, &ran.reply, until_ms));
+            records.reply = Some(ledger::reply_record(request, kept, until_ms));
         }
         records
     }
+}
+
+/// Returns the head that stands for an update's reply, if that is the string in a single page.
+fn head_for_reply<'c>(compute: &dyn Compute, changes: &'c [KeyChange]) -> Option<&'c [u8]> {
+    if !compute.replies_with_string() {
+        return None;
+    }
+    let (head, _) = changes.iter().find(|change| change.key.is_none())?.state.parts();
+    head.filter(|head| SinglePage::in_head(head).is_some())
 }
 
 /// Returns the records of an update's changes and of its reply. The first has its request id.

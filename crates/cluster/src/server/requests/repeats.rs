@@ -1,10 +1,13 @@
 //! Answers a repeated request with its first result, so that it is done once (R24, R47).
 //!
 //! A slot remembers each client's last request with its outcome. An update's reply is packed into
-//! that entry, or has a record of its own.
+//! that entry, or has a record of its own. The record of a `GETEX` may have only the head of its
+//! string, whose page is then read again.
 //!
 //! Of two entries of a client, the one with the higher lsn wins. Entries count as memory of keys,
 //! and a client can release its own with `forget`.
+
+use names::SinglePage;
 
 use super::operation::ClientOperation;
 use super::packed_reply;
@@ -87,7 +90,9 @@ impl Server {
         let Ask::Update { update, .. } = &operation.ask else { return None };
         let request = operation.request()?;
         let pending = self.local_slot(slot)?.pending.last();
-        if let Some(kept) = self.reply_to_repeat(slot, request, &*update.0, cx.storage) {
+        if let Some(kept) =
+            self.reply_to_repeat(slot, &operation.key, request, &*update.0, cx.storage)
+        {
             let reply = Reply::Updated { reply: kept[..].into(), has_written: true };
             return Some(KnownOutcome { reply, pending });
         }
@@ -112,6 +117,7 @@ impl Server {
     fn reply_to_repeat(
         &self,
         slot: SlotId,
+        key: &[u8],
         request: RequestId,
         compute: &dyn Compute,
         storage: &mut dyn Storage,
@@ -123,7 +129,15 @@ impl Server {
         {
             return Some(compute.reply_of(code).into());
         }
-        self.kept_reply(slot, request, storage).ok()?
+        let mut kept = self.kept_reply(slot, request, storage).ok()??;
+        if names::is_head(&kept) && mutant!("a repeated GETEX reads the present string") {
+            let present = self.read_ledger(slot, key, storage).ok()?;
+            kept = present.filter(|head| SinglePage::in_head(head).is_some()).unwrap_or(kept);
+        }
+        let Some(page) = SinglePage::in_head(&kept) else { return Some(kept) };
+        // The page never changes. It is gone only if the string was replaced and swept since.
+        let stored = self.read_ledger(slot, &page.name(), storage).ok()??;
+        Some(compute.reply_with_string(page.string_in(&stored)?).into())
     }
 
     /// Returns the reply that was recorded with a request's changes (R47).

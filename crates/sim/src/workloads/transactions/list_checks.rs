@@ -3,6 +3,7 @@
 //! | rule | what must hold |
 //! |---|---|
 //! | R52, R53 | a run that counts has the model's reply, and writes the heads that the model changes |
+//! | R47 | a repeated `GETEX` gets the string that its run has read |
 //! | R53 | no run in a server's state machine reads more than 256 pages |
 //! | R52 | at the end each head has the model's elements, and an anchor that names it |
 //! | R54, R64 | each page is reached from one head, or has an anchor by which the sweep finds it |
@@ -14,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cluster::{Current, Entry, Lsn, NewState, Refusal, SlotId};
-use cluster::{Owner, Record};
+use cluster::{Owner, Record, Reply};
 use names::{Cut, PagesId, is_page};
 use redis::run::RunSettings;
 use resp::{Protocol, Writer};
@@ -54,6 +55,11 @@ fn write_all(elements: &VecDeque<&str>, out: &mut Writer<'_>) {
     elements.iter().for_each(|element| out.bulk(element));
 }
 
+/// Writes the string whose pieces a list has, or a null.
+fn write_string(pieces: &VecDeque<&str>, out: &mut Writer<'_>) {
+    if pieces.is_empty() { out.null() } else { out.bulk(String::from_iter(pieces.iter().copied())) }
+}
+
 /// Executes a command on the lists of its one or two keys, and returns whether it changes them.
 fn execute<'a>(words: &[&'a str], lists: &mut [List<'a>], out: &mut Writer<'_>) -> bool {
     let (list, other) = lists.split_first_mut().unwrap();
@@ -63,6 +69,25 @@ fn execute<'a>(words: &[&'a str], lists: &mut [List<'a>], out: &mut Writer<'_>) 
             elements.iter().for_each(|element| list.push(end, element));
             out.integer(list.elements.len() as i64);
             return true;
+        }
+        ["SET", _, value, "GET"] => {
+            write_string(&list.elements, out);
+            *list = List { elements: [value].into(), has_expiry: false };
+            return true;
+        }
+        ["APPEND", _, piece] => {
+            list.elements.push_back(piece);
+            out.integer(list.elements.iter().map(|piece| piece.len() as i64).sum());
+            return true;
+        }
+        ["GETEX", ..] => {
+            write_string(&list.elements, out);
+            list.has_expiry = true;
+        }
+        ["MGET", _] => {
+            out.array(1);
+            write_string(&list.elements, out);
+            return false;
         }
         ["LRANGE", ..] => write_all(&list.elements, out),
         ["LPOP" | "RPOP", _] | ["LMOVE", ..] if count == 0 => out.null(),
@@ -258,11 +283,22 @@ impl Evidence<'_> {
             return Err(format!("R53: a run holds up its server for {} pages", run.page_count));
         }
         let mut written = Lists::new();
-        for (number, run) in counting.into_iter().map(|number| (number, &runs[number])) {
+        for (number, run) in counting.iter().map(|number| (*number, &runs[*number])) {
             let request = &requests[run.request];
             check_run((number, run), request, &mut written).map_err(|what| {
                 format!("{what}\n  in run {number} of request {}, {request:?}", run.request)
             })?;
+        }
+        for sent in &self.transactions.sent {
+            let Some((_, Reply::Value(Some((value, _))))) = &sent.reply else { continue };
+            let mut told = Vec::new();
+            Writer::new(&mut told, Protocol::Resp2).bulk(value);
+            let mut own =
+                counting.iter().map(|run| &runs[*run]).filter(|it| it.request == sent.request);
+            if !own.any(|run| run.reply == told) {
+                let request = &requests[sent.request];
+                return Err(format!("R47: {request:?} is told {}", told.escape_ascii()));
+            }
         }
         let mut reached = BTreeSet::new();
         for key in 0..self.transactions.workload.keys.len() {
@@ -291,7 +327,12 @@ impl Evidence<'_> {
             return Ok(Vec::new());
         };
         let (mut records, mut found, mut expected) = (Committed(self, Vec::new()), vec![], vec![]);
-        let command = workload.command("LRANGE", &[key], vec!["0".into(), "-1".into()]);
+        let is_string = !names::is_head(head) || names::is_paged_string(head);
+        let command = if is_string {
+            workload.command("GET", &[key], Vec::new())
+        } else {
+            workload.command("LRANGE", &[key], vec!["0".into(), "-1".into()])
+        };
         let mut cx = lists::context();
         cx.pinned = names::Pinned::NONE.matching(name);
         workload.parse(&[command], cx).run_on(
@@ -300,7 +341,8 @@ impl Evidence<'_> {
             &mut found,
         );
         let elements = &written[&(run_in(head), key)].elements;
-        write_all(elements, &mut Writer::new(&mut expected, Protocol::Resp2));
+        let write = if is_string { write_string } else { write_all };
+        write(elements, &mut Writer::new(&mut expected, Protocol::Resp2));
         if found != expected {
             let found = found.escape_ascii();
             return Err(format!(

@@ -42,6 +42,7 @@ pub fn draw_keys(slot_count: u16, rng: &mut Rng) -> Vec<(SlotId, Bytes)> {
 pub fn context() -> CallContext {
     let mut cx = CallContext::new(protocol::Limits::default());
     cx.leaf_len_max = LEAF_LEN_MAX;
+    cx.renewed_len_max = super::strings::RENEWED_LEN_MAX;
     cx
 }
 
@@ -77,6 +78,9 @@ impl Workload {
         let other = rng.choice(
             (if key < 2 { 0..2 } else { 2..5 }).filter(|it| *it != key).collect::<Vec<_>>(),
         );
+        if self.has_strings {
+            return self.draw_for_strings(number, [key, other.unwrap()], has_expiry, rng);
+        }
         let (one, two) = (vec![key], vec![key, other.unwrap()]);
         let ends = [(); 2].map(|()| ["LEFT", "RIGHT"][rng.usize(..2)].to_owned()).to_vec();
         let [push, pop] = [["LPUSH", "LPOP"], ["RPUSH", "RPOP"]][rng.usize(..2)];

@@ -9,6 +9,7 @@
 //! | `server`, `steps` | the server as that thread sees it; its tries and steps in the network |
 //! | `checks` | what must hold at the end |
 //! | `lists`, `list_checks` | commands for lists as the requests; what must hold of them |
+//! | `strings` | strings that get new deadlines, in place of lists |
 //! | `deadlines` | requests whose values expire while others renew and read them |
 //! | `drills` | given commands in place of drawn ones, with a given fault |
 //! | `outages` | workers that wait for jobs while a part of the cluster is away for minutes |
@@ -40,6 +41,7 @@ mod lost_writes;
 pub mod outages;
 mod server;
 mod steps;
+mod strings;
 mod sweeps;
 mod threads;
 mod watcher;
@@ -169,6 +171,7 @@ impl Transactions {
         let draw = if has_tags { Workload::of_lists } else { Workload::new };
         let mut workload = draw(plan.slots, &mut rng);
         workload.has_events = plan.has_events;
+        workload.has_strings = plan.has_strings();
         workload.relaxed = eviction::Databases::of(|database| plan.is_relaxed(database));
         if plan.has_caches {
             workload.add_cache_database();

@@ -121,6 +121,8 @@ pub struct Workload {
     pub runs: Mutex<Vec<Run>>,
     /// The numbers of the requests that make a list long.
     pub long_pushes: Vec<usize>,
+    /// Whether the keys of lists have strings instead.
+    pub has_strings: bool,
     /// The requests by their numbers, for the threads that run them.
     pub requests: Mutex<Vec<Request>>,
     /// The scripts that the servers know.
@@ -288,7 +290,9 @@ impl Request {
     /// Returns whether it is one command that needs only its key's own record.
     pub fn is_simple(&self) -> bool {
         match self.kind {
-            Kind::List => matches!(self.name(), "DEL" | "PEXPIRE" | "PERSIST"),
+            Kind::List => {
+                matches!(self.name(), "DEL" | "PEXPIRE" | "PERSIST" | "SET" | "GETEX" | "APPEND")
+            }
             kind => kind.is_simple(),
         }
     }

@@ -1,0 +1,53 @@
+//! Strings that get new deadlines, on the keys of [lists](super::lists) and in their place (R91).
+//!
+//! Most values are long enough to move into a single page at their first new deadline. The checks of
+//! lists apply: the model of a string is a list of the pieces that were appended to it.
+
+use fastrand::Rng;
+
+use super::lists::element;
+use super::workload::{Request, Workload};
+use crate::plan::Plan;
+
+/// A longer string moves into a single page. The shortest elements have so many bytes.
+pub(super) const RENEWED_LEN_MAX: u16 = 8;
+
+impl Plan {
+    /// Returns whether the keys of lists have strings instead, as in one seed in eleven.
+    pub fn has_strings(&self) -> bool {
+        self.has_lists && self.drill.is_none() && self.seed % 11 == 9
+    }
+
+    /// Returns the plan with strings that has this index among all such plans.
+    pub fn with_strings(index: u64) -> Self {
+        Self::with_lists(11 * index + 9)
+    }
+}
+
+impl Workload {
+    /// Draws the request of this number for a key, and perhaps for another of its database.
+    pub(super) fn draw_for_strings(
+        &self,
+        number: usize,
+        [key, other]: [usize; 2],
+        has_expiry: bool,
+        rng: &mut Rng,
+    ) -> Request {
+        let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+        // Nothing may expire where the engine goes by the real clock.
+        let ttl_ms = if has_expiry { rng.u64(1..3000) } else { 1 << 42 }.to_string();
+        let (name, keys, rest) = match rng.u8(..100) {
+            0..25 => ("SET", vec![key], words(&[&element(number, 0), "GET"])),
+            25..58 => ("GETEX", vec![key], words(&["PX", &ttl_ms])),
+            58..68 => ("PEXPIRE", vec![key], vec![ttl_ms]),
+            68..71 => ("PERSIST", vec![key], Vec::new()),
+            71..76 => ("APPEND", vec![key], vec![element(number, 0)]),
+            76..80 => ("RENAME", vec![key, other], Vec::new()),
+            80..84 => ("COPY", vec![key, other], words(&["REPLACE"])),
+            84..86 => ("DEL", vec![key], Vec::new()),
+            _ => ("MGET", vec![key], Vec::new()),
+        };
+        let request = self.list_request(name, keys, rest);
+        Request { is_apart: rng.u8(..8) == 0 && !request.is_simple(), ..request }
+    }
+}
