@@ -10,7 +10,7 @@ use mlua::{Lua, MultiValue, Table, Value};
 use super::arguments::{Arguments, function};
 use super::errors::error_at_caller;
 use super::json_settings::{self, Choice, Settings, Shared};
-use super::limits::{self, TOO_LONG};
+use super::limits::{self, CHECK_EVERY_LEN, TOO_LONG};
 use super::{deadline, json_encode};
 
 /// A part of a JSON text.
@@ -70,29 +70,25 @@ impl<'a> Tokens<'a> {
         self.offset += self.rest().iter().take_while(is_space).count();
         self.begin = self.offset;
         let rest = self.rest();
-        let words = [
-            (&b"{"[..], Token::ObjectBegin),
-            (b"}", Token::ObjectEnd),
-            (b"[", Token::ArrayBegin),
-            (b"]", Token::ArrayEnd),
-            (b",", Token::Comma),
-            (b":", Token::Colon),
-            (b"true", Token::Boolean(true)),
-            (b"false", Token::Boolean(false)),
-            (b"null", Token::Null),
-        ];
-        match rest {
+        let word = match rest {
             // As in C, a text ends at a zero byte.
             [] | [0, ..] => return Token::End,
             [b'"', ..] => return self.quoted(),
             [b'-' | b'0'..=b'9', ..] => return self.number("invalid number"),
-            _ => {}
-        }
-        for (word, token) in words {
-            if rest.starts_with(word) {
-                self.offset += word.len();
-                return token;
-            }
+            [b'{', ..] => Some((Token::ObjectBegin, 1)),
+            [b'}', ..] => Some((Token::ObjectEnd, 1)),
+            [b'[', ..] => Some((Token::ArrayBegin, 1)),
+            [b']', ..] => Some((Token::ArrayEnd, 1)),
+            [b',', ..] => Some((Token::Comma, 1)),
+            [b':', ..] => Some((Token::Colon, 1)),
+            _ if rest.starts_with(b"true") => Some((Token::Boolean(true), "true".len())),
+            _ if rest.starts_with(b"false") => Some((Token::Boolean(false), "false".len())),
+            _ if rest.starts_with(b"null") => Some((Token::Null, "null".len())),
+            _ => None,
+        };
+        if let Some((token, len)) = word {
+            self.offset += len;
+            return token;
         }
         match self.has_all_numbers && is_only_c(rest) {
             true => self.number("invalid number"),
@@ -261,9 +257,14 @@ impl<'a> Decoder<'a, '_> {
     }
 
     fn decode(&mut self) -> Result<Value, Failure> {
+        limits::check(self.lua)?;
         let mut token = self.tokens.next();
+        let mut checked_offset = 0;
         loop {
-            limits::check(self.lua)?;
+            if self.tokens.offset - checked_offset >= CHECK_EVERY_LEN {
+                checked_offset = self.tokens.offset;
+                limits::check(self.lua)?;
+            }
             let value = match token {
                 Token::Text(text) => Value::String(self.lua.create_string(text)?),
                 Token::Number(number) => Value::Number(number),

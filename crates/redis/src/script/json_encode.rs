@@ -10,14 +10,21 @@ use mlua::{Lua, Table, Value};
 use super::arguments::type_name;
 use super::errors::error_at_caller;
 use super::json_settings::{Choice, Settings};
-use super::limits::{self, Held, WORK_LEN_MAX};
+use super::limits::{self, CHECK_EVERY_LEN, Held, WORK_LEN_MAX};
 use super::tables::{Items, Key, items_of};
 use crate::base::digits::format_digits;
+
+/// The first values of a table are kept from the walk over its keys, which saves looking them up.
+/// Lua has room for a few thousand outside of tables, so that is done only for the outer levels.
+const KEPT_COUNT_MAX: usize = 32;
+const KEPT_DEPTH_MAX: usize = 16;
 
 /// A table that has begun.
 struct Open {
     table: Table,
     keys: Peekable<IntoIter<Key>>,
+    /// The values of the next keys, as far as they are known.
+    values: IntoIter<Value>,
     /// The last index that was written; `None` for an object.
     index: Option<i64>,
     is_empty: bool,
@@ -29,12 +36,14 @@ struct Encoder<'l> {
     settings: Settings,
     out: Vec<u8>,
     open: Vec<Open>,
+    /// The length of `out` at which the limits are checked next.
+    next_check_len: usize,
 }
 
 /// Returns a value as JSON.
 pub(super) fn encode(lua: &Lua, value: Value, settings: Settings) -> mlua::Result<Vec<u8>> {
     let (out, open) = (Vec::new(), Vec::new());
-    let mut encoder = Encoder { lua, settings, out, open };
+    let mut encoder = Encoder { lua, settings, out, open, next_check_len: 0 };
     let mut next = Some(value);
     while let Some(value) = next {
         encoder.write(&value)?;
@@ -63,7 +72,9 @@ impl Encoder<'_> {
                     let text = format!("Cannot serialise, excessive nesting ({depth})");
                     return Err(error_at_caller(self.lua, &text));
                 }
-                let Items { last_index, keys, held } = items_of(self.lua, table)?;
+                let kept_count = if depth <= KEPT_DEPTH_MAX { KEPT_COUNT_MAX } else { 0 };
+                let Items { last_index, keys, values, held } =
+                    items_of(self.lua, table, kept_count)?;
                 let is_array = match last_index {
                     Some(last) if self.is_sparse(last, keys.len()) => {
                         if self.settings.sparse_convert == Choice::Off {
@@ -76,7 +87,8 @@ impl Encoder<'_> {
                 self.out.push(if is_array { b'[' } else { b'{' });
                 let (table, keys) = (table.clone(), keys.into_iter().peekable());
                 let index = is_array.then_some(0);
-                self.open.push(Open { table, keys, index, is_empty: true, _held: held });
+                let values = values.into_iter();
+                self.open.push(Open { table, keys, values, index, is_empty: true, _held: held });
             }
             null if null.is_nil() || null.is_null() => self.out.extend_from_slice(b"null"),
             other => return self.refuse(other, "type not supported"),
@@ -85,7 +97,11 @@ impl Encoder<'_> {
     }
 
     /// Ends a script that takes too long or needs too much memory.
-    fn check(&self) -> mlua::Result<()> {
+    fn check(&mut self) -> mlua::Result<()> {
+        if self.out.len() < self.next_check_len {
+            return Ok(());
+        }
+        self.next_check_len = self.out.len() + CHECK_EVERY_LEN;
         limits::check_len(self.lua, self.out.len())
     }
 
@@ -157,6 +173,7 @@ impl Encoder<'_> {
             }
             let key = if is_hole { None } else { open.keys.next() };
             let value = match key {
+                Some(_) if let Some(value) = open.values.next() => value,
                 Some(key) => open.table.raw_get(key.to_value(self.lua)?)?,
                 None => Value::Nil,
             };
@@ -169,7 +186,10 @@ impl Encoder<'_> {
 
 /// Appends a text as it stands between quotes. Bytes that are no UTF-8 stay as they are.
 fn escape(text: &[u8], out: &mut Vec<u8>) {
-    for byte in text {
+    let is_plain = |byte: &u8| !matches!(byte, b'"' | b'\\' | b'/' | 0..0x20 | 0x7f);
+    let (plain, rest) = text.split_at(text.iter().take_while(|byte| is_plain(byte)).count());
+    out.extend_from_slice(plain);
+    for byte in rest {
         match byte {
             b'"' | b'\\' | b'/' => out.extend_from_slice(&[b'\\', *byte]),
             0x08 => out.extend_from_slice(b"\\b"),

@@ -30,6 +30,10 @@ const WORK_LOG_MAX: u32 = 24;
 /// Bytes that a function of a library deals with between two looks at the clock.
 pub(super) const WORK_LEN_MAX: usize = 16 * 1024;
 
+/// The same for bytes of JSON or of a table's keys, where every few bytes are a value of Lua. A look
+/// at the clock takes longer than many a value.
+pub(super) const CHECK_EVERY_LEN: usize = 1024;
+
 pub(super) const TOO_LONG: &str = "ERR the script took too long, so nothing of it was done";
 
 thread_local! {

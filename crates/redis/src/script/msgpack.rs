@@ -55,7 +55,9 @@ impl Encoder<'_> {
 
     /// A table is an array if its keys are the numbers from 1 to their count.
     fn write_items(&mut self, table: &Table, depth: usize) -> mlua::Result<()> {
-        let Items { last_index, keys, held: _held } = items_of(self.lua, table)?;
+        let value_count_max = 0;
+        let Items { last_index, keys, held: _held, .. } =
+            items_of(self.lua, table, value_count_max)?;
         let len = count(keys.len())?;
         let is_array = last_index == Some(len.into());
         let written = match is_array {

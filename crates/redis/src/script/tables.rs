@@ -2,16 +2,18 @@
 
 use mlua::{Lua, Table, Value};
 
-use super::limits::{self, Held, WORK_LEN_MAX};
+use super::limits::{self, CHECK_EVERY_LEN, Held, WORK_LEN_MAX};
 
 /// Highest index of an array: that of C's `int`.
 const INDEX_MAX: i64 = i32::MAX as i64;
 
-/// What a table contains. Values stay in the table: Lua has room for a few thousand at a time outside of it.
+/// What a table contains. Most values stay in the table: Lua has room for a few thousand at a time outside of it.
 pub(super) struct Items {
     /// The highest key if all of them are positive whole numbers. Then they are in order.
     pub(super) last_index: Option<i64>,
     pub(super) keys: Vec<Key>,
+    /// The values of the first keys, if the caller has asked for some.
+    pub(super) values: Vec<Value>,
     /// The memory of the keys. A table that contains itself has them once for each level.
     pub(super) held: Held,
 }
@@ -35,14 +37,22 @@ impl Key {
     }
 }
 
-/// Returns what a table contains.
-pub(super) fn items_of(lua: &Lua, table: &Table) -> mlua::Result<Items> {
+/// Returns what a table contains, with up to `value_count_max` of its values.
+pub(super) fn items_of(lua: &Lua, table: &Table, value_count_max: usize) -> mlua::Result<Items> {
     let mut keys = Vec::with_capacity(table.raw_len().min(WORK_LEN_MAX));
     let (mut is_array, mut is_ordered, mut last) = (true, true, 0);
     let mut len = 0;
-    table.for_each(|key: Value, _: Value| {
+    let mut checked_len = 0;
+    let mut values = Vec::new();
+    table.for_each(|key: Value, value: Value| {
         len += size_of::<Key>() + key.as_string().map_or(0, |text| text.as_bytes().len());
-        limits::check_len(lua, len)?;
+        if len - checked_len >= CHECK_EVERY_LEN {
+            checked_len = len;
+            limits::check_len(lua, len)?;
+        }
+        if values.len() < value_count_max {
+            values.push(value);
+        }
         match key {
             Value::Integer(index @ 1..=INDEX_MAX) => {
                 is_ordered &= index > last;
@@ -58,6 +68,7 @@ pub(super) fn items_of(lua: &Lua, table: &Table) -> mlua::Result<Items> {
     })?;
     if is_array && !is_ordered {
         keys.sort_unstable_by_key(Key::index);
+        values.clear();
     }
-    Ok(Items { last_index: is_array.then_some(last), keys, held: Held::new(len) })
+    Ok(Items { last_index: is_array.then_some(last), keys, values, held: Held::new(len) })
 }

@@ -71,6 +71,13 @@ fn is_set(value: &[u8], bit: usize) -> bool {
     value.get(bit / 8).is_some_and(|byte| byte & 0x80 >> (bit % 8) != 0)
 }
 
+/// Counts the bits that are set, a word at a time.
+fn count_ones(bytes: &[u8]) -> i64 {
+    let (words, rest) = bytes.as_chunks();
+    let in_words = words.iter().map(|word| i64::from(u64::from_ne_bytes(*word).count_ones()));
+    in_words.sum::<i64>() + rest.iter().map(|byte| i64::from(byte.count_ones())).sum::<i64>()
+}
+
 fn bitcount<'c>(
     call: &'c Call<'_>,
     string: &dyn Parts,
@@ -87,8 +94,9 @@ fn bitcount<'c>(
     };
     let (part, bits) = read_bits(string, &bits);
     let (before, bytes, after) = split(&part, bits);
-    let in_bytes: i64 = bytes.iter().map(|byte| i64::from(byte.count_ones())).sum();
-    out.integer(in_bytes + count(before.chain(after).filter(|bit| is_set(&part, *bit)).count()));
+    out.integer(
+        count_ones(bytes) + count(before.chain(after).filter(|bit| is_set(&part, *bit)).count()),
+    );
     Ok(Vec::new())
 }
 
@@ -124,8 +132,9 @@ fn find_bit(value: &[u8], bits: Range<usize>, wanted: bool) -> Option<usize> {
     // A string that could not be read has no bytes.
     let bits = bits.start..bits.end.min(value.len() * 8);
     let (before, bytes, _) = split(value, bits.clone());
-    let skipped = bytes.iter().take_while(|byte| **byte == if wanted { 0 } else { u8::MAX });
-    let rest = before.end + skipped.count() * 8..bits.end;
+    let unwanted = [if wanted { 0 } else { u8::MAX }; size_of::<u64>()];
+    let skipped = bytes.as_chunks().0.iter().take_while(|word| **word == unwanted);
+    let rest = before.end + skipped.count() * u64::BITS as usize..bits.end;
     before.chain(rest).find(|bit| is_set(value, *bit) == wanted)
 }
 

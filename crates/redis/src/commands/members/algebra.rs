@@ -8,6 +8,7 @@ use std::ops::{ControlFlow, Range};
 
 use collections::collection::{Collection, Database, Kind};
 use collections::scores;
+use foldhash::HashMap;
 use resp::{Writer, parse_integer};
 
 use super::Layout;
@@ -47,6 +48,10 @@ const AGGREGATES: [(&str, Aggregate); 3] = [
 
 /// Members with their scores.
 type Scored = Vec<(Vec<u8>, f64)>;
+
+/// A union of up to so many members is sorted, and so is a reply of so many integers, as Redis sorts
+/// a small set of them. Larger ones keep the order of their operands.
+const SORTED_COUNT_MAX: usize = 512;
 
 /// The arguments of a command.
 struct Query<'d> {
@@ -134,17 +139,28 @@ impl<'d> Query<'d> {
 
     fn union(&mut self) -> Scored {
         self.sort_operands();
-        let mut all = BTreeMap::new();
+        // Each member with its position in the result, and its score.
+        let mut all = HashMap::<Vec<u8>, (usize, f64)>::default();
         for (operand, weight) in &self.operands {
             operand.pass_members(|member, value| {
                 let score = or_zero(scores::decode(value) * weight);
                 match all.get_mut(member) {
-                    Some(old) => *old = (self.aggregate)(*old, score),
-                    None => _ = all.insert(copy(operand, member), score),
+                    Some((_, old)) => *old = (self.aggregate)(*old, score),
+                    None => _ = all.insert(copy(operand, member), (all.len(), score)),
                 }
             });
         }
-        all.into_iter().collect()
+        // The map's own order differs from run to run, and a script must get the same in each (R60).
+        let mut union = vec![(Vec::new(), 0.0); all.len()];
+        for (member, (position, score)) in all {
+            if let Some(place) = union.get_mut(position) {
+                *place = (member, score);
+            }
+        }
+        if union.len() <= SORTED_COUNT_MAX {
+            union.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        }
+        union
     }
 
     /// Shows the common members and their scores to `visit`, and returns their number.
@@ -219,7 +235,9 @@ pub(crate) fn of_sets(
     if output == Output::Store {
         return store(db, db.create(call.key(), Kind::Set), &result, out);
     }
-    result.sort_by_cached_key(|(member, _)| parse_integer(member));
+    if result.len() <= SORTED_COUNT_MAX {
+        result.sort_by_cached_key(|(member, _)| parse_integer(member));
+    }
     out.set(result.len());
     result.iter().for_each(|(member, _)| out.bulk(member));
     Ok(())
