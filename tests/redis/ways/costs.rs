@@ -1,6 +1,6 @@
 //! Counts the starts, syncs, bytes and operations that requests cost.
 
-use harness::{Server, eventually};
+use harness::{Server, Setup, eventually};
 
 use super::{client_at, eval, in_each_layout, metric, sum_of};
 
@@ -116,4 +116,36 @@ fn a_question_about_all_keys_asks_each_server_once_at_most_r98() {
         assert_asks("DBSIZE", ":5000\r\n", other_count);
         assert_asks("RANDOMKEY", "$", 1);
     });
+}
+
+#[test]
+fn a_write_that_changes_nothing_is_answered_like_a_read_r87() {
+    let missing: String = (0..100).map(|number| format!(" missing{number}")).collect();
+    let cluster = Setup::steady(3).start();
+    let servers = &cluster.servers[..];
+    client_at(servers, 0).last_of("SET lock a,SADD set a");
+    for turn in 0..servers.len() {
+        for (write, reply) in [
+            (format!("DEL{missing}"), ":0\r\n"),
+            ("SET lock b NX PX 5000".to_owned(), "$-1\r\n"),
+            ("SADD set a".to_owned(), ":0\r\n"),
+            ("LPOP list".to_owned(), "$-1\r\n"),
+        ] {
+            eventually(&write, || {
+                let counts = || ["operations", "requests_forwarded"].map(|it| sum_of(servers, it));
+                let before = counts();
+                assert_eq!(client_at(servers, turn).words(&write), reply);
+                counts() == before
+            });
+        }
+    }
+
+    // It sees every write that was acknowledged before it, at any server.
+    let mut writer = client_at(servers, 0);
+    for number in 0..200 {
+        // A new connection tries its first write as a read.
+        let mut other = client_at(servers, number);
+        assert_eq!(writer.last_of(&format!("LPUSH list {number}")), ":1");
+        assert_eq!(other.last_of("LPOP list"), number.to_string());
+    }
 }

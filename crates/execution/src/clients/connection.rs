@@ -6,6 +6,7 @@ use node::request_counts::Kind;
 use node::{Node, Pipeline};
 use redis::{Call, Meter, Request};
 
+use super::no_op_writes::NoOpWrites;
 use crate::context::server_context::ServerContext;
 use crate::request::job::{Job, SharedServers};
 use crate::servers::handle::ServerHandle;
@@ -18,6 +19,7 @@ pub(super) struct ClientConnection {
     servers: SharedServers,
     pub(super) pipeline: Pipeline,
     pub(super) meter: Meter,
+    pub(super) no_op_writes: NoOpWrites,
 }
 
 impl ClientConnection {
@@ -28,7 +30,13 @@ impl ClientConnection {
         meter: Meter,
     ) -> Self {
         let server = Arc::new(ServerHandle::new(context, node, number));
-        Self { servers: server.clone(), server, pipeline: Pipeline::new(node, number), meter }
+        Self {
+            servers: server.clone(),
+            server,
+            pipeline: Pipeline::new(node, number),
+            meter,
+            no_op_writes: NoOpWrites::default(),
+        }
     }
 
     /// Chooses the way of one of the client's requests, and marks it if its database is relaxed.

@@ -10,6 +10,7 @@
 //! | `connection` | what a connection keeps between two reads |
 //! | `window` | collects requests, and executes them together |
 //! | `output` | sends their replies in order |
+//! | `no_op_writes` | decides which writes are first tried as reads |
 //! | `key_by_key` | executes `MGET` and its like in parts |
 //! | `collector` | executes requests whose replies are parts of a command's work |
 //! | `host` | implements what commands need from their connection |
@@ -22,6 +23,7 @@ mod collector;
 mod connection;
 mod host;
 mod key_by_key;
+mod no_op_writes;
 mod output;
 pub(crate) mod session;
 mod window;

@@ -14,6 +14,7 @@ use node::{Attempt, Client, Node, failed_requests};
 use redis::{Call, Exchange, Meter, Tally};
 use resp::{Protocol, Writer};
 
+use super::no_op_writes::NoOpWrites;
 use crate::request::job::{Job, RecordRead};
 use crate::servers::handle::ServerHandle;
 use crate::wire::errors::{UNKNOWN, error, final_reply, refusal_text};
@@ -169,10 +170,16 @@ impl<'w> Output<'w> {
     }
 
     /// Answers the reads at the beginning of `jobs`, until one has no permit or is large. Returns how
-    /// many it has answered. `buf` is memory for reading values.
-    pub(super) fn answer_first_reads(&mut self, jobs: &mut [Job<'_>], buf: &mut Vec<u8>) -> usize {
+    /// many it has answered. A write that turns out to change nothing is such a read too. `buf` is
+    /// memory for reading values.
+    pub(super) fn answer_first_reads(
+        &mut self,
+        jobs: &mut [Job<'_>],
+        no_op_writes: &mut NoOpWrites,
+        buf: &mut Vec<u8>,
+    ) -> usize {
         let count = jobs.iter().take_while(|job| job.choice.way == Way::Read).count();
-        if count == 0 {
+        if count == 0 && !jobs.first().is_some_and(|job| job.may_be_no_op(self.node)) {
             return 0;
         }
         let keys = jobs.iter().take(count).map(|job| (job.route.slot, job.key()));
@@ -181,13 +188,26 @@ impl<'w> Output<'w> {
         let quota = Quota { round_len: self.replies.quota_len(), ..Quota::default() };
         let attempt = Attempt { quota, ..Attempt::default() };
         let limits = RecordRead { begun_at, len_max: quota.large_len() - 1 };
-        for (index, job) in jobs.iter_mut().take(count).enumerate() {
+        for (index, job) in jobs.iter_mut().enumerate() {
+            let is_write = job.choice.way != Way::Read;
+            if is_write && !(job.may_be_no_op(self.node) && no_op_writes.begin(job.route.shape)) {
+                return index;
+            }
             self.send_texts_up_to(job.text_end);
 
             // Write the reply straight into the buffer of the connection.
             let out = self.replies.buffer();
             let start = out.len();
-            let (read, tally) = Tally::of(|| job.read_into(self.node, attempt, limits, buf, out));
+            let (read, tally) = Tally::of(|| {
+                if is_write {
+                    job.read_no_op_into(&self.server.node, attempt, buf, out)
+                } else {
+                    job.read_into(self.node, attempt, limits, buf, out)
+                }
+            });
+            if is_write {
+                no_op_writes.end(job.route.shape, read.is_ok());
+            }
 
             // The first read that cannot be answered here, and all after it, go to the router.
             if let Err(unanswered) = read {
@@ -208,7 +228,7 @@ impl<'w> Output<'w> {
             self.replies.end_reply();
             self.end_request();
         }
-        count
+        jobs.len()
     }
 
     /// Sends what is left after the last request.

@@ -220,12 +220,13 @@ impl<'a, 'c> Window<'a, 'c> {
     /// Executes the queued requests, and replies. The last one may have to be split by key instead.
     fn execute_jobs(&mut self) -> Executed {
         self.flush_counts();
-        let ClientConnection { server, pipeline, meter, .. } = self.connection;
+        let ClientConnection { server, pipeline, meter, no_op_writes, .. } = self.connection;
         if !self.messages.is_empty() {
             pipeline.note_effect();
         }
         let mut output = Output::begin(server, meter, self.replies, &self.texts, &self.messages);
-        let read_count = output.answer_first_reads(&mut self.jobs, &mut self.read_buf);
+        let read_count =
+            output.answer_first_reads(&mut self.jobs, no_op_writes, &mut self.read_buf);
         let (_, rest) = self.jobs.split_at_mut(read_count);
         if !rest.is_empty() {
             if !server.node.is_standalone() {

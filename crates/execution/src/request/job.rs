@@ -265,6 +265,30 @@ impl<'a> Job<'a> {
         Ok(())
     }
 
+    /// Returns whether it is a write that is worth trying as a read, because it may change nothing.
+    /// A standalone server would save no message by that.
+    #[inline]
+    pub(crate) fn may_be_no_op(&self, node: &Node) -> bool {
+        !node.is_standalone()
+            && self.route.access == Access::Write
+            && self.budget.first_way == Way::Read
+            && self.request.may_be_no_op()
+            // No memory is claimed for its changes.
+            && self.request.byte_len() < LARGE_REPLY_LEN
+    }
+
+    /// Appends the reply to such a write, if a run on this server's copies changes nothing.
+    pub(crate) fn read_no_op_into(
+        &self,
+        node: &Arc<Node>,
+        attempt: Attempt,
+        buf: &mut Vec<u8>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Unanswered> {
+        append_reply(node.run_as_no_op(self, attempt, buf).ok_or(Unanswered::NotNow)?, out);
+        Ok(())
+    }
+
     /// Appends the reply that the key's record gives. If that is the head of a string in pages, it
     /// returns the head instead.
     #[inline]

@@ -95,7 +95,7 @@ impl Node {
         let mut allowance = request.budget().read;
         if attempt.may_be_large {
             allowance.memory_len = READ_LEN_MAX;
-        } else if request.may_run_long() {
+        } else if request.may_run_long() || request.route().access == Access::Write {
             allowance.memory_len = allowance.memory_len.min(attempt.quota.round_len);
         }
         // Do not wait for a sync here. A read of an unsynced slot is left to the state machine,
@@ -105,6 +105,28 @@ impl Node {
             &mut PublishedCopies { records: &self.store, now: &clock::now, is_durable, buf };
         let reader = Reader { copies, permits: &self.permits, ring: map.ring(), allowance };
         reader.run(request.route().slot, request.key(), request)
+    }
+
+    /// Runs a write as a read, and returns its reply if it changes nothing. It first asks for the
+    /// permits that it lacks, because nobody else may read its slots.
+    pub fn run_as_no_op(
+        self: &Arc<Self>,
+        request: &(impl LocalRequest + Compute),
+        attempt: Attempt,
+        buf: &mut Vec<u8>,
+    ) -> Option<Vec<u8>> {
+        self.want_permits_of(request);
+        self.run_as_read(request, attempt, buf).ok()
+    }
+
+    /// Asks for the permits that a request's declared keys lack.
+    fn want_permits_of(self: &Arc<Self>, request: &impl LocalRequest) {
+        let route = request.route();
+        if route.key.is_some() {
+            want_permits(self, std::iter::once(route.slot));
+        } else {
+            want_permits(self, request.plan().keys.iter().map(|key| self.slot_of(token_of(key))));
+        }
     }
 
     /// Returns whether the declared keys can be read now, and without a further claim of memory.
@@ -128,12 +150,8 @@ impl Node {
         request: &impl LocalRequest,
         attempt: Attempt,
     ) -> Option<OperationOutcome> {
-        let route = request.route();
-        let is_run = attempt.is_update || route.access != Access::Read;
-        if is_run && route.key.is_some() {
-            want_permits(self, std::iter::once(route.slot));
-        } else if is_run {
-            want_permits(self, request.plan().keys.iter().map(|key| self.slot_of(token_of(key))));
+        if attempt.is_update || request.route().access != Access::Read {
+            self.want_permits_of(request);
         }
         match request.read(self, attempt) {
             Ok(reply) => Some(OperationOutcome::Replied(Reply::Updated {

@@ -600,6 +600,18 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// Returns whether it is one command that writes only under some condition, and that any server
+    /// can run.
+    #[must_use]
+    #[inline]
+    pub fn may_be_no_op(&self) -> bool {
+        self.transaction.is_none()
+            && !self.call.runs_script()
+            && self.call.command.blocks.is_none()
+            && !self.is_for_primary()
+            && self.as_put().is_none()
+    }
+
     /// Returns whether it is a `GETEX`: its reply is its key's string, whose expiry it may change.
     #[must_use]
     #[inline]

@@ -1,0 +1,66 @@
+//! Decides which writes of a connection are first tried as reads (R87).
+//!
+//! Many writes change nothing: a `DEL` of missing keys, a `SETNX` of a taken lock, an `LPOP` of an
+//! empty list. Such a write is a read, so any member with a permit may answer it, without a message
+//! or a lock. Only a run shows whether it is one, and that run is wasted if it is not. So each
+//! command backs off exponentially while its tries fail.
+
+/// Commands with the same remainder of their shapes share their state. Few connections send more.
+const COMMAND_COUNT: usize = 11;
+
+/// Most writes of a command that are skipped between two tries.
+const PAUSE_MAX: u8 = 63;
+
+/// The last tries of one command.
+#[derive(Clone, Copy, Debug, Default)]
+struct Backoff {
+    /// How many writes are skipped before the next try.
+    pause: u8,
+    /// How many of them are still to come.
+    left_count: u8,
+}
+
+/// How the last tries of a connection's commands have ended.
+#[derive(Debug, Default)]
+pub(super) struct NoOpWrites([Backoff; COMMAND_COUNT]);
+
+impl NoOpWrites {
+    fn backoff_of(&mut self, shape: u64) -> &mut Backoff {
+        let index = usize::try_from(shape % COMMAND_COUNT as u64).unwrap_or_default();
+        self.0.get_mut(index).unwrap_or_else(|| unreachable!("it is a remainder"))
+    }
+
+    /// Counts a write of this shape, and returns whether it is tried as a read.
+    pub(super) fn begin(&mut self, shape: u64) -> bool {
+        let backoff = self.backoff_of(shape);
+        let is_due = backoff.left_count == 0;
+        backoff.left_count = backoff.left_count.saturating_sub(1);
+        is_due
+    }
+
+    /// Notes whether such a try has answered its write.
+    pub(super) fn end(&mut self, shape: u64, is_answered: bool) {
+        let backoff = self.backoff_of(shape);
+        let pause = if is_answered { 0 } else { (2 * backoff.pause + 1).min(PAUSE_MAX) };
+        *backoff = Backoff { pause, left_count: pause };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_is_tried_ever_more_rarely_until_a_try_succeeds() {
+        let mut writes = NoOpWrites::default();
+        let mut tried = Vec::new();
+        for number in 0..258 {
+            assert!(writes.begin(2), "another command has its own state");
+            if writes.begin(1) {
+                tried.push(number);
+                writes.end(1, number > 200);
+            }
+        }
+        assert_eq!(tried, [0, 2, 6, 14, 30, 62, 126, 190, 254, 255, 256, 257]);
+    }
+}
