@@ -71,8 +71,10 @@ impl Map {
     pub fn primaries_of(&self, slots: &SlotSet) -> BTreeMap<ServerId, SlotId> {
         let mut primaries = BTreeMap::new();
         for set in self.replica_sets() {
+            let mut common = set.slots.clone();
+            common.intersect(slots);
             if let Some(primary) = self.slot(set.newest).primary_id()
-                && let Some(slot) = set.slots.iter().find(|slot| slots.contains(*slot))
+                && let Some(slot) = common.pop_first()
             {
                 let first = primaries.entry(primary).or_insert(slot);
                 *first = slot.min(*first);

@@ -2,7 +2,7 @@
 //!
 //! | question | answer |
 //! |---|---|
-//! | `keysfrom <needle> <cursor> <end> <count> [database]` | from format level 9 on: the [keys](super::scans) of its slots between the cursors |
+//! | `keysfrom <needle> <cursor> <end> <count> [database]` | from format level 9 on: the [keys](super::listed_keys) of its slots between the cursors |
 //! | `scan <cursor> <count> [database]` | an array: the next cursor, and keys of one arc |
 //! | `anykey [database]` | from format level 9 on: a random key of a pinned database, or a null |
 //! | `slotsizes [database]` | the [counts](super::exact_count) of single slots |
@@ -21,8 +21,8 @@ use node::{KeyQuery, Listed, Node};
 use redis::KeyPage;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
+use super::listed_keys::{self, ListedKeys};
 use super::relaxed_writes;
-use super::scans::{self, Share};
 use crate::context::server_context::ServerContext;
 
 /// The answer to `slotsizes`: the counted slots, and the counts of those that may have keys.
@@ -64,11 +64,11 @@ pub(crate) fn answer_question(
             let database = database_in(rest)?;
             let cursors = number(cursor)?..number(end)?;
             let query = KeyQuery { database, cursors, count: number(count)?, needle };
-            out.bulk(Share(node.led_keys(&query)).to_bytes());
+            out.bulk(ListedKeys(node.led_keys(&query)).to_bytes());
         }
         (b"anykey", [_, rest @ ..]) => {
             let database = database_in(rest)?;
-            match node.sample_key(database, scans::pinned_slot(node, database)) {
+            match node.sample_key(database, listed_keys::pinned_slot(node, database)) {
                 Some(key) => out.bulk(key),
                 None => out.null(),
             }
@@ -78,7 +78,7 @@ pub(crate) fn answer_question(
             let cursor = number(cursor)?;
             let count = number(count)?;
             let Some(KeyPage { keys, next, .. }) =
-                scans::arc_page(node, database_in(rest)?, cursor, count)
+                listed_keys::arc_page(node, database_in(rest)?, cursor, count)
             else {
                 return Some(PeerAnswer::NotReady);
             };

@@ -58,10 +58,6 @@ impl Servers for ServerHandle {
         exact_count::count(self, database)
     }
 
-    fn slot_count(&self) -> u16 {
-        self.node.map().slot_count()
-    }
-
     fn read(&self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
         let job_of = |request| Job::new(&self.node, None, request);
         let mut reads: Vec<_> = requests.into_iter().map(job_of).collect();
@@ -135,6 +131,10 @@ impl Status for ServerHandle {
 
     fn recent_key_counts(&self) -> Vec<bitcask::KeyCounts> {
         key_counts::recent(&self.context, &self.node)
+    }
+
+    fn slot_count(&self) -> u16 {
+        self.node.map().slot_count()
     }
 
     fn peer_count(&self) -> usize {

@@ -7,7 +7,7 @@
 //! | `questions` | asks primaries |
 //! | `answers` | answers the questions of other servers |
 //! | `exact_count` | counts the keys of all servers |
-//! | `scans` | lists them |
+//! | `scans`, `listed_keys` | list them; what a primary answers for that |
 //! | `relaxed_writes`, `sync_waits` | remember a connection's relaxed writes, and wait for their syncs |
 //! | `holders` | decides whether relaxed writes have outlived a change of the map |
 //! | `copy_counts` | counts the copies that have a connection's writes |
@@ -24,6 +24,7 @@ pub(crate) mod handle;
 mod holders;
 mod host;
 pub(crate) mod key_counts;
+mod listed_keys;
 mod questions;
 mod relaxed_writes;
 mod scans;

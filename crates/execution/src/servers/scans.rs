@@ -7,20 +7,14 @@
 //!
 //! A slot that no answer covers is changing its primary. Then the next question is for one *arc*,
 //! the successive slots of one primary, which the router repeats until a primary answers.
-//!
-//! ```text
-//! an answer  | the listed slots 512 | slot | slot | … |              numbers are LEB128
-//! a slot     | index | keys seen | next cursor, or 0 | length | key length | key | … |
-//! ```
 
-use cluster::txn::Wire;
-use cluster::{Feature, SlotId, SlotSet};
+use cluster::{Feature, SlotId};
 use names::cursors::scan_hash_in;
-use names::varint::{put_bytes, put_number, take_bytes, take_len, take_number};
-use node::{CURSOR_END, KeyQuery, Listed, Node, SlotKeys};
+use node::Node;
 use redis::{KeyPage, KeySearch};
 
 use super::handle::ServerHandle;
+use super::listed_keys::{ListedKeys, pinned_slot};
 use super::questions::{about, ask, read_binary, read_key_page, read_string};
 
 /// A round that has found too few keys is followed by one that expects this many times fewer.
@@ -29,67 +23,6 @@ const WIDENING: u64 = 4;
 /// All primaries together look at no more than this many times the wanted keys, however wrong the
 /// estimate is.
 const EXCESS_MAX: usize = 4;
-
-/// What primaries have listed.
-#[derive(Default)]
-pub(super) struct Share(pub(super) Listed<SlotKeys>);
-
-impl Wire for Share {
-    fn put(&self, out: &mut Vec<u8>) {
-        self.0.slots.put(out);
-        for (slot, SlotKeys { keys, seen_count, next }) in &self.0.found {
-            slot.put(out);
-            put_number(*seen_count as u64, out);
-            put_number(next.unwrap_or(0), out);
-            put_bytes(keys, out);
-        }
-    }
-
-    fn take(input: &mut &[u8]) -> Option<Self> {
-        let slots = SlotSet::take(input)?;
-        let mut found = Vec::new();
-        while !input.is_empty() {
-            let slot = SlotId::take(input)?;
-            let seen_count = take_len(input)?;
-            let next = Some(take_number(input)?).filter(|next| *next != 0);
-            found.push((slot, SlotKeys { keys: take_bytes(input)?.to_vec(), seen_count, next }));
-        }
-        Some(Self(Listed { slots, found }))
-    }
-}
-
-impl Share {
-    /// Returns about `count` keys from a cursor on, as far as there is no gap between the listed
-    /// slots. `None`: the cursor's own slot is not listed.
-    fn into_page(self, node: &Node, cursor: u64, count: usize) -> Option<KeyPage> {
-        let Listed { slots, mut found } = self.0;
-        let mut next = node.skip_slots(cursor, &slots);
-        if next == cursor {
-            return None;
-        }
-        // A slot that was handed over during the round may be in two answers, and both are right.
-        found.sort_by_key(|(slot, _)| *slot);
-        found.dedup_by_key(|(slot, _)| *slot);
-        let mut keys = Vec::new();
-        let mut seen_count = 0_usize;
-        for (slot, listed) in found {
-            let start = node.slot_start(slot.index().into());
-            if start >= next || seen_count >= count {
-                next = next.min(start);
-                break;
-            }
-            let mut rest = &listed.keys[..];
-            keys.extend(std::iter::from_fn(|| take_bytes(&mut rest)).map(<[u8]>::to_vec));
-            seen_count = seen_count.saturating_add(listed.seen_count);
-            if let Some(inside) = listed.next {
-                next = inside;
-                break;
-            }
-        }
-        let skipped_count = seen_count.saturating_sub(keys.len());
-        Some(KeyPage { keys, skipped_count, next: if next < CURSOR_END { next } else { 0 } })
-    }
-}
 
 /// Returns about as many keys as a search asks for, unless they end or a large slot's page does.
 pub(crate) fn page(server: &ServerHandle, mut search: KeySearch<'_>) -> redis::Outcome<KeyPage> {
@@ -144,9 +77,9 @@ fn ask_all(
     let count_max = count.saturating_mul(EXCESS_MAX).div_ceil(primaries.len().max(EXCESS_MAX));
     let mut words = about(database, b"keysfrom", &[cursor, end, count_max as u64]);
     words.insert(1, needle.into());
-    let mut all = Share::default();
+    let mut all = ListedKeys::default();
     for answer in ask(server, primaries.into_values(), &words) {
-        let Share(mut listed) = read_binary(&answer?)?;
+        let ListedKeys(mut listed) = read_binary(&answer?)?;
         all.0.slots.add_all(&listed.slots);
         all.0.found.append(&mut listed.found);
     }
@@ -161,19 +94,6 @@ fn ask_for_arc(
 ) -> redis::Outcome<KeyPage> {
     let words = about(search.database, b"scan", &[search.cursor, search.count as u64]);
     read_key_page(&ask(server, [slot], &words).pop().unwrap_or(Ok(Vec::new()))?)
-}
-
-/// Returns about `count` keys of this primary's arc from a cursor on, unless it cannot list the
-/// cursor's slot.
-pub(super) fn arc_page(node: &Node, database: u8, cursor: u64, count: usize) -> Option<KeyPage> {
-    let end = node.skip_slots(cursor, &node.map().slots_led_by(node.identity().0));
-    let query = KeyQuery { database, cursors: cursor..end, count, needle: b"" };
-    Share(node.led_keys(&query)).into_page(node, cursor, count)
-}
-
-/// Returns the slot that has all keys of a database while that is pinned.
-pub(super) fn pinned_slot(node: &Node, database: u8) -> SlotId {
-    node.slot_of(names::pinned_slot(database).first_token())
 }
 
 /// Returns a random key of a pinned database, if its primary finds one quickly.

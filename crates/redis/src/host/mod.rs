@@ -144,9 +144,6 @@ pub trait Servers {
     /// One of the servers cannot be asked.
     fn key_count(&self, database: u8) -> Outcome<usize>;
 
-    /// Returns the number of slots.
-    fn slot_count(&self) -> u16;
-
     /// Executes reads whose replies no client gets, and returns the replies in the same order. The
     /// reads do not wait for any connection's earlier requests.
     fn read(&self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>>;
@@ -202,6 +199,9 @@ pub trait Status {
 
     /// Returns how many other servers the cluster has, running or not.
     fn peer_count(&self) -> usize;
+
+    /// Returns the number of slots.
+    fn slot_count(&self) -> u16;
 
     /// Returns how many slots cannot take writes, and how many slots there are.
     fn unavailable_slots(&self) -> (usize, usize);

@@ -234,7 +234,7 @@ fn log_flush(call: &Call<'_>, cx: &Context<'_>) {
 
 /// Writes one record to each slot, which ends all its keys of one database.
 fn clear_slots(cleared: CallContext, cx: &mut Context<'_>) -> Vec<Vec<u8>> {
-    let slot_count = cx.servers().slot_count();
+    let slot_count = cx.servers().status().slot_count();
     let positions = (0..SLOT_COUNT).step_by(usize::from(SLOT_COUNT / slot_count));
     let positions: Vec<_> = positions.map(|position| position.to_string()).collect();
     // The key of a clearing names its database.

@@ -231,10 +231,6 @@ impl Servers for Host<'_> {
         unreachable!("{UNUSED}")
     }
 
-    fn slot_count(&self) -> u16 {
-        unreachable!("{UNUSED}")
-    }
-
     fn read(&self, _: Vec<Request<'_>>) -> Vec<Vec<u8>> {
         unreachable!("{UNUSED}")
     }
