@@ -85,7 +85,7 @@ fn a_new_deadline_writes_a_long_string_once_and_then_only_its_head_r91() {
         for len in [100_000, LEN] {
             let text = text_of(len);
             let mut client = Resp::connect(servers[0].address());
-            client.ask(&["SET", "k", &text]);
+            client.ask(&["SET", "k", &text, "EX", "500"]);
             assert_eq!(client.last_of("EXPIRE k 1000"), ":1");
             for server in &*servers {
                 let mut client = Resp::connect(server.address());
@@ -280,7 +280,7 @@ fn exports_and_backups_hold_a_string_in_pages_as_one_value_r91() {
         client.words("SETRANGE sparse 50000 x");
         stored.push((database, "sparse", "\0".repeat(50_000) + "x"));
         client.words("EXPIRE k 5000");
-        client.ask(&["SET", "renewed", &text_of(5000)]);
+        client.ask(&["SET", "renewed", &text_of(5000), "EX", "500"]);
         client.words("EXPIRE renewed 5000");
         stored.push((database, "renewed", text_of(5000)));
     }

@@ -1,4 +1,4 @@
-//! Moves a string into a single page when it gets a new expiry, and reads it there (R91).
+//! Moves a string into a single page when its deadline changes, and reads it there (R91).
 //!
 //! A record holds its value with its deadline, so each new deadline would write the value again.
 //! After the move it writes only the head. `names/single_page.rs` has the bytes.

@@ -175,22 +175,21 @@ impl CallContext {
         len > self.plain_len_max.into()
     }
 
-    /// Returns the string that a change moves into a single page, with its new deadline (R91).
+    /// Returns the string that a change moves into a single page, with its new expiry (R91).
     #[inline]
     pub(crate) fn moved_by<'c>(
         &self,
         change: &Change,
         current: Option<PresentValue<'c>>,
     ) -> Option<PresentValue<'c>> {
-        let value = current?.value;
+        // A first deadline, as after `SET`, is often the last, and a page would cost a sweep.
+        let value = current.filter(|current| current.expires_at_ms.is_some())?.value;
         let is_long =
             value.len() > self.renewed_len_max.into() && value.len() <= single_page::LEN_MAX;
         if !is_long || !self.has_single_pages || names::is_head(value) {
             return None;
         }
-        // A string that loses its deadline will hardly be written again for another.
-        let expires_at_ms = change.as_expiry_of(value)?;
-        expires_at_ms.map(|_| PresentValue { value, expires_at_ms })
+        Some(PresentValue { value, expires_at_ms: change.as_expiry_of(value)? })
     }
 
     /// Returns the subscriptions of a kind that its messages reach.

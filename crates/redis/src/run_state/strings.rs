@@ -115,7 +115,7 @@ pub(super) fn execute_on_value(
 ) -> Outcome<()> {
     let mut needs_pages = false;
     let mut moved = None;
-    // A value that this request writes anyway stays one record, as after `MULTI`, `SET`, `EXPIRE`.
+    // A value that this request writes anyway stays one record, as in `MULTI`, `APPEND`, `EXPIRE`.
     let may_move = keyspace.changes.is_empty() || !keyspace.changes.contains_key(name);
     keyspace.look_at(name, &mut |current| {
         let change = call.change(current, out);

@@ -89,15 +89,16 @@ fn a_string_moves_into_pages_when_an_edit_leaves_it_long_r91() {
 
 #[test]
 fn a_new_deadline_moves_a_long_string_into_a_single_page_r91() {
-    let set_and_expire = "EVAL redis.call('append',KEYS[1],'x')redis.call('expire',KEYS[1],9) 1 k";
+    let append_and_expire =
+        "EVAL redis.call('append',KEYS[1],'x')redis.call('expire',KEYS[1],9) 1 k";
     for (len, command, is_moved) in [
         (4096, "EXPIRE k 100", false),
         (4097, "EXPIRE k 100", true),
         (4097, "GETEX k PX 100000", true),
         (4097, "GETEX k", false),
         (4097, "EXPIRE k 100 NX", false),
-        (4097, "PERSIST k", false),
-        (4097, set_and_expire, false),
+        (4097, "PERSIST k", true),
+        (4097, append_and_expire, false),
         (8 << 20, "EXPIRE k 100", true),
         ((8 << 20) + 1, "EXPIRE k 100", false),
     ] {
@@ -155,6 +156,8 @@ fn commands_reply_the_same_for_a_single_page_and_never_change_that_page_r91() {
                 local.cx.has_single_pages = has_single_pages;
                 // A tree leaves out the zeros at the end of a chunk, and a single page does not.
                 local.say(&[b"SET", b"k", &[vec![b'a'; len], vec![0; 3]].concat()]);
+                local.raw("EXPIRE k 200");
+                assert_eq!(local.page_count(), 0, "a first deadline moves nothing");
                 local.raw("EXPIRE k 100");
                 let mut pages = local.records.clone();
                 pages
@@ -251,6 +254,7 @@ fn a_string_with_a_missing_page_is_an_error_and_can_be_replaced_r52() {
     for move_into_pages in ["APPEND k x", "EXPIRE k 1000"] {
         let mut local = Local::new(1024);
         local.set_long("k", 100_000);
+        local.raw("EXPIRE k 2000");
         local.raw(move_into_pages);
         let head = local.records[&b"k"[..]].0.clone();
         local.records.remove(&PagesId::in_head(&head).unwrap().page(1));

@@ -129,12 +129,15 @@ impl Server {
         {
             return Some(compute.reply_of(code).into());
         }
-        let mut kept = self.kept_reply(slot, request, storage).ok()??;
-        if names::is_head(&kept) && mutant!("a repeated GETEX reads the present string") {
-            let present = self.read_ledger(slot, key, storage).ok()?;
-            kept = present.filter(|head| SinglePage::in_head(head).is_some()).unwrap_or(kept);
+        let kept = self.kept_reply(slot, request, storage).ok()??;
+        let Some(mut page) = SinglePage::in_head(&kept) else { return Some(kept) };
+        if mutant!("a repeated GETEX reads the present string") {
+            let present = self.read_ledger(slot, key, storage).ok()?.unwrap_or_default();
+            match SinglePage::in_head(&present) {
+                Some(present_page) => page = present_page,
+                None => return Some(compute.reply_with_string(&present).into()),
+            }
         }
-        let Some(page) = SinglePage::in_head(&kept) else { return Some(kept) };
         // The page never changes. It is gone only if the string was replaced and swept since.
         let stored = self.read_ledger(slot, &page.name(), storage).ok()??;
         Some(compute.reply_with_string(page.string_in(&stored)?).into())

@@ -70,9 +70,9 @@ fn execute<'a>(words: &[&'a str], lists: &mut [List<'a>], out: &mut Writer<'_>) 
             out.integer(list.elements.len() as i64);
             return true;
         }
-        ["SET", _, value, "GET"] => {
+        ["SET", _, value, "GET", ref expiry @ ..] => {
             write_string(&list.elements, out);
-            *list = List { elements: [value].into(), has_expiry: false };
+            *list = List { elements: [value].into(), has_expiry: !expiry.is_empty() };
             return true;
         }
         ["APPEND", _, piece] => {

@@ -1,6 +1,6 @@
 //! Strings that get new deadlines, on the keys of [lists](super::lists) and in their place (R91).
 //!
-//! Most values are long enough to move into a single page at their first new deadline. The checks of
+//! Most values are long enough to move into a single page when their deadline changes. The checks of
 //! lists apply: the model of a string is a list of the pieces that were appended to it.
 
 use fastrand::Rng;
@@ -37,7 +37,8 @@ impl Workload {
         // Nothing may expire where the engine goes by the real clock.
         let ttl_ms = if has_expiry { rng.u64(1..3000) } else { 1 << 42 }.to_string();
         let (name, keys, rest) = match rng.u8(..100) {
-            0..25 => ("SET", vec![key], words(&[&element(number, 0), "GET"])),
+            0..5 => ("SET", vec![key], words(&[&element(number, 0), "GET"])),
+            5..25 => ("SET", vec![key], words(&[&element(number, 0), "GET", "PX", &ttl_ms])),
             25..58 => ("GETEX", vec![key], words(&["PX", &ttl_ms])),
             58..68 => ("PEXPIRE", vec![key], vec![ttl_ms]),
             68..71 => ("PERSIST", vec![key], Vec::new()),
