@@ -60,6 +60,32 @@ fn write_string(pieces: &VecDeque<&str>, out: &mut Writer<'_>) {
     if pieces.is_empty() { out.null() } else { out.bulk(String::from_iter(pieces.iter().copied())) }
 }
 
+/// Executes a command on the pieces of a string, and returns whether it changes them.
+fn execute_on_string<'a>(words: &[&'a str], string: &mut List<'a>, out: &mut Writer<'_>) -> bool {
+    match *words {
+        ["SET", _, value, "GET", ref expiry @ ..] => {
+            write_string(&string.elements, out);
+            *string = List { elements: [value].into(), has_expiry: !expiry.is_empty() };
+            true
+        }
+        ["APPEND", _, piece] => {
+            string.elements.push_back(piece);
+            out.integer(string.elements.iter().map(|piece| piece.len() as i64).sum());
+            true
+        }
+        ["GETEX", ..] => {
+            write_string(&string.elements, out);
+            string.has_expiry = !string.elements.is_empty();
+            string.has_expiry
+        }
+        _ => {
+            out.array(1);
+            write_string(&string.elements, out);
+            false
+        }
+    }
+}
+
 /// Executes a command on the lists of its one or two keys, and returns whether it changes them.
 fn execute<'a>(words: &[&'a str], lists: &mut [List<'a>], out: &mut Writer<'_>) -> bool {
     let (list, other) = lists.split_first_mut().unwrap();
@@ -70,25 +96,7 @@ fn execute<'a>(words: &[&'a str], lists: &mut [List<'a>], out: &mut Writer<'_>) 
             out.integer(list.elements.len() as i64);
             return true;
         }
-        ["SET", _, value, "GET", ref expiry @ ..] => {
-            write_string(&list.elements, out);
-            *list = List { elements: [value].into(), has_expiry: !expiry.is_empty() };
-            return true;
-        }
-        ["APPEND", _, piece] => {
-            list.elements.push_back(piece);
-            out.integer(list.elements.iter().map(|piece| piece.len() as i64).sum());
-            return true;
-        }
-        ["GETEX", ..] => {
-            write_string(&list.elements, out);
-            list.has_expiry = true;
-        }
-        ["MGET", _] => {
-            out.array(1);
-            write_string(&list.elements, out);
-            return false;
-        }
+        ["SET" | "APPEND" | "GETEX" | "MGET", ..] => return execute_on_string(words, list, out),
         ["LRANGE", ..] => write_all(&list.elements, out),
         ["LPOP" | "RPOP", _] | ["LMOVE", ..] if count == 0 => out.null(),
         ["LPOP" | "RPOP", ..] if count == 0 => out.null_array(),
