@@ -584,8 +584,8 @@ impl Compute for Job<'_> {
     }
 
     fn budget(&self) -> &Budget {
-        let is_string_read = self.route.access != Access::Write && !self.may_run_long();
-        if is_string_read || self.request.is_renewal() { &STRING_READ } else { self.budget }
+        let takes_whole_string = !self.may_run_long() && !self.request.is_edit();
+        if takes_whole_string { &STRING_READ } else { self.budget }
     }
 
     fn may_run_long(&self) -> bool {

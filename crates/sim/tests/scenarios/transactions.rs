@@ -125,6 +125,9 @@ fn strings_keep_their_values_through_new_deadlines_unless_a_defect_is_planted_r9
         let report = run::run_told(&Plan { storage, ..Plan::with_strings(index) });
         assert!(report.violation.is_none(), "plan {index}: {:?}", report.violation);
     }
+    // With tiny thresholds, the move into a page must not send a command behind its pipeline.
+    let report = run::run_told(&Plan { has_lists: true, ..Plan::standalone(1_000_063) });
+    assert!(report.violation.is_none(), "{:?}", report.violation);
     for (name, first) in FOUND_BY_STRINGS {
         assert_found(name, *first, Plan::with_strings);
     }
