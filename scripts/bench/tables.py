@@ -170,6 +170,7 @@ TABLES = {
         names("history-", "increment age age-rebalance restore"),
         (Column("Ringcask", lambda row: f"{number(row.median())} {row.unit}"),),
     ),
+    "search": Table("", names("search-", "100k 1m build nearest writes"), (median_of("Ringcask"),)),
     "documents": Table("", names("json-", "set get"), (median_of("Ringcask"), median_of("Kvrocks", "kvrocks"), ratio_to("÷ Kvrocks", "kvrocks"))),
     "wide": WideTable("", (), ()),
     "instructions": Table("instructions", names("count-instr-", "get set hget hset lpush zadd script enqueue job idle"), BESIDE_REDIS),

@@ -3,6 +3,7 @@
 mod kvrocks;
 mod limits;
 mod replies;
+mod search;
 mod storage;
 mod travel;
 

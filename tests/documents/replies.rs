@@ -98,7 +98,11 @@ fn the_guides_example_has_the_replies_that_it_shows() {
     let mut lines = page.lines();
     let mut count = 0;
     while let Some(request) = lines.find_map(|line| line.strip_prefix("> ")) {
-        let words: Vec<_> = request.split(' ').map(|word| word.trim_matches('\'')).collect();
+        // Every second part stands in quotes, and is one word.
+        let parts = request.split('\'').zip([false, true].into_iter().cycle());
+        let split =
+            parts.flat_map(|(part, is_quoted)| part.split(move |it| it == ' ' && !is_quoted));
+        let words: Vec<_> = split.filter(|word| !word.is_empty()).collect();
         client.send(&words);
         let reply = client.gist();
         assert_eq!(Some(reply.trim_start_matches(['+', ':'])), lines.next(), "{request}");

@@ -54,7 +54,7 @@ fn fields_of_info_and_categories_of_commands_are_those_of_redis() {
     let wanted: Vec<_> = differing.keys().map(|name| &theirs[name]).collect();
     assert!(differing.is_empty(), "{differing:?}, but Redis has {wanted:?}");
     // This Redis has no modules.
-    assert_eq!(client.last_of("ACL CAT"), redis.last_of("ACL CAT") + " json");
+    assert_eq!(client.last_of("ACL CAT"), redis.last_of("ACL CAT") + " json search");
     let geo = |client: &mut Resp| -> BTreeSet<String> {
         client.last_of("ACL CAT geo").split(' ').map(str::to_owned).collect()
     };

@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 37] = [
+const FLOORS: [(&str, i8); 38] = [
     ("mutant", -1),
     ("budget", 0),
     ("spare", 0),
@@ -27,6 +27,7 @@ const FLOORS: [(&str, i8); 37] = [
     ("eviction", 2),
     ("records", 2),
     ("collections", 2),
+    ("search", 2),
     ("settings", 3),
     ("cluster", 3),
     ("terminal", 3),

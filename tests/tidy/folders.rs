@@ -7,6 +7,9 @@ use crate::source::{Source, comes};
 /// Most Rust files and folders in a folder, so that `ls` fits on a screen.
 const ENTRY_COUNT_MAX: usize = 32;
 
+/// The same for the packages, which the tour of the code groups by floors.
+const CRATE_COUNT_MAX: usize = 33;
+
 /// Complains of each folder with too many entries.
 pub(crate) fn crowded(sources: &[Source]) -> Vec<String> {
     let mut entries = BTreeMap::<_, BTreeSet<_>>::new();
@@ -17,8 +20,9 @@ pub(crate) fn crowded(sources: &[Source]) -> Vec<String> {
             path = folder;
         }
     }
-    entries.retain(|_, names| names.len() > ENTRY_COUNT_MAX);
-    entries.keys().map(|folder| format!("{folder}: over {ENTRY_COUNT_MAX} entries")).collect()
+    let count_max = |folder| if folder == "crates" { CRATE_COUNT_MAX } else { ENTRY_COUNT_MAX };
+    entries.retain(|folder, names| names.len() > count_max(*folder));
+    entries.keys().map(|folder| format!("{folder}: over {} entries", count_max(folder))).collect()
 }
 
 /// Complains of each `mod.rs` in a `src` that does not say what its folder owns and may call, or

@@ -14,8 +14,8 @@ use bitcask::{Lsn, Recovery, SlotId, Store};
 use cluster::lines::Secret;
 use crossbeam_channel::Sender;
 use execution::{
-    ConnectionLimit, EventSubscribers, Evictor, FieldRemover, IdleTimeouts, KeyCountCache, Port,
-    ServerContext, ServerFacts, SharedRounds, info::sync_name,
+    ConnectionLimit, EventSubscribers, Evictor, FieldRemover, IdleTimeouts, Indexer, KeyCountCache,
+    Port, ServerContext, ServerFacts, SharedRounds, info::sync_name,
 };
 use net::{HttpServer, Listener, Server};
 use node::descriptors::{connection_count_max, refusal_count};
@@ -78,6 +78,7 @@ pub struct Running {
     memory_watch: MemoryWatch,
     watchers: Watchers,
     evictor: Evictor,
+    indexer: Indexer,
     node: Arc<Node>,
     threads: Threads,
 }
@@ -129,6 +130,7 @@ impl Running {
             call_context: call_context(args, limits),
             idle_timeouts: IdleTimeouts::new(args.idle_timeout_s),
             redis: Arc::new(redis),
+            indexes: Arc::default(),
             key_counts: KeyCountCache::default(),
             databases: execution::DatabaseUse::default(),
             memory,
@@ -140,9 +142,7 @@ impl Running {
         let no_thread = |cause| Error::System { what: "start a thread", cause };
         let disk_watch =
             DiskWatch::start(&context.store, context.facts.dir.clone()).map_err(no_thread)?;
-        let memory_watch =
-            MemoryWatch::start(&sizes, &context.store, context.facts.listeners(), &context.memory)
-                .map_err(no_thread)?;
+        let memory_watch = MemoryWatch::start(&sizes, &context).map_err(no_thread)?;
         log_connection_limit(&context);
         let (server, node, threads) =
             start_node(args, secret, listener, &context, &recovery, is_ending, ends)?;
@@ -151,6 +151,7 @@ impl Running {
         let watchers = Watchers::start(&context, &node, addresses.for_sentinel, args.grace_ms)
             .map_err(no_thread)?;
         let evictor = Evictor::start(&context, &node).map_err(no_thread)?;
+        let indexer = Indexer::start(&context, &node).map_err(no_thread)?;
         let redis_server =
             redis_listener.map(|it| serve_redis_port(it, &context, &node)).transpose()?;
         let serve_sentinel = |it| serve_sentinel_port(it, args, &context, &node);
@@ -166,6 +167,7 @@ impl Running {
             memory_watch,
             watchers,
             evictor,
+            indexer,
             node,
             threads,
         })
@@ -211,6 +213,7 @@ impl Running {
         self.node.finish_stop();
         self.watchers.stop();
         self.evictor.stop();
+        self.indexer.stop();
         let Self {
             server,
             redis_server,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crate::append::durability::Durability;
 use crate::append::kept::Keeper;
@@ -23,6 +23,7 @@ use crate::health::Health;
 use crate::keydir::entry::Entry;
 use crate::keydir::{Keydir, Slot};
 use crate::merge::trigger::SPEEDUP_MAX;
+use crate::observer::Observer;
 use crate::slot_id::SlotId;
 use crate::store::SharedPressure;
 
@@ -61,6 +62,7 @@ pub(crate) struct Engine {
     pub(crate) last_early_seal: LastRun,
     pub(crate) trimmer: Trimmer,
     pub(crate) keeper: Keeper,
+    pub(crate) observer: OnceLock<Arc<dyn Observer>>,
     pub(crate) memory_pressure: SharedPressure,
     /// The number of the manifest's version, for appends, which do not take its lock.
     pub(crate) version: AtomicU8,

@@ -72,6 +72,7 @@
 //! | `disk/` | the disk behind two traits, so that tests can make it fail |
 //! | `rules/` | the rules that the engine keeps, each as a small function |
 //! | `slot_records`, `backup`, `snapshot`, `stats` | read a slot, copy a store, and count |
+//! | `observer` | tells a store's user which keys change |
 //! | the other files | the types that all share |
 //!
 //! The design follows Sheehy and Smith, *Bitcask: A Log-Structured Hash Table for Fast Key/Value Data*, 2010.
@@ -98,6 +99,7 @@ mod lsn;
 mod merge;
 #[cfg(feature = "mutants")]
 mod mutants;
+mod observer;
 mod recovery;
 pub mod reserved;
 mod rules;
@@ -129,6 +131,7 @@ pub use lsn::Lsn;
 pub use merge::run::MergeReport;
 #[cfg(feature = "mutants")]
 pub use mutants::{MUTANTS, Planted};
+pub use observer::Observer;
 pub use recovery::open::Recovery;
 pub use recovery::survey::Damage;
 pub use recovery::verify::{Progress, VerifyReport, verify, verify_on};

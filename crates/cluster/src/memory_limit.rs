@@ -58,6 +58,8 @@ pub struct Reading {
     pub program_len: u64,
     /// What the store has counted for its keys.
     pub keys_len: u64,
+    /// What the indexes hold. Like the cache, they get what the keys leave (R175).
+    pub indexes_len: u64,
     /// What the cache holds.
     pub cache_len: u64,
     /// The size of the process.
@@ -138,10 +140,11 @@ impl MemoryLimit {
         let shared_len = percent(room_len, 100 - REQUESTS_PERCENT).saturating_sub(connections_len);
         let fitting_len = shared_len / (WASTE_PART + 1) * WASTE_PART;
         let mut keys_len_max = percent(room_len, KEYS_PERCENT).min(fitting_len);
-        let allowances_len_max = (shared_len.saturating_sub(keys_len + keys_len / WASTE_PART))
+        let held_len = keys_len + reading.indexes_len;
+        let allowances_len_max = (shared_len.saturating_sub(held_len + held_len / WASTE_PART))
             .min(percent(room_len, ALLOWANCES_PERCENT).saturating_sub(connections_len));
-        let mut cache_len_max = keys_len_max.saturating_sub(keys_len).min(self.cache_len_max);
-        let taken_len = keys_len + cache_len_max;
+        let mut cache_len_max = keys_len_max.saturating_sub(held_len).min(self.cache_len_max);
+        let taken_len = held_len + cache_len_max;
         let mut spare_len =
             room_len.saturating_sub(taken_len + taken_len / WASTE_PART + connections_len);
         if let Some(peak) = self.peak {
@@ -224,6 +227,18 @@ mod tests {
             process_len: process_mib * MIB,
             ..Reading::default()
         })
+    }
+
+    #[test]
+    fn indexes_take_the_place_of_the_cache_and_never_make_a_server_full_r175() {
+        let allowance_with = |indexes_mib: u64| {
+            let (program_len, keys_len, indexes_len) = (24 * MIB, 500 * MIB, indexes_mib * MIB);
+            limit().step(Reading { program_len, keys_len, indexes_len, ..Reading::default() })
+        };
+        let [without, with] = [0, 200].map(allowance_with);
+        assert_eq!((with.pressure, with.keys_len_max), (without.pressure, without.keys_len_max));
+        assert!(with.cache_len_max == 0 && without.cache_len_max > 0);
+        assert!(with.spare_len < without.spare_len);
     }
 
     #[test]

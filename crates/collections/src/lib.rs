@@ -23,7 +23,8 @@
 //! | `small` | lists a collection without pages, for a backup |
 //! | `stream/` | streams and their groups |
 //!
-//! Only `redis` uses this crate. Its small functions are `#[inline]`, because they would otherwise
+//! `redis` uses this crate, and `execution` gives it the records of indexed hashes.
+//! Its small functions are `#[inline]`, because they would otherwise
 //! be calls across the crates' border.
 
 #![allow(

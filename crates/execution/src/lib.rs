@@ -16,6 +16,7 @@
 //! | `servers/` | what `SCAN`, `INFO` and their like ask of all servers |
 //! | `wire/` | the bytes of errors, and of forwarded requests and their replies |
 //! | `cache/` | the rounds of eviction |
+//! | `indexes/` | this server's indexes, and its answers to searches |
 //! | `activity/` | what operators are told of each database and application |
 //! | `context/` | the state that all connections share |
 //! | `subscribers` | delivers keyspace events and invalidations to clients |
@@ -29,6 +30,7 @@ mod clients;
 mod context;
 mod field_remover;
 mod forwarded;
+mod indexes;
 mod lines;
 mod recycle;
 mod request;
@@ -49,6 +51,8 @@ pub use context::server_context::ServerContext;
 pub use context::shared_rounds::SharedRounds;
 pub use field_remover::FieldRemover;
 pub use forwarded::session::ForwardedSession;
+pub use indexes::registry::LocalIndexes;
+pub use indexes::thread::Indexer;
 pub use lines::info;
 pub use lines::session::LineSession;
 pub use request::budget::BudgetName;

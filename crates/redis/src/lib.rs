@@ -27,6 +27,7 @@
 //! | | `connection/`, `shared` | the state of one connection, and of all |
 //! | | `host/` | what commands need from the server |
 //! | | `applications/`, `functions/` | logins of applications; libraries of functions |
+//! | | `indexes/` | the definitions of indexes; a search at its client's server |
 //! | | `cache/`, `tracking/` | limits of data and eviction; clients' own caches |
 //! | | `events/` | keyspace notifications |
 //! | | `peers/` | messages, counts and clients of all servers |
@@ -59,6 +60,7 @@ mod eval;
 mod events;
 pub mod functions;
 pub mod host;
+pub mod indexes;
 mod peers;
 mod pubsub;
 mod queries;

@@ -12,6 +12,7 @@ use crate::connection::monitors::Monitors;
 use crate::connection::stats::Stats;
 use crate::functions::KnownCatalog;
 use crate::host::{ConnectionRoom, Ports};
+use crate::indexes::KnownIndexes;
 use crate::peers::key_counts::ReportedCounts;
 use crate::peers::receivers::RecentReceivers;
 use crate::peers::sentinel::Sentinel;
@@ -57,6 +58,8 @@ pub struct Shared {
     /// What the last round of eviction has found.
     pub cache: EvictionStats,
     pub(crate) functions: KnownCatalog,
+    /// The definitions of indexes, as this server has last read them.
+    pub indexes: KnownIndexes,
     pub(crate) tracking: Arc<tracking::registry::Registry>,
 }
 

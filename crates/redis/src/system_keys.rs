@@ -9,6 +9,7 @@
 //! | `f` | the plain clients' libraries of functions |
 //! | `v` | a random text that changes with `f` |
 //! | `f:NAME`, `v:NAME` | the same for an application. Its entry has another name after a swap (R158) |
+//! | `i`, `{i}N` | the [definitions of indexes](crate::indexes), and their version |
 
 use collections::PresentValue;
 use names::{Numbering, SYSTEM_DATABASE};

@@ -19,11 +19,11 @@ over all. Each turn has new keys, so collections start empty.
 """
 
 from row import Row
-from rows import cache, cluster, counts, data, documents, failover, features, history, large, large_slot, moving, relaxed, standalone, wide
+from rows import cache, cluster, counts, data, documents, failover, features, history, large, large_slot, moving, relaxed, search, standalone, wide
 from settings import Settings
 
 
 def all_rows(settings: Settings) -> list[Row]:
     """Returns the rows in the order in which they run. Those that write the most come last."""
-    questions = (counts, standalone, documents, cluster, relaxed, failover, features, cache, moving, history, wide, large, data, large_slot)
+    questions = (counts, standalone, documents, cluster, relaxed, failover, features, cache, moving, history, wide, search, large, data, large_slot)
     return [row for question in questions for row in question.rows(settings)]

@@ -19,6 +19,7 @@ REASONS = {
     "It prints a fixed text for people.": ("* HELP",),
     "Valkey has nothing like it.": ("ABORTONERROR", "DIGEST", "APP *", "CACHE *"),
     "The Valkey beside it is no Redis Cluster.": ("ASKING", "CLUSTER *", "READONLY", "READWRITE"),
+    "The Valkey beside it has no indexes. The rows search-* measure them.": ("FT.*",),
     "The Valkey beside it is no Sentinel.": ("SENTINEL *",),
     "It does to each database what FLUSHDB does, and would remove the data of the other cases.": ("FLUSHALL",),
     "It needs an eviction policy by frequency, which no form has.": ("OBJECT FREQ",),

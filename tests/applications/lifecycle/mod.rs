@@ -2,6 +2,7 @@
 
 mod closing;
 mod forms;
+mod indexes;
 mod permissions;
 mod restores;
 mod rewinds;

@@ -107,6 +107,7 @@ impl Neighbour {
         for database in [1, 0] {
             assert_eq!(client.last_of(&format!("SELECT {database}")), "+OK");
             assert!(!ask_all(&mut client, &seed(marker)).iter().any(|it| it.starts_with('-')));
+            assert_eq!(client.last_of(&format!("FT.CREATE all SCHEMA f AS {marker} TAG")), "+OK");
         }
         assert_eq!(client.ask(&["FUNCTION", "LOAD", &library(marker)]), b"$3\r\nlib\r\n");
         let script_sha = client.last_of(&format!("SCRIPT LOAD return('{marker}')"));
@@ -142,7 +143,8 @@ impl Neighbour {
     /// Returns its keys, its settings, its functions and scripts, and whether its client waits.
     fn state(&mut self) -> Vec<String> {
         let keys = "DBSIZE,MGET s n,PTTL s,LRANGE l 0 -1,HGETALL h,HTTL h FIELDS 1 f,SMEMBERS set,\
-                    ZRANGE z 0 -1 WITHSCORES,XRANGE x - +,XINFO GROUPS x,ZCARD geo,PFCOUNT hll";
+                    ZRANGE z 0 -1 WITHSCORES,XRANGE x - +,XINFO GROUPS x,ZCARD geo,PFCOUNT hll,\
+                    FT._LIST,FT.SEARCH all *";
         let requests = format!(
             "SELECT 1,{keys},SELECT 0,{keys},FCALL who 1 s,EVALSHA {} 0,\
              CONFIG GET maxmemory* notify* own-channels* databases,PUBSUB NUMSUB {}",

@@ -102,14 +102,18 @@ fn ask(
     confirm(&lines, &format!("This changes the form of {name}."))
 }
 
-/// Copies the keys and libraries of a closed application into its sibling, and compares the keys.
+/// Copies the keys, libraries and indexes of a closed application to its sibling, and compares keys.
 fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), Answer> {
     let failed = |error: io::Error| refused(format!("cannot copy the keys: {error}"));
     server_info::adopt_limits(client).map_err(refused)?;
     let original = worker.own_scope();
     let sibling = Scope::from(worker.target().clone());
     let mut connection = original.beside(client).map_err(failed)?;
-    let sources = connection.libraries().map_err(failed)?;
+    let mut sources = connection.libraries().map_err(failed)?;
+    for database in 0..original.database_count() {
+        let indexes = connection.indexes_of(database).map_err(failed)?;
+        sources.extend(indexes.iter().map(|index| index.to_source()));
+    }
     let database_count = if copying.empty { 0 } else { original.database_count() };
     let databases: Vec<u8> = (0..database_count).collect();
     let keys =

@@ -73,7 +73,7 @@ pub(crate) fn run(
         complain(&format!("note: {note}"));
     }
     for library in source.libraries() {
-        complain(&format!("note: it has the function library {}", rdb::library_name(&library)));
+        complain(&format!("note: it has {}", transfer::writer::libraries::describe(&library)));
     }
     for left_out in source.left_out() {
         complain(&format!("cannot be imported: {left_out}"));

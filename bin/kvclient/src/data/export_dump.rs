@@ -32,8 +32,13 @@ pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::R
         Some(application) => application.libraries.clone(),
         None => copy.libraries(),
     };
+    let mut index_notes = Vec::new();
     for source in libraries {
-        if !sink.write_library(&source)? {
+        if redis::indexes::SavedIndex::in_source(&source).is_some() {
+            let index = transfer::writer::libraries::describe(&source);
+            index_notes
+                .push(format!("note: {index} is left out; FT.CREATE builds it from the keys"));
+        } else if !sink.write_library(&source)? {
             let library = of_library(&source);
             let what = format!("{}; Redis 6 has no functions", library.what);
             omissions.push(Omission { what, ..library });
@@ -42,7 +47,7 @@ pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::R
     let adapt =
         |found| wanted_part(moves.as_finished(with_own_number(found, application.as_ref())), form);
     let count = sink::copy(&mut copy, &mut sink, &progress, adapt)?;
-    let mut notes = [copy.notes(), moves.notes_of_export()].concat();
+    let mut notes = [copy.notes(), moves.notes_of_export(), index_notes].concat();
     notes.push(format!("note: loading this dump needs {}", sink.finish()?));
     Ok(Written { count, omissions, unread: copy.left_out(), notes, ..Written::default() })
 }

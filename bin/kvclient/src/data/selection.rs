@@ -8,6 +8,7 @@ use super::restore_plan::Plan;
 use crate::keys::parse_database;
 use eviction::Databases;
 use names::DATABASE_COUNT;
+use redis::indexes::SavedIndex;
 use terminal::show;
 use transfer::connections::redis_databases::DatabaseMap;
 use transfer::connections::routes::Routes;
@@ -196,7 +197,16 @@ impl Source for Selected {
     }
 
     fn libraries(&self) -> Vec<Vec<u8>> {
-        if self.has_libraries { self.source.libraries() } else { Vec::new() }
+        if !self.has_libraries {
+            return Vec::new();
+        }
+        // An application that had adopted a database brings its indexes itself.
+        let route = |source: Vec<u8>| {
+            let Some(index) = SavedIndex::in_source(&source) else { return Some(source) };
+            let route = self.routes.get(index.database).filter(|it| it.scope == Scope::PLAIN)?;
+            Some(SavedIndex { database: route.database, ..index }.to_source())
+        };
+        self.source.libraries().into_iter().filter_map(route).collect()
     }
 
     fn notes(&self) -> Vec<String> {

@@ -66,7 +66,13 @@ pub(super) fn shown_application(application: &SavedApplication) -> String {
     let SavedApplication { name, databases, libraries, .. } = application;
     let state = if application.later.is_half_restored { "half restored, " } else { "" };
     let databases = format!("{state}{}", show::count(databases.len(), "database"));
-    match libraries.len() {
+    let (library_count, index_count) = transfer::writer::libraries::counts(libraries);
+    let databases = match index_count {
+        0 => databases,
+        1 => format!("{databases}, 1 index"),
+        count => format!("{databases}, {count} indexes"),
+    };
+    match library_count {
         0 => format!("application {name}: {databases}"),
         1 => format!("application {name}: {databases}, 1 library of functions"),
         count => format!("application {name}: {databases}, {count} libraries of functions"),

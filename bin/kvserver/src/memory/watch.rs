@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use bitcask::{MemoryPressure, Store};
 use cluster::memory_limit::{Allowance, MemoryLimit, Reading};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
-use execution::{MemoryFigures, MemoryGauge};
+use execution::{LocalIndexes, MemoryFigures, MemoryGauge, ServerContext};
 use net::Counters;
 
 use super::recent_maximum::RecentMaximum;
@@ -50,12 +50,7 @@ pub(crate) struct MemoryWatch {
 
 impl MemoryWatch {
     /// Applies a first reading, and starts the thread.
-    pub(crate) fn start(
-        sizes: &Sizes,
-        store: &Store,
-        listeners: Vec<Arc<Counters>>,
-        gauge: &Arc<MemoryGauge>,
-    ) -> io::Result<Self> {
+    pub(crate) fn start(sizes: &Sizes, context: &ServerContext) -> io::Result<Self> {
         spare::SPARE.set_gauge(sizes.limit);
         if sizes.is_standalone {
             spare::SPARE.note_standalone();
@@ -63,9 +58,10 @@ impl MemoryWatch {
         let mut watcher = Watcher {
             limit: sizes.limit,
             machine: sizes.new_machine(),
-            store: store.clone(),
-            listeners,
-            gauge: Arc::clone(gauge),
+            store: context.store.clone(),
+            indexes: Arc::clone(&context.indexes),
+            listeners: context.facts.listeners(),
+            gauge: Arc::clone(&context.memory),
             has_warned: false,
             highest: RecentMaximum::default(),
         };
@@ -116,6 +112,7 @@ struct Watcher {
     limit: Limit,
     machine: MemoryLimit,
     store: Store,
+    indexes: Arc<LocalIndexes>,
     listeners: Vec<Arc<Counters>>,
     gauge: Arc<MemoryGauge>,
     has_warned: bool,
@@ -129,6 +126,7 @@ impl Watcher {
         let reading = Reading {
             connections_len: open_count.saturating_sub(OWN_CONNECTION_COUNT) * CONNECTION_LEN,
             keys_len: self.store.keys_len(),
+            indexes_len: self.indexes.memory_len(),
             cache_len: self.store.cache_len(),
             ..self.limit.read()
         };

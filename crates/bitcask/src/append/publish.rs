@@ -127,6 +127,11 @@ impl Engine {
             {
                 effect.cleared = self.clear(slot, info, database);
             }
+            if let Some(observer) = self.observer.get()
+                && effect.is_live
+            {
+                observer.published(info.generation.slot(), info.key);
+            }
         } else {
             slot.table.note_lsn(info.entry.lsn);
         }

@@ -152,6 +152,7 @@ impl Store {
             last_early_seal,
             trimmer: Trimmer::default(),
             keeper: Keeper::default(),
+            observer: Default::default(),
             memory_pressure: SharedPressure::default(),
             version: AtomicU8::new(manifest.state.version as u8),
             counts_are_low: AtomicBool::new(false),

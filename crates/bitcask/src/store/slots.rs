@@ -119,6 +119,9 @@ impl Store {
             self.engine.keeper.give_up(*slot);
             let dropped = std::mem::take(&mut *self.engine.keydir.lock(*slot));
             self.engine.dropped_slots.lock().unwrap_or_else(PoisonError::into_inner).push(dropped);
+            if let Some(observer) = self.engine.observer.get() {
+                observer.dropped(*slot);
+            }
         }
         self.engine.background.wake();
         Ok(())

@@ -15,7 +15,7 @@
 //!
 //! **Owns** these values.
 //!
-//! **May call** no other folder.
+//! **May call** `indexes/` for the type of the indexes.
 
 pub(crate) mod connection_limit;
 pub(crate) mod database_use;

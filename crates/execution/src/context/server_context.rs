@@ -16,6 +16,7 @@ use super::idle_timeouts::IdleTimeouts;
 use super::key_count_cache::KeyCountCache;
 use super::memory::MemoryGauge;
 use super::shared_rounds::SharedRounds;
+use crate::indexes::registry::LocalIndexes;
 
 /// The shared state. It is the same for a standalone server and one in a cluster.
 #[derive(Debug)]
@@ -32,6 +33,8 @@ pub struct ServerContext {
     pub idle_timeouts: IdleTimeouts,
     /// Subscriptions, scripts, blocked clients and the like.
     pub redis: Arc<redis::Shared>,
+    /// The indexes of this server's copies.
+    pub indexes: Arc<LocalIndexes>,
     /// The last counts for `INFO keyspace`.
     pub key_counts: KeyCountCache,
     /// The keys that have expired, for `INFO stats`.

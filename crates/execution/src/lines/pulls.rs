@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 use std::{panic, thread};
 
-use access::Login;
+use access::{Login, Need};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::{Record, SlotId};
@@ -20,6 +20,7 @@ use cluster::memory_limit::headroom_len;
 use eviction::Databases;
 use node::{HeldCopy, Node, Pass, copies, engine_slot};
 use redis::copy_reads::{SlotRecords, encode_small_collection, execute};
+use redis::indexes::definitions_key;
 use redis::piece_body::{PieceBody, PieceHead};
 use redis::pieces::Part;
 use redis::{CallContext, EVICTION_KEY, FieldExpiry, LibraryKeys};
@@ -116,8 +117,12 @@ impl Pull {
             while read.is_err() && node.repair_copy(&store) {
                 read = store.record(slot_of(key), &name_of(key));
             }
-            let value = read.map_err(explain)?.and_then(|record| record.value);
-            if !login.has_all_databases() && !is_without_applications(key, value.as_deref()) {
+            let mut value = read.map_err(explain)?.and_then(|record| record.value);
+            if let Some(database) = Databases::PLAIN.iter().find(|it| definitions_key(*it) == key) {
+                // A user's copy has only the indexes of its own databases.
+                value = value.filter(|_| login.check(Need::Database(database)).is_ok());
+            } else if !login.has_all_databases() && !is_without_applications(key, value.as_deref())
+            {
                 return Err(SOME_DATABASES.into());
             }
             len += value.as_ref().map_or(0, Vec::len);

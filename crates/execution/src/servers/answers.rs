@@ -9,6 +9,8 @@
 //! | `emptyslots [database]` | the slots that a scan may skip; only release 0.1.15 asks |
 //! | `syncedterms <ms>` | the [digest](super::relaxed_writes) of its terms, once its early replies are committed |
 //! | `replicacount` | from format level 9 on: the [fewest replicas](super::copy_counts) of any slot |
+//! | `search <head> [argument …]` | from format level 9 on: what [its indexes](crate::indexes) have |
+//! | `readindexes` | from format level 9 on: `OK`, and it reads the definitions of indexes |
 //! | `script\|load <source> [application]` | `OK` |
 //!
 //! Database 0 is not named.
@@ -24,6 +26,8 @@ use resp::{Arg, Protocol, Writer, parse_integer};
 use super::listed_keys::{self, ListedKeys};
 use super::relaxed_writes;
 use crate::context::server_context::ServerContext;
+use crate::indexes::answering;
+use crate::indexes::question::{READ_DEFINITIONS, SEARCH};
 
 /// The answer to `slotsizes`: the counted slots, and the counts of those that may have keys.
 pub(super) type SlotCounts = (SlotSet, Vec<(SlotId, u64)>);
@@ -52,6 +56,14 @@ pub(crate) fn answer_question(
         }
         (b"syncedterms", [_, wait_ms]) => out.bulk(relaxed_writes::answer(node, number(wait_ms)?)),
         (b"replicacount", [_]) => out.bulk((node.other_copy_count() as u64).to_bytes()),
+        (SEARCH, [_, head, args @ ..]) => {
+            let args: Vec<_> = args.iter().map(|arg| &**arg).collect();
+            out.bulk(answering::answer(context, node, head, &args)?);
+        }
+        (READ_DEFINITIONS, [_]) => {
+            context.indexes.wake();
+            out.simple("OK");
+        }
         (b"script|load", [_, source]) => {
             context.redis.load_script(source);
             out.simple("OK");

@@ -151,6 +151,10 @@ impl Status for ServerHandle {
 }
 
 impl Caches for ServerHandle {
+    fn indexes(&self) -> &dyn redis::host::Indexes {
+        self
+    }
+
     fn coldness(&self, name: &[u8]) -> Option<u32> {
         cache::questions::coldness(&self.context, &self.node, name)
     }

@@ -8,6 +8,7 @@
 //! | `answers` | answers the questions of other servers |
 //! | `exact_count` | counts the keys of all servers |
 //! | `scans`, `listed_keys` | list them; what a primary answers for that |
+//! | `searches` | searches the indexes of all primaries |
 //! | `relaxed_writes`, `sync_waits` | remember a connection's relaxed writes, and wait for their syncs |
 //! | `holders` | decides whether relaxed writes have outlived a change of the map |
 //! | `copy_counts` | counts the copies that have a connection's writes |
@@ -15,7 +16,7 @@
 //!
 //! **Owns** the form of these questions and answers.
 //!
-//! **May call** `activity/` for reports, `request/` to execute reads, `cache/` for eviction, `wire/` and `context/`.
+//! **May call** `activity/` for reports, `request/` to execute reads, `cache/` for eviction, `indexes/` for searches, `wire/` and `context/`.
 
 pub(crate) mod answers;
 mod copy_counts;
@@ -28,4 +29,5 @@ mod listed_keys;
 mod questions;
 mod relaxed_writes;
 mod scans;
+mod searches;
 mod sync_waits;

@@ -15,11 +15,12 @@ use resp::{Arg, Protocol, read_reply};
 use super::answers::{PeerAnswer, answer_question, number};
 use super::handle::ServerHandle;
 use crate::context::server_context::ServerContext;
+use crate::indexes::question::SEARCH;
 use crate::request::reads::run_apart;
 use crate::wire::link_requests::{Tag, write_request};
 use crate::wire::reply_codes::read_outcome;
 
-const UNREADABLE: &str = "ERR another server's answer cannot be read";
+pub(super) const UNREADABLE: &str = "ERR another server's answer cannot be read";
 
 /// A question for the primary of a slot.
 struct Question<'a> {
@@ -82,6 +83,10 @@ impl LocalRequest for Question<'_> {
 impl RoutedRequest for Question<'_> {
     fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>) {
         write_request(Tag::new(Protocol::Resp2, attempt), self.words, out);
+    }
+
+    fn is_search(&self) -> bool {
+        self.words.first().is_some_and(|word| *word == SEARCH)
     }
 
     fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome {

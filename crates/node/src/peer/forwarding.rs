@@ -29,6 +29,8 @@ const LINKS_PER_LANE: u64 = 2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lane {
     Reads,
+    /// Searches of indexes, which may take far longer than other reads.
+    Searches,
     Writes,
     /// Writes to relaxed databases, which must not wait behind a sync (R144).
     RelaxedWrites,

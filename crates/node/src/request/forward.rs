@@ -33,6 +33,7 @@ impl Node {
         let is_relaxed = tries.iter().all(|(_, it, _)| it.durability() != Durability::Synced);
         let lane = match lane_for(first, bytes.len()) {
             Lane::Writes if is_relaxed => Lane::RelaxedWrites,
+            Lane::Reads if tries.iter().any(|(_, it, _)| it.is_search()) => Lane::Searches,
             lane => lane,
         };
         let connection_number = tries.outcomes.connection_number();

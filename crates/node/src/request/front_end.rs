@@ -119,6 +119,11 @@ pub trait RoutedRequest {
         }
     }
 
+    /// Returns whether the request searches an index, so that no other read must wait behind it.
+    fn is_search(&self) -> bool {
+        false
+    }
+
     /// Returns what the outcome of a try means for the router.
     fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome;
 

@@ -31,6 +31,7 @@
 //! | `lock_keeper` | renews the locks of coordinators that are busy |
 //! | `multi_key` | executes `txn` and `snapshot` of the line protocol as such requests |
 //! | `permitted_reads`, `optimistic_reads`, `read_runs` | read keys without the lock |
+//! | `joint_listing` | lets a search look at many slots at once |
 //! | `listing`, `key_pages` | list and count keys without the lock |
 //!
 //! **Owns** each connection's router, the transactions that this server coordinates, and their ids.
@@ -43,6 +44,7 @@ mod coordinator;
 mod forward;
 pub mod front_end;
 mod groups;
+mod joint_listing;
 pub(crate) mod key_pages;
 pub(crate) mod listing;
 pub(crate) mod local;

@@ -6,16 +6,18 @@
 //! | [`Servers`] | commands that ask all servers, also from inside a script: `SCAN`, `DBSIZE`, `PUBSUB` |
 //! | [`Status`] | commands that describe this server: `INFO`, `CLUSTER`, `WAIT` |
 //! | [`Caches`] | eviction, tracking and keyspace notifications |
+//! | [`Indexes`] | `FT.SEARCH` and `FT.INFO` |
 //! | [`Ports`] | Sentinel and logins, which need to know how many connections still fit |
 //!
-//! The crate `execution` implements all five. `facts` has the values that they return.
+//! The crate `execution` implements all six. `facts` has the values that they return.
 //!
 //! **Owns** nothing.
 //!
-//! **May call** `base/`, `cache/`, `run_state/`, `peers/`, `pubsub/`, `sentinel/` and `waiters/`
+//! **May call** `base/`, `cache/`, `indexes/`, `run_state/`, `peers/`, `pubsub/`, `sentinel/` and `waiters/`
 //! for their types.
 
 mod facts;
+mod indexes;
 
 use std::any::Any;
 use std::fmt;
@@ -33,6 +35,8 @@ pub use facts::{
     AwaitedKey, CURSOR_END, ConnectionRoom, Facts, KeyPage, KeySearch, MemoryUsage, ProcessorTimes,
     Report, ServerSettings, Traffic, Unconfirmed,
 };
+
+pub use indexes::{IndexQuestion, Indexes};
 
 pub use crate::sentinel::address::HostPort;
 pub use crate::sentinel::address::SentinelAddresses;
@@ -212,6 +216,9 @@ pub trait Status {
 
 /// Eviction, expiry, and the feed of changes for clients' caches and keyspace notifications.
 pub trait Caches {
+    /// Returns the indexes, which are caches of the servers' copies (R175).
+    fn indexes(&self) -> &dyn Indexes;
+
     /// Returns how little a key is used at all its copies, if the key has a value (R94).
     fn coldness(&self, name: &[u8]) -> Option<u32>;
 

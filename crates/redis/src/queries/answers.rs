@@ -1,5 +1,6 @@
 //! The answers that the servers have given to one request.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::ControlFlow;
@@ -111,6 +112,22 @@ impl Answers {
             self.footprint.waited += begun_at.elapsed();
             fetched
         })
+    }
+
+    /// Has the run wait for an answer that is not kept. Its error is that of the command alone.
+    pub(super) fn ask_anew<T>(
+        &mut self,
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+        ask: impl Fn(&Inquiry<'_>) -> Outcome<T>,
+    ) -> Outcome<T> {
+        let answer = Cell::new(None);
+        self.ask(keyspace, |answers, cx| {
+            answers.footprint.take_question(call)?;
+            answer.set(Some(ask(cx)));
+            Ok(())
+        })?;
+        answer.take().unwrap_or_else(|| unreachable!("it was asked for"))
     }
 
     pub(super) fn fetch_key_count(&mut self, database: u8, cx: &mut Inquiry<'_>) -> Outcome<()> {

@@ -37,6 +37,12 @@ impl Inquiry<'_> {
         self.login.is_none_or(|login| login.may_read(key))
     }
 
+    /// Returns the text of the user's rights, unless that may read all keys.
+    pub(crate) fn limited_rights(&self) -> Option<&str> {
+        // Rights are prefixes, and only the empty one covers the empty key.
+        self.login.filter(|login| !login.may_read(b""))?.rights_to_forward()
+    }
+
     pub(crate) fn check_database(&self, database: u8) -> Outcome<()> {
         self.login.map_or(Ok(()), |login| check_database(login, database))
     }

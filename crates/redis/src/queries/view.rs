@@ -11,7 +11,7 @@ use names::cursors::{
 use resp::Writer;
 
 use super::answers::{Answers, CachedAnswers, Wording};
-use super::inquiry::Describe;
+use super::inquiry::{Describe, Inquiry};
 use super::listing::{Filter, Placed};
 use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
@@ -198,6 +198,30 @@ impl<'a> RunView<'a> {
         let stored = listing.keys.range(until(end)).map(|placed| &placed.key);
         found.extend(stored.filter(|key| !own.written.contains_key(*key)));
         Ok((found.into_iter().cloned().collect(), end))
+    }
+
+    /// Returns the keys of a database that the run has written, in order.
+    pub(crate) fn written_keys(&self, database: u8) -> Vec<Vec<u8>> {
+        self.databases
+            .get(&database)
+            .into_iter()
+            .flat_map(|own| own.written.keys().cloned())
+            .collect()
+    }
+
+    pub(crate) fn may_read(&self, key: &[u8]) -> bool {
+        self.login.is_none_or(|login| login.may_read(key))
+    }
+
+    /// Waits while `ask` asks the servers. Each run asks again, because the question may depend on
+    /// its changes.
+    pub(crate) fn ask<T>(
+        &mut self,
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+        ask: impl Fn(&Inquiry<'_>) -> Outcome<T>,
+    ) -> Outcome<T> {
+        self.answers.ask_anew(call, keyspace, ask)
     }
 
     /// Writes the reply that a call has outside of a request.

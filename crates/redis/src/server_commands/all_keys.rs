@@ -23,6 +23,7 @@ use crate::command::Run::Session;
 use crate::command::{Command, command};
 use crate::connection::session::Context;
 use crate::host::{CURSOR_END, KeyPage, KeySearch, Retries, Servers};
+use crate::indexes;
 use crate::queries::Inquiry;
 use crate::queries::keys::{PAGE_COUNT, ScanOptions, keep_type, walk, write_cursor, write_keys};
 use crate::requests::run::CLEAR;
@@ -203,6 +204,8 @@ pub(crate) fn delete_all_keys(
     call_cx: CallContext,
     cx: &mut Context<'_>,
 ) -> Outcome<()> {
+    // As in Redis, the indexes go too. They go first, so that they need not follow the deletes.
+    indexes::changes::drop_all(databases.0, call_cx, cx)?;
     cx.invalidate_all(databases);
     let shared = Arc::clone(&cx.session.shared);
     let _turn = shared.flush_turn.take();
@@ -270,7 +273,7 @@ fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut boo
 }
 
 /// Returns the first error among the replies to deletes, and notes whether any was done.
-fn check_replies(replies: &[Vec<u8>], has_deleted: &mut bool) -> Outcome<()> {
+pub(super) fn check_replies(replies: &[Vec<u8>], has_deleted: &mut bool) -> Outcome<()> {
     *has_deleted |= replies.iter().any(|reply| !reply.starts_with(b"-"));
     let errors = replies.iter().filter_map(|reply| reply.strip_prefix(b"-"));
     // A delete whose count was lost in a failover is done all the same.

@@ -4,8 +4,8 @@
 //! **Owns** the arguments, replies and error texts of these commands.
 //!
 //! **May call** `connection/` for the session, and `applications/`, `cache/`, `eval/`, `events/`,
-//! `functions/`, `peers/`, `pubsub/`, `queries/`, `script/`, `sentinel/`, `tracking/` and
-//! `waiters/` for the commands about them. `requests/`, `commands/`, `run_state/`, `base/` and
+//! `functions/`, `indexes/`, `peers/`, `pubsub/`, `queries/`, `script/`, `sentinel/`, `tracking/`
+//! and `waiters/` for the commands about them. `requests/`, `commands/`, `run_state/`, `base/` and
 //! `counts/` serve them all. It reaches the server through `host/`.
 
 pub(crate) mod all_keys;
@@ -19,6 +19,7 @@ mod exec;
 mod functions;
 mod pubsub;
 mod scripting;
+mod search;
 pub(crate) mod sentinel;
 mod server;
 mod tracking;
@@ -37,6 +38,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     functions::COMMANDS,
     pubsub::COMMANDS,
     scripting::COMMANDS,
+    search::COMMANDS,
     sentinel::COMMANDS,
     server::COMMANDS,
     server::acl::COMMANDS,

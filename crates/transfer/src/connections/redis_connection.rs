@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use client::{Client, Config, Credentials, Tls};
 use names::DATABASE_COUNT;
+use redis::indexes::SavedIndex;
 use resp::{Reply, read_reply, write_request};
 use rustix::net::RecvFlags;
 use tls::Socket;
@@ -122,6 +123,19 @@ impl RedisConnection {
             _ => None,
         });
         Ok(dumped??)
+    }
+
+    /// Selects a database of a Ringcask server, and returns its indexes.
+    pub fn indexes_of(&mut self, database: u8) -> io::Result<Vec<SavedIndex>> {
+        self.select(database.into())?;
+        let sources = self.call(&[b"FT._LIST", b"DEFINITIONS"], names_in)?;
+        let indexes = sources.iter().map(|source| SavedIndex::in_source(source));
+        indexes.collect::<Option<_>>().ok_or_else(|| refused(None))
+    }
+
+    /// Returns the names of the selected database's indexes.
+    pub(crate) fn index_names(&mut self) -> io::Result<Vec<Vec<u8>>> {
+        self.call(&[b"FT._LIST"], names_in)
     }
 
     /// Sends a command for each key of a database, and returns what `take` makes of the replies,
@@ -295,6 +309,16 @@ pub fn unless_refused<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
 pub(crate) fn knows(connection: &mut RedisConnection, words: &[&[u8]]) -> bool {
     let is_redirection = |why: String| why.starts_with("MOVED ") || why.starts_with("ASK ");
     connection.call(words, |_| Some(())).err().is_none_or(|error| is_redirection(error.to_string()))
+}
+
+/// Returns the strings of an array.
+fn names_in(reply: &Reply<'_>) -> Option<Vec<Vec<u8>>> {
+    let Reply::Array(items) = reply else { return None };
+    let name_in = |item: &Reply<'_>| match item {
+        Reply::Simple(name) | Reply::Bulk(name) => Some(name.to_vec()),
+        _ => None,
+    };
+    items.iter().map(name_in).collect()
 }
 
 /// Returns the text of a reply that is an error.

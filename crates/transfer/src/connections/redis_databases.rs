@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use terminal::show;
 
-use super::redis_connection::RedisConnection;
+use super::redis_connection::{RedisConnection, unless_refused};
 use super::scope::Scope;
 
 /// The error of a survey at such a node.
@@ -145,6 +145,8 @@ pub(crate) struct Survey {
     /// The sources of its libraries of functions, or why they cannot be read.
     pub(crate) libraries: Vec<Vec<u8>>,
     pub(crate) unread_libraries: Option<String>,
+    /// The indexes, which no move copies, one line each.
+    pub(crate) indexes: Vec<String>,
     /// Whether the Redis is a primary of a Redis Cluster.
     pub(crate) is_cluster_node: bool,
     pub(crate) notes: Vec<String>,
@@ -209,7 +211,24 @@ impl Survey {
                 }
             }
         }
+        if info.has_search() {
+            survey.note_indexes(connection)?;
+        }
         Ok(survey)
+    }
+
+    /// Names the indexes of the databases that are read. `FT.INFO` does not tell all of a definition.
+    fn note_indexes(&mut self, connection: &mut RedisConnection) -> io::Result<()> {
+        for &number in self.key_counts.keys() {
+            let names = connection.select(number).and_then(|()| connection.index_names());
+            for name in unless_refused(names)?.unwrap_or_default() {
+                let name = name.escape_ascii();
+                self.indexes.push(format!(
+                    "the index {name} of database {number} is left out; FT.CREATE builds it from the keys"
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn note_unreadable(&mut self, number: u32, key_count: u64, map: &DatabaseMap) {

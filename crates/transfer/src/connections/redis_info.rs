@@ -35,6 +35,11 @@ impl Info {
         )
     }
 
+    /// Returns whether the server has the commands `FT.*`.
+    pub(crate) fn has_search(&self) -> bool {
+        self.0.lines().any(|line| line.starts_with("module:name=search,"))
+    }
+
     pub(crate) fn is_ringcask(&self) -> bool {
         self.field("ringcask_version").is_some()
     }

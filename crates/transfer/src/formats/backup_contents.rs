@@ -36,7 +36,7 @@ pub struct SavedApplication {
     /// The settings that version 0.1.15 does not know.
     #[serde(flatten)]
     pub later: LaterSettings,
-    /// The sources of its libraries of functions.
+    /// The sources of its libraries of functions, and its [indexes](redis::indexes::SavedIndex).
     #[serde(skip)]
     pub libraries: Vec<Vec<u8>>,
 }

@@ -10,11 +10,11 @@
 //! |---|---|
 //! | head | the format's version; the time of the cut in Unix milliseconds. In version 3 also whether the backup is of one application, the plain databases as bytes, and the number of applications. In version 4 also the settings of the plain databases, as JSON |
 //! | application | a [`SavedApplication`] as JSON; the source of each of its libraries |
-//! | library | `library`; the source of one of the plain clients' libraries of functions |
+//! | library | `library`; the source of one of the plain clients' libraries of functions, or [an index](redis::indexes::SavedIndex) |
 //! | piece | see `redis::piece_body` |
 //! | end | empty |
 //!
-//! A file has the lowest version that can hold it: 4 with settings that version 3 lacks, 3 with applications, 2 with libraries, and otherwise 1.
+//! A file has the lowest version that can hold it: 4 with indexes or with settings that version 3 lacks, 3 with applications, 2 with libraries, and otherwise 1.
 
 use std::io::{self, Read, Write};
 
@@ -57,8 +57,11 @@ impl<W: Write> BackupWriter<W> {
     ) -> io::Result<Self> {
         output.write_all(MAGIC)?;
         let mut writer = Self { output, framer: Framer::default(), len: MAGIC.len() as u64 };
+        let mut sources =
+            contents.applications.iter().flat_map(|it| &it.libraries).chain(libraries);
+        let has_indexes = sources.any(|it| redis::indexes::SavedIndex::in_source(it).is_some());
         let version = match (contents.applications.is_empty(), libraries.is_empty()) {
-            _ if contents.has_later_settings() => VERSION_WITH_ALL_SETTINGS,
+            _ if contents.has_later_settings() || has_indexes => VERSION_WITH_ALL_SETTINGS,
             (false, _) => VERSION_WITH_APPLICATIONS,
             (true, false) => VERSION_WITH_LIBRARIES,
             (true, true) => VERSION,

@@ -67,15 +67,13 @@ impl Survey {
             let value = system.get(&*names::of_key(SYSTEM_DATABASE, key))?.value.as_deref()?;
             Some((key.clone(), value.to_vec()))
         };
-        let contents =
-            saved_applications::read(None, |keys| Ok(keys.iter().filter_map(value_of).collect()));
+        let values_of = |keys: &[Vec<u8>]| Ok(keys.iter().filter_map(value_of).collect());
+        let contents = saved_applications::read(None, values_of).map_err(io::Error::other)?;
         let sources = |it: &Record| redis::functions::sources_in(&it.key, it.value.as_deref()?);
-        Ok(Self {
-            passes: passes(lens, pass_len),
-            key_count_max,
-            contents: contents.map_err(io::Error::other)?,
-            libraries: system.values().find_map(sources).unwrap_or_default(),
-        })
+        let mut libraries = system.values().find_map(sources).unwrap_or_default();
+        let plain = contents.plain.iter().map(|database| (*database, *database));
+        libraries.extend(saved_applications::indexes(plain, values_of).map_err(io::Error::other)?);
+        Ok(Self { passes: passes(lens, pass_len), key_count_max, contents, libraries })
     }
 }
 

@@ -103,11 +103,13 @@ impl RedisKeys {
             unchosen,
             libraries,
             unread_libraries,
+            indexes,
             is_cluster_node,
             mut notes,
             doubt,
         } = Survey::of(&mut connection, &redis.databases)?;
         notes.extend(unchosen.iter().map(|keys| format!("not imported: {keys}")));
+        notes.extend(indexes);
         if is_cluster_node {
             notes.push("this is one node of a Redis Cluster; import each of its primaries".into());
         }

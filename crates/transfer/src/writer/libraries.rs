@@ -1,14 +1,35 @@
-//! Stores libraries of functions in Ringcask.
+//! Stores libraries of functions in Ringcask, and the [indexes](SavedIndex) that travel among them.
 
 use std::io;
 
+use redis::indexes::SavedIndex;
+
+use super::indexes;
 use super::link::{Link, final_refusal};
 use super::pieces::Existing;
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::scope::Scope;
 
-/// Loads a library. It may be repeated.
+/// Returns what a source is, such as `the function library jobs` or `the index books`.
+pub fn describe(source: &[u8]) -> String {
+    match SavedIndex::in_source(source) {
+        Some(index) => format!("the index {}", index.name.escape_ascii()),
+        None => format!("the function library {}", rdb::library_name(source)),
+    }
+}
+
+/// Returns how many of these sources are libraries, and how many are indexes.
+pub fn counts<'s>(sources: impl IntoIterator<Item = &'s Vec<u8>>) -> (usize, usize) {
+    let is_library = |source: &&Vec<u8>| SavedIndex::in_source(source).is_none();
+    let (libraries, indexes): (Vec<_>, Vec<_>) = sources.into_iter().partition(is_library);
+    (libraries.len(), indexes.len())
+}
+
+/// Loads a library, or creates an index. It may be repeated.
 pub fn load(connection: &mut RedisConnection, source: &[u8], existing: Existing) -> io::Result<()> {
+    if let Some(index) = SavedIndex::in_source(source) {
+        return indexes::create(connection, &index, existing);
+    }
     let words: &[&[u8]] = match existing {
         Existing::Replace => &[b"FUNCTION", b"LOAD", b"REPLACE", source],
         Existing::Keep => &[b"FUNCTION", b"LOAD", source],
@@ -33,15 +54,17 @@ pub struct Libraries {
 }
 
 impl Libraries {
-    /// Loads them. Returns a line for each that the cluster does not take.
-    pub(crate) fn load(&self, link: &mut Link, existing: Existing) -> Vec<String> {
+    /// Loads them, and keeps those that the cluster takes. Returns a line for each other one.
+    pub(crate) fn load(&mut self, link: &mut Link, existing: Existing) -> Vec<String> {
         link.enter(&self.scope);
         let owner = self.scope.name().map(|name| format!(" of {name}")).unwrap_or_default();
-        let failure = |source: &Vec<u8>| {
+        let mut failures = Vec::new();
+        self.sources.retain(|source| {
             let loaded = link.retry(|connection| final_refusal(load(connection, source, existing)));
-            let error = loaded.flatten().err()?;
-            Some(format!("the function library {}{owner}: {error}", rdb::library_name(source)))
-        };
-        self.sources.iter().filter_map(failure).collect()
+            let Err(error) = loaded.flatten() else { return true };
+            failures.push(format!("{}{owner}: {error}", describe(source)));
+            false
+        });
+        failures
     }
 }

@@ -32,7 +32,7 @@ use terminal::{progress, show};
 use super::eviction_pause::EvictionPause;
 use super::expired::Expired;
 use super::kept_keys::KeptKeys;
-use super::libraries::Libraries;
+use super::libraries::{Libraries, counts};
 use super::link::Link;
 use super::pieces::{self, Existing, PieceWriter, Written};
 use super::slot_streak::SlotStreak;
@@ -183,10 +183,14 @@ pub fn store_all(
     } else {
         libraries.clear();
     }
-    let failures: Vec<_> = libraries.iter().flat_map(|it| it.load(&mut link, existing)).collect();
-    let count = libraries.iter().map(|it| it.sources.len()).sum::<usize>() - failures.len();
-    if count > 0 {
-        complain(&format!("note: function libraries stored: {count}"));
+    let failures: Vec<_> =
+        libraries.iter_mut().flat_map(|it| it.load(&mut link, existing)).collect();
+    let (library_count, index_count) = counts(libraries.iter().flat_map(|it| &it.sources));
+    if library_count > 0 {
+        complain(&format!("note: function libraries stored: {library_count}"));
+    }
+    if index_count > 0 {
+        complain(&format!("note: indexes created: {index_count}"));
     }
     import.finish(path, read, failures)
 }

@@ -24,7 +24,7 @@ pub(crate) static COMMANDS: &[Command] = &[
 ];
 
 /// All categories, in Redis's order.
-const CATEGORIES: [&str; 22] = [
+const CATEGORIES: [&str; 23] = [
     "keyspace",
     "read",
     "write",
@@ -47,6 +47,7 @@ const CATEGORIES: [&str; 22] = [
     "transaction",
     "scripting",
     "json",
+    "search",
 ];
 
 /// The commands whose group does not tell their categories, with those that their flags do not tell.

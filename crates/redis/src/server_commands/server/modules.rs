@@ -15,7 +15,10 @@ struct Module {
     group: Group,
 }
 
-const MODULES: &[Module] = &[Module { name: "ReJSON", version: 80_000, group: Group::Json }];
+const MODULES: &[Module] = &[
+    Module { name: "ReJSON", version: 80_000, group: Group::Json },
+    Module { name: "search", version: 80_000, group: Group::Search },
+];
 
 /// `MODULE LIST`.
 pub(super) fn list(_: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {

@@ -60,9 +60,12 @@ fn scope_of_source(redis: &Redis, target: &Target) -> Scope {
     }
 }
 
-/// Names the databases that stay behind.
+/// Names the databases and the indexes that stay behind.
 pub(super) fn note_other_databases(origin: &Origin) {
     for keys in origin.primaries.iter().flat_map(|primary| &primary.survey.unchosen) {
         complain(&format!("note: not imported: {keys}"));
+    }
+    for index in origin.primaries.iter().flat_map(|primary| &primary.survey.indexes) {
+        complain(&format!("note: {index}"));
     }
 }

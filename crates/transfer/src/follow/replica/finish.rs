@@ -11,6 +11,7 @@ use resp::Reply;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::integer;
+use crate::connections::redis_databases::Survey;
 use crate::keys::entry::{End, Found};
 use crate::keys::skew::Skew;
 use crate::sources::redis_keys::RedisKeys;
@@ -99,11 +100,18 @@ pub(in crate::follow) fn abandon_stream(redis: &Redis, target: &mut Target) -> R
     restore_deadlines(redis, target, None).map(drop)
 }
 
-/// Names the databases that stay behind. A Redis that cannot tell fails the next step.
+/// Names the databases and the indexes that stay behind. A Redis that cannot tell fails the next step.
 fn note_other_databases(redis: &Redis) {
     let Ok(info) = redis.connect().and_then(|mut connection| connection.info()) else { return };
     for keys in redis.databases.unchosen(info.key_counts()) {
         complain(&format!("note: not imported: {keys}"));
+    }
+    if info.has_search() {
+        let survey =
+            redis.connect().and_then(|mut source| Survey::of(&mut source, &redis.databases));
+        for index in survey.map(|survey| survey.indexes).unwrap_or_default() {
+            complain(&format!("note: {index}"));
+        }
     }
 }
 

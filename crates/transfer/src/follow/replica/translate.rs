@@ -12,6 +12,7 @@ use rdb::{Element, Kind, PayloadReader, PayloadWriter};
 use crate::connections::redis_databases::DatabaseMap;
 use crate::keys::entry::End;
 use crate::keys::piece::Piece;
+use terminal::exit_status::complain;
 use terminal::show;
 
 use crate::moves::checkpoint::KEY;
@@ -112,6 +113,10 @@ impl Translator<'_> {
     fn write(&mut self, name: &[u8], args: Words<'_>) -> Result<(), String> {
         match (name, args) {
             (_, [KEY, ..]) => return Err("the move keeps its checkpoint in this key".to_owned()),
+            (b"FT.CREATE" | b"FT._CREATEIFNX", [index, ..]) => {
+                let index = index.escape_ascii();
+                complain(&format!("note: the new index {index} is left out; FT.CREATE builds it"));
+            }
             (b"SET", [key, value, options @ ..]) => self.set(key, value, &self.expiry_in(options)?),
             (b"SETEX" | b"PSETEX", [key, time, value]) => {
                 self.set(key, value, &Expiry::At(self.deadline(name, time)?));

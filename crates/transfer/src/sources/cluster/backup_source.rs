@@ -10,6 +10,7 @@ use bitcask::{Lsn, Record, Records, SlotId, Store};
 use cluster::Forms;
 use cluster::txn::{FIRST_VOTE, Name};
 use node::copies::publish_pending;
+use redis::indexes::{SavedIndex, definitions_key};
 
 use super::stored::{Collection, committed_in, open, paged_string, settle};
 use crate::keys::entry::{End, Entry, Found, Place};
@@ -40,6 +41,8 @@ pub struct BackupSource {
     /// Why collections could not be read.
     left_out: Vec<String>,
     libraries: Vec<Vec<u8>>,
+    /// The indexes of databases 0 to 15, in the place of libraries' sources.
+    indexes: Vec<Vec<u8>>,
 }
 
 /// The copy that is being read.
@@ -70,6 +73,7 @@ impl BackupSource {
             position: 0,
             left_out: Vec::new(),
             libraries: Vec::new(),
+            indexes: Vec::new(),
         }
     }
 
@@ -129,6 +133,15 @@ impl Current {
         self.slots.contains(&slot_of(&record.key)).then_some(sources)
     }
 
+    /// Returns the indexes of one of the databases 0 to 15, if this record has them.
+    fn indexes_in(&self, record: &Record) -> Option<Vec<SavedIndex>> {
+        let (names::SYSTEM_DATABASE, key) = names::key_in(&record.key)? else { return None };
+        let database = (0..names::DATABASE_COUNT).find(|it| definitions_key(*it) == key)?;
+        let value =
+            record.value.as_deref().filter(|_| self.slots.contains(&slot_of(&record.key)))?;
+        SavedIndex::all_in(value, database)
+    }
+
     /// Returns a string. A collection is begun, and other records are not restored. `left_out` is
     /// told why a string's pages cannot be read.
     fn found(&mut self, slot: SlotId, record: Record, left_out: &mut Vec<String>) -> Option<Found> {
@@ -178,6 +191,8 @@ impl Source for BackupSource {
                     if let Some(libraries) = current.libraries_in(&record) {
                         self.libraries = libraries;
                     }
+                    let indexes = current.indexes_in(&record).unwrap_or_default();
+                    self.indexes.extend(indexes.iter().map(SavedIndex::to_source));
                     if let Some(found) = current.found(slot, record, &mut self.left_out) {
                         self.position = self.position.saturating_add(1);
                         return Ok(found);
@@ -197,7 +212,7 @@ impl Source for BackupSource {
     }
 
     fn libraries(&self) -> Vec<Vec<u8>> {
-        self.libraries.clone()
+        [&*self.libraries, &self.indexes].concat()
     }
 
     fn position(&self) -> u64 {

@@ -114,6 +114,10 @@ impl PulledCopy {
         if prefix.is_empty() && !matches!(extent, Extent::Application(_)) {
             libraries = read_libraries(&mut holders, &shares)
                 .map_err(|why| format!("cannot read the libraries of functions: {why}"))?;
+            // Older servers have no indexes, and refuse these keys to some users.
+            if server_info::has_complete_settings(client)? {
+                libraries.extend(read_indexes(&mut holders, &shares, &contents.plain)?);
+            }
         }
         let mut copy = Self {
             unread: VecDeque::new(),
@@ -246,6 +250,16 @@ fn read_contents(
 fn read_libraries(holders: &mut [Holder], shares: &[Slots]) -> Result<Vec<Vec<u8>>, String> {
     let mut parts: Vec<_> = holders.iter_mut().map(|holder| &mut holder.part).zip(shares).collect();
     saved_applications::plain_libraries(&mut parts)
+}
+
+/// Reads the indexes of the plain databases.
+fn read_indexes(
+    holders: &mut [Holder],
+    shares: &[Slots],
+    plain: &[u8],
+) -> Result<Vec<Vec<u8>>, String> {
+    let mut parts: Vec<_> = holders.iter_mut().map(|holder| &mut holder.part).zip(shares).collect();
+    saved_applications::plain_indexes(&mut parts, plain)
 }
 
 /// Tells all servers that a backup is saved, after it was pulled without that. Returns why some

@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::SlotId;
 use names::SYSTEM_DATABASE;
 use redis::functions::sources_of;
+use redis::indexes::{SavedIndex, definitions_key};
 use redis::{EVICTION_KEY, LibraryKeys};
 use settings::Settings;
 
@@ -38,6 +39,33 @@ pub(super) fn plain_libraries(parts: &mut [(&mut Part, &Slots)]) -> Result<Vec<V
         Some(value) => sources_of(value).ok_or_else(|| "they are damaged".to_owned()),
         None => Ok(Vec::new()),
     }
+}
+
+/// Reads the indexes of some plain databases from a held cut.
+pub(super) fn plain_indexes(
+    parts: &mut [(&mut Part, &Slots)],
+    databases: &[u8],
+) -> Result<Vec<Vec<u8>>, String> {
+    indexes(databases.iter().map(|database| (*database, *database)), |keys| ask_all(parts, keys))
+}
+
+/// Reads the indexes of some databases, in the place of libraries' sources (R174). Each database
+/// comes as its owner's number for it, and its stored number.
+pub(crate) fn indexes(
+    databases: impl Iterator<Item = (u8, u8)>,
+    values_of: impl FnOnce(&[Vec<u8>]) -> Result<Values, String>,
+) -> Result<Vec<Vec<u8>>, String> {
+    let (numbers, keys): (Vec<_>, Vec<_>) =
+        databases.map(|(number, stored)| (number, definitions_key(stored))).unzip();
+    let values = values_of(&keys)?;
+    let mut sources = Vec::new();
+    for (number, key) in numbers.into_iter().zip(&keys) {
+        let Some(value) = values.get(key) else { continue };
+        let indexes =
+            SavedIndex::all_in(value, number).ok_or("the definitions of indexes are damaged")?;
+        sources.extend(indexes.iter().map(SavedIndex::to_source));
+    }
+    Ok(sources)
 }
 
 /// Asks each server for those of the system keys that lie in its slots.
@@ -106,7 +134,7 @@ fn is_in(slots: &Slots, key: &[u8]) -> bool {
     slots.contains(&slot_of(&names::of_key(SYSTEM_DATABASE, key)))
 }
 
-/// Reads the settings, and then the libraries of the applications that are wanted.
+/// Reads the settings, and then the libraries and indexes of the applications that are wanted.
 pub(crate) fn read(
     only: Option<&str>,
     mut values_of: impl FnMut(&[Vec<u8>]) -> Result<Values, String>,
@@ -130,6 +158,14 @@ pub(crate) fn read(
         let Some(value) = values.get(key) else { continue };
         let damaged = || format!("the libraries of {} cannot be read", application.name);
         application.libraries = sources_of(value).ok_or_else(damaged)?;
+    }
+
+    // One read for all applications, because that of a folder opens its store.
+    let databases = contents.applications.iter().flat_map(|application| &application.databases);
+    let values = values_of(&databases.copied().map(definitions_key).collect::<Vec<_>>())?;
+    for application in &mut contents.applications {
+        let databases = (0..).zip(application.databases.iter().copied());
+        application.libraries.extend(indexes(databases, |_| Ok(values.clone()))?);
     }
     Ok(contents)
 }

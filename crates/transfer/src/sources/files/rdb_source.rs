@@ -103,6 +103,9 @@ impl<R: Read> RdbSource<R> {
             Item::KeyMetadata => {
                 self.left_out.insert("the data that a module has attached to keys".to_owned());
             }
+            Item::ModuleState(name) if name == "ft_index0" => self.note(
+                "search indexes, if the Redis had any, are left out; FT.CREATE builds them from the keys",
+            ),
             // The modules that come with Redis 8 save a state even if nobody uses them.
             Item::ModuleState(name) => {
                 self.note(&format!("the state of the module {name} was skipped"))

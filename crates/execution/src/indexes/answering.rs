@@ -1,0 +1,155 @@
+//! Answers a question about an index for the slots whose primary this server is (R176).
+//!
+//! First the slots' published keys must be complete (R77). Then the index takes in all changes that
+//! were noted up to that moment, so it has every write that was acknowledged before the question.
+
+use std::time::{Duration, Instant};
+
+use access::Login;
+use cluster::{SlotId, SlotSet};
+use names::Pinned;
+use node::Node;
+use redis::indexes::{Definition, failure_of};
+use redis::memory_limits::request_len_max;
+use search::{LiveIndex, Progress, Request, Scope, Search, Summary, View};
+
+use super::copies::IndexedCopies;
+use super::question::{IndexAnswer, IndexTask, QuestionHead};
+use super::registry::IndexState;
+use crate::context::server_context::ServerContext;
+
+/// A question takes changes in for so long. If more are left, it is asked again, so that the
+/// questions behind it on its link get their turns.
+const CATCH_UP_MAX: Duration = Duration::from_millis(100);
+
+/// The time of one search at one primary: half of what the asking server waits.
+const SEARCH_MAX: Duration = Duration::from_secs(2);
+
+/// A question for an index that this server has.
+struct Asked<'a> {
+    head: &'a QuestionHead<'a>,
+    definition: &'a Definition,
+    state: IndexState,
+    args: &'a [&'a [u8]],
+    login: Option<Login>,
+}
+
+/// Returns the bytes of the answer, unless the question is malformed.
+pub(crate) fn answer(
+    context: &ServerContext,
+    node: &Node,
+    head: &[u8],
+    args: &[&[u8]],
+) -> Option<Vec<u8>> {
+    let head = &QuestionHead::from_bytes(head)?;
+    let login = head.rights.map(Login::with_forwarded_rights).transpose().ok()?;
+    let indexes = &context.indexes;
+    if indexes.get(head.id).is_none() {
+        // A client of this server may have read the definition already.
+        indexes.follow(&context.redis.indexes, &context.store);
+        indexes.wake();
+    }
+    if head.task != IndexTask::Summary {
+        indexes.revive(head.id);
+    }
+    let Some((definition, state)) = indexes.get(head.id) else {
+        return Some(IndexAnswer::NotNow.to_bytes());
+    };
+    // A server that has missed a change of form would leave out the other slots (R106).
+    let pinned = Pinned::from_iter([definition.database]);
+    if head.is_pinned && !node.forms().admits(&pinned.name(definition.database, b"")) {
+        return Some(IndexAnswer::NotNow.to_bytes());
+    }
+
+    let asked = Asked { head, definition: &definition, state, args, login };
+    let look = |slots: &SlotSet, now_ms| {
+        asked.look(slots, now_ms, IndexedCopies::at(now_ms, context, node, &definition))
+    };
+    let answer = match node.list_together(&head.slots, look) {
+        None => IndexAnswer::NotNow,
+        Some((_, Ok(None))) => IndexAnswer::Building,
+        Some((_, Err(failure))) => IndexAnswer::Failed(failure.0.into_owned()),
+        Some((slots, Ok(Some(bytes)))) => IndexAnswer::Given(Box::new(slots), bytes),
+    };
+    Some(answer.to_bytes())
+}
+
+/// Returns a function that tells whether `limit` has passed since now.
+fn timer(limit: Duration) -> impl Fn() -> bool {
+    let begun_at = Instant::now();
+    move || begun_at.elapsed() >= limit
+}
+
+impl Asked<'_> {
+    /// Returns the bytes of a part or a summary, unless the index has yet to take in these slots.
+    fn look(
+        &self,
+        slots: &SlotSet,
+        now_ms: u64,
+        records: IndexedCopies<'_>,
+    ) -> redis::Outcome<Option<Vec<u8>>> {
+        let Self { head, login, .. } = self;
+        // Leave out what the user may not read, and what its run has replaced.
+        let has_key = |key: &[u8]| {
+            login.as_ref().is_none_or(|login| login.may_read(key))
+                && head.hidden_keys.binary_search(&key).is_err()
+        };
+        let has_all_keys = login.is_none() && head.hidden_keys.is_empty();
+        let view = View {
+            has_slot: &|slot| SlotId::new(slot).is_some_and(|slot| slots.contains(slot)),
+            has_key: if has_all_keys { None } else { Some(&has_key) },
+            now_ms,
+        };
+        // A summary needs no finished index, and a search does.
+        let scope = match &head.task {
+            IndexTask::Summary => return Ok(Some(self.summary(slots, &view, &records))),
+            IndexTask::Whole if slots.count() == head.slots.count() => Scope::Whole,
+            IndexTask::Whole => Scope::Partial(None),
+            IndexTask::Partial(counts) => Scope::Partial(counts.as_ref()),
+        };
+        let IndexState::Live(index) = &self.state else {
+            let name = self.definition.name.escape_ascii();
+            return Err(
+                format!("OOM the index {name} needs more memory than --max-memory leaves").into()
+            );
+        };
+        self.search(index, view, scope, records).map_err(|error| failure_of(&error))
+    }
+
+    fn search(
+        &self,
+        index: &LiveIndex,
+        view: View<'_>,
+        scope: Scope<'_>,
+        records: IndexedCopies<'_>,
+    ) -> search::Result<Option<Vec<u8>>> {
+        let request = &Request::parse(self.args, &self.definition.schema)?;
+        if index.catch_up(&view, &records, &timer(CATCH_UP_MAX))? == Progress::Unfinished {
+            return Ok(None);
+        }
+        let len_max = request_len_max().min(redis::REPLY_LEN_MAX / 2);
+        let search = Search { request, view, scope, is_late: &timer(SEARCH_MAX), len_max };
+        let mut hits = records;
+        hits.are_uses = true;
+        let mut bytes = Vec::new();
+        index.search(&search, &hits)?.put(&mut bytes);
+        Ok(Some(bytes))
+    }
+
+    fn summary(&self, slots: &SlotSet, view: &View<'_>, records: &IndexedCopies<'_>) -> Vec<u8> {
+        let slot_count = slots.count().into();
+        let summary = match &self.state {
+            IndexState::Live(index) => {
+                // A document that cannot be read is an error only for searches.
+                drop(index.catch_up(view, records, &timer(CATCH_UP_MAX)));
+                index.summary(view)
+            }
+            IndexState::Freed(_) => {
+                Summary { unfinished_count: slot_count, is_freed: true, ..Summary::default() }
+            }
+        };
+        let mut bytes = Vec::new();
+        Summary { slot_count, ..summary }.put(&mut bytes);
+        bytes
+    }
+}

@@ -1,0 +1,204 @@
+//! Reads the documents of an index from this server's published records, without a permit.
+//!
+//! A hash with pages is several records, which an atomic batch publishes one by one. So its head's
+//! version is noted before a moment between two batches, and checked again after another. A hash
+//! that has changed in between is read again, while nothing is published.
+
+use bitcask::{Lsn, ScanHash, SlotId, Store};
+use collections::{Keys, Outcome, PresentValue, Saved, Written};
+use names::PagesId;
+use node::{Node, wall_clock};
+use redis::CallContext;
+use redis::indexes::{Definition, DocumentReader, has_pages};
+use redis::memory_limits::request_len_max;
+use search::schema::KeyType;
+use search::{Document, Error, Place, Source};
+
+use crate::context::server_context::ServerContext;
+
+/// An expired key stays in its index for so long. That is longer than any search takes from its
+/// beginning, and far shorter than merges keep the value.
+const EXPIRED_KEPT_MS: u64 = 10_000;
+
+/// The names of one step of a listing.
+const LISTED_COUNT: usize = 2000;
+
+/// One call reads documents until they have so many bytes, or until they are so many.
+const READ_LEN_MAX: usize = 1 << 20;
+const READ_COUNT_MAX: usize = 256;
+
+/// This server's records of an index's database.
+#[derive(Clone, Copy)]
+pub(super) struct IndexedCopies<'a> {
+    store: &'a Store,
+    node: &'a Node,
+    key_type: KeyType,
+    cx: CallContext,
+    /// Whether reads count as uses of their keys, for eviction (R94).
+    pub(super) are_uses: bool,
+}
+
+/// A document, and whether it has pages.
+type DocumentRead = search::Result<Option<(Document, bool)>>;
+
+/// The records of one hash.
+struct HashRecords<'a> {
+    store: &'a Store,
+    slot: SlotId,
+    head: &'a [u8],
+    buf: Vec<u8>,
+    is_too_large: bool,
+}
+
+impl<'a> IndexedCopies<'a> {
+    /// Returns them with the present time.
+    pub(super) fn now(context: &'a ServerContext, node: &'a Node, of: &Definition) -> Self {
+        Self::at(wall_clock::now_ms(), context, node, of)
+    }
+
+    /// Returns them with the time by which fields expire.
+    pub(super) fn at(
+        now_ms: u64,
+        context: &'a ServerContext,
+        node: &'a Node,
+        of: &Definition,
+    ) -> Self {
+        let mut cx = context.call_context;
+        cx.now_ms = now_ms;
+        cx.database = of.database;
+        Self { store: &context.store, node, key_type: of.schema.key_type, cx, are_uses: false }
+    }
+
+    /// Calls `read`, for which the store has the keys that have just expired.
+    fn with_store<T>(&self, read: impl FnOnce() -> T) -> T {
+        wall_clock::as_of(self.forgotten_ms(), || bitcask::counting_uses(self.are_uses, read))
+    }
+
+    fn version(&self, place: &Place) -> Option<u64> {
+        let Lsn(version) = self.store.entry(SlotId::new(place.slot)?, &place.name)?.lsn;
+        Some(version)
+    }
+
+    fn read_one(&self, place: &Place, fields: Option<&[&[u8]]>, buf: &mut Vec<u8>) -> DocumentRead {
+        let Some(slot) = SlotId::new(place.slot) else { return Ok(None) };
+        let found = match self.with_store(|| self.store.get(slot, &place.name, buf)) {
+            Ok(Some(found)) => found,
+            Ok(None) | Err(bitcask::Error::NoSlot { .. }) => return Ok(None),
+            Err(error) => return Err(Error::Unreadable(error.to_string())),
+        };
+        let store = self.store;
+        let mut records =
+            HashRecords { store, slot, head: found.value, buf: Vec::new(), is_too_large: false };
+        let reader = DocumentReader { cx: &self.cx, key_type: self.key_type, fields };
+        match reader.read(names::key_of(&place.name), found.value, &mut records) {
+            Ok(None) => Ok(None),
+            Ok(Some(document)) => {
+                let (version, expires_at_ms) = (found.lsn.0, found.expires_at_ms);
+                Ok(Some((Document { version, expires_at_ms, ..document }, has_pages(found.value))))
+            }
+            Err(_) if records.is_too_large => Err(Error::TooLarge),
+            Err(failure) => Err(Error::Unreadable(failure.0.trim_start_matches("ERR ").into())),
+        }
+    }
+}
+
+impl Source for IndexedCopies<'_> {
+    fn list(&self, slot: u16, cursor: u32) -> (Vec<Vec<u8>>, Option<u32>) {
+        let Some(slot) = SlotId::new(slot) else { return (Vec::new(), None) };
+        let list = || self.store.keys_from(self.cx.database, slot, ScanHash(cursor), LISTED_COUNT);
+        let (names, next) = self.with_store(list);
+        (names, next.map(|ScanHash(next)| next))
+    }
+
+    fn owner(&self, anchor: &Place) -> Option<Vec<u8>> {
+        let buf = &mut Vec::new();
+        Some(self.store.get(SlotId::new(anchor.slot)?, &anchor.name, buf).ok()??.value.to_vec())
+    }
+
+    fn read(
+        &self,
+        places: &[Place],
+        fields: Option<&[&[u8]]>,
+    ) -> Vec<search::Result<Option<Document>>> {
+        let places = places.get(..READ_COUNT_MAX).unwrap_or(places);
+        // Note the versions, and let the batches that have written them end.
+        let mut versions = Vec::new();
+        if self.key_type == KeyType::Hash {
+            versions.extend(places.iter().map(|place| self.version(place)));
+            self.node.between_batches(|| ());
+        }
+
+        let buf = &mut Vec::new();
+        let mut reads = Vec::new();
+        let mut len = 0;
+        for place in places {
+            let read = self.read_one(place, fields, buf);
+            len += if let Ok(Some((document, _))) = &read { document.memory_len() } else { 0 };
+            reads.push(read);
+            if len >= READ_LEN_MAX {
+                break;
+            }
+        }
+
+        // A batch that has begun since has changed its hash's version when it ends.
+        let may_be_torn = |read: &DocumentRead| matches!(read, Ok(Some((_, true))) | Err(_));
+        if reads.iter().any(may_be_torn) {
+            self.node.between_batches(|| ());
+            for ((read, place), version) in reads.iter_mut().zip(places).zip(versions) {
+                if may_be_torn(read) && self.version(place) != version {
+                    *read = self.node.between_batches(|| self.read_one(place, fields, buf));
+                }
+            }
+        }
+        reads.into_iter().map(|read| Ok(read?.map(|(document, _)| document))).collect()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.cx.now_ms
+    }
+
+    fn forgotten_ms(&self) -> u64 {
+        self.cx.now_ms.saturating_sub(EXPIRED_KEPT_MS)
+    }
+}
+
+impl Keys for HashRecords<'_> {
+    /// The head has no expiry here, because a search judges that by its own time.
+    fn read(&mut self, _: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
+        look(Some(PresentValue { value: self.head, expires_at_ms: None }));
+        Ok(())
+    }
+
+    fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()> {
+        let found = self.store.get(self.slot, name, &mut self.buf).map_err(|it| it.to_string())?;
+        found.into_iter().for_each(|page| look(page.value));
+        Ok(())
+    }
+
+    fn reserve_for_command(&mut self, len: usize) -> Outcome<()> {
+        self.is_too_large |= len > request_len_max();
+        if self.is_too_large { Err("OOM".into()) } else { Ok(()) }
+    }
+
+    fn read_ahead(&mut self, _: PagesId, _: &[u64]) {}
+
+    fn has_value(&mut self, _: &[u8], _: u64) -> Outcome<bool> {
+        Ok(true)
+    }
+
+    fn expect_string(&mut self, _: usize) -> Outcome<()> {
+        unreachable!("an index reads no strings")
+    }
+
+    fn put(&mut self, _: &[u8], _: Written) -> Outcome<()> {
+        unreachable!("an index only reads")
+    }
+
+    fn new_pages_id(&mut self, _: &[u8]) -> PagesId {
+        unreachable!("an index only reads")
+    }
+
+    fn note_saved(&mut self, _: Saved) {
+        unreachable!("an index only reads")
+    }
+}

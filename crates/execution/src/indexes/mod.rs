@@ -1,0 +1,25 @@
+//! This server's indexes, and its answers to searches (R175, R176).
+//!
+//! ```text
+//! the store publishes a record ─▶ registry ─▶ the index's notes ─▶ the thread, or the next search
+//! FT.SEARCH ─▶ servers/searches ─▶ a question for each primary ─▶ answering ─▶ the crate `search`
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `registry` | has an index for each definition, tells them of changes, and frees one for memory |
+//! | `thread` | reads the definitions, and builds and updates the indexes |
+//! | `copies` | reads documents from this server's copies |
+//! | `question` | the bytes of a question and of its answer |
+//! | `answering` | answers a question for this primary's slots |
+//!
+//! **Owns** this server's indexes.
+//!
+//! **May call** `servers/` to read the definitions, `request/` for the context of commands, and
+//! `context/`.
+
+pub(crate) mod answering;
+mod copies;
+pub(crate) mod question;
+pub(crate) mod registry;
+pub(crate) mod thread;

@@ -1,0 +1,125 @@
+//! The bytes of a question about an index, and of its answer. They are used from format level 9 on.
+//!
+//! ```text
+//! question: `search` head [argument of FT.SEARCH …]
+//! head:     the index's id, is pinned, slots, [rights], [hidden key], task
+//! task:     0 a summary | 1 a search, whole if possible | 2 a partial search | 3 the same, and counts
+//! answer:   one string: 0 not now | 1 being built | 2 and an error | 3, slots, and a part or a summary
+//! ```
+//!
+//! Numbers are [varints](names::varint), bytes follow their length, and a list follows its count.
+
+use cluster::SlotSet;
+use cluster::txn::Wire as _;
+use names::varint::{put_bytes, put_number, take_bytes, take_number};
+use search::Counts;
+
+/// The first word of a question.
+pub(crate) const SEARCH: &[u8] = b"search";
+
+/// The only word of the question that makes a server read the definitions.
+pub(crate) const READ_DEFINITIONS: &[u8] = b"readindexes";
+
+/// What a primary is asked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum IndexTask {
+    Summary,
+    /// The whole answer if the primary has all slots, and otherwise a part.
+    Whole,
+    /// A part, by the counts of all slots if these are known.
+    Partial(Option<Counts>),
+}
+
+/// A question without the client's arguments.
+#[derive(Clone, Debug)]
+pub(crate) struct QuestionHead<'a> {
+    pub(crate) id: u64,
+    /// Whether the asking server takes the database for pinned, and so asks for only one slot.
+    pub(crate) is_pinned: bool,
+    /// The slots that are not answered yet.
+    pub(crate) slots: SlotSet,
+    pub(crate) rights: Option<&'a str>,
+    /// They are in order.
+    pub(crate) hidden_keys: Vec<&'a [u8]>,
+    pub(crate) task: IndexTask,
+}
+
+/// A primary's answer.
+#[derive(Debug)]
+pub(crate) enum IndexAnswer {
+    /// It has none of the slots now, has yet to read the definition, or knows another form.
+    NotNow,
+    /// Its index lacks some documents of its slots.
+    Building,
+    Failed(String),
+    /// The bytes of a part or a summary for these slots.
+    Given(Box<SlotSet>, Vec<u8>),
+}
+
+impl<'a> QuestionHead<'a> {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let out = &mut bytes;
+        put_number(self.id, out);
+        self.is_pinned.put(out);
+        self.slots.put(out);
+        put_number(self.rights.is_some().into(), out);
+        self.rights.iter().for_each(|rights| put_bytes(rights.as_bytes(), out));
+        put_number(self.hidden_keys.len() as u64, out);
+        self.hidden_keys.iter().for_each(|key| put_bytes(key, out));
+        match &self.task {
+            IndexTask::Summary => out.push(0),
+            IndexTask::Whole => out.push(1),
+            IndexTask::Partial(None) => out.push(2),
+            IndexTask::Partial(Some(counts)) => {
+                out.push(3);
+                counts.put(out);
+            }
+        }
+        bytes
+    }
+
+    pub(crate) fn from_bytes(mut bytes: &'a [u8]) -> Option<Self> {
+        let input = &mut bytes;
+        Some(Self {
+            id: take_number(input)?,
+            is_pinned: bool::take(input)?,
+            slots: SlotSet::take(input)?,
+            rights: match take_number(input)? {
+                0 => None,
+                _ => Some(str::from_utf8(take_bytes(input)?).ok()?),
+            },
+            hidden_keys: (0..take_number(input)?)
+                .map(|_| take_bytes(input))
+                .collect::<Option<_>>()?,
+            task: match input.split_off_first()? {
+                0 => IndexTask::Summary,
+                1 => IndexTask::Whole,
+                2 => IndexTask::Partial(None),
+                3 => IndexTask::Partial(Some(Counts::take(input)?)),
+                _ => return None,
+            },
+        })
+    }
+}
+
+impl IndexAnswer {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        match self {
+            Self::NotNow => vec![0],
+            Self::Building => vec![1],
+            Self::Failed(text) => [&[2], text.as_bytes()].concat(),
+            Self::Given(slots, bytes) => [&[3], &*slots.to_bytes(), bytes].concat(),
+        }
+    }
+
+    pub(crate) fn from_bytes(mut bytes: &[u8]) -> Option<Self> {
+        match bytes.split_off_first()? {
+            0 => Some(Self::NotNow),
+            1 => Some(Self::Building),
+            2 => Some(Self::Failed(String::from_utf8_lossy(bytes).into_owned())),
+            3 => Some(Self::Given(Box::new(SlotSet::take(&mut bytes)?), bytes.to_vec())),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! The thread `index`: reads the definitions, builds and updates the indexes, and keeps them within
+//! the memory that the keys leave (R175).
+//!
+//! No write wakes it, because that would cost the write more than its note. No search depends on it
+//! either, but for a definition that this server has not read yet.
+
+use std::io;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{Sender, bounded};
+use node::Node;
+use search::Progress;
+
+use super::copies::IndexedCopies;
+use crate::context::server_context::ServerContext;
+use crate::request::level::present_context;
+use crate::servers::handle::ServerHandle;
+
+/// The pause when all indexes are up to date. A search takes in at most this much of the writes.
+const IDLE_PAUSE: Duration = Duration::from_millis(10);
+
+/// The pause that lets a waiting search take an index's lock.
+const TURN_PAUSE: Duration = Duration::from_micros(200);
+
+/// A change of the definitions wakes all primaries. Any other server learns of it so soon.
+const READ_PAUSE: Duration = Duration::from_secs(5);
+
+/// The pause after a read that has failed, or that the format level does not allow.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The time between two checks of the memory. An index grows by a few megabytes meanwhile.
+const MEMORY_PAUSE: Duration = Duration::from_millis(10);
+
+/// Keys and indexes together may take so many hundredths of the memory for keys.
+const MEMORY_PERCENT: u64 = 95;
+
+/// The running thread.
+#[derive(Debug)]
+pub struct Indexer {
+    context: Arc<ServerContext>,
+    stop: Sender<()>,
+    thread: JoinHandle<()>,
+}
+
+/// The state of the thread.
+struct Work {
+    server: ServerHandle,
+    next_read_at: Instant,
+    memory_checked_at: Instant,
+}
+
+impl Indexer {
+    /// Starts the thread.
+    ///
+    /// # Errors
+    /// The system has no thread left.
+    pub fn start(context: &Arc<ServerContext>, node: &Arc<Node>) -> io::Result<Self> {
+        let (stop, stopped) = bounded(0);
+        // It only selects links and counters, so clients may have the same.
+        let connection_number = 0;
+        let server = ServerHandle::new(context, node, connection_number);
+        let now = Instant::now();
+        let mut work = Work { server, next_read_at: now, memory_checked_at: now };
+        let woken = context.indexes.woken.clone();
+        let thread = thread::Builder::new().name("index".into()).spawn(move || {
+            while stopped.try_recv().is_err_and(|error| error.is_empty()) {
+                let pause = work.step();
+                let is_woken = if pause.is_zero() {
+                    woken.try_recv().is_ok()
+                } else {
+                    woken.recv_timeout(pause).is_ok()
+                };
+                if is_woken {
+                    work.next_read_at = Instant::now();
+                }
+            }
+        })?;
+        Ok(Self { context: Arc::clone(context), stop, thread })
+    }
+
+    /// Ends the thread, and waits for it.
+    pub fn stop(self) {
+        drop(self.stop);
+        self.context.indexes.wake();
+        if self.thread.join().is_err() {
+            log::error!("the thread that builds indexes panicked");
+        }
+    }
+}
+
+impl Work {
+    /// Does what is due, and returns the pause until the next time.
+    fn step(&mut self) -> Duration {
+        if self.next_read_at <= Instant::now() {
+            let pause = if self.read_definitions() { READ_PAUSE } else { RETRY_PAUSE };
+            self.next_read_at = Instant::now() + pause;
+        }
+        let ServerHandle { context, node, .. } = &self.server;
+        let live = context.indexes.live();
+        if live.is_empty() {
+            return self.next_read_at.saturating_duration_since(Instant::now());
+        }
+
+        let mut pause = IDLE_PAUSE;
+        for (definition, index) in &live {
+            if index.step(&IndexedCopies::now(context, node, definition)) == Progress::Unfinished {
+                pause = Duration::ZERO;
+            }
+        }
+        if live.iter().any(|(_, index)| index.is_awaited()) {
+            pause = pause.max(TURN_PAUSE);
+        }
+        if self.memory_checked_at.elapsed() >= MEMORY_PAUSE {
+            self.memory_checked_at = Instant::now();
+            let shared_len = context.memory.read().lasting_keys_len_max / 100 * MEMORY_PERCENT;
+            context.indexes.limit(shared_len.saturating_sub(context.store.keys_len()));
+        }
+        pause
+    }
+
+    /// Lets the indexes follow the cluster's definitions. Returns whether these could be read.
+    fn read_definitions(&self) -> bool {
+        let ServerHandle { context, node, .. } = &self.server;
+        let cx = present_context(context.call_context, node);
+        if node.is_ending() || !cx.is_at_newest_level() {
+            return false;
+        }
+        let was_read = context.redis.indexes.read(&self.server, cx).is_ok();
+        context.indexes.follow(&context.redis.indexes, &context.store);
+        was_read
+    }
+}

@@ -1,0 +1,60 @@
+//! Lets a search look at many slots at once, when their published keys are complete (R77, R176).
+//!
+//! [`listing`](super::listing) has a result for each slot, and drops those that it cannot confirm. A
+//! search has one result for all, so it is confirmed or repeated as a whole.
+
+use cluster::{Map, SlotId, SlotSet};
+
+use crate::host::machine::Core;
+use crate::node::Node;
+use crate::{clock, wall_clock};
+
+impl Node {
+    /// Waits until the keys of this primary's wanted slots are complete, and calls `look` with these
+    /// slots and the time by which their values expire. Returns the slots and the result, unless
+    /// there are none, or this server has lost one meanwhile.
+    pub fn list_together<T>(
+        &self,
+        wanted: &SlotSet,
+        look: impl FnOnce(&SlotSet, u64) -> T,
+    ) -> Option<(SlotSet, T)> {
+        let map = self.map();
+        // Take the time first: no write after the check renews a value that had expired by then
+        // (R76).
+        let now_ms = wall_clock::now_ms();
+        let mut led = map.slots_led_by(self.id);
+        led.intersect(wanted);
+        let mut slots = self.inspect(|core| core.machine().quiet_led_slots(clock::now()));
+        slots.intersect(&led);
+        led.remove_all(&slots);
+        if !led.is_empty() {
+            slots.extend(self.begin_lists(&Vec::from_iter(led.iter())).iter().map(|it| it.slot));
+        }
+        if slots.is_empty() {
+            return None;
+        }
+
+        let found = look(&slots, now_ms);
+
+        // A crash of a standalone server could undo what was seen in slots that are not synced.
+        let position = self.inspect(Core::next_sync_position);
+        let is_durable = self.is_synced(position)
+            || slots.iter().all(|slot| self.is_slot_synced(slot))
+            || self.await_sync(position);
+        // Only committed records are published, so the result is wrong only if a copy was dropped.
+        let has_copies = self.inspect(|core| has_same_terms(&map, core.machine().map(), &slots));
+        (is_durable && has_copies).then_some((slots, found))
+    }
+
+    /// Calls `read` while no record is published. An atomic batch is published as a whole before or
+    /// after that.
+    pub fn between_batches<T>(&self, read: impl FnOnce() -> T) -> T {
+        self.inspect(|_| read())
+    }
+}
+
+/// Returns whether these slots have the same primaries and epochs in two maps.
+fn has_same_terms(old: &Map, new: &Map, slots: &SlotSet) -> bool {
+    let term = |map: &Map, slot: SlotId| (map.slot(slot).epoch, map.slot(slot).primary_id());
+    old.version() == new.version() || slots.iter().all(|slot| term(old, slot) == term(new, slot))
+}

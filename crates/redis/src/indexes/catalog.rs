@@ -1,0 +1,163 @@
+//! The definitions of all indexes (R174). They are system keys of one slot:
+//!
+//! | key | value |
+//! |---|---|
+//! | `i` | the version: a random number, and the databases with indexes as a mask, both in hex |
+//! | `{i}N` | the definitions of stored database `N`, as an array of RESP: `{ [ id, name, argument … ] } …` |
+//!
+//! The arguments are those of `FT.CREATE`. A change writes the version and one database together.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use names::{SYSTEM_DATABASE, databases_in};
+use resp::{Protocol, Reply, Writer, read_reply};
+use search::Schema;
+
+use crate::base::failure::Outcome;
+use crate::base::memory_limits::MemoryTurn;
+use crate::call::CallContext;
+use crate::host::Servers;
+use crate::run_state::request::Request;
+use crate::system_keys::peeked_value;
+
+pub(super) const VERSION_KEY: &[u8] = b"i";
+
+const UNREADABLE: &str = "ERR the stored definitions of indexes cannot be read";
+
+/// What `FT.CREATE` has said of an index.
+#[derive(Debug)]
+pub struct Definition {
+    /// A random number. An index that is dropped and created again has another.
+    pub id: u64,
+    /// The stored number of its database.
+    pub database: u8,
+    /// Its name in that database.
+    pub name: Vec<u8>,
+    /// The arguments behind the name.
+    pub args: Vec<Vec<u8>>,
+    /// What these mean.
+    pub schema: Arc<Schema>,
+}
+
+/// All definitions.
+#[derive(Debug, Default)]
+pub struct Catalog {
+    /// The value of the version's key; `None` if there never was an index.
+    pub(super) version: Option<Vec<u8>>,
+    /// The definitions of all databases.
+    pub definitions: Vec<Arc<Definition>>,
+}
+
+/// The catalog that this server has read last.
+#[derive(Debug, Default)]
+pub struct KnownIndexes {
+    catalog: Mutex<Arc<Catalog>>,
+    read_turn: MemoryTurn,
+}
+
+/// Returns the system key with the definitions of a stored database.
+#[must_use]
+pub fn definitions_key(database: u8) -> Vec<u8> {
+    format!("{{i}}{database}").into_bytes()
+}
+
+/// Returns a new version for a catalog in which these databases have indexes.
+pub(super) fn new_version(databases: u64) -> Vec<u8> {
+    format!("{:032x} {databases:x}", fastrand::u128(..)).into_bytes()
+}
+
+/// Returns the databases that have indexes by a version.
+pub(super) fn databases_of(version: Option<&[u8]>) -> Outcome<u64> {
+    let Some(version) = version else { return Ok(0) };
+    let mask = str::from_utf8(version).ok().and_then(|text| text.split(' ').nth(1));
+    Ok(mask.and_then(|mask| u64::from_str_radix(mask, 16).ok()).ok_or(UNREADABLE)?)
+}
+
+/// Returns the stored form of one database's definitions, which is empty if there are none.
+pub(super) fn to_stored(definitions: &[Arc<Definition>]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    if definitions.is_empty() {
+        return bytes;
+    }
+    let mut out = Writer::new(&mut bytes, Protocol::Resp2);
+    out.array(definitions.len());
+    for definition in definitions {
+        out.array(2 + definition.args.len());
+        out.bulk(definition.id.to_string());
+        out.bulk(&definition.name);
+        definition.args.iter().for_each(|arg| out.bulk(arg));
+    }
+    bytes
+}
+
+/// Returns the strings of an array that has nothing else.
+pub(super) fn strings_in<'r>(reply: &Reply<'r>) -> Option<Vec<&'r [u8]>> {
+    let Reply::Array(items) = reply else { return None };
+    items.iter().map(|item| if let Reply::Bulk(it) = item { Some(*it) } else { None }).collect()
+}
+
+pub(super) fn from_stored(database: u8, bytes: &[u8]) -> Option<Vec<Definition>> {
+    let (Reply::Array(items), _) = read_reply(bytes).ok()?? else { return None };
+    let definition_in = |item| {
+        let strings = strings_in(item)?;
+        let [id, name, args @ ..] = &strings[..] else { return None };
+        Some(Definition {
+            id: str::from_utf8(id).ok()?.parse().ok()?,
+            database,
+            name: name.to_vec(),
+            args: args.iter().map(|arg| arg.to_vec()).collect(),
+            schema: Arc::new(Schema::parse(args).ok()?),
+        })
+    };
+    items.iter().map(definition_in).collect()
+}
+
+impl Catalog {
+    /// Returns the definitions of a stored database, in the order of their creation.
+    pub(crate) fn of_database(&self, database: u8) -> impl Iterator<Item = &Arc<Definition>> {
+        self.definitions.iter().filter(move |definition| definition.database == database)
+    }
+
+    pub(crate) fn find(&self, database: u8, name: &[u8]) -> Option<Arc<Definition>> {
+        self.of_database(database).find(|definition| definition.name == name).cloned()
+    }
+}
+
+impl KnownIndexes {
+    /// Returns this server's copy. It is never older than one that was returned before.
+    #[must_use]
+    pub fn get(&self) -> Arc<Catalog> {
+        Arc::clone(&self.catalog.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns the cluster's present catalog. Unless that has changed, it reads only the version.
+    ///
+    /// # Errors
+    /// The system keys cannot be read.
+    pub fn read(&self, servers: &dyn Servers, cx: CallContext) -> Outcome<Arc<Catalog>> {
+        let read = |key: &[u8]| {
+            peeked_value(&servers.read(vec![Request::peek(SYSTEM_DATABASE, key, cx)]).concat())
+        };
+        let known_as = |version: &_| Some(self.get()).filter(|known| known.version == *version);
+        if let Some(known) = known_as(&read(VERSION_KEY)?) {
+            return Ok(known);
+        }
+        // The version is read again within the turn, so that no older catalog replaces a newer one.
+        let _turn = self.read_turn.take();
+        let version = read(VERSION_KEY)?;
+        if let Some(known) = known_as(&version) {
+            return Ok(known);
+        }
+        // A definition that is newer than the version does no harm: the next read finds it again.
+        let mut definitions = Vec::new();
+        for database in databases_in(databases_of(version.as_deref())?) {
+            if let Some(stored) = read(&definitions_key(database))? {
+                let own = from_stored(database, &stored).ok_or(UNREADABLE)?;
+                definitions.extend(own.into_iter().map(Arc::new));
+            }
+        }
+        let catalog = Arc::new(Catalog { version, definitions });
+        *self.catalog.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&catalog);
+        Ok(catalog)
+    }
+}

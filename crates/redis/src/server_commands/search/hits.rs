@@ -1,0 +1,103 @@
+//! `FT.SEARCH`, and its reply in both protocols.
+
+use collections::Keys as _;
+use resp::{Protocol, Writer};
+use search::{Hit, Part, Request};
+
+use super::{args_of, find};
+use crate::base::digits::count;
+use crate::base::failure::Outcome;
+use crate::call::Call;
+use crate::connection::session::Context;
+use crate::indexes::searching::ParsedSearch;
+use crate::queries::{Inquiry, RunView};
+use crate::run_state::keyspace::Keyspace;
+
+/// A hit is in memory twice: in the answer, and in the reply.
+const HIT_FACTOR: usize = 2;
+
+fn parse<'c>(call: &'c Call<'_>, cx: &Inquiry<'_>) -> Outcome<ParsedSearch<'c>> {
+    let unknown = || format!("ERR No such index {:.128}", String::from_utf8_lossy(call.arg(1)));
+    ParsedSearch::new(find(call, cx)?.ok_or_else(unknown)?, args_of(call), call.cx.now_ms)
+}
+
+fn memory_len(answer: &Part) -> usize {
+    HIT_FACTOR * answer.hits.iter().map(Hit::memory_len).sum::<usize>()
+}
+
+/// `FT.SEARCH index query …`.
+pub(super) fn search(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let search = parse(call, &cx.inquiry())?;
+    let answer = search.run(None, &cx.inquiry())?;
+    cx.reserve(memory_len(&answer))?;
+    write_answer(&answer, &search.request, out);
+    Ok(())
+}
+
+/// The same in a transaction or a script, whose own changes replace what the servers have (R88).
+pub(super) fn search_in_run(
+    view: &mut RunView<'_>,
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    let search = view.ask(call, keyspace, |cx| parse(call, cx))?;
+    let written = view.written_keys(call.cx.database);
+    let written = written.iter().map(Vec::as_slice);
+    let own = search.own_changes(written, |key| view.may_read(key), call, keyspace)?;
+    let answer = view.ask(call, keyspace, |cx| search.run(Some(&own), cx))?;
+    keyspace.reserve_for_command(memory_len(&answer))?;
+    write_answer(&answer, &search.request, out);
+    Ok(())
+}
+
+fn write_answer(answer: &Part, request: &Request, out: &mut Writer<'_>) {
+    let total = count(answer.total.try_into().unwrap_or(usize::MAX));
+    let part_count = 1 + usize::from(request.has_scores) + usize::from(request.has_content);
+    if out.protocol() == Protocol::Resp2 {
+        out.array(1 + part_count * answer.hits.len());
+        out.integer(total);
+        answer.hits.iter().for_each(|hit| write_hit(hit, request, out, |_, _| {}));
+        return;
+    }
+    out.map(5);
+    out.simple("attributes");
+    out.array(0);
+    out.simple("format");
+    out.simple("STRING");
+    out.simple("results");
+    out.array(answer.hits.len());
+    for hit in &answer.hits {
+        out.map(part_count + 1);
+        write_hit(hit, request, out, |out, name| out.simple(name));
+        out.simple("values");
+        out.array(0);
+    }
+    out.simple("total_results");
+    out.integer(total);
+    out.simple("warning");
+    out.array(0);
+}
+
+/// Writes the parts of a hit. `label` writes the name of each, if the protocol has names.
+fn write_hit(
+    hit: &Hit<'_>,
+    request: &Request,
+    out: &mut Writer<'_>,
+    label: fn(&mut Writer<'_>, &str),
+) {
+    label(out, "id");
+    out.bulk(&hit.key);
+    if request.has_scores {
+        label(out, "score");
+        out.double(&hit.score.to_string());
+    }
+    if request.has_content {
+        label(out, "extra_attributes");
+        out.map(hit.content.len());
+        for (name, value) in &hit.content {
+            out.bulk(name);
+            out.bulk(value);
+        }
+    }
+}

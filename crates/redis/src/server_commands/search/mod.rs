@@ -1,0 +1,158 @@
+//! The commands `FT.*`.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `mod` | the rows; creates, lists and drops indexes |
+//! | `hits` | `FT.SEARCH`, also inside a request |
+//! | `info` | `FT.INFO` |
+//!
+//! **Owns** no state.
+//!
+//! **May call** `indexes/`, and what `server_commands/` may call.
+
+mod hits;
+mod info;
+
+use std::sync::Arc;
+
+use resp::Writer;
+use search::Schema;
+
+use super::all_keys::{after_deletes, check_replies};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{AllKeys, DenyOom, NeedsRead, NoScript, ReadOnly, Write};
+use crate::base::flag::{Flag, Group, Origin};
+use crate::call::Call;
+use crate::command::Run::Session;
+use crate::command::{Command, command};
+use crate::connection::session::Context;
+use crate::host::Retries;
+use crate::indexes::searching::ParsedSearch;
+use crate::indexes::{Definition, SavedIndex, changes, failure_of};
+use crate::queries::Inquiry;
+use crate::run_state::request::Request;
+
+const ORIGIN: Origin = Group::Search.since("8.0.0");
+
+/// An index speaks for all keys of its database, as `SCAN` does.
+const READS: &[Flag] = &[AllKeys, NeedsRead];
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("ft._list", -1, &[ReadOnly], (0, 0, 0), Session(|call, cx, out| list(call, &cx.inquiry(), out)), ORIGIN, "Names the indexes of the database").with_all(READS).query(|view, call, keyspace, out| view.reply(list, call, keyspace, out)),
+    command("ft.create", -5, &[Write, DenyOom, NoScript], (0, 0, 0), Session(create), ORIGIN, "Creates an index of hashes or JSON documents").with(AllKeys),
+    command("ft.dropindex", -2, &[Write, NoScript], (0, 0, 0), Session(drop_index), ORIGIN, "Drops an index, and with DD its documents").with(AllKeys),
+    command("ft.info", 2, &[ReadOnly], (0, 0, 0), Session(|call, cx, out| info::info(call, &cx.inquiry(), out)), ORIGIN, "Describes an index").with_all(READS).query(|view, call, keyspace, out| view.reply(info::info, call, keyspace, out)),
+    command("ft.search", -3, &[ReadOnly], (0, 0, 0), Session(hits::search), ORIGIN, "Searches an index").with_all(READS).query(hits::search_in_run),
+];
+
+/// The documents that `DD` finds and deletes at once.
+const DELETED_COUNT: &str = "2000";
+
+/// Returns the index that argument 1 names, if the database has it.
+fn find(call: &Call<'_>, cx: &Inquiry<'_>) -> Outcome<Option<Arc<Definition>>> {
+    let catalog = cx.shared().indexes.read(cx.servers, call.cx)?;
+    Ok(catalog.find(call.cx.database, call.arg(1)))
+}
+
+/// Returns the arguments behind the index's name.
+fn args_of<'c>(call: &'c Call<'_>) -> Vec<&'c [u8]> {
+    call.args_from(2).iter().map(|arg| &**arg).collect()
+}
+
+/// `FT._LIST [DEFINITIONS]`. With that option, which only Ringcask has, it returns the
+/// [definitions](SavedIndex) in place of the names, for `kvclient`.
+fn list(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let has_definitions = match call.args_from(1) {
+        [] => false,
+        [_] if call.is(1, "definitions") => true,
+        _ => return Err(Failure::SYNTAX),
+    };
+    let catalog = cx.shared().indexes.read(cx.servers, call.cx)?;
+    let database = call.cx.numbering.number_of(call.cx.database).unwrap_or(0);
+    out.set(catalog.of_database(call.cx.database).count());
+    for Definition { name, args, .. } in catalog.of_database(call.cx.database).map(|it| &**it) {
+        if has_definitions {
+            out.bulk(SavedIndex { database, name: name.clone(), args: args.clone() }.to_source());
+        } else {
+            out.bulk(name);
+        }
+    }
+    Ok(())
+}
+
+/// `FT.CREATE name … SCHEMA field …`.
+fn create(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let args = args_of(call);
+    let schema = Schema::parse(&args).map_err(|error| failure_of(&error))?;
+    if !call.cx.is_at_newest_level() {
+        return Err("ERR indexes need format level 9; upgrade all servers first".into());
+    }
+    let new = Arc::new(Definition {
+        id: fastrand::u64(..),
+        database: call.cx.database,
+        name: call.arg(1).to_vec(),
+        args: args.iter().map(|arg| arg.to_vec()).collect(),
+        schema: Arc::new(schema),
+    });
+    changes::change(call.cx.database, call.cx, cx, |definitions| {
+        match definitions.iter().find(|definition| definition.name == new.name) {
+            None => definitions.push(Arc::clone(&new)),
+            // An earlier try has stored it, and its reply was lost.
+            Some(known) if known.id == new.id => {}
+            Some(_) => return Err("ERR Index already exists".into()),
+        }
+        Ok(())
+    })?;
+    out.simple("OK");
+    Ok(())
+}
+
+/// `FT.DROPINDEX name [DD]`.
+fn drop_index(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let has_documents = match call.args_from(2) {
+        [] => false,
+        [_] if call.is(2, "dd") => true,
+        _ => return Err("ERR FT.DROPINDEX has only the option DD".into()),
+    };
+    let definition = find(call, &cx.inquiry())?.ok_or("ERR Unknown Index name")?;
+    let mut has_deleted = false;
+    // The definition goes last, so that a command that has failed can be repeated.
+    let deleted = if has_documents {
+        delete_documents(&definition, call, cx, &mut has_deleted)
+    } else {
+        Ok(())
+    };
+    deleted.map_err(|failure| after_deletes(failure, has_deleted))?;
+    changes::change(call.cx.database, call.cx, cx, |definitions| {
+        definitions.retain(|other| other.id != definition.id);
+        Ok(())
+    })?;
+    out.simple("OK");
+    Ok(())
+}
+
+/// Deletes the documents of an index. What others write meanwhile may stay.
+fn delete_documents(
+    definition: &Arc<Definition>,
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    has_deleted: &mut bool,
+) -> Outcome<()> {
+    let del = call.cx.table.find(b"del").ok_or(Failure::SYNTAX)?;
+    let args = ["*", "NOCONTENT", "LIMIT", "0", DELETED_COUNT].map(str::as_bytes);
+    let search = ParsedSearch::new(Arc::clone(definition), args.into(), call.cx.now_ms)?;
+    let mut left_count = u64::MAX;
+    while left_count > 0 {
+        let found = search.run(None, &cx.inquiry())?;
+        // The count falls in each round, so writers cannot keep the command running.
+        left_count = left_count.min(found.total).saturating_sub(found.hits.len() as u64);
+        let deletes = found.hits.iter().map(|hit| {
+            let mut request = Request::of(Call::of(del, [&*hit.key], call.cx));
+            request.must_be_synced = true;
+            request
+        });
+        check_replies(&cx.connection.execute(deletes.collect(), Retries::Usual), has_deleted)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,144 @@
+//! Finds the documents that meet a condition.
+//!
+//! Each condition gets the *candidates* that the earlier ones of its intersection have left. So a
+//! range, a phrase or a distance looks only at the documents that the cheap conditions let pass.
+
+use roaring::RoaringBitmap;
+
+use super::numbers::Numbers;
+use super::ranking::Search;
+use super::terms::Terms;
+use super::vectors::Vectors;
+use super::{DocumentId, FieldIndex, Index};
+use crate::error::Result;
+use crate::query::{Node, Pattern, Word};
+
+impl Index {
+    pub(super) fn terms(&self, field: usize) -> &Terms {
+        let Some(FieldIndex::Terms(terms)) = self.fields.get(field) else {
+            unreachable!("the parser has checked the field's type")
+        };
+        terms
+    }
+
+    pub(super) fn numbers(&self, field: usize) -> &Numbers {
+        let Some(FieldIndex::Numbers(numbers)) = self.fields.get(field) else {
+            unreachable!("the parser has checked the field's type")
+        };
+        numbers
+    }
+
+    pub(super) fn vectors(&self, field: usize) -> &Vectors {
+        let Some(FieldIndex::Vectors(vectors)) = self.fields.get(field) else {
+            unreachable!("the parser has checked the field's type")
+        };
+        vectors
+    }
+
+    /// Returns the candidates that meet a condition.
+    pub(super) fn matching(
+        &self,
+        node: &Node,
+        candidates: &RoaringBitmap,
+        search: &Search<'_>,
+    ) -> Result<RoaringBitmap> {
+        search.check_time()?;
+        let mut found = RoaringBitmap::new();
+        match node {
+            Node::All => found = candidates.clone(),
+            Node::And(nodes) => {
+                for (index, node) in nodes.iter().enumerate() {
+                    let left = if index == 0 { candidates } else { &found };
+                    found = self.matching(node, left, search)?;
+                }
+            }
+            Node::Or(nodes) => {
+                for node in nodes {
+                    found |= self.matching(node, candidates, search)?;
+                }
+            }
+            Node::Not(node) => found = candidates - self.matching(node, candidates, search)?,
+            Node::Tags { field, patterns } => {
+                for pattern in patterns {
+                    found |= self.with_term(*field, pattern, candidates, search)?;
+                }
+            }
+            Node::Range { field, bounds } => {
+                found = self.numbers(*field).within(*bounds, candidates)
+            }
+            Node::Word(word) => found = self.with_word(word, candidates, search)?,
+            Node::Phrase { fields, words } => {
+                for field in fields {
+                    found |= with_phrase(self.terms(*field), words, candidates, search)?;
+                }
+            }
+            Node::Near { origin, radius } => {
+                let distance = |id| self.vectors(origin.field).distance(id, &origin.vector);
+                found =
+                    filter(candidates, search, |id| distance(id).is_some_and(|it| it <= *radius))?;
+            }
+        }
+        Ok(found)
+    }
+
+    fn with_term(
+        &self,
+        field: usize,
+        pattern: &Pattern,
+        candidates: &RoaringBitmap,
+        search: &Search<'_>,
+    ) -> Result<RoaringBitmap> {
+        search.check_time()?;
+        let terms = self.terms(field);
+        Ok(terms.having(&terms.fitting(pattern, search.request.is_stemmed), candidates))
+    }
+
+    pub(super) fn with_word(
+        &self,
+        word: &Word,
+        candidates: &RoaringBitmap,
+        search: &Search<'_>,
+    ) -> Result<RoaringBitmap> {
+        let mut found = RoaringBitmap::new();
+        for field in &word.fields {
+            found |= self.with_term(*field, &word.pattern, candidates, search)?;
+        }
+        Ok(found)
+    }
+}
+
+fn with_phrase(
+    terms: &Terms,
+    words: &[Vec<u8>],
+    candidates: &RoaringBitmap,
+    search: &Search<'_>,
+) -> Result<RoaringBitmap> {
+    let Some(ids) = words.iter().map(|word| terms.id_of(word)).collect::<Option<Vec<_>>>() else {
+        return Ok(RoaringBitmap::new());
+    };
+    let mut left = candidates.clone();
+    for id in &ids {
+        search.check_time()?;
+        left = terms.having(&[*id], &left);
+    }
+    if ids.len() == 1 {
+        return Ok(left);
+    }
+    filter(&left, search, |id| terms.sequence(id).windows(ids.len()).any(|row| row == ids))
+}
+
+/// Returns the candidates that pass a test, which may take long.
+fn filter(
+    candidates: &RoaringBitmap,
+    search: &Search<'_>,
+    passes: impl Fn(DocumentId) -> bool,
+) -> Result<RoaringBitmap> {
+    let mut found = Vec::new();
+    for (step, id) in candidates.iter().enumerate() {
+        search.check_time_at(step)?;
+        if passes(id) {
+            found.push(id);
+        }
+    }
+    Ok(found.into_iter().collect())
+}

@@ -1,0 +1,307 @@
+//! An index in memory: the documents of all of a server's slots, with one structure for each field.
+//!
+//! Each document has a small number, which the next one takes when it is gone. Sets of these numbers
+//! are compressed bitmaps.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `terms`, `postings` | the tags or words of a field; the documents that have one of them |
+//! | `numbers`, `vectors` | the values of a numeric field; those of a vector field |
+//! | `column` | a value for each document |
+//! | `matching` | finds the documents that meet a condition |
+//! | `scoring` | BM25 |
+//! | `ranking` | counts the matches that a user may see, and keeps the best |
+//!
+//! **Owns** these structures, and the count of their memory.
+//!
+//! **May call** `document`, `query/`, `request`, `part` and `schema`.
+
+mod column;
+mod matching;
+mod numbers;
+mod postings;
+mod ranking;
+mod scoring;
+mod terms;
+mod vectors;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::BuildHasher;
+use std::sync::Arc;
+
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
+use roaring::RoaringBitmap;
+
+use crate::document::{Document, Entry, Misfit, Values};
+use crate::error::shown;
+use crate::part::Summary;
+use crate::schema::{Kind, Schema};
+use column::Column;
+use numbers::Numbers;
+pub(crate) use ranking::Found;
+pub use ranking::{Scope, Search, View};
+use terms::Terms;
+use vectors::Vectors;
+
+/// The number of a document in its index.
+type DocumentId = u32;
+
+/// What the allocator adds to each allocation, on average.
+const ALLOCATION_LEN: usize = 16;
+
+/// What an item of 16 bytes takes in a B-tree, whose nodes are partly empty.
+const TREE_ITEM_LEN: usize = 32;
+
+/// Stands for a time that never comes.
+const NEVER_MS: u64 = u64::MAX;
+
+/// Where a record lies.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    /// Its slot.
+    pub slot: u16,
+    /// Its [stored name](names).
+    pub name: Vec<u8>,
+}
+
+/// What the index knows of a document besides its fields.
+#[derive(Debug, Default)]
+struct Row {
+    name: Box<[u8]>,
+    version: u64,
+    expires_at_ms: u64,
+    changes_at_ms: u64,
+    word_count: u32,
+    slot: u16,
+    /// The bytes of the name before the key.
+    key_offset: u8,
+}
+
+/// The sums of one slot's documents, expired or not.
+#[derive(Clone, Copy, Debug, Default)]
+struct Totals {
+    document_count: u64,
+    word_count: u64,
+}
+
+/// The structure of one field.
+#[derive(Debug)]
+enum FieldIndex {
+    Terms(Box<Terms>),
+    Numbers(Numbers),
+    Vectors(Vectors),
+}
+
+/// An index.
+#[derive(Debug)]
+pub(crate) struct Index {
+    schema: Arc<Schema>,
+    fields: Vec<FieldIndex>,
+    rows: Column<Row>,
+    ids: HashTable<DocumentId>,
+    hasher: RandomState,
+    free_ids: Vec<DocumentId>,
+    /// The documents whose values are in `fields`. All other rows are in `misfits`, or free.
+    all: RoaringBitmap,
+    misfits: BTreeMap<DocumentId, Misfit>,
+    /// The documents that expire, and those with a field that does, by these times.
+    expiring: BTreeSet<(u64, DocumentId)>,
+    changing: BTreeSet<(u64, DocumentId)>,
+    totals: BTreeMap<u16, Totals>,
+    names_len: usize,
+}
+
+impl Row {
+    fn key(&self) -> &[u8] {
+        self.name.get(self.key_offset.into()..).unwrap_or_default()
+    }
+
+    fn place(&self) -> Place {
+        Place { slot: self.slot, name: self.name.to_vec() }
+    }
+}
+
+impl Index {
+    pub(crate) fn new(schema: &Arc<Schema>) -> Self {
+        let fields = schema.fields.iter().map(|field| match &field.kind {
+            Kind::Text { is_stemmed: true, .. } => {
+                FieldIndex::Terms(Box::new(Terms::with_stems(schema.stemmer())))
+            }
+            Kind::Text { .. } | Kind::Tag { .. } => FieldIndex::Terms(Box::default()),
+            Kind::Numeric => FieldIndex::Numbers(Numbers::default()),
+            Kind::Vector(kind) => FieldIndex::Vectors(Vectors::new(kind)),
+        });
+        Self {
+            schema: Arc::clone(schema),
+            fields: fields.collect(),
+            rows: Column::default(),
+            ids: HashTable::new(),
+            hasher: RandomState::default(),
+            free_ids: Vec::new(),
+            all: RoaringBitmap::new(),
+            misfits: BTreeMap::new(),
+            expiring: BTreeSet::new(),
+            changing: BTreeSet::new(),
+            totals: BTreeMap::new(),
+            names_len: 0,
+        }
+    }
+
+    fn row(&self, id: DocumentId) -> &Row {
+        self.rows.get(id).unwrap_or_else(|| unreachable!("each document has a row"))
+    }
+
+    /// Adds a document, or replaces it. `entry` has its values.
+    pub(crate) fn put(&mut self, place: &Place, document: &Document, entry: Entry) {
+        self.remove(place);
+        let id = self.free_ids.pop().unwrap_or_else(|| self.rows.next_id());
+        let key_offset = place.name.len() - names::key_of(&place.name).len();
+        let mut row = Row {
+            name: place.name.as_slice().into(),
+            version: document.version,
+            expires_at_ms: document.expires_at_ms.unwrap_or(NEVER_MS),
+            changes_at_ms: document.changes_at_ms.unwrap_or(NEVER_MS),
+            word_count: 0,
+            slot: place.slot,
+            key_offset: key_offset.try_into().unwrap_or(0),
+        };
+        match entry {
+            Ok(values) => {
+                row.word_count = self.insert_values(id, values);
+                self.all.insert(id);
+                let totals = self.totals.entry(place.slot).or_default();
+                totals.document_count += 1;
+                totals.word_count += u64::from(row.word_count);
+            }
+            Err(misfit) => _ = self.misfits.insert(id, misfit),
+        }
+        self.expiring.extend(document.expires_at_ms.map(|at_ms| (at_ms, id)));
+        self.changing.extend(document.changes_at_ms.map(|at_ms| (at_ms, id)));
+        self.names_len += row.name.len() + ALLOCATION_LEN;
+        self.rows.set(id, row);
+
+        let Self { ids, rows, hasher, .. } = self;
+        let hash_of = |id: &DocumentId| rows.get(*id).map_or(0, |it| hasher.hash_one(&*it.name));
+        ids.insert_unique(hash_of(&id), id, hash_of);
+    }
+
+    /// Puts a document's values into the fields, and returns the number of its words.
+    fn insert_values(&mut self, id: DocumentId, values: Vec<Values>) -> u32 {
+        let mut word_count = 0;
+        for (field, values) in self.fields.iter_mut().zip(values) {
+            match (field, values) {
+                (FieldIndex::Terms(terms), Values::Tags(tags)) => terms.insert(id, &tags, None),
+                (FieldIndex::Terms(terms), Values::Text(words, sort_text)) => {
+                    word_count += words.iter().filter(|word| !word.is_empty()).count();
+                    terms.insert(id, &words, sort_text);
+                }
+                (FieldIndex::Numbers(numbers), Values::Numbers(own)) => numbers.insert(id, &own),
+                (FieldIndex::Vectors(vectors), Values::Vectors(own)) => vectors.insert(id, &own),
+                _ => unreachable!("the values follow the schema"),
+            }
+        }
+        word_count.try_into().unwrap_or(u32::MAX)
+    }
+
+    /// Removes a document, if the index has it.
+    pub(crate) fn remove(&mut self, place: &Place) {
+        let Self { ids, rows, hasher, .. } = self;
+        let is_it = |id: &DocumentId| {
+            rows.get(*id).is_some_and(|row| row.slot == place.slot && *row.name == place.name)
+        };
+        let Ok(found) = ids.find_entry(hasher.hash_one(&*place.name), is_it) else { return };
+        let (id, _) = found.remove();
+        let row = self.rows.take(id);
+        self.free_ids.push(id);
+        self.names_len -= row.name.len() + ALLOCATION_LEN;
+        self.expiring.remove(&(row.expires_at_ms, id));
+        self.changing.remove(&(row.changes_at_ms, id));
+        if self.misfits.remove(&id).is_some() {
+            return;
+        }
+        self.all.remove(id);
+        let totals = self.totals.entry(place.slot).or_default();
+        totals.document_count -= 1;
+        totals.word_count -= u64::from(row.word_count);
+        for field in &mut self.fields {
+            match field {
+                FieldIndex::Terms(terms) => terms.remove(id),
+                FieldIndex::Numbers(numbers) => numbers.remove(id),
+                FieldIndex::Vectors(vectors) => vectors.remove(id),
+            }
+        }
+    }
+
+    /// Returns the documents of some slots.
+    pub(crate) fn places_in(&self, slots: &BTreeSet<u16>) -> impl Iterator<Item = Place> {
+        let ids = self.all.iter().chain(self.misfits.keys().copied());
+        ids.map(|id| self.row(id)).filter(|row| slots.contains(&row.slot)).map(Row::place)
+    }
+
+    /// Returns the documents that have expired by this time.
+    pub(crate) fn expired_by(&self, at_ms: u64) -> impl Iterator<Item = Place> {
+        self.expiring.range(..=(at_ms, DocumentId::MAX)).map(|(_, id)| self.row(*id).place())
+    }
+
+    /// Returns the documents with a field that has expired by this time.
+    pub(crate) fn changed_by(&self, at_ms: u64) -> impl Iterator<Item = Place> {
+        self.changing.range(..=(at_ms, DocumentId::MAX)).map(|(_, id)| self.row(*id).place())
+    }
+
+    /// Counts the documents that a view has, and those that are left out.
+    pub(crate) fn summary(&self, view: &View<'_>) -> Summary {
+        let misfits = || self.misfits.iter().filter(|(id, _)| view.has(self.row(**id)));
+        let describe = |(id, misfit): (&DocumentId, &Misfit)| {
+            let name = shown(&self.schema.fields.get(misfit.field)?.name);
+            Some((self.row(*id).key().to_vec(), format!("{name} needs {}", misfit.needed)))
+        };
+        Summary {
+            document_count: self.totals_in(view).document_count,
+            failure_count: misfits().count() as u64,
+            failure: misfits().next().and_then(describe),
+            ..Summary::default()
+        }
+    }
+
+    /// Returns the sums of the documents that a view has.
+    fn totals_in(&self, view: &View<'_>) -> Totals {
+        let mut sum = Totals::default();
+        if view.has_key.is_some() {
+            for row in self.all.iter().map(|id| self.row(id)).filter(|row| view.has(row)) {
+                sum.document_count += 1;
+                sum.word_count += u64::from(row.word_count);
+            }
+            return sum;
+        }
+        for (_, totals) in self.totals.iter().filter(|(slot, _)| (view.has_slot)(**slot)) {
+            sum.document_count += totals.document_count;
+            sum.word_count += totals.word_count;
+        }
+        for (_, id) in self.expiring.range(..=(view.now_ms, DocumentId::MAX)) {
+            let row = self.row(*id);
+            if self.all.contains(*id) && (view.has_slot)(row.slot) {
+                sum.document_count -= 1;
+                sum.word_count -= u64::from(row.word_count);
+            }
+        }
+        sum
+    }
+
+    /// Returns about how many bytes of memory it holds.
+    pub(crate) fn memory_len(&self) -> usize {
+        let field_len = |field: &FieldIndex| match field {
+            FieldIndex::Terms(terms) => terms.memory_len(),
+            FieldIndex::Numbers(numbers) => numbers.memory_len(),
+            FieldIndex::Vectors(vectors) => vectors.memory_len(),
+        };
+        let item_count =
+            self.expiring.len() + self.changing.len() + self.totals.len() + 2 * self.misfits.len();
+        self.fields.iter().map(field_len).sum::<usize>()
+            + self.rows.memory_len()
+            + self.ids.allocation_size()
+            + self.free_ids.capacity() * size_of::<DocumentId>()
+            + self.names_len
+            + item_count * TREE_ITEM_LEN
+    }
+}

@@ -1,0 +1,225 @@
+//! Counts the matches that a search may see, and keeps the best of them.
+
+use std::borrow::Cow;
+
+use super::scoring::Scorer;
+use super::{DocumentId, Index, Place, Row};
+use crate::document::Document;
+use crate::error::{Error, Result};
+use crate::part::{Counts, Hit, Part, SortValue};
+use crate::request::{Order, Request};
+use crate::schema::{Kind, Schema};
+
+/// The time is checked once for so many documents.
+const STEP_COUNT: usize = 256;
+
+/// Hits beyond the wanted ones are collected up to this number, at least, before they are dropped.
+const SPARE_HIT_COUNT_MIN: usize = 16;
+
+/// Tells whether a search sees a key.
+type HasKey<'a> = &'a dyn Fn(&[u8]) -> bool;
+
+/// The documents that a search sees.
+#[derive(Clone, Copy)]
+pub struct View<'a> {
+    /// Returns whether a slot is searched.
+    pub has_slot: &'a dyn Fn(u16) -> bool,
+    /// Returns whether a key is, unless all are.
+    pub has_key: Option<HasKey<'a>>,
+    /// The time by which keys expire, in milliseconds since 1970-01-01 UTC.
+    pub now_ms: u64,
+}
+
+/// How much of all documents a view has.
+#[derive(Clone, Copy, Debug)]
+pub enum Scope<'a> {
+    /// All, so its part is the whole answer.
+    Whole,
+    /// Some. Without the counts of all, a request that needs them gets only this view's counts.
+    Partial(Option<&'a Counts>),
+}
+
+/// A request, as one server executes it.
+#[derive(Clone, Copy)]
+pub struct Search<'a> {
+    /// What the client asks for.
+    pub request: &'a Request,
+    /// The documents that it sees here.
+    pub view: View<'a>,
+    /// Whether there are others.
+    pub scope: Scope<'a>,
+    /// Returns whether the search has used up its time.
+    pub is_late: &'a dyn Fn() -> bool,
+    /// Most bytes of its hits.
+    pub len_max: usize,
+}
+
+/// A part whose hits have no content yet.
+#[derive(Debug, Default)]
+pub(crate) struct Found {
+    pub(crate) part: Part,
+    /// For each hit its record, and the version that was matched.
+    pub(crate) sources: Vec<(Place, u64)>,
+}
+
+/// The best hits so far, and some others.
+struct Best<'a> {
+    request: &'a Request,
+    count: usize,
+    hits: Vec<(Hit<'a>, DocumentId)>,
+    /// Whether the hit at `count - 1` is the worst that can still be among the best.
+    has_bar: bool,
+}
+
+impl View<'_> {
+    #[inline]
+    pub(super) fn has(&self, row: &Row) -> bool {
+        row.expires_at_ms > self.now_ms
+            && (self.has_slot)(row.slot)
+            && self.has_key.is_none_or(|has_key| has_key(row.key()))
+    }
+}
+
+impl Search<'_> {
+    pub(crate) fn check_time(&self) -> Result<()> {
+        if (self.is_late)() { Err(Error::TimedOut) } else { Ok(()) }
+    }
+
+    /// Checks the time at some of a loop's steps.
+    #[inline]
+    pub(super) fn check_time_at(&self, step: usize) -> Result<()> {
+        if step.is_multiple_of(STEP_COUNT) { self.check_time() } else { Ok(()) }
+    }
+
+    pub(crate) fn check_len(&self, len: usize) -> Result<()> {
+        if len > self.len_max { Err(Error::TooLarge) } else { Ok(()) }
+    }
+}
+
+impl<'a> Best<'a> {
+    fn offer(&mut self, hit: Hit<'a>, id: DocumentId) {
+        let bar = if self.has_bar { self.hits.get(self.count - 1) } else { None };
+        if bar.is_some_and(|(bar, _)| self.request.compare_to_keep(&hit, bar).is_gt()) {
+            return;
+        }
+        self.hits.push((hit, id));
+        if self.hits.len() >= self.count + self.count.max(SPARE_HIT_COUNT_MIN) {
+            self.drop_others();
+        }
+    }
+
+    fn drop_others(&mut self) {
+        if self.hits.len() > self.count {
+            let request = self.request;
+            self.hits.select_nth_unstable_by(self.count - 1, |(one, _), (other, _)| {
+                request.compare_to_keep(one, other)
+            });
+            self.hits.truncate(self.count);
+            self.has_bar = true;
+        }
+    }
+}
+
+impl Index {
+    /// Executes a search, but for the content of its hits.
+    pub(crate) fn find(&self, search: &Search<'_>) -> Result<Found> {
+        let request = search.request;
+        let scorer = match search.scope {
+            _ if !request.needs_counts() => None,
+            Scope::Whole => Some(Scorer::new(self, search, &self.counts(search)?)?),
+            Scope::Partial(Some(counts)) => Some(Scorer::new(self, search, counts)?),
+            Scope::Partial(None) => {
+                let part = Part { counts: self.counts(search)?, ..Part::default() };
+                return Ok(Found { part, sources: Vec::new() });
+            }
+        };
+        let (mut total, mut hits) = self.best_hits(search, scorer)?;
+        let is_whole = matches!(search.scope, Scope::Whole);
+        if is_whole {
+            total = request.cut_page(&mut hits, total, |(hit, _)| hit);
+        }
+        // The key is in the hit and in its place.
+        search.check_len(hits.iter().map(|(hit, _)| 2 * hit.memory_len()).sum())?;
+        let source_of = |id| (self.row(id).place(), self.row(id).version);
+        let (hits, sources) =
+            hits.into_iter().map(|(hit, id)| (hit.into_owned(), source_of(id))).unzip();
+        Ok(Found { part: Part { counts: Counts::default(), total, hits, is_whole }, sources })
+    }
+
+    /// Returns the number of matches, and the best of them in no order.
+    fn best_hits<'a>(
+        &'a self,
+        search: &Search<'a>,
+        mut scorer: Option<Scorer<'_>>,
+    ) -> Result<(u64, Vec<(Hit<'a>, DocumentId)>)> {
+        let request = search.request;
+        let query = &request.query;
+        let origin = query.distance.as_ref().map(|distance| &distance.origin);
+        let count = request.kept_count();
+        let mut best = Best { request, count, hits: Vec::new(), has_bar: false };
+        let mut total = 0;
+        for (step, id) in self.matching(&query.filter, &self.all, search)?.iter().enumerate() {
+            if step.is_multiple_of(STEP_COUNT) {
+                search.check_time()?;
+                search.check_len(size_of_val(&*best.hits))?;
+            }
+            let row = self.row(id);
+            if !search.view.has(row) {
+                continue;
+            }
+            let distance = origin.and_then(|it| self.vectors(it.field).distance(id, &it.vector));
+            if query.neighbour_count.is_some() && distance.is_none() {
+                continue;
+            }
+            total += 1;
+            if count == 0 {
+                continue;
+            }
+            let score = scorer.as_mut().map_or(self.schema.score, |scorer| scorer.score(id));
+            let sort_value = match request.order {
+                Order::Score => Some(SortValue::Number(score)),
+                Order::Distance => distance.map(|distance| SortValue::Number(distance.into())),
+                Order::Field(field) => self.sort_value(field, id),
+            };
+            let sort_value = sort_value.unwrap_or(SortValue::Missing);
+            let key = Cow::Borrowed(row.key());
+            best.offer(Hit { key, score, distance, sort_value, content: Vec::new() }, id);
+        }
+        best.drop_others();
+        Ok((total, best.hits))
+    }
+
+    /// Returns the first value that a document has in a field.
+    fn sort_value(&self, field: usize, id: DocumentId) -> Option<SortValue<'_>> {
+        let text = match self.schema.fields.get(field)?.kind {
+            Kind::Numeric => return self.numbers(field).first(id).map(SortValue::Number),
+            Kind::Tag { .. } => self.terms(field).first_term(id),
+            Kind::Text { .. } => self.terms(field).sort_text(id),
+            Kind::Vector(_) => None,
+        };
+        text.map(|text| SortValue::Text(text.into()))
+    }
+}
+
+impl Found {
+    /// Returns the part with the content of its hits.
+    pub(crate) fn with_content<'d>(
+        self,
+        search: &Search<'_>,
+        schema: &Schema,
+        document_at: impl Fn(&Place) -> Option<&'d Document>,
+    ) -> Result<Part> {
+        let Self { mut part, sources } = self;
+        let mut len = 0;
+        for (hit, (place, _)) in part.hits.iter_mut().zip(&sources) {
+            search.check_time()?;
+            if let Some(document) = document_at(place) {
+                let len_max = search.len_max.saturating_sub(len);
+                hit.content = document.content(search.request, schema, hit.distance, len_max)?;
+            }
+            len += hit.memory_len();
+            search.check_len(len)?;
+        }
+        Ok(part)
+    }
+}

@@ -1,0 +1,236 @@
+//! The tags or words of one field: a dictionary with the documents of each term, and for each
+//! document the numbers of its terms in their order.
+//!
+//! That sequence serves for phrases, for the frequencies of BM25, and to remove a document whose
+//! old value is gone. Prefixes, suffixes and infixes are found by a pass over the dictionary.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::hash::BuildHasher;
+
+use foldhash::HashMap;
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
+use roaring::RoaringBitmap;
+use rust_stemmers::Stemmer;
+use smallvec::SmallVec;
+
+use super::column::Column;
+use super::postings::Postings;
+use super::{ALLOCATION_LEN, DocumentId};
+use crate::query::{Fit, Pattern};
+use crate::words::Words;
+
+/// The number of a term in its field.
+pub(super) type TermId = u32;
+
+/// Stands between the values of an array.
+const GAP: TermId = TermId::MAX;
+
+/// Longer words are no words of a language, and have no stem.
+const STEMMED_LEN_MAX: usize = 64;
+
+/// About the bytes of a stem with its place in a table.
+const STEM_LEN: usize = 96;
+
+#[derive(Debug, Default)]
+struct Term {
+    /// Empty if the number is free. Most terms need no allocation, which saves a cache miss too.
+    text: SmallVec<u8, 16>,
+    postings: Postings,
+}
+
+/// The terms that differ from their stems, by these.
+struct Stems {
+    stemmer: Stemmer,
+    terms: HashMap<Box<[u8]>, SmallVec<TermId, 2>>,
+}
+
+/// The terms of one field.
+#[derive(Debug, Default)]
+pub(super) struct Terms {
+    terms: Column<Term>,
+    ids: HashTable<TermId>,
+    hasher: RandomState,
+    free_ids: Vec<TermId>,
+    stems: Option<Stems>,
+    sequences: Column<SmallVec<TermId, 2>>,
+    sort_texts: Column<Option<Box<[u8]>>>,
+    /// The bytes that terms, sequences and texts point to.
+    heap_len: usize,
+}
+
+impl fmt::Debug for Stems {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Stems")
+    }
+}
+
+impl Stems {
+    fn stem_of<'w>(&self, word: &'w [u8]) -> Cow<'w, [u8]> {
+        match str::from_utf8(word) {
+            Ok(text) if word.len() <= STEMMED_LEN_MAX => match self.stemmer.stem(text) {
+                Cow::Borrowed(stem) => stem.as_bytes().into(),
+                Cow::Owned(stem) => stem.into_bytes().into(),
+            },
+            _ => word.into(),
+        }
+    }
+
+    fn insert(&mut self, word: &[u8], id: TermId) {
+        let stem = self.stem_of(word);
+        if stem != word {
+            self.terms.entry(stem.into()).or_default().push(id);
+        }
+    }
+
+    fn remove(&mut self, word: &[u8], id: TermId) {
+        let stem = self.stem_of(word);
+        let Some(ids) = self.terms.get_mut(&*stem) else { return };
+        ids.retain(|other| *other != id);
+        if ids.is_empty() {
+            self.terms.remove(&*stem);
+        }
+    }
+}
+
+fn spilled_len<T, const N: usize>(items: &SmallVec<T, N>) -> usize {
+    if items.spilled() { ALLOCATION_LEN + items.capacity() * size_of::<T>() } else { 0 }
+}
+
+impl Terms {
+    pub(super) fn with_stems(stemmer: Stemmer) -> Self {
+        Self { stems: Some(Stems { stemmer, terms: HashMap::default() }), ..Self::default() }
+    }
+
+    /// Returns the number of a term, if any document has it.
+    pub(super) fn id_of(&self, text: &[u8]) -> Option<TermId> {
+        let is_it = |id: &TermId| self.terms.get(*id).is_some_and(|term| *term.text == *text);
+        self.ids.find(self.hasher.hash_one(text), is_it).copied()
+    }
+
+    fn add_term(&mut self, text: &[u8]) -> TermId {
+        let id = self.free_ids.pop().unwrap_or_else(|| self.terms.next_id());
+        let term = Term { text: text.into(), postings: Postings::default() };
+        self.heap_len += spilled_len(&term.text);
+        self.terms.set(id, term);
+        if let Some(stems) = &mut self.stems {
+            stems.insert(text, id);
+        }
+        let Self { ids, terms, hasher, .. } = self;
+        let hash_of = |id: &TermId| terms.get(*id).map_or(0, |term| hasher.hash_one(&*term.text));
+        ids.insert_unique(hash_of(&id), id, hash_of);
+        id
+    }
+
+    fn remove_term(&mut self, id: TermId) {
+        let Term { text, postings } = self.terms.take(id);
+        self.heap_len -= spilled_len(&text) + postings.heap_len();
+        if let Ok(found) = self.ids.find_entry(self.hasher.hash_one(&*text), |other| *other == id) {
+            found.remove();
+        }
+        if let Some(stems) = &mut self.stems {
+            stems.remove(&text, id);
+        }
+        self.free_ids.push(id);
+    }
+
+    /// Changes the documents of a term that is in use. Returns whether it has lost the last one.
+    fn edit(&mut self, id: TermId, change: impl FnOnce(&mut Postings)) -> bool {
+        let Some(term) = self.terms.get_mut(id).filter(|term| !term.text.is_empty()) else {
+            return false;
+        };
+        self.heap_len -= term.postings.heap_len();
+        change(&mut term.postings);
+        self.heap_len += term.postings.heap_len();
+        term.postings.is_empty()
+    }
+
+    pub(super) fn insert(&mut self, document: DocumentId, words: &Words, sorted: Option<Vec<u8>>) {
+        let mut sequence = SmallVec::with_capacity(words.iter().len());
+        for word in words.iter() {
+            let id = match self.id_of(word) {
+                Some(id) => id,
+                None if word.is_empty() => GAP,
+                None => self.add_term(word),
+            };
+            sequence.push(id);
+        }
+        // In a loop of their own, the cache misses of these changes overlap.
+        for id in &sequence {
+            self.edit(*id, |postings| postings.insert(document));
+        }
+        if !sequence.is_empty() {
+            self.heap_len += spilled_len(&sequence);
+            self.sequences.set(document, sequence);
+        }
+        if let Some(text) = sorted {
+            self.heap_len += ALLOCATION_LEN + text.len();
+            self.sort_texts.set(document, Some(text.into()));
+        }
+    }
+
+    pub(super) fn remove(&mut self, document: DocumentId) {
+        let sequence = self.sequences.take(document);
+        self.heap_len -= spilled_len(&sequence);
+        for id in sequence {
+            if self.edit(id, |postings| postings.remove(document)) {
+                self.remove_term(id);
+            }
+        }
+        if let Some(text) = self.sort_texts.take(document) {
+            self.heap_len -= ALLOCATION_LEN + text.len();
+        }
+    }
+
+    /// Returns the terms that fit a pattern, each once. Stems count only if `is_stemmed`.
+    pub(super) fn fitting(&self, pattern: &Pattern, is_stemmed: bool) -> Vec<TermId> {
+        let text = &*pattern.text;
+        let fits: fn(&[u8], &[u8]) -> bool = match (pattern.fit, &self.stems) {
+            (Fit::Stem, Some(stems)) if is_stemmed => {
+                let stem = stems.stem_of(text);
+                let mut ids = stems.terms.get(&*stem).map(|ids| ids.to_vec()).unwrap_or_default();
+                ids.extend([text, &stem].into_iter().filter_map(|word| self.id_of(word)));
+                ids.sort_unstable();
+                ids.dedup();
+                return ids;
+            }
+            (Fit::Stem | Fit::Whole, _) => return Vec::from_iter(self.id_of(text)),
+            (Fit::Prefix, _) => <[u8]>::starts_with,
+            (Fit::Suffix, _) => <[u8]>::ends_with,
+            (Fit::Infix, _) => |term, text| memchr::memmem::find(term, text).is_some(),
+        };
+        self.terms.iter().filter(|(_, term)| fits(&term.text, text)).map(|(id, _)| id).collect()
+    }
+
+    /// Returns the candidates that have any of these terms.
+    pub(super) fn having(&self, ids: &[TermId], candidates: &RoaringBitmap) -> RoaringBitmap {
+        let sets = ids.iter().filter_map(|id| self.terms.get(*id)).map(|term| &term.postings);
+        Postings::union_within(sets, candidates)
+    }
+
+    /// Returns the terms of a document in their order.
+    pub(super) fn sequence(&self, document: DocumentId) -> &[TermId] {
+        self.sequences.get(document).map_or(&[], |sequence| sequence)
+    }
+
+    /// Returns what a document is sorted by, if the field is a sortable text.
+    pub(super) fn sort_text(&self, document: DocumentId) -> Option<&[u8]> {
+        self.sort_texts.get(document)?.as_deref()
+    }
+
+    /// Returns a document's first tag.
+    pub(super) fn first_term(&self, document: DocumentId) -> Option<&[u8]> {
+        Some(&self.terms.get(*self.sequence(document).first()?)?.text)
+    }
+
+    pub(super) fn memory_len(&self) -> usize {
+        self.terms.memory_len()
+            + self.ids.allocation_size()
+            + self.free_ids.capacity() * size_of::<TermId>()
+            + self.stems.as_ref().map_or(0, |stems| stems.terms.len() * STEM_LEN)
+            + self.sequences.memory_len()
+            + self.sort_texts.memory_len()
+            + self.heap_len
+    }
+}

@@ -1,0 +1,43 @@
+//! Indexes of hashes and JSON documents, and their queries. Nothing here knows of sockets, threads,
+//! clocks or other servers.
+//!
+//! ```text
+//! FT.CREATE's arguments ─▶ Schema ─▶ LiveIndex ◀─ changed names, and documents from a Source
+//! FT.SEARCH's arguments ─▶ Request ─▶ LiveIndex::search ─▶ a Part for some slots ─▶ Part::merge
+//! ```
+//!
+//! | where | what it does |
+//! |---|---|
+//! | `schema`, `request` | parse the arguments of `FT.CREATE` and `FT.SEARCH` |
+//! | `query/` | parses the text of a query |
+//! | `document`, `words` | take the values of fields from a document; split a text into words |
+//! | `index/` | the structures in memory, and how a query is matched, scored and ranked |
+//! | `live/` | keeps an index up to date with the records |
+//! | `overlay` | searches the documents that a transaction has changed |
+//! | `part`, `wire` | one server's answer, how answers are merged, and their bytes |
+//! | `arguments`, `error`, `limits` | what all of these share |
+//!
+//! `docs/internals/search.md` has the rules.
+
+mod arguments;
+mod document;
+mod error;
+mod index;
+pub mod limits;
+mod live;
+mod overlay;
+mod part;
+pub mod query;
+mod request;
+pub mod schema;
+mod wire;
+mod words;
+
+pub use document::{Body, Document};
+pub use error::{Error, Result};
+pub use index::{Place, Scope, Search, View};
+pub use live::{LiveIndex, Progress, Source};
+pub use overlay::Overlay;
+pub use part::{Counts, Hit, Part, SortValue, Summary};
+pub use request::{Order, Request};
+pub use schema::Schema;

@@ -1,0 +1,73 @@
+//! The work that an index has before it: records to read, and slots to list.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::index::Place;
+
+/// About the bytes of a place in a tree, without its name.
+const PLACE_LEN: usize = 80;
+
+/// Tells whether a slot's work is wanted now.
+pub(super) type HasSlot<'a> = &'a dyn Fn(u16) -> bool;
+
+/// What an index still has to take in.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    /// The records to read.
+    places: BTreeSet<Place>,
+    places_len: usize,
+    /// The slots to list, each with the cursor at which that goes on.
+    pub(super) unlisted: BTreeMap<u16, u32>,
+    /// The documents that could not be read, and why. The index lacks them.
+    pub(super) unreadable: BTreeMap<Place, String>,
+}
+
+impl Backlog {
+    pub(super) fn add(&mut self, place: Place) {
+        let len = PLACE_LEN + place.name.len();
+        if self.places.insert(place) {
+            self.places_len += len;
+        }
+    }
+
+    /// Returns the lowest slot from `from` on that has records to read.
+    fn next_slot(&self, from: u16) -> Option<u16> {
+        self.places.range(start_of(from)..).next().map(|place| place.slot)
+    }
+
+    /// Returns the slots that have records to read.
+    fn slots(&self) -> impl Iterator<Item = u16> {
+        std::iter::successors(self.next_slot(0), |slot| self.next_slot(slot + 1))
+    }
+
+    /// Takes up to `count_max` records of the wanted slots.
+    pub(super) fn take(&mut self, has_slot: HasSlot<'_>, count_max: usize) -> Vec<Place> {
+        let mut taken = Vec::new();
+        let mut from = 0;
+        while taken.len() < count_max
+            && let Some(slot) = self.next_slot(from)
+        {
+            from = slot + 1;
+            if has_slot(slot) {
+                let own = self.places.extract_if(start_of(slot)..start_of(from), |_| true);
+                taken.extend(own.take(count_max - taken.len()));
+            }
+        }
+        self.places_len -= taken.iter().map(|place| PLACE_LEN + place.name.len()).sum::<usize>();
+        taken
+    }
+
+    /// Returns how many of the wanted slots have work left.
+    pub(super) fn unfinished_count(&self, has_slot: HasSlot<'_>) -> usize {
+        let slots = self.slots().chain(self.unlisted.keys().copied());
+        slots.filter(|slot| has_slot(*slot)).collect::<BTreeSet<_>>().len()
+    }
+
+    pub(super) fn memory_len(&self) -> usize {
+        self.places_len + self.unreadable.len() * 2 * PLACE_LEN
+    }
+}
+
+fn start_of(slot: u16) -> Place {
+    Place { slot, name: Vec::new() }
+}

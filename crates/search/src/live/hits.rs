@@ -1,0 +1,89 @@
+//! Searches a live index, and reads the content of the hits from their records.
+//!
+//! A record may have changed since it was matched. Its new value then replaces its entry, and the
+//! search runs again, so that each hit's content meets the query and the page is full. From the
+//! second run on the search holds the backlog's lock and keeps what it has read, so a document that
+//! is written all the time makes it run only once more.
+
+use std::collections::BTreeMap;
+
+use super::{LiveIndex, Source};
+use crate::document::Document;
+use crate::error::Result;
+use crate::index::{Found, Place, Search};
+use crate::part::Part;
+
+/// The documents that a search has read.
+#[derive(Default)]
+struct Loaded {
+    documents: BTreeMap<Place, Option<Document>>,
+    len: usize,
+}
+
+impl Loaded {
+    fn get(&self, place: &Place) -> Option<&Document> {
+        self.documents.get(place)?.as_ref()
+    }
+
+    /// Reads the hits that it lacks.
+    fn complete(
+        &mut self,
+        found: &Found,
+        fields: Option<&[&[u8]]>,
+        search: &Search<'_>,
+        source: &dyn Source,
+    ) -> Result<()> {
+        let places = found.sources.iter().map(|(place, _)| place);
+        let lacking = places.filter(|place| !self.documents.contains_key(place));
+        let lacking: Vec<_> = lacking.cloned().collect();
+        let mut rest = &*lacking;
+        while !rest.is_empty() {
+            search.check_time()?;
+            for read in source.read(rest, fields) {
+                let document = read?;
+                self.len += document.as_ref().map_or(0, Document::memory_len);
+                search.check_len(self.len)?;
+                self.documents
+                    .extend(rest.split_off_first().map(|place| (place.clone(), document)));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl LiveIndex {
+    /// Executes a search. It sees what the index has [taken in](Self::catch_up).
+    ///
+    /// # Errors
+    /// The search has passed a limit, or a hit cannot be read.
+    pub fn search(&self, search: &Search<'_>, source: &dyn Source) -> Result<Part> {
+        let fields = search.request.hash_fields(&self.schema);
+        let mut loaded = Loaded::default();
+        let mut backlog = None;
+        loop {
+            let found = self.read_index().find(search)?;
+            if !search.request.has_content {
+                return Ok(found.part);
+            }
+            loaded.complete(&found, fields.as_deref(), search, source)?;
+            let mut changed = Vec::new();
+            for (place, version) in &found.sources {
+                let document = loaded.get(place);
+                if document.is_none_or(|document| document.version != *version) {
+                    changed.push((place, document));
+                }
+            }
+            match backlog.as_deref() {
+                _ if changed.is_empty() => {
+                    return found.with_content(search, &self.schema, |place| loaded.get(place));
+                }
+                Some(backlog) => self.replace(backlog, &changed),
+                None => {
+                    // The index may get newer values than these before the lock is taken.
+                    backlog = Some(self.await_backlog());
+                    loaded = Loaded::default();
+                }
+            }
+        }
+    }
+}

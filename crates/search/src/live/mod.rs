@@ -1,0 +1,291 @@
+//! Keeps an index up to date with a server's records (R175).
+//!
+//! ```text
+//! a published record ─▶ Notes ─▶ Backlog ─▶ the record is read ─▶ Index
+//! a new index, a clearing, a dropped slot, too many notes ─▶ the slot is listed ─▶ Backlog
+//! ```
+//!
+//! A note says only where to look. So notes may come twice or in any order, and an entry is only
+//! ever replaced by what its record has now. Whoever holds the backlog's lock reads and replaces
+//! entries: the host's thread, or a search that needs its slots complete (R176).
+//!
+//! The locks are taken in the order backlog, index, notes. A write takes only the last.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `notes` | the names of published records |
+//! | `backlog` | what is left to read and to list |
+//! | `hits` | searches, and reads the content of the hits |
+//!
+//! **Owns** these three, and the count of their memory.
+//!
+//! **May call** `index/` and `document`. It reaches the records through a [`Source`].
+
+mod backlog;
+mod hits;
+mod notes;
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+
+use names::PagesId;
+
+use crate::document::Document;
+use crate::error::{Error, Result, shown};
+use crate::index::{Index, Place, View};
+use crate::part::Summary;
+use crate::schema::{KeyType, Schema};
+use backlog::{Backlog, HasSlot};
+use notes::Notes;
+
+/// The records of one step, which takes about a millisecond.
+const STEP_COUNT_MAX: usize = 128;
+
+/// A server's records of the index's database.
+pub trait Source {
+    /// Returns some names of a slot's keys from a cursor on, and the next cursor unless they are
+    /// the last. The first cursor is 0. A slot that the server lacks has no keys.
+    fn list(&self, slot: u16, cursor: u32) -> (Vec<Vec<u8>>, Option<u32>);
+
+    /// Returns the name of the collection that an anchor belongs to.
+    fn owner(&self, anchor: &Place) -> Option<Vec<u8>>;
+
+    /// Reads the documents at the first places, at least one. A key of another type has none. Of a
+    /// hash it reads these fields, or all.
+    ///
+    /// A key that has expired after [`forgotten_ms`](Self::forgotten_ms) is still read. A search
+    /// that began a moment earlier needs it, and a write that renews it may be pending (R76).
+    fn read(&self, places: &[Place], fields: Option<&[&[u8]]>) -> Vec<Result<Option<Document>>>;
+
+    /// Returns the time by which the fields of hashes expire.
+    fn now_ms(&self) -> u64;
+
+    /// Returns the time up to which expired keys are neither listed nor read.
+    fn forgotten_ms(&self) -> u64;
+}
+
+/// Whether an index has taken in all that it was asked to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// It has.
+    Done,
+    /// More is left.
+    Unfinished,
+}
+
+/// An index that follows the records. Any thread may use it.
+#[derive(Debug)]
+pub struct LiveIndex {
+    schema: Arc<Schema>,
+    database: u8,
+    notes: Mutex<Notes>,
+    backlog: Mutex<Backlog>,
+    index: RwLock<Index>,
+    /// The searches that wait for the backlog's lock.
+    waiting_count: AtomicUsize,
+    /// The memory of index and backlog after the last step.
+    memory_len: AtomicUsize,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl LiveIndex {
+    /// Returns an index that has yet to list its slots. The host must [note](Self::note) all records
+    /// that are published from before the first step on.
+    #[must_use]
+    pub fn new(schema: &Arc<Schema>, database: u8, slot_count: u16) -> Self {
+        let mut backlog = Backlog::default();
+        backlog.unlisted.extend((0..slot_count).map(|slot| (slot, 0)));
+        Self {
+            schema: Arc::clone(schema),
+            database,
+            notes: Mutex::default(),
+            backlog: Mutex::new(backlog),
+            index: RwLock::new(Index::new(schema)),
+            waiting_count: AtomicUsize::new(0),
+            memory_len: AtomicUsize::new(0),
+        }
+    }
+
+    fn covers(&self, name: &[u8]) -> bool {
+        names::key_in(name).is_some_and(|(of, key)| of == self.database && self.schema.covers(key))
+    }
+
+    /// Notes a record that was published, if it may concern the index.
+    pub fn note(&self, slot: u16, name: &[u8]) {
+        if self.covers(name) {
+            lock(&self.notes).add(slot, name);
+        } else if self.schema.key_type == KeyType::Hash
+            && let Some(id) = PagesId::in_name(name)
+        {
+            // A server that catches up gets the pages of a hash long before or after its head.
+            lock(&self.notes).add(slot, &id.anchor());
+        }
+    }
+
+    /// Notes that any key of a slot may have changed.
+    pub fn note_slot(&self, slot: u16) {
+        lock(&self.notes).unknown_slots.insert(slot);
+    }
+
+    /// Returns about how many bytes of memory it holds.
+    #[must_use]
+    pub fn memory_len(&self) -> usize {
+        self.memory_len.load(Ordering::Relaxed) + lock(&self.notes).memory_len()
+    }
+
+    /// Returns whether a search waits for the next step to end. A lock does not take turns, so the
+    /// host's thread should pause.
+    #[must_use]
+    pub fn is_awaited(&self) -> bool {
+        self.waiting_count.load(Ordering::Relaxed) > 0
+    }
+
+    fn read_index(&self) -> RwLockReadGuard<'_, Index> {
+        self.index.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn await_backlog(&self) -> MutexGuard<'_, Backlog> {
+        self.waiting_count.fetch_add(1, Ordering::Relaxed);
+        let backlog = lock(&self.backlog);
+        self.waiting_count.fetch_sub(1, Ordering::Relaxed);
+        backlog
+    }
+
+    /// Does a little of the work of all slots.
+    pub fn step(&self, source: &dyn Source) -> Progress {
+        let backlog = &mut *lock(&self.backlog);
+        if self.read_some(backlog, &|_| true, source) {
+            return Progress::Unfinished;
+        }
+        // Listing and notes take turns, so that neither keeps the other waiting.
+        let has_listed = self.list_some(backlog, &|_| true, source);
+        self.take_notes(backlog, source);
+        for place in self.read_index().expired_by(source.forgotten_ms()).take(STEP_COUNT_MAX) {
+            backlog.add(place);
+        }
+        let has_read = self.read_some(backlog, &|_| true, source);
+        let is_done = !has_listed && !has_read && backlog.unlisted.is_empty();
+        if is_done { Progress::Done } else { Progress::Unfinished }
+    }
+
+    /// Takes in all that was noted of a view's slots, until `is_late` returns `true`.
+    ///
+    /// # Errors
+    /// A document of the view cannot be read.
+    pub fn catch_up(
+        &self,
+        view: &View<'_>,
+        source: &dyn Source,
+        is_late: &dyn Fn() -> bool,
+    ) -> Result<Progress> {
+        let has_slot = view.has_slot;
+        let backlog = &mut *self.await_backlog();
+        self.take_notes(backlog, source);
+        let unreadable = backlog.unreadable.extract_if(.., |place, _| has_slot(place.slot));
+        for (place, _) in unreadable.collect::<Vec<_>>() {
+            backlog.add(place);
+        }
+        while self.read_some(backlog, has_slot, source) || self.list_some(backlog, has_slot, source)
+        {
+            if is_late() {
+                return Ok(Progress::Unfinished);
+            }
+        }
+        for (place, cause) in &backlog.unreadable {
+            let key = names::key_of(&place.name);
+            if has_slot(place.slot) && view.has_key.is_none_or(|has_key| has_key(key)) {
+                return Err(Error::Unreadable(format!("{}: {cause}", shown(key))));
+            }
+        }
+        Ok(Progress::Done)
+    }
+
+    /// Describes a view's part of the index, as far as it is built.
+    #[must_use]
+    pub fn summary(&self, view: &View<'_>) -> Summary {
+        let unfinished_count = self.await_backlog().unfinished_count(view.has_slot) as u64;
+        let memory_len = self.memory_len() as u64;
+        Summary { unfinished_count, memory_len, ..self.read_index().summary(view) }
+    }
+
+    /// Moves the notes into the backlog, with the hashes that have lost a field.
+    fn take_notes(&self, backlog: &mut Backlog, source: &dyn Source) {
+        let notes = std::mem::take(&mut *lock(&self.notes));
+        let index = self.read_index();
+        let changed = index.changed_by(source.now_ms());
+        notes.places().chain(changed).for_each(|place| backlog.add(place));
+        if !notes.unknown_slots.is_empty() {
+            // A listing lacks the keys that are gone.
+            index.places_in(&notes.unknown_slots).for_each(|place| backlog.add(place));
+            backlog.unreadable.retain(|place, _| !notes.unknown_slots.contains(&place.slot));
+            backlog.unlisted.extend(notes.unknown_slots.iter().map(|slot| (*slot, 0)));
+        }
+    }
+
+    /// Lists some keys of a wanted slot. Returns `false` if all these slots are listed.
+    fn list_some(&self, backlog: &mut Backlog, has_slot: HasSlot<'_>, source: &dyn Source) -> bool {
+        let Some((slot, cursor)) = backlog.unlisted.extract_if(.., |it, _| has_slot(*it)).next()
+        else {
+            return false;
+        };
+        let (names, next) = source.list(slot, cursor);
+        backlog.unlisted.extend(next.map(|next| (slot, next)));
+        for name in names.into_iter().filter(|name| self.covers(name)) {
+            backlog.add(Place { slot, name });
+        }
+        true
+    }
+
+    /// Reads some records of the wanted slots. Returns `false` if none was left.
+    fn read_some(&self, backlog: &mut Backlog, has_slot: HasSlot<'_>, source: &dyn Source) -> bool {
+        let taken = backlog.take(has_slot, STEP_COUNT_MAX);
+        if taken.is_empty() {
+            return false;
+        }
+        let document_of = |place: Place| {
+            if !names::is_page(&place.name) {
+                return Some(place);
+            }
+            let name = source.owner(&place).filter(|name| self.covers(name))?;
+            Some(Place { slot: place.slot, name })
+        };
+        let mut places: Vec<_> = taken.into_iter().filter_map(document_of).collect();
+        places.sort_unstable();
+        places.dedup();
+
+        let fields = self.schema.identifiers();
+        let read = if places.is_empty() { Vec::new() } else { source.read(&places, Some(&fields)) };
+        places.split_off(read.len()).into_iter().for_each(|place| backlog.add(place));
+        let mut documents = Vec::new();
+        for (place, read) in places.iter().zip(&read) {
+            match read {
+                Ok(_) => backlog.unreadable.remove(place),
+                Err(Error::Unreadable(why)) => {
+                    backlog.unreadable.insert(place.clone(), why.clone())
+                }
+                Err(error) => backlog.unreadable.insert(place.clone(), error.to_string()),
+            };
+            documents.push((place, read.as_ref().ok().and_then(Option::as_ref)));
+        }
+        self.replace(backlog, &documents);
+        true
+    }
+
+    /// Replaces or removes entries. The documents must have been read under the backlog's lock.
+    fn replace(&self, backlog: &Backlog, documents: &[(&Place, Option<&Document>)]) {
+        // Searches go on while the values are taken from the documents.
+        let entries = documents.iter().map(|(_, it)| it.map(|it| it.entry(&self.schema)));
+        let entries: Vec<_> = entries.collect();
+        let mut index = self.index.write().unwrap_or_else(PoisonError::into_inner);
+        for ((place, document), entry) in documents.iter().zip(entries) {
+            match document.zip(entry) {
+                Some((document, entry)) => index.put(place, document, entry),
+                None => index.remove(place),
+            }
+        }
+        self.memory_len.store(index.memory_len() + backlog.memory_len(), Ordering::Relaxed);
+    }
+}

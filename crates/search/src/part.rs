@@ -1,0 +1,181 @@
+//! What one server finds in its slots, and how these parts become one answer.
+//!
+//! The answer does not depend on how the slots are divided: scores go by counts that are summed
+//! over all parts, and ties go by key.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+use crate::request::Request;
+
+/// What a hit is sorted by.
+#[derive(Clone, Debug, PartialEq)]
+pub enum SortValue<'a> {
+    /// A score, a distance, or the value of a numeric field.
+    Number(f64),
+    /// The value of a tag or text field.
+    Text(Cow<'a, [u8]>),
+    /// The document lacks the field. It comes last in both directions.
+    Missing,
+}
+
+/// A document that a search has found.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Hit<'a> {
+    /// Its key.
+    pub key: Cow<'a, [u8]>,
+    /// Its score, if the request needs that.
+    pub score: f64,
+    /// Its distance, if the query names one.
+    pub distance: Option<f32>,
+    /// What it is sorted by.
+    pub sort_value: SortValue<'a>,
+    /// The names and values to return.
+    pub content: Vec<(Vec<u8>, Vec<u8>)>,
+}
+
+/// What BM25 needs to know of all documents.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// The documents.
+    pub document_count: u64,
+    /// The words of all their texts.
+    pub word_count: u64,
+    /// For each [scored word](crate::query::Query::scored), the documents that have it.
+    pub frequencies: Vec<u64>,
+}
+
+/// What a search has found in some slots.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Part {
+    /// The counts of these slots, if the request needs counts and has not brought them.
+    pub counts: Counts,
+    /// The number of documents that match.
+    pub total: u64,
+    /// The best of them.
+    pub hits: Vec<Hit<'static>>,
+    /// Whether this is the whole answer, with just the hits of the page.
+    pub is_whole: bool,
+}
+
+/// What `FT.INFO` tells of some slots.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Summary {
+    /// The documents in the index.
+    pub document_count: u64,
+    /// The documents that are left out, because a value does not fit its field.
+    pub failure_count: u64,
+    /// The key of one of those, and what is wrong with it.
+    pub failure: Option<(Vec<u8>, String)>,
+    /// The slots.
+    pub slot_count: u64,
+    /// Those of them that are still being indexed.
+    pub unfinished_count: u64,
+    /// The memory of the index at their servers, with that of other copies.
+    pub memory_len: u64,
+    /// Whether a server has freed the index for lack of memory.
+    pub is_freed: bool,
+}
+
+impl Hit<'_> {
+    pub(crate) fn into_owned(self) -> Hit<'static> {
+        let sort_value = match self.sort_value {
+            SortValue::Number(number) => SortValue::Number(number),
+            SortValue::Text(text) => SortValue::Text(text.into_owned().into()),
+            SortValue::Missing => SortValue::Missing,
+        };
+        let Self { key, score, distance, content, .. } = self;
+        Hit { key: key.into_owned().into(), score, distance, sort_value, content }
+    }
+
+    /// Returns about how many bytes of memory it holds.
+    #[must_use]
+    pub fn memory_len(&self) -> usize {
+        let pair_len = |pair: &(Vec<u8>, Vec<u8>)| size_of_val(pair) + pair.0.len() + pair.1.len();
+        let text_len = if let SortValue::Text(text) = &self.sort_value { text.len() } else { 0 };
+        let content_len: usize = self.content.iter().map(pair_len).sum();
+        size_of::<Self>() + self.key.len() + text_len + content_len
+    }
+}
+
+impl Request {
+    /// Compares two hits in the order of the reply.
+    fn compare(&self, one: &Hit<'_>, other: &Hit<'_>) -> Ordering {
+        let directed = |order: Ordering| if self.is_descending { order.reverse() } else { order };
+        let order = match (&one.sort_value, &other.sort_value) {
+            (SortValue::Number(one), SortValue::Number(other)) => directed(one.total_cmp(other)),
+            (SortValue::Text(one), SortValue::Text(other)) => directed(one.cmp(other)),
+            (one, other) => (*one == SortValue::Missing).cmp(&(*other == SortValue::Missing)),
+        };
+        order.then_with(|| one.key.cmp(&other.key))
+    }
+
+    /// Compares two hits in the order that decides which are kept: for `KNN` the nearest.
+    pub(crate) fn compare_to_keep(&self, one: &Hit<'_>, other: &Hit<'_>) -> Ordering {
+        match (self.query.neighbour_count, one.distance, other.distance) {
+            (Some(_), Some(near), Some(far)) => {
+                near.total_cmp(&far).then_with(|| one.key.cmp(&other.key))
+            }
+            _ => self.compare(one, other),
+        }
+    }
+
+    /// Reduces the best hits of all slots to the page, and returns the total that the reply has.
+    pub(crate) fn cut_page<'h, T>(
+        &self,
+        hits: &mut Vec<T>,
+        total: u64,
+        hit_in: fn(&T) -> &Hit<'h>,
+    ) -> u64 {
+        if let Some(count) = self.query.neighbour_count {
+            hits.sort_unstable_by(|one, other| self.compare_to_keep(hit_in(one), hit_in(other)));
+            hits.truncate(count);
+        }
+        hits.sort_unstable_by(|one, other| self.compare(hit_in(one), hit_in(other)));
+        hits.truncate(self.offset + self.count);
+        hits.drain(..self.offset.min(hits.len()));
+        self.query.neighbour_count.map_or(total, |count| total.min(count as u64))
+    }
+}
+
+impl Counts {
+    /// Adds the counts of other slots.
+    pub fn add(&mut self, other: &Self) {
+        self.document_count += other.document_count;
+        self.word_count += other.word_count;
+        self.frequencies.resize(self.frequencies.len().max(other.frequencies.len()), 0);
+        for (sum, frequency) in self.frequencies.iter_mut().zip(&other.frequencies) {
+            *sum += frequency;
+        }
+    }
+}
+
+impl Part {
+    /// Returns the whole answer, from parts that have each slot once.
+    #[must_use]
+    pub fn merge(parts: Vec<Self>, request: &Request) -> Self {
+        let mut merged = Self { is_whole: true, ..Self::default() };
+        for mut part in parts {
+            if part.is_whole {
+                return part;
+            }
+            merged.total += part.total;
+            merged.hits.append(&mut part.hits);
+        }
+        merged.total = request.cut_page(&mut merged.hits, merged.total, |hit| hit);
+        merged
+    }
+}
+
+impl Summary {
+    /// Adds the summary of other slots.
+    pub fn add(&mut self, other: Self) {
+        self.document_count += other.document_count;
+        self.failure_count += other.failure_count;
+        self.failure = self.failure.take().or(other.failure);
+        self.slot_count += other.slot_count;
+        self.unfinished_count += other.unfinished_count;
+        self.memory_len += other.memory_len;
+        self.is_freed |= other.is_freed;
+    }
+}

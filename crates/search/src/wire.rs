@@ -1,0 +1,138 @@
+//! The bytes in which servers send each other counts, parts and summaries.
+//!
+//! Numbers are [varints](names::varint), a float is the number of its bits, bytes follow their
+//! length, and a list follows its count.
+//!
+//! ```text
+//! counts:  documents, words, [frequency]
+//! part:    counts, total, is whole, [key, score, [distance], sort value, [name, value]]
+//! summary: documents, failures, [key, text], slots, unfinished slots, memory, is freed
+//! ```
+//!
+//! A sort value is 0 and a float, 1 and bytes, or 2 for none.
+
+use names::varint::{put_bytes, put_number, take_bytes, take_number};
+
+use crate::part::{Counts, Hit, Part, SortValue, Summary};
+
+fn put_list<T>(items: &[T], out: &mut Vec<u8>, put: impl Fn(&T, &mut Vec<u8>)) {
+    put_number(items.len() as u64, out);
+    items.iter().for_each(|item| put(item, out));
+}
+
+fn take_list<T>(bytes: &mut &[u8], take: impl Fn(&mut &[u8]) -> Option<T>) -> Option<Vec<T>> {
+    (0..take_number(bytes)?).map(|_| take(bytes)).collect()
+}
+
+fn put_pair(name: &[u8], value: &[u8], out: &mut Vec<u8>) {
+    put_bytes(name, out);
+    put_bytes(value, out);
+}
+
+fn take_pair(bytes: &mut &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+    Some((take_bytes(bytes)?.to_vec(), take_bytes(bytes)?.to_vec()))
+}
+
+impl Counts {
+    /// Appends the bytes of the counts.
+    pub fn put(&self, out: &mut Vec<u8>) {
+        put_number(self.document_count, out);
+        put_number(self.word_count, out);
+        put_list(&self.frequencies, out, |frequency, out| put_number(*frequency, out));
+    }
+
+    /// Takes counts from the front of `bytes`.
+    pub fn take(bytes: &mut &[u8]) -> Option<Self> {
+        Some(Self {
+            document_count: take_number(bytes)?,
+            word_count: take_number(bytes)?,
+            frequencies: take_list(bytes, take_number)?,
+        })
+    }
+}
+
+fn put_hit(hit: &Hit<'_>, out: &mut Vec<u8>) {
+    put_bytes(&hit.key, out);
+    put_number(hit.score.to_bits(), out);
+    put_list(hit.distance.as_slice(), out, |it, out| put_number(it.to_bits().into(), out));
+    match &hit.sort_value {
+        SortValue::Number(number) => {
+            [0, number.to_bits()].iter().for_each(|it| put_number(*it, out))
+        }
+        SortValue::Text(text) => {
+            put_number(1, out);
+            put_bytes(text, out);
+        }
+        SortValue::Missing => put_number(2, out),
+    }
+    put_list(&hit.content, out, |(name, value), out| put_pair(name, value, out));
+}
+
+fn take_hit(bytes: &mut &[u8]) -> Option<Hit<'static>> {
+    let take_distance =
+        |bytes: &mut &[u8]| Some(f32::from_bits(take_number(bytes)?.try_into().ok()?));
+    Some(Hit {
+        key: take_bytes(bytes)?.to_vec().into(),
+        score: f64::from_bits(take_number(bytes)?),
+        distance: take_list(bytes, take_distance)?.pop(),
+        sort_value: match take_number(bytes)? {
+            0 => SortValue::Number(f64::from_bits(take_number(bytes)?)),
+            1 => SortValue::Text(take_bytes(bytes)?.to_vec().into()),
+            2 => SortValue::Missing,
+            _ => return None,
+        },
+        content: take_list(bytes, take_pair)?,
+    })
+}
+
+impl Part {
+    /// Appends the bytes of the part.
+    pub fn put(&self, out: &mut Vec<u8>) {
+        self.counts.put(out);
+        put_number(self.total, out);
+        put_number(self.is_whole.into(), out);
+        put_list(&self.hits, out, put_hit);
+    }
+
+    /// Takes a part from the front of `bytes`.
+    pub fn take(bytes: &mut &[u8]) -> Option<Self> {
+        Some(Self {
+            counts: Counts::take(bytes)?,
+            total: take_number(bytes)?,
+            is_whole: take_number(bytes)? == 1,
+            hits: take_list(bytes, take_hit)?,
+        })
+    }
+}
+
+impl Summary {
+    /// Appends the bytes of the summary.
+    pub fn put(&self, out: &mut Vec<u8>) {
+        put_number(self.document_count, out);
+        put_number(self.failure_count, out);
+        put_list(self.failure.as_slice(), out, |(key, why), out| {
+            put_pair(key, why.as_bytes(), out)
+        });
+        put_number(self.slot_count, out);
+        put_number(self.unfinished_count, out);
+        put_number(self.memory_len, out);
+        put_number(self.is_freed.into(), out);
+    }
+
+    /// Takes a summary from the front of `bytes`.
+    pub fn take(bytes: &mut &[u8]) -> Option<Self> {
+        let take_failure = |bytes: &mut &[u8]| {
+            let (key, why) = take_pair(bytes)?;
+            Some((key, String::from_utf8(why).ok()?))
+        };
+        Some(Self {
+            document_count: take_number(bytes)?,
+            failure_count: take_number(bytes)?,
+            failure: take_list(bytes, take_failure)?.pop(),
+            slot_count: take_number(bytes)?,
+            unfinished_count: take_number(bytes)?,
+            memory_len: take_number(bytes)?,
+            is_freed: take_number(bytes)? == 1,
+        })
+    }
+}

@@ -1,0 +1,242 @@
+//! An index that follows changing records gives the model's answers.
+
+use std::collections::BTreeMap;
+
+use fastrand::Rng;
+use search::{Body, Counts, Error, Overlay, Part, Progress, Request, Scope, Search, View};
+
+use crate::model::{self, Item, Question, Row, words_of};
+use crate::records::{Records, SLOT_COUNT, place_of};
+
+/// Records, and what the model knows of them: each document with its expiry.
+struct World {
+    records: Records,
+    items: BTreeMap<String, (Item, Option<u64>)>,
+    is_json: bool,
+    key_count: usize,
+    rng: Rng,
+}
+
+fn rows_of(part: &Part) -> Vec<Row> {
+    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
+    let number = |content: &[(_, Vec<u8>)]| Some(text(&content.first()?.1).parse().unwrap());
+    part.hits.iter().map(|hit| (text(&hit.key), hit.score, number(&hit.content))).collect()
+}
+
+impl World {
+    fn new(seed: u64) -> Self {
+        let is_json = seed.is_multiple_of(2);
+        // Only many documents make bitmaps of the terms' lists.
+        let key_count = if seed.is_multiple_of(7) { 400 } else { 40 };
+        let records = Records::new(&model::schema(is_json));
+        let rng = Rng::with_seed(seed);
+        let mut world = Self { records, items: BTreeMap::new(), is_json, key_count, rng };
+        (0..key_count).for_each(|_| world.write());
+        world
+    }
+
+    fn key(&mut self) -> String {
+        let prefix = if self.rng.u8(..10) == 0 { "other" } else { "doc" };
+        format!("{prefix}:{}", self.rng.usize(..self.key_count))
+    }
+
+    fn body_of(&self, item: &Item) -> Body {
+        if self.is_json { Body::Json(item.to_json()) } else { Body::Hash(item.to_hash()) }
+    }
+
+    fn write(&mut self) {
+        let key = self.key();
+        let item = Item::random(&mut self.rng);
+        let expiry = (self.rng.u8(..4) == 0).then(|| self.records.now_ms + self.rng.u64(1..40));
+        self.records.put(&key, self.body_of(&item), expiry);
+        self.items.insert(key, (item, expiry));
+    }
+
+    fn change(&mut self) {
+        match self.rng.u8(..100) {
+            0..55 => self.write(),
+            55..65 => {
+                let key = self.key();
+                self.records.delete(&key);
+                self.items.remove(&key);
+            }
+            65..75 => self.records.now_ms += 1,
+            75 => {
+                let slot = self.rng.u16(..SLOT_COUNT);
+                self.records.documents.borrow_mut().retain(|place, _| place.slot != slot);
+                self.items.retain(|key, _| place_of(key).slot != slot);
+                self.records.index.note_slot(slot);
+            }
+            76 => self.records.index.note_slot(self.rng.u16(..SLOT_COUNT)),
+            77 => self.records.index = search::LiveIndex::new(&self.records.schema, 0, SLOT_COUNT),
+            _ => _ = self.records.index.step(&self.records),
+        }
+    }
+
+    /// Returns the documents that an index of all slots has.
+    fn seen(&self) -> BTreeMap<String, Item> {
+        let is_live = |expiry: &Option<u64>| expiry.is_none_or(|at_ms| at_ms > self.records.now_ms);
+        let seen = self.items.iter().filter(|(key, it)| key.starts_with("doc:") && is_live(&it.1));
+        seen.map(|(key, (item, _))| (key.clone(), item.clone())).collect()
+    }
+
+    /// Searches three servers and an overlay, through the bytes of their answers.
+    fn search_in_parts(&self, search: Search<'_>, overlay: &Overlay) -> Part {
+        let parts_with = |counts: Option<&Counts>| {
+            let search = Search { scope: Scope::Partial(counts), ..search };
+            let of_server = |server| {
+                let view = View { has_slot: &|slot| slot % 3 == server, ..search.view };
+                let mut bytes = Vec::new();
+                self.records.search(&Search { view, ..search }).unwrap().put(&mut bytes);
+                Part::take(&mut &*bytes).unwrap()
+            };
+            let own = overlay.search(&Search { view: self.records.view(), ..search }).unwrap();
+            vec![of_server(0), of_server(1), of_server(2), own]
+        };
+        let mut counts = Counts::default();
+        parts_with(None).iter().for_each(|part| counts.add(&part.counts));
+        Part::merge(parts_with(Some(&counts)), search.request)
+    }
+
+    fn check(&mut self) {
+        let question = Question::random(&mut self.rng);
+        let request = self.records.request(&question.args()).unwrap();
+        let mut search = self.records.whole(&request);
+        let mut seen = self.seen();
+        let mut overlay = Overlay::new(&self.records.schema);
+        let whole = self.records.search(&search).unwrap();
+        question.check(&seen, whole.total, &rows_of(&whole));
+        assert_eq!(self.search_in_parts(search, &overlay), whole);
+
+        // A user may not read some keys, and a transaction has replaced one of them.
+        search.view.has_key = Some(&|key| !key.ends_with(b"1"));
+        seen.retain(|key, _| !key.ends_with('1'));
+        let item = Item::random(&mut self.rng);
+        let body = self.body_of(&item);
+        let own = search::Document { version: 0, expires_at_ms: None, changes_at_ms: None, body };
+        overlay.add(b"doc:1", own);
+        seen.insert("doc:1".into(), item);
+        let merged = self.search_in_parts(search, &overlay);
+        question.check(&seen, merged.total, &rows_of(&merged));
+    }
+}
+
+#[test]
+fn random_writes_and_queries_give_the_answers_of_the_model_however_the_slots_are_divided_r176() {
+    for seed in 0..28 {
+        let mut world = World::new(seed);
+        for _ in 0..if world.key_count > 100 { 12 } else { 60 } {
+            (0..world.rng.u8(..30)).for_each(|_| world.change());
+            world.check();
+        }
+        let summary = world.records.index.summary(&world.records.view());
+        let failure_count = world.seen().values().filter(|item| item.is_misfit).count() as u64;
+        assert_eq!(summary.failure_count, failure_count);
+        assert_eq!(summary.document_count + failure_count, world.seen().len() as u64);
+    }
+}
+
+fn numbered(number: u32) -> Body {
+    Body::Hash(vec![(b"n".to_vec(), number.to_string().into_bytes())])
+}
+
+/// Returns records `doc:0` to `doc:9` with these numbers, and a search for the three lowest.
+fn ten_numbers() -> (Records, Request) {
+    let records = Records::new(&words_of("PREFIX 1 doc: SCHEMA n NUMERIC"));
+    (0..10).for_each(|number| records.put(&format!("doc:{number}"), numbered(number), None));
+    let request = records.request(&words_of("@n<8 SORTBY n LIMIT 0 3")).unwrap();
+    records.catch_up(&records.view()).unwrap();
+    (records, request)
+}
+
+fn keys_of(part: &Part) -> Vec<String> {
+    rows_of(part).into_iter().map(|row| row.0).collect()
+}
+
+#[test]
+fn a_hit_that_has_changed_is_matched_again_and_the_page_is_filled_up() {
+    let (records, request) = ten_numbers();
+    records.put("doc:0", numbered(100), None);
+    records.delete("doc:2");
+    let part = records.index.search(&records.whole(&request), &records).unwrap();
+    assert_eq!(
+        (part.total, keys_of(&part)),
+        (6, ["doc:1", "doc:3", "doc:4"].map(String::from).into())
+    );
+}
+
+#[test]
+fn a_hit_that_is_written_all_the_time_is_read_twice() {
+    let (mut records, request) = ten_numbers();
+    records.hot = Some(place_of("doc:1"));
+    records.read_count.set(0);
+    let part = records.index.search(&records.whole(&request), &records).unwrap();
+    assert_eq!((part.hits.len(), records.read_count.get()), (3, 2));
+}
+
+#[test]
+fn a_search_fails_while_a_document_of_its_slots_cannot_be_read() {
+    let (records, request) = ten_numbers();
+    records.put("doc:9", numbered(0), None);
+    records.damaged.borrow_mut().insert(place_of("doc:9"));
+    while records.index.step(&records) == Progress::Unfinished {}
+    let search = records.whole(&request);
+    assert_eq!(records.search(&search), Err(Error::Unreadable("doc:9: damaged".into())));
+    let others = View { has_slot: &|slot| slot != place_of("doc:9").slot, ..search.view };
+    assert!(records.search(&Search { view: others, ..search }).is_ok());
+
+    records.damaged.borrow_mut().clear();
+    assert_eq!(keys_of(&records.search(&search).unwrap()), ["doc:0", "doc:9", "doc:1"]);
+}
+
+#[test]
+fn a_page_that_arrives_after_its_head_renews_the_entry_r175() {
+    let (records, request) = ten_numbers();
+    let place = place_of("doc:paged");
+    records.put("doc:paged", numbered(100), None);
+    assert_eq!(records.search(&records.whole(&request)).unwrap().total, 8);
+    records.documents.borrow_mut().get_mut(&place).unwrap().body = numbered(5);
+    records.index.note(place.slot, &names::PagesId(1).page(7));
+    assert_eq!(records.search(&records.whole(&request)).unwrap().total, 9);
+}
+
+#[test]
+fn a_change_whose_note_does_not_fit_is_found_by_a_listing() {
+    let (records, request) = ten_numbers();
+    let long_name = [&b"doc:"[..], &[b'x'; 1 << 20]].concat();
+    (0..20).for_each(|_| records.index.note(0, &long_name));
+    assert!(records.index.memory_len() < 33 << 20);
+    let long_key = format!("doc:{}", "\0".repeat(1 << 20));
+    records.put(&long_key, numbered(1), None);
+    records.delete("doc:7");
+    records.put("doc:9", numbered(1), None);
+    assert_eq!(records.search(&records.whole(&request)).unwrap().total, 9);
+}
+
+#[test]
+fn a_search_ends_at_its_limits_of_time_and_memory() {
+    let (records, request) = ten_numbers();
+    let search = records.whole(&request);
+    assert_eq!(records.search(&Search { is_late: &|| true, ..search }), Err(Error::TimedOut));
+    assert_eq!(records.search(&Search { len_max: 100, ..search }), Err(Error::TooLarge));
+    records.index.note_slot(1);
+    assert_eq!(records.index.catch_up(&search.view, &records, &|| true), Ok(Progress::Unfinished));
+}
+
+#[test]
+fn rewriting_and_expiry_leave_no_memory_behind() {
+    let mut records = Records::new(&words_of("SCHEMA t TEXT SORTABLE t AS g TAG"));
+    let mut lens = Vec::new();
+    for round in 0..20 {
+        for number in 0..100 {
+            let text = format!("shared {round:02}x{number:03}ings and-some-longer-word-{round:02}");
+            let body = Body::Hash(vec![(b"t".to_vec(), text.into_bytes())]);
+            records.put(&format!("{round:02}:{number:03}"), body, Some(records.now_ms + 1));
+        }
+        while records.index.step(&records) == Progress::Unfinished {}
+        records.now_ms += 10;
+        while records.index.step(&records) == Progress::Unfinished {}
+        lens.push(records.index.memory_len());
+    }
+    assert!(lens[19] <= lens[2] + lens[2] / 10, "{lens:?}");
+}

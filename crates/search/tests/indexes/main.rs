@@ -1,0 +1,10 @@
+//! Indexes against a model, and the replies to single definitions and queries.
+
+#![allow(clippy::indexing_slicing, clippy::unwrap_used, reason = "these are tests")]
+
+#[path = "../../../../tests/fuzz/checks/query.rs"]
+mod fuzz;
+mod live;
+mod model;
+mod queries;
+mod records;

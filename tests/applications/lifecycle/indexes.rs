@@ -1,0 +1,113 @@
+//! An application's indexes go where its keys go (R174), and the libraries of AI agents work on them.
+
+use std::path::Path;
+use std::process::Command;
+
+use harness::resp::Resp;
+use harness::{Server, eventually, run, skip};
+
+use super::{Site, write};
+
+const SEED: &str = "SELECT 1, FT.CREATE books ON JSON SCHEMA $.year AS year NUMERIC, \
+                    JSON.SET book $ {\"year\":1815}";
+
+/// Returns the indexes of a connection's database 1, and what `books` finds there.
+fn state(mut client: Resp) -> [String; 2] {
+    ["SELECT 1,FT._LIST", "FT.SEARCH books @year<1900 NOCONTENT"].map(|it| client.last_of(it))
+}
+
+#[test]
+fn indexes_pass_through_backups_rewinds_and_changes_of_form_and_end_with_their_owner_r174() {
+    let site = Site::cluster();
+    let password = site.add("shop --store --databases 2");
+    let neighbours = site.add("mail --store --databases 2");
+    write(&mut site.log_in(&password), SEED);
+    assert_eq!(state(site.log_in(&neighbours)), ["", "-ERR No such index books"]);
+    write(&mut site.plain(), &SEED.replace("book ", "plain "));
+    site.run("backup --to file");
+    site.run(&format!("backup --cluster {}", site.path("folder").display()));
+    assert!(site.run("verify file").stdout.contains("2 databases, 1 index"));
+    for backup in ["file", "folder"] {
+        let other = Site::standalone();
+        other.run(&format!("restore --cluster {}", site.path(backup).display()));
+        assert_eq!(state(other.log_in(&password)), ["books", ":1 book"], "{backup}");
+        assert_eq!(state(other.plain()), ["books", ":1 plain"], "{backup}");
+    }
+    assert!(site.run("export all.rdb --without applications").stderr.contains("the index books"));
+
+    write(
+        &mut site.log_in(&password),
+        "SELECT 1, FT.DROPINDEX books DD, FT.CREATE bad SCHEMA a TAG",
+    );
+    site.run("restore --cluster file --app shop --rewind --yes");
+    assert_eq!(state(site.log_in(&password)), ["books", ":1 book"]);
+    assert_eq!(site.plain().last_of("APP USE shop-before,SELECT 1,FT._LIST"), "bad");
+    site.run("app remove shop-before --yes");
+    // The next application gets the same stored databases.
+    assert_eq!(state(site.log_in(&site.add("next --store --databases 2")))[0], "");
+
+    site.run("app set shop --queue --yes");
+    assert_eq!(site.entry("shop")["form"], "pinned");
+    assert_eq!(state(site.log_in(&password)), ["books", ":1 book"]);
+}
+
+#[test]
+fn a_history_has_the_indexes_of_its_moments_r174() {
+    let site = Site::standalone();
+    let password = site.add("shop --store --databases 2");
+    write(&mut site.log_in(&password), SEED);
+    write(&mut site.plain(), SEED);
+    let _recorder = harness::tool::Group::spawn(&mut site.command("backup --to history --follow"));
+    eventually("it has a moment", || run(&mut site.command("verify history")).code() == 0);
+    let other = Site::standalone();
+    other.run(&format!("restore --cluster {}", site.path("history").display()));
+    assert_eq!(state(other.log_in(&password)), ["books", ":1 book"]);
+    assert_eq!(state(other.plain()), ["books", ":1 book"]);
+}
+
+#[test]
+fn an_import_from_a_running_server_names_the_indexes_that_it_leaves_out() {
+    let source = Server::start(&[]);
+    write(&mut Resp::connect(source.address()), SEED);
+    let ended = Site::standalone().run(&format!("import redis://{}", source.address()));
+    assert!(ended.stderr.contains("the index books of database 1 is left out"), "{ended:?}");
+}
+
+/// Runs `tests/clients/agents/run.sh`, and returns what it prints, unless PyPI cannot be reached.
+fn agents(site: &Site, password: &str, words: &[&str]) -> Option<String> {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/agents/run.sh");
+    let url = format!("redis://shop:{password}@{}", site.address(0));
+    let output = Command::new(script).arg(url).args(words).output().unwrap();
+    if output.status.code() == Some(3) {
+        skip("PyPI cannot be reached");
+        return None;
+    }
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Some(String::from_utf8(output.stdout).unwrap().trim().to_owned())
+}
+
+#[test]
+#[ignore = "installs LangGraph, LangChain and redis-om"]
+fn the_libraries_of_agents_work_unchanged_standalone_pinned_and_spread() {
+    let sites = [Site::standalone(), Site::cluster(), Site::cluster()];
+    for (site, kind) in sites.iter().zip(["--store", "--queue", "--store"]) {
+        agents(site, &site.add(&format!("shop {kind}")), &["uses"]);
+    }
+}
+
+#[test]
+#[ignore = "installs LangGraph, LangChain and redis-om"]
+fn an_agents_conversation_goes_on_after_a_kill_and_is_where_it_was_after_a_rewind() {
+    let mut site = Site::standalone();
+    let password = site.add("shop --store");
+    let Some(first) = agents(&site, &password, &["say", "one"]) else { return };
+    assert_eq!(first, "one");
+    let server = site.standalone.as_mut().unwrap();
+    server.kill();
+    server.start_again();
+    assert_eq!(agents(&site, &password, &["say", "two"]).unwrap(), "one two");
+    site.run("backup --to file");
+    assert_eq!(agents(&site, &password, &["say", "wrong"]).unwrap(), "one two wrong");
+    site.run("restore --cluster file --app shop --rewind --yes");
+    assert_eq!(agents(&site, &password, &["say", "three"]).unwrap(), "one two three");
+}
