@@ -46,6 +46,9 @@
 //! mistake again often, not always.
 //!
 //! Without root, `unshare` or `/dev/net/tun` it says SKIPPED and passes; with `CI=true` it fails.
+//!
+//! To narrow a failure down, try some faults only (`--only`), one at a time (`--alone`), and
+//! without moves (`--still`). The logs and histories stay in `target/tmp/faults-SEED`.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,4 +1,6 @@
 //! Clients find another server when theirs is gone: by Sentinel, or behind HAProxy.
+//!
+//! `RINGCASK_SENTINEL_TLS=1` or `0` chooses whether they have TLS and a password.
 
 use crate::redis::clients::install_clients;
 use crate::redis::replies::redis_address;

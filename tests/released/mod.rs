@@ -5,6 +5,18 @@
 //! of every key: value and version. Today's must answer the same.
 //!
 //! Only a cluster of the last release is upgraded while it runs. Older ones are stopped first (R155).
+//!
+//! Each release's folders have the kinds of data that it knew. For some releases `make_busy.py` has
+//! added the folders of a cluster that was killed under transactions and a join, which today's
+//! programs must raise to their level.
+//!
+//! CI upgrades a cluster of `ac3a1e01` with applications under load, holds it at level 8, takes it
+//! back, and raises it to level 9. The old programs must restore the backups that are made
+//! meanwhile. Other tests check that new programs refuse to join running ones of `965368d5`.
+//!
+//! The tests build these programs from the repository's history, so a shallow clone first runs
+//! `git fetch --unshallow`. They stay in `${XDG_CACHE_HOME:-~/.cache}/ringcask-released/COMMIT`.
+//! Delete that folder to have them built again.
 
 mod applications;
 mod busy;

@@ -15,6 +15,9 @@
 //!   `nc -N` does, so until then it keeps its place.
 //!
 //! Nothing here depends on whether a user exists, so the time of a refusal does not show that.
+//!
+//! The last 4,096 wrong passwords are remembered, and a failure is recent for 10 s. Up to 256
+//! different logins wait, or a quarter of `--max-connections` if that is less, but at least 8.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;

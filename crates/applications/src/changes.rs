@@ -3,6 +3,10 @@
 //! The password comes last (R126): [`reserve`] gives an entry its databases, the operator's program
 //! sets their form, and [`set_passwords`] lets clients in. After an error the settings may be half
 //! changed, so the caller must not store them.
+//!
+//! Limit: only a key above database 15 raises a folder's version (R120). Until then a standalone
+//! server before 0.1.15 opens the folder, and drops the applications at its next change of the
+//! settings.
 
 use eviction::Rule;
 use names::{DATABASE_COUNT, Pinned, STORED_DATABASE_COUNT};

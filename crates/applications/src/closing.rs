@@ -12,6 +12,11 @@
 //!
 //! The first wait finds a silent server before any client is disturbed. After any failure the host
 //! stores [`Undo`](ClosingChange::Undo).
+//!
+//! Limits: a silent server that holds no slot keeps its connections until it reads the settings.
+//! Only primaries that have read them refuse its requests, and none does if it becomes a member
+//! first. A write whose sender has died or given up may be committed after a swap, and counts as
+//! earlier.
 
 use settings::{Application, Milestone, Settings, Task};
 

@@ -7,6 +7,10 @@
 //! The host stops at the first step that fails, and a later removal begins again. The removing
 //! connection [enters](RemovalStep::Enter) the application like any other. So the new id of a later
 //! removal ends it, and that one waits for it: no slow removal deletes the next owner's keys.
+//!
+//! Limit: a write that is still not committed when its client's time limit ends may appear after
+//! the removal. Its database then gets no new owner, unless the write is still open at that moment
+//! too.
 
 use settings::{Settings, Stage};
 

@@ -8,6 +8,11 @@
 //! memory allows. No application gets the last 16, and `APP USE` is never refused. Disk and memory
 //! are divided only among two or more applications, or a quarter of the server would be kept for
 //! nobody.
+//!
+//! Two long scripts run at a server at once, if they are of different applications; plain clients
+//! count as one. A script waits about a millisecond for each that has just arrived. A third
+//! application waits until one of the two long scripts ends, and then goes first. While both are
+//! endless, that takes `--max-script-ms`.
 
 use eviction::{Amount, Databases, Holdings, Pool, Space, millionths};
 use settings::{Application, Settings};

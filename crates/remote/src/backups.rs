@@ -1,6 +1,10 @@
 //! The names of backups, and the one function that decides which stay (R168), in a folder or at a remote.
 //!
 //! Backups go by their number and not by their age, so weeks of failures delete none.
+//!
+//! The new backup stays, and the others whose names sort last, up to the count. Of the rest, the
+//! newest that is over twice as large as the new one stays too, and likewise the newest that is
+//! over twice as large as that one.
 
 use std::fmt;
 

@@ -3,6 +3,8 @@
 //! A moment needs all files of its chain. If the chain went on, the new key alone would restore
 //! nothing. So the history's folder has a hidden file with one line: the key, and the last chain
 //! that had another key, or 0.
+//!
+//! That file is called `.recipient`.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};

@@ -2,6 +2,10 @@
 //!
 //! A store that takes a remote writes a marker with a higher number than all others. So the owner
 //! is known without any delete. Two stores that do so at once get the same number, and neither owns it.
+//!
+//! Another store takes a remote only if an operator names that store, or if its folder has the
+//! remote's last chain. A store that was replaced never takes it back, and sends and deletes
+//! nothing more. This is decided at each listing, and one follows each new marker.
 
 use std::collections::BTreeSet;
 

@@ -9,6 +9,19 @@
 //! | upkeep | a listing each hour, and deletes |
 //!
 //! A lane whose job has failed pauses, and then decides anew.
+//!
+//! Increments go one by one, and never before their chain's first base if that is complete.
+//! Otherwise a site that is lost during an upload leaves a gap, which a restore refuses (R135).
+//! Only while over 16 wait do 32 go at a time.
+//!
+//! A moment counts only if a restore from the remote would take it. If a chain there sorts later,
+//! or has gone on where the folder has not, the recorder begins one above it, and the files of its
+//! own branch are not sent. Otherwise a wrong clock or an older copy of the folder hides moments.
+//!
+//! A remote file stays while the folder has it, and that the folder lacks a file is no reason to
+//! delete it (R168). Otherwise files are sent and deleted in turn, or a new folder empties the
+//! remote. One delete is tried before the others, and after a refusal none for an hour. Otherwise a
+//! locked bucket gets more requests each day.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

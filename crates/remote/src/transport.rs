@@ -4,6 +4,9 @@
 //! |---|---|---|
 //! | whole local files | under their names, because an object appears at once | in `.parts-TOKEN/`, and then moved |
 //! | a stream | as `NAME.TOKEN.part`, and then copied by the remote | as that, and then renamed |
+//!
+//! By way of a `.part`, each increment would take nine requests. No upload needs a delete, or the
+//! permission to create a bucket, because a locked bucket would then store nothing.
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};

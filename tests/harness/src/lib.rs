@@ -28,6 +28,9 @@
 //! | [`tool`] | a command that is run to its end: [`run`] |
 //! | [`wait`] | [`eventually`], deadlines, and [`skip`] |
 //! | [`workers`] | a job queue that must lose nothing while servers are restarted |
+//!
+//! Power cuts are real for the file system: `xfs_io -x -c shutdown` makes XFS drop what has not
+//! reached its disk. `strace` makes syncs fail, and the preloaded `shim.c` makes them slow.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,5 +1,7 @@
 //! Moving from a real Redis: `import --follow`, `--finish`, `compare`, and what an import by `SCAN`
 //! reports.
+//!
+//! The sources are Redis 6.2, 7.0, 7.4 and 8, and Valkey 9.
 
 mod bulks;
 mod checks;

@@ -4,6 +4,23 @@
 //! All of them take many minutes, so a run draws some. `RINGCASK_FRAMEWORKS` chooses instead:
 //! `all`, or names with commas between them, such as `celery,rq/own`. `RINGCASK_BINARIES` names a
 //! folder with other programs than those of this build, such as optimized ones.
+//!
+//! A run draws three applications, and one queue that runs 2,000 jobs while a server is killed. It
+//! also draws a queue for a backlog of 3,000 jobs, and one for a move from a real Redis and back.
+//! It prints the draw as a value of `RINGCASK_FRAMEWORKS`:
+//!
+//! | name | runs |
+//! |---|---|
+//! | `rq` | all tests of RQ |
+//! | `rq/other` | its jobs, while a server is killed that RQ is not connected to |
+//! | `rq/own` | its jobs, while its own server is killed and restarted |
+//! | `rq/backlog` | its backlog |
+//!
+//! Debug builds are so slow for RQ that it gets 400 jobs, unless `RINGCASK_BINARIES` is set.
+//!
+//! The tests need `python3` (3.11 or later), Node.js 26 with `npm`, `haproxy` and Debian's
+//! `ruby-sidekiq`. They install the rest into `target/clients`, in the versions of
+//! `tests/clients/requirements*.txt` and `package-lock.json`.
 
 mod culprit;
 mod pinned;

@@ -1,4 +1,6 @@
 //! Real applications in pinned databases.
+//!
+//! BullMQ and Sidekiq run 100,000 jobs each, through a kill, a join and a rolling restart.
 
 use super::{Application, draw, given_binaries, launch, wait_until, with_binaries};
 use crate::operations::moving::Running;

@@ -1,4 +1,7 @@
 //! Real programs as the applications of one cluster, beside one that does everything wrong.
+//!
+//! The programs are Sidekiq, Celery, BullMQ and Socket.IO. Their neighbour leaks connections, runs
+//! endless scripts and fills its limit.
 
 use std::thread;
 

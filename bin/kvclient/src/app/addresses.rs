@@ -3,6 +3,9 @@
 //! A server knows what it advertises, and its ports for Redis and Sentinel clients. But it may know
 //! only an IP address, or listen on all. The host by which `kvclient` has reached it is then the
 //! better one, because a certificate has passed for that. The cluster's one address goes before both.
+//!
+//! The scheme is `rediss` if `kvclient` has used TLS. If the certificate lacks the host, a note
+//! says so, and the address has any `--tls-name` in its place.
 
 use std::net::{IpAddr, ToSocketAddrs as _};
 

@@ -1,5 +1,25 @@
 //! Sends the command `APP`. Each of its subcommands may be repeated, so a request is sent again
 //! after a lost connection or a failover.
+//!
+//! After an error `UNCONFIRMED`, which names servers, the change is stored all the same.
+//!
+//! * `LIST`, `STATS`, `SLOWLOG name` and `LARGEST name` return JSON, without digests.
+//! * `RESERVE name options` adds an application without a password, or more databases. The caller
+//!   then pins or unpins them.
+//! * `SET name options`, `CLOSE name`, `OPEN name`, `REMOVE name`, `DROPOLD name` and
+//!   `DROPNEW name` are as in `kvclient app`.
+//! * `ADDPASSWORD name digest`, `SETPASSWORDS name [digest [digest]]` and `READONLY name [digest]`
+//!   store or end passwords. A digest is the password's BLAKE2s-256 in hexadecimal digits.
+//! * `BEGIN name task`, `CLOSE name id`, `SWAP name id` and `END name id` are the steps of a swap,
+//!   a rewind, a change of form and a restore (R160).
+//! * `CONNECTIONS name` counts each password's connections at all servers, the oldest first.
+//! * `USE name [id]` makes this connection the application's, until `RESET` or another login. With
+//!   the `id` from `LIST`, it fails after a closing or a swap.
+//! * `ADDRESSES` returns each server's host and port for Redis clients and for Sentinel clients,
+//!   its own first.
+//!
+//! The options are a JSON object with any of `kind`, `database_count`, `adopted`, `len_max`,
+//! `policy`, `durability`, `is_pinned`, `denied`, `has_cluster_clients` and `event_letters`.
 
 use std::io;
 use std::thread::sleep;

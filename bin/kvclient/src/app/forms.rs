@@ -1,4 +1,8 @@
 //! Gives an application its databases, and has the ECS pin or spread them (R106).
+//!
+//! A change in place first counts the keys of all databases concerned, and changes database 0 last
+//! (R126). Otherwise a refusal leaves half of them changed, and a repeated command takes the work
+//! for done.
 
 use std::io;
 use std::time::Instant;

@@ -1,4 +1,7 @@
 //! `app list` and `app show`: the settings of applications, and what they do now (R124).
+//!
+//! Among the commonest errors, an unknown command has no name, and a module's commands are named
+//! together, as `JSON.*`.
 
 use std::time::UNIX_EPOCH;
 

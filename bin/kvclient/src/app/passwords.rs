@@ -1,4 +1,7 @@
 //! `app password`, and files of passwords. The servers get only digests (R118).
+//!
+//! A file may have blank lines, CRLF, a byte-order mark or UTF-16. With a file, the printed address
+//! has the word `PASSWORD`.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,16 @@
 //! The result of a command about applications, as text and as JSON.
+//!
+//! The fields of `--json`:
+//!
+//! * `add`, `apply`, `set`, `list` and `show` have `name`, `stage`, `kind`, `form`, `policy`,
+//!   `durability`, `max_bytes`, `databases` (the stored numbers), `password_count`,
+//!   `has_read_only_password`, `denied`, `has_cluster_clients`, `is_closed`, `sibling_of` and
+//!   `work`.
+//! * `add`, `apply` and `password` have `address`, `sentinels`, and `password` if it is new.
+//! * `list` (an array) and `show` have an application's fields in the ECS's status.
+//! * `show` has `slow_log` (the ten newest of all servers), `largest` and `common_errors`.
+//! * `close` and `open` have `name` and `is_closed`. `swap` has `name`, `other` and
+//!   `was_swapped_before`. A rewind has `name`, `sibling`, `moment` and `moment_ms`.
 
 use std::io::{self, Write as _};
 

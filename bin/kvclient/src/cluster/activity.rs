@@ -1,4 +1,22 @@
 //! The tables of `cluster status` that tell who uses the cluster: applications and plain databases.
+//!
+//! The figures are older while millions of keys expire. `errors/s` leaves out harmless probes, and
+//! errors inside the reply to `EXEC`. An adopted database's plain clients count for its
+//! application, and database 0 has the logins.
+//!
+//! The ECS gives an application a hint (R165):
+//!
+//! * from 80 % of its limit of data on, unless its policy evicts;
+//! * from 80 % of a share on at any server, except for the memory of replies;
+//! * if in the last ten seconds a login or `SCRIPT LOAD` was refused at its share, or a command
+//!   with `OOM`;
+//! * if in that time at least five and over half of its requests have failed, without handshakes
+//!   such as `HELLO` and `PING`;
+//! * if in that time its slow commands took 0.2 s on average, and five seconds together;
+//! * if it has a password, and a server has seen it closed for a minute since its own start.
+//!
+//! A server gets a hint from 80 % of its limit of connections on, and for ten seconds after it has
+//! refused one at that limit.
 
 use cluster::coordinator::{Activity, Status};
 use terminal::show::number;

@@ -5,6 +5,10 @@
 //! ```
 //!
 //! The ECS gets the id of the server that was shown, so an address cannot come to mean another.
+//!
+//! If the named server is the primary, a server that differs from it takes over first. The exit
+//! code is 1, and nothing is done, if that primary or all that differ from it are not seen. It is 0
+//! also if no copy of the server is known to differ.
 
 use client::Coordinator;
 use cluster::coordinator::{self, Difference, ServerStatus};

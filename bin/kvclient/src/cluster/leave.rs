@@ -6,6 +6,9 @@
 //! ```
 //!
 //! The ECS gets the id of the server that was shown, so an address cannot come to mean another.
+//!
+//! If a slot's only members have just restarted, the command first waits up to 4 s for their
+//! reports.
 
 use client::Coordinator;
 use cluster::coordinator::{Loss, Plan};

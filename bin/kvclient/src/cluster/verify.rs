@@ -4,6 +4,14 @@
 //! The exit code is 0 if all copies are whole and equal in the end, also after repairs. It is 1 if
 //! damage remains, slots differ, or a part of the cluster could not be checked. Slots also differ
 //! while the map marks a copy so: no comparison covers the copy of a server that is not a member.
+//!
+//! The command's two requests need `admin`, and are answered by `verify_success <json>` or
+//! `error <why>`:
+//!
+//! * `verify start` begins a scrub, and compares the server's replicas with their primaries. The
+//!   JSON has its state before that.
+//! * `verify status` returns the progress, the slots that differ, and the counts of damage
+//!   (`node/scrub/report.rs`).
 
 use std::collections::BTreeSet;
 use std::thread::sleep;

@@ -1,4 +1,7 @@
 //! `import`: stores every entry of a file or of a running Redis.
+//!
+//! Databases of a Redis that have keys and were not chosen are named, and the exit code stays 0.
+//! Libraries of functions replace those of the same names.
 
 use std::io;
 use std::path::PathBuf;

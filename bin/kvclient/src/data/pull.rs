@@ -2,6 +2,10 @@
 //!
 //! A backup that is not of one moment gets another name. A pipe has no name, so it gets no such
 //! backup (R154).
+//!
+//! Servers refuse this command, and an export as a Redis dump, of a `kvclient` before 0.1.15. A
+//! file from servers before 0.1.15 has the libraries of functions as they were just after its cut.
+//! `backup --confirm` exits with 1 if no server has noted the backup.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, IsTerminal as _, Write};

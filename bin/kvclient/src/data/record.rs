@@ -1,4 +1,9 @@
 //! `backup --to FOLDER --follow`: keeps a history, and writes what happens to standard error.
+//!
+//! SIGTERM and Ctrl-C stop the recorder with exit code 0. It exits with 1 at its start if the
+//! folder or the store has another recorder, the login is refused or lacks a permission, or the
+//! servers are too old. Its log has a line for each chain, base and failure, and otherwise one an
+//! hour.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};

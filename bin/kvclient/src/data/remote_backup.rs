@@ -1,4 +1,7 @@
 //! `backup --remote`: streams a backup to a remote, and applies the retention there (R166, R168).
+//!
+//! A failed backup is tried twice more, after five seconds each. The servers learn of a backup when
+//! the remote lists it.
 
 use std::io::{self, Write};
 

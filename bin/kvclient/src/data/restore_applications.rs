@@ -2,6 +2,18 @@
 //!
 //! An application that is there keeps its settings and passwords. One that is added gets those of the
 //! backup. Under another name it gets a new password, because a password finds one application.
+//!
+//! A backup leaves out an application that is half added or half removed. In the target:
+//!
+//! * A restore finishes adding one that is half added, and stores nothing while one is half
+//!   removed.
+//! * A password of the backup that another application has stays with that one. If none remains,
+//!   the restore prints a new one.
+//! * A whole restore lets a missing application adopt the same databases again, if they are empty
+//!   and have no owner. Otherwise, and with `--app`, it gets new ones. If their policies differed,
+//!   it gets the one that evicts least, and the sum of their limits.
+//! * Eviction pauses only in the databases that get keys, and in those that share a limit with
+//!   them.
 
 use std::io::{self, Write as _};
 

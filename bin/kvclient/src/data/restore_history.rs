@@ -1,4 +1,7 @@
 //! `restore --cluster HISTORY`: finds the moment of `--at`, and opens it as a backup (R136).
+//!
+//! A restore that goes on with `--from-part` gets the same moment again, whatever `--at` says. An
+//! older base stands in for a damaged one.
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};

@@ -1,4 +1,8 @@
 //! Which keys of a backup are restored, and what happens to those that the cluster has already.
+//!
+//! The options that choose keys apply to the plain databases, or within `--app`. A restore leaves
+//! out flushed keys that a recovery has brought back from before a `pin` or `unpin`, because no
+//! request reads them.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -1,4 +1,7 @@
 //! `ship` and `fetch`: copy a history between a folder and a remote, without a server.
+//!
+//! `ship --once` exits with 1 at a failure. `fetch` names each file that fails, gets the others,
+//! and exits with 1.
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};

@@ -1,6 +1,9 @@
 //! `verify`. In the backup of a cluster it checks each copy that is there, and that the whole ones have all slots.
 //!
 //! Collections are read only in the slots that a copy has completely. In others their pages may be missing.
+//!
+//! The command names each key with a missing or inconsistent page. It also checks a stopped
+//! server's folder, but may then report the collections of a slot that the server was receiving.
 
 use std::io::{self, Write};
 use std::path::Path;

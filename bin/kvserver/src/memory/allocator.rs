@@ -4,6 +4,10 @@
 //! it has had a large value, and no other arena can use that. Its settings can be changed only with
 //! `unsafe`, or by variables that it reads when a program starts. So the server replaces itself by a
 //! process that has these variables. Its process id stays.
+//!
+//! Under an rlimit the server always uses one arena, and by default sets
+//! `GLIBC_TUNABLES=glibc.pthread.stack_cache_size=0`. Without that, and before glibc 2.34, up to
+//! 40 MiB of closed connections' stacks still count.
 
 use std::env;
 use std::ffi::OsString;

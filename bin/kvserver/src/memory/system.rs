@@ -7,6 +7,9 @@
 //! | `RLIMIT_AS` | all mappings |
 //!
 //! An rlimit may be higher than the limit in force. Its size then counts less the difference.
+//!
+//! The limits are read at the start: the machine's memory, `memory.max` and `memory.high` of the
+//! cgroup and its parents (version 1: `memory.limit_in_bytes`), `RLIMIT_DATA` and `RLIMIT_AS`.
 
 use std::fs;
 use std::sync::LazyLock;

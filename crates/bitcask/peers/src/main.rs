@@ -27,6 +27,9 @@
 //! * All data fit in the page cache; what is measured is the engine, not the disk.
 //!
 //! Left out: range scans, which a Bitcask does not have, and synced puts, which measure the disk.
+//!
+//! Two threads that put with single calls are slower than one, because appends are made one at a
+//! time. Give the engine batches, as `kvserver` does.
 
 mod child;
 mod engines;

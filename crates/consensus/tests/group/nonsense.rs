@@ -1,5 +1,7 @@
 //! Fuzzes the nodes' messages: real ones, with fields changed, sent to any node in any state. Nonsense
 //! gets an error or ends the node, and never causes a panic (P7).
+//!
+//! `RINGCASK_SEEDS=20000 cargo test --workspace --test group -- --ignored` tries more messages.
 
 use consensus::{Event, Message, Stored};
 use fastrand::Rng;

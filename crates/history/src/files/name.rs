@@ -8,6 +8,8 @@
 //!
 //! A chain is named by the time at which it began. Times are in Unix milliseconds. All numbers have
 //! 13 digits, so names sort as text as they do here: a base comes before all files that it needs.
+//!
+//! What is being written is called `.increment.part` or `.base.part`.
 
 use std::fmt;
 

@@ -2,6 +2,11 @@
 //!
 //! A base and its increments may have several records of one name. As in a store, the one with the
 //! highest lsn counts, and a clearing ends the older keys of its database in its slot.
+//!
+//! A cache's pages are left out from level 9 on. Their ids name their database, and a `MOVE` copies
+//! them under a new id, or a collection that leaves the cache would lack its pages. A moment has no
+//! key of a database that one of its files leaves out, so a base begins when that database is
+//! wanted again. Otherwise a restore would have some old keys of it, and lack others.
 
 use std::collections::BTreeMap;
 

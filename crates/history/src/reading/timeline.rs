@@ -10,6 +10,10 @@
 //!    │      ╱      ╱   ╱
 //!    └────────────────────▶ files
 //! ```
+//!
+//! A pause or a jump of over 90 seconds does not count for a moment's age, so neither deletes a
+//! moment. A time that the clock has shown twice, or out of order, is refused. The error names the
+//! exact times of the moments that it may mean, and these always work.
 
 use super::catalog::GAP_MS;
 use crate::files::FileName;

@@ -13,6 +13,9 @@
 //! It changes nothing in the folder before the servers have given it a moment, because another
 //! recorder may be at work there (R132).
 //!
+//! While nothing changes, it writes one increment a minute. It records nothing from an address that
+//! is another store's, and goes on with the other servers.
+//!
 //! **Owns** the folder's drafts, and the open requests.
 //!
 //! **May call** `files/` and `reading/`.

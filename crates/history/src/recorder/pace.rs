@@ -1,4 +1,8 @@
 //! How long a moment may pause the commits, and how often a base may begin.
+//!
+//! A base begins hourly at most, or as often as a `--keep` below an hour. Chains that keep ending
+//! get four bases at once, and then one in a quarter of an hour. A database that is no cache any
+//! more gets a base at once.
 
 use std::time::Duration;
 

@@ -19,6 +19,10 @@
 //! | `DIFFERENTIAL_SEEDS` | `500` for so many seeds, or `37..38` |
 //! | `DIFFERENTIAL_FAMILY` | the file of templates that gives most commands, such as `lists` |
 //! | `DIFFERENTIAL_ADDRESS` | compares the Ringcask at this address, and **deletes all its keys** |
+//!
+//! A sequence has 500 commands. Each reply is compared, and then all keys. The main templates run
+//! against Redis 7.4 with 48 seeds, and those of the three folders against their servers with 12
+//! each. With other seeds a score may have other digits than in Redis.
 #![cfg(test)]
 
 mod compare;

@@ -12,6 +12,13 @@
 //! ```
 //!
 //! It ends with 0 if nothing went against a promise, 1 if something did, 2 if it could not do what it was asked.
+//!
+//! A plain seed draws from most modes, and a flag gives its mode to every seed. Seeds also draw
+//! little bandwidth, slow disks, heavy load, full memory, zones, pipelines, and a raise of the
+//! format level. Every seventh seed compares copies every few seconds, as after a scrub. In no mode
+//! may a copy be called different or ahead without a fault that explains it.
+//!
+//! A new flag needs a row in `tests.rs`, which runs new seeds in every mode.
 
 #![allow(
     clippy::unwrap_used,

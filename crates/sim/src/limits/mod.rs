@@ -10,6 +10,8 @@
 //! | the data is within a tenth of the limit, and the writes of three seconds | while a primary is down or silent, and for three seconds. What all servers' refusals have stopped at may stay |
 //! | a volatile policy takes no key without a time to live | never |
 //!
+//! `RINGCASK_SEEDS=10000 cargo test -p sim --lib limits -- --ignored` runs new seeds.
+//!
 //! **Owns** its servers and clients. **May call** `pool`, and `workloads/` for the commands' settings.
 
 mod data;

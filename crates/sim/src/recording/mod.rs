@@ -11,6 +11,14 @@
 //! | `moment_checks` | what must hold of the moments in the folder |
 //! | `chain_checks` | why a chain may end, and that a new moment comes after the faults |
 //!
+//! Each moment is restored from each of its bases, and compared with what was committed at its
+//! instant. No commit may wait over 50 ms for a moment. A chain may end only if the floor has
+//! passed the recorder's position (R132), or a slot may have lost records (R133). An eighth of the
+//! seeds run on the real engine.
+//!
+//! In the scenario `history`, a server joins and leaves for a minute while syncs take 9 ms, and the
+//! newest moment must stay younger than 20 s.
+//!
 //! **Owns** the recorder, its folder, and the requests under way.
 //!
 //! **May call** `hosts/` to step servers and read their disks, `check/` for the committed records,

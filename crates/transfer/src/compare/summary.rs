@@ -5,6 +5,8 @@
 //!
 //! Redis does not replicate all of a stream's statistics. So the times and numbers of deliveries,
 //! a group's count of reads, and consumers without pending entries are left out.
+//!
+//! The count that a HyperLogLog caches is left out too. A digest has 64 bits.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};

@@ -1,4 +1,8 @@
 //! Tells the servers that a recorder was stopped on purpose, so that its silence raises no alarm.
+//!
+//! The request needs the recorder's permissions. It fails if a server does not answer, unless that
+//! has stopped in good order. A recorder that still runs, or runs again, is watched again. A server
+//! with an empty folder knows of no history until a recorder reports to it.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,12 @@
 //! Runs a [`Recorder`]: it steps the state machine, and sends each request on a thread of its own.
+//!
+//! A request is the line `history <request>`, and its reply is `history_success <reply>` or
+//! `error <why>`. Both are binary, in Base64 (`cluster/history/messages.rs`). The moment of a
+//! backup needs `admin`. Other requests also need `read` for all keys, without `db=`. With
+//! `history end` a server stops watching the history.
+//!
+//! A request with all 4,096 slots has about 100 KB. So a server whose limit of values is below
+//! 32 KiB may refuse it as too long.
 
 use std::collections::BTreeMap;
 use std::io;

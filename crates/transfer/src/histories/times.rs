@@ -6,6 +6,8 @@
 //! | `14:02`, `14:02:50.5` | today; or yesterday, if today's is still to come and that was within 12 hours |
 //! | `2027-01-04 14:02:50`, `yesterday 14:02` | on that day |
 //! | any of the last two with `Z`, `UTC`, `+01:00` or `Europe/Berlin` | in that zone, and not in the local one |
+//!
+//! A day without a time is refused, and so is a time that daylight saving has skipped or repeated.
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};

@@ -1,4 +1,9 @@
 //! Translates points in time from one clock to another, so that a key keeps the time that it has left.
+//!
+//! Deadlines from the year 3084 on never change. If the source allows neither `TIME` nor `INFO`,
+//! keys go by their times to live, and the deadlines of fields stay as they are. A string of
+//! database 0 in a text file is sent with the time that it has left, so its deadline is later by
+//! the time that it is under way.
 
 use std::fmt;
 

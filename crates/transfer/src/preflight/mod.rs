@@ -8,6 +8,11 @@
 //!
 //! `stored_size` says what a key counts for a limit, and `key_measures` asks a server for that.
 //!
+//! A move that has begun only warns when `--follow` is run again. `--finish` goes by the copy's
+//! real size, and after its refusal the follower goes on. `--without-source` checks nothing.
+//! Without `admin` the check cannot tell which databases share a limit, and compares each by
+//! itself.
+//!
 //! **Owns** the facts of both sides. It changes nothing on either.
 //!
 //! **May call** `connections/`, `formats/` and `keys/`, and `sources/` for its trait.

@@ -1,4 +1,7 @@
 //! Reads what a running source has, and how it treats its keys.
+//!
+//! Sizes come from up to 100,000 keys of each database and primary, and eight elements of each
+//! collection. Deadlines of fields are not counted.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -2,6 +2,8 @@
 //!
 //! A Redis serves nobody during a `DUMP`. So a key that is too large for one, or whose `DUMP` has been
 //! slow before, is left to other commands (R112).
+//!
+//! A `DUMP` is slow if it outlasts `--timeout`. It is then awaited for a minute.
 
 use std::collections::{HashSet, VecDeque};
 use std::io;

@@ -3,6 +3,10 @@
 //! Redis executes a whole pipeline at once, and its replies count for `maxmemory` until they are
 //! read. So each key is measured first, and a *flight* has only as many keys as fit a bound. A larger
 //! key goes alone. Ringcask bounds its unsent replies by itself, so its keys are not measured.
+//!
+//! A flight has 64 KiB to 1 MiB, and a `DUMP` 1 to 64 MiB. While the Redis evicts keys, the lower
+//! bounds hold, with 5 ms between requests. Without `MEMORY USAGE`, collections are requested eight
+//! at a time.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -4,6 +4,10 @@
 //! entry that has changed again is skipped, because its new lsn comes later. The list is dropped
 //! when entries move, when a record arrives in its middle, and when it has grown by half the part's
 //! entries. The next read then walks the part, which costs about as much as those changes did.
+//!
+//! The lists count as memory of keys. A server chooses entries under the slots' locks at the usual
+//! priority, and reads them without a lock at a low one. Otherwise a write would wait for a thread
+//! that gets no processor.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

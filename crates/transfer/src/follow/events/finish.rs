@@ -2,6 +2,10 @@
 //!
 //! Events show only a part of what has happened. So this compares every key, copies those that differ,
 //! and deletes those that the source lacks. Meanwhile `watch` looks for a client that still writes.
+//!
+//! Data that a Redis loads, or gets in a full synchronization, has no event. All streams with
+//! consumer groups are copied again. A database that the source has not used is left alone. If a
+//! write cannot be ruled out, all keys are compared twice.
 
 use terminal::exit_status::complain;
 use terminal::show;

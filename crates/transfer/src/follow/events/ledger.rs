@@ -3,6 +3,9 @@
 //! Each class of events is switched on by itself. So one event proves nothing about other commands:
 //! with `Egx` a source announces `DEL`, and no `SET`. The ledger compares the primary's own count of
 //! changes with the most changes that the events so far can stand for.
+//!
+//! Such a primary may still lack a class of events unnoticed. Only the finishing step copies those
+//! changes.
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,14 @@
 //!
 //! After a failover the new primary may lack the last writes of the old one. The old one proves the
 //! opposite if it is the same process, and has become a replica without a full synchronization.
+//!
+//! * A Redis also changes its `master_replid` when its first replica connects. Only a running
+//!   follower can tell that from a loss.
+//! * A primary of a Redis Cluster that has given away its last slot needs `--trust-source` too.
+//! * A Ringcask source goes by its store's id.
+//! * A source whose `INFO` has no `run_id` counts as the same one unless it has lost over half of
+//!   its keys, and over 100. Without the flag, finishing fails if it would have to delete a key of
+//!   such a move.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -2,6 +2,12 @@
 //!
 //! A Redis before 7.0 replicates times to live, which grow by the time that they wait in its
 //! backlog. So finishing asks such a Redis what its keys have left.
+//!
+//! With `--without-source` it cannot ask, so a time to live is too long by that wait. That option
+//! fails if the first copy was not complete.
+//!
+//! Finishing reads the expiry time of every key, and rewrites the keys that have one. If any field
+//! has had an expiry time, or a client has used `RESTORE`, it also reads all hashes.
 
 use std::time::{Duration, Instant};
 use std::{io, thread};

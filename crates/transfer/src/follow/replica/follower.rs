@@ -1,4 +1,8 @@
 //! `import --follow`: makes the first copy or continues at the checkpoint, and applies changes.
+//!
+//! After a kill, the Redis's backlog must also have the changes that had been received but not
+//! applied. Before Redis 7.4, only the Redis's log confirms that it has dropped this replica for
+//! its output buffer.
 
 use crate::connections::redis_address::Redis;
 use terminal::show;

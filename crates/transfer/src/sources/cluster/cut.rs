@@ -1,6 +1,27 @@
 //! Has all servers copy their data at a moment without open votes, so that no transaction is split (R49).
 //!
 //! Each step is taken at all servers before the next begins. A server that fails drops out.
+//!
+//! A step is a request of the line protocol. It needs `admin`, and its reply is
+//! `cut_success <json>` or `error <why>`. The JSON is `null` unless the list says otherwise, and a
+//! path is a JSON string. The connection's end, or a step out of order, ends the backup. A server
+//! takes part in one cut at a time.
+//!
+//! * `cut prepare <path>` waits for a running merge, and begins no other.
+//! * `cut pause` grants no locks and takes no votes, for 2 s at most. It waits up to 1 s for open
+//!   votes, and may follow `cut check` again, for another try.
+//! * `cut mark` notes the slots without an open vote.
+//! * `cut seal` makes this the moment of the server's copy.
+//! * `cut check` ends the pause. It returns the noted slots that have had no vote since, or none if
+//!   a database was closed or opened meanwhile.
+//! * `cut link` makes the folder, and returns its bytes.
+//! * `cut verify` checks the next file of that folder, and answers `error` if it is damaged. It
+//!   returns whether all files are checked.
+//! * `cut rename <path>` moves that folder, because it is no whole backup.
+//! * `cut saved` notes the time of the last backup. It needs no step before it.
+//!
+//! If a slot is not served, or a transaction in it stays undecided, the backup fails after three
+//! tries.
 
 use std::thread;
 use std::time::Duration;

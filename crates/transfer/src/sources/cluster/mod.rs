@@ -20,6 +20,11 @@
 //! Each slot is read from one copy. The copies are sealed at slightly different moments, so only one
 //! copy keeps the order of all writes. If a copy has all slots, no other is read.
 //!
+//! A restore of a cut's folders keeps the order of writes only from an undamaged copy with all
+//! slots. Of copies that were made server by server, it warns of partial ones, and leaves out any
+//! with an undecided transaction. At format level 8 no replica stands in for a primary, and a
+//! cluster's servers do not check their folders.
+//!
 //! **Owns** the connections of a cut, or the folder that is being read.
 //!
 //! **May call** no other folder of `sources/`.

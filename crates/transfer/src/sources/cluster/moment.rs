@@ -8,6 +8,13 @@
 //!
 //! For folders below format level 9, and if no try succeeds, the servers make a [`cut`] instead (R49). A cut is
 //! of one moment only if a single copy has all slots.
+//!
+//! These requests stand in place of the steps from `cut pause` to `cut check`, and may be repeated:
+//!
+//! * `cut at <moment>` seals the server's files, and returns the slots that it has led at that
+//!   moment. The argument is the whole reply that gave the moment, and may exceed the limit of
+//!   lines by 16 MiB.
+//! * `cut copies <moment>` also returns the slots of which it has had a replica, from level 9 on.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -3,6 +3,27 @@
 //! Each slot comes from one server, and all are read at the same time. After a cut (R49), a server
 //! that has all slots is read alone, because only one copy keeps the order of all writes. A server
 //! holds its copy for as long as its connection lasts.
+//!
+//! A pull begins with `cut pull` in place of `cut prepare`, and takes these steps in place of
+//! `cut link`. They also need `read` for all keys and databases. Arguments and JSON strings are in
+//! Base64. Keys, commands and replies in them are in Redis's protocol.
+//!
+//! * `cut hold` keeps the sealed files open, and lets merges go on. It returns the time of the cut,
+//!   in ms since 1970.
+//! * `cut system <keys>` reads system keys as they were at the cut. It returns an array with the
+//!   first keys' values, or `null` for a missing one. A user with `db=` gets only the plain
+//!   clients' libraries, and settings without applications.
+//! * `cut databases <number>` chooses the stored databases whose bits are set in this number. Those
+//!   above 15 need a user without `db=`.
+//! * `cut choose <bits>` must follow that, and chooses the slots whose bits are set, the lowest bit
+//!   first. It returns about how many keys they have.
+//! * `cut values` sends about 256 KiB of keys, and none after the last. A string, or a collection
+//!   without pages, is one string: the body of its frame in a backup's file. Any other key is an
+//!   array of slot, database, key, expiry or -1, whether fields expire, and a string's value or the
+//!   reply to `TYPE`.
+//! * `cut read <commands>` executes arrays of slot, database and a command that reads a key of the
+//!   last `cut values`. It returns the replies to the first commands, about 256 KiB.
+//! * `cut end` closes the files.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
