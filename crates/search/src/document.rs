@@ -6,6 +6,7 @@
 use json::{Cost, Layout, TextWriter, Value};
 
 use crate::arguments::parse_number;
+use crate::budget::{Allowance, Budget};
 use crate::error::{Error, Result, shown};
 use crate::request::{Request, Returned};
 use crate::schema::{Field, KeyType, Kind, Metric, Schema, VectorKind};
@@ -13,6 +14,9 @@ use crate::words::{self, Words, lowercase};
 
 /// The digits of a distance, as in Redis.
 const DISTANCE_DIGIT_COUNT: usize = 12;
+
+/// A JSON value has at least so many bytes of its document: a digit and a comma.
+const VALUE_LEN_MIN: usize = 2;
 
 /// A key's value, as a server has read it.
 #[derive(Clone, Debug)]
@@ -72,16 +76,23 @@ type Fitting<T> = std::result::Result<T, &'static str>;
 /// A document whose values can be looked up.
 enum Opened<'d> {
     Hash(&'d [(Vec<u8>, Vec<u8>)]),
-    Json(Value<'d>),
+    /// The root, and the length of its text.
+    Json(Value<'d>, usize),
 }
 
 impl Path {
-    pub(crate) fn parse(text: &[u8], key_type: KeyType) -> Result<Self> {
+    pub(crate) fn parse(text: &[u8], key_type: KeyType, budget: &mut Budget<'_>) -> Result<Self> {
         match key_type {
             KeyType::Hash => Ok(Self::Member(text.to_vec())),
-            KeyType::Json => json::Path::parse(text, &mut Cost::default())
-                .map(Self::Json)
-                .map_err(|error| Error::Argument(format!("{}: {error}", shown(text)))),
+            KeyType::Json => json::Path::parse(text, budget).map(Self::Json).map_err(|error| {
+                let problem = match error {
+                    json::Error::TooLong { len_max } => {
+                        format!("the paths need more than {len_max} bytes of memory")
+                    }
+                    error => error.to_string(),
+                };
+                Error::Argument(format!("{}: {problem}", shown(text)))
+            }),
         }
     }
 }
@@ -101,7 +112,7 @@ impl Document {
     fn open(&self, cost: &mut Cost) -> std::result::Result<Opened<'_>, json::Error> {
         match &self.body {
             Body::Hash(pairs) => Ok(Opened::Hash(pairs)),
-            Body::Json(text) => Value::parse(text, cost).map(Opened::Json),
+            Body::Json(text) => Value::parse(text, cost).map(|root| Opened::Json(root, text.len())),
         }
     }
 
@@ -109,9 +120,10 @@ impl Document {
     pub(crate) fn entry(&self, schema: &Schema) -> Entry {
         let cost = &mut Cost::default();
         let opened = self.open(cost).or(Err(Misfit { field: 0, needed: "valid JSON" }))?;
+        let allowance = &mut Allowance::for_document(opened.indexed_len(schema));
         let values_of = |(position, field): (usize, &Field)| {
             let mut values = Values::none_of(&field.kind);
-            let added = opened.add_values(field, schema, &mut values, cost);
+            let added = opened.add_values(field, schema, &mut values, allowance, cost);
             added.map(|()| values).map_err(|needed| Misfit { field: position, needed })
         };
         schema.fields.iter().enumerate().map(values_of).collect()
@@ -175,20 +187,38 @@ fn member<'p>(pairs: &'p [(Vec<u8>, Vec<u8>)], name: &[u8]) -> Option<&'p [u8]> 
 }
 
 impl Opened<'_> {
+    /// Returns the bytes that an index can take values from. A hash may have been read with other
+    /// fields too, and those do not count.
+    fn indexed_len(&self, schema: &Schema) -> usize {
+        match self {
+            Self::Hash(pairs) => {
+                let names = schema.identifiers().into_iter();
+                names.filter_map(|name| member(pairs, name)).map(<[u8]>::len).sum()
+            }
+            Self::Json(_, len) => *len,
+        }
+    }
+
     fn add_values(
         &self,
         field: &Field,
         schema: &Schema,
         values: &mut Values,
+        allowance: &mut Allowance,
         cost: &mut Cost,
     ) -> Fitting<()> {
         match (self, &field.path) {
             (Self::Hash(pairs), Path::Member(name)) => {
-                member(pairs, name).map_or(Ok(()), |bytes| values.add_bytes(bytes, field, schema))
+                let Some(bytes) = member(pairs, name) else { return Ok(()) };
+                allowance.take(bytes.len())?;
+                values.add_bytes(bytes, field, schema)
             }
-            (Self::Json(root), Path::Json(path)) => {
-                let found = path.select(root, cost).or(Err("a path with less work"))?;
-                found.into_iter().try_for_each(|value| values.add_json(value, field, schema))
+            (Self::Json(root, len), Path::Json(path)) => {
+                let budget = &mut Budget::for_selection(*len, cost);
+                let found = path.select(root, budget).or(Err("a path with less work"))?;
+                found
+                    .into_iter()
+                    .try_for_each(|value| values.add_json(value, field, schema, allowance))
             }
             _ => unreachable!("only keys of the index's type are read"),
         }
@@ -205,7 +235,9 @@ impl Opened<'_> {
             (Self::Hash(pairs), Path::Member(name)) => {
                 return Ok(member(pairs, name).map(Vec::from));
             }
-            (Self::Json(root), Path::Json(path)) => path.select(root, cost)?,
+            (Self::Json(root, len), Path::Json(path)) => {
+                path.select(root, &mut Budget::for_selection(*len, cost).at_most(len_max))?
+            }
             _ => unreachable!("only keys of the index's type are read"),
         };
         let mut text = Vec::new();
@@ -266,18 +298,26 @@ impl Values {
     }
 
     /// Adds a JSON value, or the elements of an array.
-    fn add_json(&mut self, value: &Value<'_>, field: &Field, schema: &Schema) -> Fitting<()> {
+    fn add_json(
+        &mut self,
+        value: &Value<'_>,
+        field: &Field,
+        schema: &Schema,
+        allowance: &mut Allowance,
+    ) -> Fitting<()> {
+        allowance.take(VALUE_LEN_MIN + value.as_str().map_or(0, str::len))?;
         match (value, &mut *self, &field.kind) {
             (Value::Null, ..) => {}
             (Value::Array(items), Self::Vectors(numbers), Kind::Vector(kind))
                 if matches!(items.first(), Some(Value::Number(_))) =>
             {
+                allowance.take(VALUE_LEN_MIN * items.len())?;
                 let vector = items.iter().map(|item| item.as_f64().map(narrow)).collect();
                 let vector = Option::and_then(vector, |vector| checked_vector(vector, kind));
                 numbers.append(&mut vector.ok_or("an array of DIM numbers")?);
             }
             (Value::Array(items), ..) => {
-                items.iter().try_for_each(|item| self.add_json(item, field, schema))?;
+                items.iter().try_for_each(|item| self.add_json(item, field, schema, allowance))?;
             }
             (Value::String(text), Self::Tags(_) | Self::Text(..), _) => {
                 self.add_bytes(text.as_bytes(), field, schema)?;

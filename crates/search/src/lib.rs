@@ -11,6 +11,7 @@
 //! | `schema`, `request` | parse the arguments of `FT.CREATE` and `FT.SEARCH` |
 //! | `query/` | parses the text of a query |
 //! | `document`, `words` | take the values of fields from a document; split a text into words |
+//! | `budget` | limits the memory of paths and values |
 //! | `index/` | the structures in memory, and how a query is matched, scored and ranked |
 //! | `live/` | keeps an index up to date with the records |
 //! | `overlay` | searches the documents that a transaction has changed |
@@ -20,6 +21,7 @@
 //! `docs/internals/search.md` has the rules.
 
 mod arguments;
+mod budget;
 mod document;
 mod error;
 mod index;

@@ -26,3 +26,21 @@ pub const HIT_COUNT_MAX: usize = 1_000_000;
 
 /// Most fields that `RETURN` names.
 pub const RETURNED_COUNT_MAX: usize = 1024;
+
+/// Most memory of the parsed JSON paths of a definition or a request. The longest definitions fit,
+/// but not many regular expressions, of which each may take 1 MiB.
+pub const PARSED_PATHS_LEN_MAX: usize = 16 << 20;
+
+/// Most memory of following one JSON path, for each byte of the document. A path that visits each
+/// value once needs at most half of that.
+pub const SELECTION_FACTOR: usize = 64;
+
+/// The memory that any path may take besides, so that a small document allows any usual path.
+pub const SELECTION_BASE_LEN: usize = 1 << 20;
+
+/// How many times the fields of an index may together take a whole document. Libraries index a
+/// value two or three times, such as for a text and a tag.
+pub const VALUES_FACTOR: usize = 8;
+
+/// The bytes that the fields may take besides, so that many can share a short value.
+pub const VALUES_BASE_LEN: usize = 64 << 10;

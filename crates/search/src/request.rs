@@ -1,6 +1,7 @@
 //! A search as a client asks for it: the arguments of `FT.SEARCH` behind the index's name.
 
 use crate::arguments::Arguments;
+use crate::budget::Budget;
 use crate::document::Path;
 use crate::error::{Error, Result, shown};
 use crate::limits::{HIT_COUNT_MAX, RETURNED_COUNT_MAX, TERM_COUNT_MAX};
@@ -206,6 +207,8 @@ fn parse_returned(
 ) -> Result<Vec<(Vec<u8>, Returned)>> {
     let mut args = Arguments(names);
     let mut all: Vec<(Vec<u8>, Returned)> = Vec::new();
+    let cost = &mut json::Cost::default();
+    let budget = &mut Budget::for_parsing(cost);
     while !args.is_empty() {
         let identifier = args.value("RETURN")?;
         let name = if args.take("AS") { args.value("AS")? } else { identifier };
@@ -214,7 +217,7 @@ fn parse_returned(
             Some((position, _)) => Returned::Field(position),
             // Libraries ask for names that nothing has, such as `id`.
             None if schema.key_type == KeyType::Json && !identifier.starts_with(b"$") => continue,
-            None => Returned::Path(Path::parse(identifier, schema.key_type)?),
+            None => Returned::Path(Path::parse(identifier, schema.key_type, budget)?),
         };
         if !all.iter().any(|(known, _)| known == name) {
             all.push((name.to_vec(), returned));

@@ -4,6 +4,7 @@ use foldhash::HashSet;
 use rust_stemmers::{Algorithm, Stemmer};
 
 use crate::arguments::Arguments;
+use crate::budget::Budget;
 use crate::document::Path;
 use crate::error::{Error, Result, shown};
 use crate::limits::{DIMENSION_MAX, FIELD_COUNT_MAX, PREFIX_COUNT_MAX};
@@ -190,8 +191,10 @@ impl Schema {
         if schema.prefixes.is_empty() {
             schema.prefixes.push(Vec::new());
         }
+        let cost = &mut json::Cost::default();
+        let budget = &mut Budget::for_parsing(cost);
         while schema.fields.is_empty() || !args.is_empty() {
-            let field = Field::parse(&mut args, schema.key_type)?;
+            let field = Field::parse(&mut args, schema.key_type, budget)?;
             if schema.find(&field.name).is_some() {
                 let name = shown(&field.name);
                 return Err(Error::Argument(format!("Duplicate field in schema - {name}")));
@@ -268,7 +271,7 @@ impl Schema {
 }
 
 impl Field {
-    fn parse(args: &mut Arguments<'_>, key_type: KeyType) -> Result<Self> {
+    fn parse(args: &mut Arguments<'_>, key_type: KeyType, budget: &mut Budget<'_>) -> Result<Self> {
         let identifier = args.value("SCHEMA")?;
         let name = if args.take("AS") { args.value("AS")? } else { identifier };
         let no_type = || Error::Argument(format!("the field {} has no type", shown(name)));
@@ -292,7 +295,7 @@ impl Field {
             is_sorted_by_case: false,
             is_searchable: true,
             has_suffix_option: false,
-            path: Path::parse(identifier, key_type)?,
+            path: Path::parse(identifier, key_type, budget)?,
         };
         while field.take_option(args)? {}
         Ok(field)

@@ -1,0 +1,60 @@
+//! Limits the memory that paths and fields take from a document.
+//!
+//! A short path can select each value many times, and many fields can name the same value. The
+//! limits for a document depend only on its length, so all servers leave out the same documents.
+
+use json::{Cost, Meter};
+
+use crate::limits::{
+    PARSED_PATHS_LEN_MAX, SELECTION_BASE_LEN, SELECTION_FACTOR, VALUES_BASE_LEN, VALUES_FACTOR,
+};
+
+/// A meter that stops the work with [`json::Error::TooLong`] when its bytes are used up. The steps
+/// count in `cost`, which several budgets may share.
+pub(crate) struct Budget<'c> {
+    cost: &'c mut Cost,
+    len: usize,
+    len_max: usize,
+}
+
+impl<'c> Budget<'c> {
+    /// Returns the budget for parsing all paths of a definition or a request.
+    pub(crate) fn for_parsing(cost: &'c mut Cost) -> Self {
+        Self { cost, len: 0, len_max: PARSED_PATHS_LEN_MAX }
+    }
+
+    /// Returns the budget for following one path into a document of `document_len` bytes.
+    pub(crate) fn for_selection(document_len: usize, cost: &'c mut Cost) -> Self {
+        Self { cost, len: 0, len_max: SELECTION_BASE_LEN + SELECTION_FACTOR * document_len }
+    }
+
+    /// Lowers the limit to `len_max`.
+    pub(crate) fn at_most(self, len_max: usize) -> Self {
+        Self { len_max: self.len_max.min(len_max), ..self }
+    }
+}
+
+impl Meter for Budget<'_> {
+    fn spend(&mut self, cost: Cost) -> Result<(), json::Error> {
+        self.len = self.len.saturating_add(cost.memory_len);
+        if self.len > self.len_max {
+            return Err(json::Error::TooLong { len_max: self.len_max });
+        }
+        self.cost.spend(cost)
+    }
+}
+
+/// The bytes of values that the fields of an index may still take from one document.
+pub(crate) struct Allowance(usize);
+
+impl Allowance {
+    pub(crate) fn for_document(document_len: usize) -> Self {
+        Self(VALUES_BASE_LEN + VALUES_FACTOR * document_len)
+    }
+
+    /// Takes `len` bytes. The error says what the field needs instead.
+    pub(crate) fn take(&mut self, len: usize) -> Result<(), &'static str> {
+        self.0 = self.0.checked_sub(len).ok_or("fewer repetitions of the same values")?;
+        Ok(())
+    }
+}

@@ -1,0 +1,74 @@
+//! Short definitions and queries that ask for much memory or time.
+
+use search::limits::{VALUES_BASE_LEN, VALUES_FACTOR};
+use search::{Body, Error, Schema};
+
+use crate::model::words_of;
+use crate::records::{Records, slices};
+
+/// Returns whether an index with this definition takes the document.
+fn is_indexed(definition: &str, body: Body) -> bool {
+    let records = Records::new(&words_of(definition));
+    records.put("doc", body, None);
+    records.catch_up(&records.view()).unwrap();
+    records.index.summary(&records.view()).failure_count == 0
+}
+
+/// Returns a path's segment that selects the same child `count` times.
+fn repeated(selector: &str, count: usize) -> String {
+    format!("[{}]", vec![selector; count].join(","))
+}
+
+fn hash_with(text: &str) -> Body {
+    Body::Hash(vec![(b"t".to_vec(), text.into())])
+}
+
+#[test]
+fn a_document_is_left_out_if_a_path_repeats_its_values_too_often() {
+    let text = format!(r#"{{"t":"{}"}}"#, "x ".repeat(50_000));
+    let numbers = format!(r#"{{"t":[{}1]}}"#, "1,".repeat(50_000));
+    let vector = "VECTOR FLAT 6 TYPE FLOAT32 DIM 25001 DISTANCE_METRIC L2";
+    let vectors = format!(r#"{{"t":[{}1]}}"#, "1,".repeat(25_000));
+    for (kind, json) in [("TEXT", &text), ("TAG", &text), ("NUMERIC", &numbers), (vector, &vectors)]
+    {
+        for (count, is_expected) in [(VALUES_FACTOR, true), (2 * VALUES_FACTOR, false)] {
+            let definition = format!("ON JSON SCHEMA ${} AS t {kind}", repeated("'t'", count));
+            let body = Body::Json(json.clone().into());
+            assert_eq!(is_indexed(&definition, body), is_expected, "{count} times {kind}");
+        }
+    }
+}
+
+#[test]
+fn the_fields_of_a_hash_may_repeat_a_value_up_to_the_limit() {
+    let fields: Vec<_> = (0..=VALUES_FACTOR).map(|it| format!("t AS t{it} TAG")).collect();
+    let definition = format!("SCHEMA {}", fields.join(" "));
+    assert!(is_indexed(&definition, hash_with(&"x".repeat(VALUES_BASE_LEN))));
+    assert!(!is_indexed(&definition, hash_with(&"x".repeat(VALUES_BASE_LEN + 1))));
+}
+
+#[test]
+fn a_path_may_visit_each_value_but_not_a_few_values_a_million_times() {
+    let long = Body::Json(format!("[{}1]", "1,".repeat(200_000)).into());
+    assert!(is_indexed("ON JSON SCHEMA $[*] AS n NUMERIC", long));
+
+    let path = format!("${}.none", repeated("0", 100).repeat(3));
+    let body = Body::Json("[[[1]]]".into());
+    assert!(!is_indexed(&format!("ON JSON SCHEMA {path} AS n NUMERIC"), body.clone()));
+    let records = Records::new(&words_of("ON JSON SCHEMA $.n AS n NUMERIC"));
+    records.put("doc", body, None);
+    let request = records.request(&words_of(&format!("* RETURN 1 {path}"))).unwrap();
+    assert_eq!(records.search(&records.whole(&request)), Err(Error::TooLarge));
+}
+
+#[test]
+fn the_paths_of_a_definition_or_a_request_share_one_limit_of_memory() {
+    let paths = || (0..8).map(|it| format!("$.a{it}{}", repeated("0", 30_000)));
+    let fields: Vec<_> = paths().map(|path| format!("{path} TAG")).collect();
+    let definition = words_of(&format!("ON JSON SCHEMA {}", fields.join(" ")));
+    let records = Records::new(&words_of("ON JSON SCHEMA $.n AS n NUMERIC"));
+    let request = words_of(&format!("* RETURN 8 {}", paths().collect::<Vec<_>>().join(" ")));
+    for error in [Schema::parse(&slices(&definition)).err(), records.request(&request).err()] {
+        assert!(error.unwrap().to_string().contains("the paths need more than"));
+    }
+}
