@@ -6,8 +6,8 @@
 use roaring::RoaringBitmap;
 
 use super::numbers::Numbers;
-use super::ranking::Search;
-use super::terms::Terms;
+use super::ranking::{DOCUMENT_WORK_COUNT, Search, Timer};
+use super::terms::{TermId, Terms};
 use super::vectors::Vectors;
 use super::{DocumentId, FieldIndex, Index};
 use crate::error::Result;
@@ -33,6 +33,19 @@ impl Index {
             unreachable!("the parser has checked the field's type")
         };
         vectors
+    }
+
+    /// Returns the distance from `origin` to the nearest vector that a document has in a field.
+    pub(super) fn distance(
+        &self,
+        field: usize,
+        id: DocumentId,
+        origin: &[f32],
+        timer: &mut Timer<'_>,
+    ) -> Result<Option<f32>> {
+        let vectors = self.vectors(field);
+        timer.spend(vectors.number_count(id))?;
+        Ok(vectors.distance(id, origin))
     }
 
     /// Returns the candidates that meet a condition.
@@ -73,9 +86,10 @@ impl Index {
                 }
             }
             Node::Near { origin, radius } => {
-                let distance = |id| self.vectors(origin.field).distance(id, &origin.vector);
-                found =
-                    filter(candidates, search, |id| distance(id).is_some_and(|it| it <= *radius))?;
+                found = filter(candidates, search, |id, timer| {
+                    let distance = self.distance(origin.field, id, &origin.vector, timer)?;
+                    Ok(distance.is_some_and(|it| it <= *radius))
+                })?;
             }
         }
         Ok(found)
@@ -124,19 +138,32 @@ fn with_phrase(
     if ids.len() == 1 {
         return Ok(left);
     }
-    filter(&left, search, |id| terms.sequence(id).windows(ids.len()).any(|row| row == ids))
+    filter(&left, search, |id, timer| has_phrase(terms.sequence(id), &ids, timer))
+}
+
+/// Returns whether a document's terms have those of a phrase in a row.
+fn has_phrase(sequence: &[TermId], phrase: &[TermId], timer: &mut Timer<'_>) -> Result<bool> {
+    timer.spend(sequence.len())?;
+    for row in sequence.windows(phrase.len()).filter(|row| row.first() == phrase.first()) {
+        timer.spend(phrase.len())?;
+        if row == phrase {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the candidates that pass a test, which may take long.
 fn filter(
     candidates: &RoaringBitmap,
     search: &Search<'_>,
-    passes: impl Fn(DocumentId) -> bool,
+    passes: impl Fn(DocumentId, &mut Timer<'_>) -> Result<bool>,
 ) -> Result<RoaringBitmap> {
     let mut found = Vec::new();
-    for (step, id) in candidates.iter().enumerate() {
-        search.check_time_at(step)?;
-        if passes(id) {
+    let timer = &mut search.timer();
+    for id in candidates {
+        timer.spend(DOCUMENT_WORK_COUNT)?;
+        if passes(id, timer)? {
             found.push(id);
         }
     }

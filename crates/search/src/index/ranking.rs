@@ -10,8 +10,15 @@ use crate::part::{Counts, Hit, Part, SortValue};
 use crate::request::{Order, Request};
 use crate::schema::{Kind, Schema};
 
-/// The time is checked once for so many documents.
+/// The memory of the hits is checked once for so many documents.
 const STEP_COUNT: usize = 256;
+
+/// The time is checked after so much work: words or numbers that were looked at. That takes less
+/// than a millisecond, and far longer than a look at the clock.
+const CHECK_WORK_COUNT: usize = 1 << 16;
+
+/// The work that any document counts as, so that the time is checked once for 256 at least.
+pub(super) const DOCUMENT_WORK_COUNT: usize = CHECK_WORK_COUNT / 256;
 
 /// Hits beyond the wanted ones are collected up to this number, at least, before they are dropped.
 const SPARE_HIT_COUNT_MIN: usize = 16;
@@ -54,6 +61,13 @@ pub struct Search<'a> {
     pub len_max: usize,
 }
 
+/// Checks a search's time by the work done, because one document can take minutes.
+pub(super) struct Timer<'a> {
+    is_late: &'a dyn Fn() -> bool,
+    /// The work since the last check.
+    work_count: usize,
+}
+
 /// A part whose hits have no content yet.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
@@ -85,14 +99,25 @@ impl Search<'_> {
         if (self.is_late)() { Err(Error::TimedOut) } else { Ok(()) }
     }
 
-    /// Checks the time at some of a loop's steps.
-    #[inline]
-    pub(super) fn check_time_at(&self, step: usize) -> Result<()> {
-        if step.is_multiple_of(STEP_COUNT) { self.check_time() } else { Ok(()) }
+    pub(super) fn timer(&self) -> Timer<'_> {
+        Timer { is_late: self.is_late, work_count: 0 }
     }
 
     pub(crate) fn check_len(&self, len: usize) -> Result<()> {
         if len > self.len_max { Err(Error::TooLarge) } else { Ok(()) }
+    }
+}
+
+impl Timer<'_> {
+    /// Counts some work, and fails if the search has used up its time.
+    #[inline]
+    pub(super) fn spend(&mut self, work_count: usize) -> Result<()> {
+        self.work_count += work_count;
+        if self.work_count < CHECK_WORK_COUNT {
+            return Ok(());
+        }
+        self.work_count = 0;
+        if (self.is_late)() { Err(Error::TimedOut) } else { Ok(()) }
     }
 }
 
@@ -158,16 +183,20 @@ impl Index {
         let count = request.kept_count();
         let mut best = Best { request, count, hits: Vec::new(), has_bar: false };
         let mut total = 0;
+        let timer = &mut search.timer();
         for (step, id) in self.matching(&query.filter, &self.all, search)?.iter().enumerate() {
+            timer.spend(DOCUMENT_WORK_COUNT)?;
             if step.is_multiple_of(STEP_COUNT) {
-                search.check_time()?;
                 search.check_len(size_of_val(&*best.hits))?;
             }
             let row = self.row(id);
             if !search.view.has(row) {
                 continue;
             }
-            let distance = origin.and_then(|it| self.vectors(it.field).distance(id, &it.vector));
+            let distance = match origin {
+                Some(it) => self.distance(it.field, id, &it.vector, timer)?,
+                None => None,
+            };
             if query.neighbour_count.is_some() && distance.is_none() {
                 continue;
             }
@@ -175,7 +204,7 @@ impl Index {
             if count == 0 {
                 continue;
             }
-            let score = scorer.as_mut().map_or(self.schema.score, |scorer| scorer.score(id));
+            let score = scorer.as_mut().map_or(Ok(self.schema.score), |it| it.score(id, timer))?;
             let sort_value = match request.order {
                 Order::Score => Some(SortValue::Number(score)),
                 Order::Distance => distance.map(|distance| SortValue::Number(distance.into())),

@@ -10,7 +10,7 @@
 use foldhash::HashMap;
 use smallvec::SmallVec;
 
-use super::ranking::Search;
+use super::ranking::{Search, Timer};
 use super::terms::{TermId, Terms};
 use super::{DocumentId, Index};
 use crate::error::{Error, Result};
@@ -99,12 +99,18 @@ impl<'a> Scorer<'a> {
         })
     }
 
-    pub(super) fn score(&mut self, id: DocumentId) -> f64 {
+    pub(super) fn score(&mut self, id: DocumentId, timer: &mut Timer<'_>) -> Result<f64> {
+        timer.spend(self.frequencies.len() + self.fields.len())?;
         self.frequencies.fill(0.0);
         for ScoredField { terms, weight, words } in &self.fields {
-            for at in terms.sequence(id).iter().filter_map(|term| words.get(term)).flatten() {
-                if let Some(frequency) = self.frequencies.get_mut(*at) {
-                    *frequency += weight;
+            let sequence = terms.sequence(id);
+            timer.spend(sequence.len())?;
+            for positions in sequence.iter().filter_map(|term| words.get(term)) {
+                timer.spend(positions.len())?;
+                for at in positions {
+                    if let Some(frequency) = self.frequencies.get_mut(*at) {
+                        *frequency += weight;
+                    }
                 }
             }
         }
@@ -113,6 +119,7 @@ impl<'a> Scorer<'a> {
         let term = |(frequency, rarity): (&f64, &f64)| {
             rarity * frequency * (K + 1.0) / (frequency + damping)
         };
-        self.index.schema.score * self.frequencies.iter().zip(&self.rarities).map(term).sum::<f64>()
+        let sum: f64 = self.frequencies.iter().zip(&self.rarities).map(term).sum();
+        Ok(self.index.schema.score * sum)
     }
 }

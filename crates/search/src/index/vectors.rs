@@ -94,6 +94,11 @@ impl Vectors {
         self.free_rows.extend(self.rows.take(id));
     }
 
+    /// Returns how many numbers the vectors of a document have together.
+    pub(super) fn number_count(&self, id: DocumentId) -> usize {
+        self.rows.get(id).map_or(0, |rows| rows.len() * self.dimension)
+    }
+
     /// Returns the distance to the nearest vector of a document, if it has any.
     pub(super) fn distance(&self, id: DocumentId, origin: &[f32]) -> Option<f32> {
         let distance_to = |vector: &[f32]| {

@@ -1,7 +1,9 @@
 //! Short definitions and queries that ask for much memory or time.
 
+use std::cell::Cell;
+
 use search::limits::{VALUES_BASE_LEN, VALUES_FACTOR};
-use search::{Body, Error, Schema};
+use search::{Body, Error, Schema, Search};
 
 use crate::model::words_of;
 use crate::records::{Records, slices};
@@ -70,5 +72,27 @@ fn the_paths_of_a_definition_or_a_request_share_one_limit_of_memory() {
     let request = words_of(&format!("* RETURN 8 {}", paths().collect::<Vec<_>>().join(" ")));
     for error in [Schema::parse(&slices(&definition)).err(), records.request(&request).err()] {
         assert!(error.unwrap().to_string().contains("the paths need more than"));
+    }
+}
+
+#[test]
+fn the_time_is_checked_within_one_long_document() {
+    let words = "x ".repeat(200);
+    for (query, options) in [(words.clone(), "NOCONTENT"), (format!("\"{words}y\""), "LIMIT 0 0")] {
+        // The clock advances with each look at it.
+        let search_in = |word_count: usize, look_count_max: usize| {
+            let records = Records::new(&words_of("SCHEMA t TEXT"));
+            records.put("doc", hash_with(&format!("{}y", "x ".repeat(word_count))), None);
+            let args = [vec![query.clone().into()], words_of(options)].concat();
+            let request = records.request(&args).unwrap();
+            let look_count = Cell::new(0);
+            let is_late = &|| look_count.replace(look_count.get() + 1) >= look_count_max;
+            let part = records.search(&Search { is_late, ..records.whole(&request) });
+            (part.map(|part| part.total), look_count.get())
+        };
+        let (total, look_count) = search_in(200, usize::MAX);
+        assert_eq!(total, Ok(1));
+        assert_eq!(search_in(20_000, usize::MAX).0, Ok(1));
+        assert_eq!(search_in(20_000, look_count + 10).0, Err(Error::TimedOut), "{options}");
     }
 }
