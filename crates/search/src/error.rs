@@ -29,6 +29,9 @@ pub enum Error {
     /// A document's record cannot be read, so the index may lack it.
     #[error("a document of this index cannot be read: {0}")]
     Unreadable(String),
+    /// A large hash was written during each try to read it.
+    #[error("a large hash of this index changes faster than it can be read")]
+    Busy,
 }
 
 /// Returns the beginning of a client's bytes, for an error.

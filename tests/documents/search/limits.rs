@@ -1,5 +1,7 @@
 //! Indexes beside eviction and the limit of memory (R175), and their other limits.
 
+use std::thread;
+
 use harness::resp::Resp;
 use harness::{Server, Setup, eventually};
 
@@ -40,6 +42,26 @@ fn an_index_that_outgrows_the_memory_is_freed_and_writes_go_on_r175() {
     assert!(server.log().contains("freed the index large of database 0"));
     assert_eq!(client.last_of("HSET new a b,FT.SEARCH small * LIMIT 0 0"), ":701");
     assert!(!server.log().contains("memory full"));
+}
+
+#[test]
+fn a_large_hash_that_is_written_all_the_time_is_not_read_under_the_lock() {
+    let server = Server::start(&["--sync=never"]);
+    let client = &mut Resp::connect(server.address());
+    client.last_of("FT.CREATE all SCHEMA n NUMERIC");
+    send_all(client, (0..8000).map(|number| format!("HSET large f{number} {number:0>1000}")));
+    thread::scope(|scope| {
+        let searching = scope.spawn(|| {
+            let searcher = &mut Resp::connect(server.address());
+            eventually("a search gives up", || {
+                searcher.ask(&["FT.SEARCH", "all", "*"]).starts_with(b"-TRYAGAIN a large hash")
+            });
+        });
+        while !searching.is_finished() {
+            client.last_of("HINCRBY large n 1");
+        }
+    });
+    assert!(client.ask(&["FT.SEARCH", "all", "*"]).starts_with(b"*3\r\n:1\r\n"));
 }
 
 #[test]

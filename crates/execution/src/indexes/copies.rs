@@ -2,7 +2,8 @@
 //!
 //! A hash with pages is several records, which an atomic batch publishes one by one. So its head's
 //! version is noted before a moment between two batches, and checked again after another. A hash
-//! that has changed in between is read again, while nothing is published.
+//! that has changed in between is read again in the same way. The last try reads while nothing is
+//! published. That stops all writes of the server, so it gives up on a large hash.
 
 use bitcask::{Lsn, ScanHash, SlotId, Store};
 use collections::{Keys, Outcome, PresentValue, Saved, Written};
@@ -27,6 +28,13 @@ const LISTED_COUNT: usize = 2000;
 const READ_LEN_MAX: usize = 1 << 20;
 const READ_COUNT_MAX: usize = 256;
 
+/// So many times a hash that has changed is read again beside the writes. A hash that changes
+/// during each of them is written all the time.
+const REREAD_COUNT_MAX: usize = 3;
+
+/// Most bytes of pages that are read while nothing is published: a few reads from the disk.
+const LOCKED_LEN_MAX: usize = 64 << 10;
+
 /// This server's records of an index's database.
 #[derive(Clone, Copy)]
 pub(super) struct IndexedCopies<'a> {
@@ -48,6 +56,8 @@ struct HashRecords<'a> {
     head: &'a [u8],
     buf: Vec<u8>,
     is_too_large: bool,
+    /// The bytes of pages that may still be read. `None` once a page has not fitted.
+    left_len: Option<usize>,
 }
 
 impl<'a> IndexedCopies<'a> {
@@ -79,16 +89,50 @@ impl<'a> IndexedCopies<'a> {
         Some(version)
     }
 
-    fn read_one(&self, place: &Place, fields: Option<&[&[u8]]>, buf: &mut Vec<u8>) -> DocumentRead {
+    /// Reads a hash that has changed during a read.
+    fn read_again(
+        &self,
+        place: &Place,
+        fields: Option<&[&[u8]]>,
+        buf: &mut Vec<u8>,
+    ) -> DocumentRead {
+        for _ in 0..REREAD_COUNT_MAX {
+            let version = self.version(place);
+            self.node.between_batches(|| ());
+            let read = self.read_one(place, fields, usize::MAX, buf);
+            self.node.between_batches(|| ());
+            if !may_be_torn(&read) || self.version(place) == version {
+                return read;
+            }
+        }
+        self.node.between_batches(|| self.read_one(place, fields, LOCKED_LEN_MAX, buf))
+    }
+
+    /// Reads a document. It is [`Error::Busy`] if that takes over `pages_len_max` bytes of pages.
+    fn read_one(
+        &self,
+        place: &Place,
+        fields: Option<&[&[u8]]>,
+        pages_len_max: usize,
+        buf: &mut Vec<u8>,
+    ) -> DocumentRead {
         let Some(slot) = SlotId::new(place.slot) else { return Ok(None) };
         let found = match self.with_store(|| self.store.get(slot, &place.name, buf)) {
             Ok(Some(found)) => found,
             Ok(None) | Err(bitcask::Error::NoSlot { .. }) => return Ok(None),
             Err(error) => return Err(Error::Unreadable(error.to_string())),
         };
+
+        // The record is a JSON document, or the head from which a hash's pages are read.
         let store = self.store;
-        let mut records =
-            HashRecords { store, slot, head: found.value, buf: Vec::new(), is_too_large: false };
+        let mut records = HashRecords {
+            store,
+            slot,
+            head: found.value,
+            buf: Vec::new(),
+            is_too_large: false,
+            left_len: Some(pages_len_max),
+        };
         let reader = DocumentReader { cx: &self.cx, key_type: self.key_type, fields };
         match reader.read(names::key_of(&place.name), found.value, &mut records) {
             Ok(None) => Ok(None),
@@ -96,10 +140,15 @@ impl<'a> IndexedCopies<'a> {
                 let (version, expires_at_ms) = (found.lsn.0, found.expires_at_ms);
                 Ok(Some((Document { version, expires_at_ms, ..document }, has_pages(found.value))))
             }
+            Err(_) if records.left_len.is_none() => Err(Error::Busy),
             Err(_) if records.is_too_large => Err(Error::TooLarge),
             Err(failure) => Err(Error::Unreadable(failure.0.trim_start_matches("ERR ").into())),
         }
     }
+}
+
+fn may_be_torn(read: &DocumentRead) -> bool {
+    matches!(read, Ok(Some((_, true))) | Err(_))
 }
 
 impl Source for IndexedCopies<'_> {
@@ -132,7 +181,7 @@ impl Source for IndexedCopies<'_> {
         let mut reads = Vec::new();
         let mut len = 0;
         for place in places {
-            let read = self.read_one(place, fields, buf);
+            let read = self.read_one(place, fields, usize::MAX, buf);
             len += if let Ok(Some((document, _))) = &read { document.memory_len() } else { 0 };
             reads.push(read);
             if len >= READ_LEN_MAX {
@@ -141,12 +190,11 @@ impl Source for IndexedCopies<'_> {
         }
 
         // A batch that has begun since has changed its hash's version when it ends.
-        let may_be_torn = |read: &DocumentRead| matches!(read, Ok(Some((_, true))) | Err(_));
         if reads.iter().any(may_be_torn) {
             self.node.between_batches(|| ());
             for ((read, place), version) in reads.iter_mut().zip(places).zip(versions) {
                 if may_be_torn(read) && self.version(place) != version {
-                    *read = self.node.between_batches(|| self.read_one(place, fields, buf));
+                    *read = self.read_again(place, fields, buf);
                 }
             }
         }
@@ -170,6 +218,12 @@ impl Keys for HashRecords<'_> {
     }
 
     fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()> {
+        // One page may hold a long value, so its length is checked before it is read.
+        let len = self.store.entry(self.slot, name).map_or(0, |entry| entry.record_len as usize);
+        self.left_len = self.left_len.and_then(|left_len| left_len.checked_sub(len));
+        if self.left_len.is_none() {
+            return Err("TRYAGAIN".into());
+        }
         let found = self.store.get(self.slot, name, &mut self.buf).map_err(|it| it.to_string())?;
         found.into_iter().for_each(|page| look(page.value));
         Ok(())

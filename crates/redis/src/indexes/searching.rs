@@ -35,7 +35,11 @@ pub(crate) struct OwnChanges<'a> {
 /// Returns the reply to an error of the crate `search`.
 #[must_use]
 pub fn failure_of(error: &search::Error) -> Failure {
-    let code = if *error == search::Error::TooLarge { "OOM" } else { "ERR" };
+    let code = match error {
+        search::Error::TooLarge => "OOM",
+        search::Error::Busy => "TRYAGAIN",
+        _ => "ERR",
+    };
     format!("{code} {error}").into()
 }
 

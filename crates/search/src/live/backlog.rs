@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::error::Error;
 use crate::index::Place;
 
 /// About the bytes of a place in a tree, without its name.
@@ -18,8 +19,8 @@ pub(super) struct Backlog {
     places_len: usize,
     /// The slots to list, each with the cursor at which that goes on.
     pub(super) unlisted: BTreeMap<u16, u32>,
-    /// The documents that could not be read, and why. The index lacks them.
-    pub(super) unreadable: BTreeMap<Place, String>,
+    /// The documents that could not be read, and why. The index lacks them, or has an old entry.
+    pub(super) unreadable: BTreeMap<Place, Error>,
 }
 
 impl Backlog {

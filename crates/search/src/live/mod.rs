@@ -197,7 +197,11 @@ impl LiveIndex {
         for (place, cause) in &backlog.unreadable {
             let key = names::key_of(&place.name);
             if has_slot(place.slot) && view.has_key.is_none_or(|has_key| has_key(key)) {
-                return Err(Error::Unreadable(format!("{}: {cause}", shown(key))));
+                return Err(match cause {
+                    Error::Busy => Error::Busy,
+                    Error::Unreadable(why) => Error::Unreadable(format!("{}: {why}", shown(key))),
+                    cause => Error::Unreadable(format!("{}: {cause}", shown(key))),
+                });
             }
         }
         Ok(Progress::Done)
@@ -263,11 +267,12 @@ impl LiveIndex {
         for (place, read) in places.iter().zip(&read) {
             match read {
                 Ok(_) => backlog.unreadable.remove(place),
-                Err(Error::Unreadable(why)) => {
-                    backlog.unreadable.insert(place.clone(), why.clone())
-                }
-                Err(error) => backlog.unreadable.insert(place.clone(), error.to_string()),
+                Err(error) => backlog.unreadable.insert(place.clone(), error.clone()),
             };
+            // A search that has caught up already must still find the old entry.
+            if matches!(read, Err(Error::Busy)) {
+                continue;
+            }
             documents.push((place, read.as_ref().ok().and_then(Option::as_ref)));
         }
         self.replace(backlog, &documents);

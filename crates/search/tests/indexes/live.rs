@@ -190,6 +190,18 @@ fn a_search_fails_while_a_document_of_its_slots_cannot_be_read() {
 }
 
 #[test]
+fn a_hash_that_changes_too_fast_keeps_its_entry_and_fails_later_searches_until_it_is_read() {
+    let (mut records, request) = ten_numbers();
+    records.put("doc:7", numbered(100), None);
+    records.busy = Some(place_of("doc:7"));
+    while records.index.step(&records) == Progress::Unfinished {}
+    assert_eq!(records.index.search(&records.whole(&request), &records).unwrap().total, 8);
+    assert_eq!(records.search(&records.whole(&request)), Err(Error::Busy));
+    records.busy = None;
+    assert_eq!(records.search(&records.whole(&request)).unwrap().total, 7);
+}
+
+#[test]
 fn a_page_that_arrives_after_its_head_renews_the_entry_r175() {
     let (records, request) = ten_numbers();
     let place = place_of("doc:paged");

@@ -27,6 +27,8 @@ pub(crate) struct Records {
     pub(crate) index: LiveIndex,
     pub(crate) documents: RefCell<BTreeMap<Place, Document>>,
     pub(crate) damaged: RefCell<BTreeSet<Place>>,
+    /// The key that changes too fast to be read.
+    pub(crate) busy: Option<Place>,
     /// The key that is written again before each read.
     pub(crate) hot: Option<Place>,
     pub(crate) read_count: Cell<usize>,
@@ -42,6 +44,7 @@ impl Records {
             schema,
             documents: RefCell::default(),
             damaged: RefCell::default(),
+            busy: None,
             hot: None,
             read_count: Cell::new(0),
             now_ms: 100,
@@ -115,6 +118,7 @@ impl Source for Records {
         }
         let read = |place| match self.damaged.borrow().contains(place) {
             true => Err(Error::Unreadable("damaged".into())),
+            false if self.busy.as_ref() == Some(place) => Err(Error::Busy),
             false => Ok(documents.get(place).filter(|it| self.is_kept(it)).cloned()),
         };
         places.iter().take(PAGE_COUNT).map(read).collect()
