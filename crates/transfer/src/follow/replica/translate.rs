@@ -112,11 +112,16 @@ impl Translator<'_> {
 
     fn write(&mut self, name: &[u8], args: Words<'_>) -> Result<(), String> {
         match (name, args) {
-            (_, [KEY, ..]) => return Err("the move keeps its checkpoint in this key".to_owned()),
-            (b"FT.CREATE" | b"FT._CREATEIFNX", [index, ..]) => {
-                let index = index.escape_ascii();
-                complain(&format!("note: the new index {index} is left out; FT.CREATE builds it"));
+            // RediSearch has private forms, such as `_FT._DROPINDEXIFX`. It replicates the deletion
+            // of an index's documents key by key.
+            _ if name.starts_with(b"FT.") || name.starts_with(b"_FT.") => {
+                let name = name.escape_ascii();
+                let subject = show::key(args.first().copied().unwrap_or_default());
+                complain(&format!(
+                    "note: {name} {subject} is left out; a move copies no search indexes"
+                ));
             }
+            (_, [KEY, ..]) => return Err("the move keeps its checkpoint in this key".to_owned()),
             (b"SET", [key, value, options @ ..]) => self.set(key, value, &self.expiry_in(options)?),
             (b"SETEX" | b"PSETEX", [key, time, value]) => {
                 self.set(key, value, &Expiry::At(self.deadline(name, time)?));

@@ -218,6 +218,22 @@ mod tests {
     }
 
     #[test]
+    fn the_commands_of_search_indexes_are_skipped() {
+        for command in [
+            "FT.CREATE books SCHEMA a TAG",
+            "_FT._CREATEIFNX books SCHEMA a TAG",
+            "_FT._DROPINDEXIFX books _FORCEKEEPDOCS",
+            "FT._ALTERIFNX books SCHEMA ADD b TAG",
+            "ft.aliasupdate ringcask:follow books",
+            "FT.SYNUPDATE books group a b",
+            "_FT.DICTADD words a",
+        ] {
+            let commands = format!("multi,{command},del a,exec");
+            assert_eq!(translate(0, &commands).as_deref(), Ok("DEL a"), "{command}");
+        }
+    }
+
+    #[test]
     fn a_time_to_live_from_an_old_redis_counts_from_its_arrival() {
         for command in
             ["expire a 5", "pexpire a 5000", "setex a 5 b", "psetex a 5000 b", "set a b ex 5"]
