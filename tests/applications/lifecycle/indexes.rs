@@ -73,6 +73,21 @@ fn an_import_from_a_running_server_names_the_indexes_that_it_leaves_out() {
     assert!(ended.stderr.contains("the index books of database 1 is left out"), "{ended:?}");
 }
 
+#[test]
+fn an_export_and_a_comparison_name_the_indexes_that_they_leave_out() {
+    let site = Site::standalone();
+    write(&mut site.log_in(&site.add("shop --store --databases 2")), SEED);
+    write(&mut site.plain(), SEED);
+    for words in ["export all.jsonl --without applications", "--app shop export shop.jsonl"] {
+        let ended = site.run(words);
+        assert!(ended.stderr.contains("the index books of database 1 is left out"), "{ended:?}");
+    }
+    let other = Site::standalone();
+    other.run(&format!("import {}", site.path("all.jsonl").display()));
+    let ended = other.run(&format!("compare redis://{}", site.address(0)));
+    assert!(ended.stderr.contains("not compared: the index books of database 1"), "{ended:?}");
+}
+
 /// Runs `tests/clients/agents/run.sh`, and returns what it prints, unless PyPI cannot be reached.
 fn agents(site: &Site, password: &str, words: &[&str]) -> Option<String> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/agents/run.sh");

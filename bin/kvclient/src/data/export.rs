@@ -38,7 +38,8 @@ use crate::answer::{self, Answer};
 use terminal::exit_status::{Status, complain};
 use terminal::progress;
 use terminal::show;
-use transfer::connections::redis_connection::RedisConnection;
+use transfer::connections::redis_connection::{RedisConnection, unless_refused};
+use transfer::connections::redis_databases::{index_left_out, indexes_in};
 use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
 use transfer::formats::format::Format;
@@ -397,12 +398,29 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
         export_pieces(client, &mut output, form, &mut moves, &mut written, &progress)?;
     }
     written.notes = moves.notes_of_export();
+    // A prefix asks only for keys.
+    if form.prefix.is_empty() {
+        written.notes.extend(index_notes(client, form.scope));
+    }
     if form.format == Format::Put && form.wants(Omittable::Expiry) && written.expiring_count > 0 {
         let what = format!("the expiry of {}", show::count(written.expiring_count, "key"));
         written.omissions.push(Omission { part: Omittable::Expiry, what });
     }
     output.finish()?;
     Ok(written)
+}
+
+/// Names the indexes of a scope, which no export holds.
+fn index_notes(client: &mut Client, scope: &Scope) -> Vec<String> {
+    let databases = 0..scope.database_count().into();
+    let listed =
+        unless_refused(scope.beside(client).and_then(|mut own| indexes_in(&mut own, databases)));
+    match listed {
+        Ok(indexes) => {
+            indexes.iter().flatten().map(|it| format!("note: {}", index_left_out(it))).collect()
+        }
+        Err(error) => vec![format!("note: indexes, if there are any, are left out: {error}")],
+    }
 }
 
 /// Returns whether the server says that the user may not use database 0.

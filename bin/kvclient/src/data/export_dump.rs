@@ -6,6 +6,7 @@ use std::io::{self, Seek as _, Write};
 use client::Client;
 
 use terminal::progress;
+use transfer::connections::redis_databases::index_left_out;
 use transfer::formats::backup_contents::SavedApplication;
 use transfer::keys::entry::Found;
 use transfer::moves::unfinished::Unfinished;
@@ -36,8 +37,7 @@ pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::R
     for source in libraries {
         if redis::indexes::SavedIndex::in_source(&source).is_some() {
             let index = transfer::writer::libraries::describe(&source);
-            index_notes
-                .push(format!("note: {index} is left out; FT.CREATE builds it from the keys"));
+            index_notes.push(format!("note: {}", index_left_out(&index)));
         } else if !sink.write_library(&source)? {
             let library = of_library(&source);
             let what = format!("{}; Redis 6 has no functions", library.what);

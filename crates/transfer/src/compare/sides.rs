@@ -129,12 +129,14 @@ impl Sides {
 
     /// Returns what was not meant to be compared, one line each.
     pub fn notes(&self) -> Vec<String> {
-        let Survey { unchosen, libraries, unread_libraries, is_cluster_node, notes, .. } =
-            &self.survey;
+        let Survey {
+            unchosen, libraries, unread_libraries, indexes, is_cluster_node, notes, ..
+        } = &self.survey;
         let mut notes = notes.clone();
         let named =
             libraries.iter().map(|it| format!("the function library {}", rdb::library_name(it)));
         let all = unchosen.iter().cloned().chain(named).chain(unread_libraries.clone());
+        let all = all.chain(indexes.iter().cloned());
         notes.extend(all.map(|what| format!("not compared: {what}")));
         if *is_cluster_node {
             notes.push(

@@ -145,7 +145,7 @@ pub(crate) struct Survey {
     /// The sources of its libraries of functions, or why they cannot be read.
     pub(crate) libraries: Vec<Vec<u8>>,
     pub(crate) unread_libraries: Option<String>,
-    /// The indexes, which no move copies, one line each.
+    /// The indexes, which no move copies, such as `the index books of database 0`.
     pub(crate) indexes: Vec<String>,
     /// Whether the Redis is a primary of a Redis Cluster.
     pub(crate) is_cluster_node: bool,
@@ -219,15 +219,7 @@ impl Survey {
 
     /// Names the indexes of the databases that are read. `FT.INFO` does not tell all of a definition.
     fn note_indexes(&mut self, connection: &mut RedisConnection) -> io::Result<()> {
-        for &number in self.key_counts.keys() {
-            let names = connection.select(number).and_then(|()| connection.index_names());
-            for name in unless_refused(names)?.unwrap_or_default() {
-                let name = name.escape_ascii();
-                self.indexes.push(format!(
-                    "the index {name} of database {number} is left out; FT.CREATE builds it from the keys"
-                ));
-            }
-        }
+        self.indexes = indexes_in(connection, self.key_counts.keys().copied())?;
         Ok(())
     }
 
@@ -246,6 +238,26 @@ impl Survey {
 
 fn keys_in(database: u32, key_count: u64) -> String {
     format!("{} in database {database}", show::count(key_count, "key"))
+}
+
+/// Names the indexes of some databases, as far as the user may know them.
+pub fn indexes_in(
+    connection: &mut RedisConnection,
+    databases: impl Iterator<Item = u32>,
+) -> io::Result<Vec<String>> {
+    let mut indexes = Vec::new();
+    for number in databases {
+        let names = connection.select(number).and_then(|()| connection.index_names());
+        for name in unless_refused(names)?.unwrap_or_default() {
+            indexes.push(format!("the index {} of database {number}", name.escape_ascii()));
+        }
+    }
+    Ok(indexes)
+}
+
+/// Says that an index, such as `the index books`, is not copied, and what helps.
+pub fn index_left_out(index: &str) -> String {
+    format!("{index} is left out; FT.CREATE builds it from the keys")
 }
 
 #[cfg(test)]

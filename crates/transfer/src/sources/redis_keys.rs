@@ -20,7 +20,7 @@ use super::source::Source;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::{RedisConnection, error_of, prefix_pattern, refused};
-use crate::connections::redis_databases::Survey;
+use crate::connections::redis_databases::{Survey, index_left_out};
 use crate::keys::entry::{Entry, Found, Place};
 use crate::keys::piece::{Part, Piece, Tally, shown_key};
 use crate::keys::walk::Walk;
@@ -109,7 +109,7 @@ impl RedisKeys {
             doubt,
         } = Survey::of(&mut connection, &redis.databases)?;
         notes.extend(unchosen.iter().map(|keys| format!("not imported: {keys}")));
-        notes.extend(indexes);
+        notes.extend(indexes.iter().map(|index| index_left_out(index)));
         if is_cluster_node {
             notes.push("this is one node of a Redis Cluster; import each of its primaries".into());
         }

@@ -6,6 +6,7 @@ use terminal::exit_status::complain;
 use super::origin::Origin;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::RedisConnection;
+use crate::connections::redis_databases::index_left_out;
 use crate::connections::scope::{self, Scope};
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
@@ -66,6 +67,6 @@ pub(super) fn note_other_databases(origin: &Origin) {
         complain(&format!("note: not imported: {keys}"));
     }
     for index in origin.primaries.iter().flat_map(|primary| &primary.survey.indexes) {
-        complain(&format!("note: {index}"));
+        complain(&format!("note: {}", index_left_out(index)));
     }
 }
