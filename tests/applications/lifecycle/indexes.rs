@@ -52,6 +52,41 @@ fn indexes_pass_through_backups_rewinds_and_changes_of_form_and_end_with_their_o
 }
 
 #[test]
+fn a_restore_of_some_databases_brings_their_indexes_and_one_of_a_prefix_names_them_r174() {
+    let site = Site::standalone();
+    let password = site.add("shop --store --databases 2");
+    for mut client in [site.log_in(&password), site.plain()] {
+        write(&mut client, &format!("FT.CREATE other SCHEMA a TAG, {SEED}"));
+    }
+    site.run("backup --to file");
+    site.run(&format!("backup --cluster {}", site.path("folder").display()));
+    for backup in ["file", "folder"] {
+        let other = Site::standalone();
+        other.add("heir --store --databases 2");
+        let restore = |options: &str| {
+            other.run(&format!("restore --cluster {} {options}", site.path(backup).display()))
+        };
+        for options in ["--prefix b", "--app shop --prefix b"] {
+            let said = restore(options).stderr;
+            assert!(said.contains("the index books of database 1 is left out"), "{said}");
+        }
+        assert_eq!(state(other.plain())[0], "");
+        for (options, entry) in [
+            ("--database 1", "SELECT 1"),
+            ("--map-db 1:5", "SELECT 5"),
+            ("--map-db 1:0 --as heir", "APP USE heir"),
+            ("--app shop --map-db 1:0", "APP USE shop"),
+        ] {
+            restore(options);
+            let client = &mut other.plain();
+            assert_eq!(client.last_of(&format!("{entry},FT._LIST")), "books", "{backup} {options}");
+            assert_eq!(client.last_of("FT.SEARCH books * NOCONTENT"), ":1 book");
+        }
+        assert_eq!(other.plain().last_of("FT._LIST"), "");
+    }
+}
+
+#[test]
 fn a_history_has_the_indexes_of_its_moments_r174() {
     let site = Site::standalone();
     let password = site.add("shop --store --databases 2");

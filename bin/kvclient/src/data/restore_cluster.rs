@@ -145,7 +145,7 @@ impl Restore<'_> {
         plan.notes.iter().for_each(|note| complain(note));
 
         let rules = Rules {
-            scope: Scope::PLAIN,
+            scope: plan.plain_scope(),
             routes: plan.routes.clone(),
             libraries,
             moves: Unfinished::default(),
@@ -253,9 +253,8 @@ impl Restore<'_> {
             }
             let scope = Scope::from(application);
             plan.route(&wanted.saved, &scope, selection);
-            if !selection.is_partial() {
-                libraries.push(Libraries { scope, sources: wanted.saved.libraries });
-            }
+            libraries
+                .push(Libraries { scope, sources: plan.libraries_of(wanted.saved, selection) });
         }
         Ok(libraries)
     }

@@ -14,11 +14,12 @@ use std::collections::BTreeMap;
 use applications::{Description, Stage};
 use eviction::Rule;
 use names::DATABASE_COUNT;
+use redis::indexes::SavedIndex;
 use transfer::connections::routes::{Route, Routes};
 use transfer::connections::scope::Scope;
 use transfer::formats::backup_contents::{Contents, SavedApplication};
 
-use super::selection::Selection;
+use super::selection::{Selection, left_out_note};
 
 /// An application of the backup that is restored.
 #[derive(Debug)]
@@ -49,6 +50,8 @@ pub(super) struct Plan {
     /// The applications of the backup. Each gets its routes once it is in the target.
     pub(super) wanted: Vec<Wanted>,
     pub(super) routes: Routes,
+    /// The application that gets plain databases of the backup, if `--as` names one.
+    pub(super) heir: Option<Scope>,
     /// For each selected database without a route, what a message says after its number of keys.
     pub(super) refusals: BTreeMap<u8, String>,
     /// Whether all of a backup of all data is restored.
@@ -157,6 +160,7 @@ impl Plan {
             }
             self.routes.add(source, Route { scope: scope.clone(), database });
         }
+        self.heir = Some(scope);
         Ok(())
     }
 
@@ -174,8 +178,37 @@ impl Plan {
         });
         let refusal =
             || format!("no application {} has adopted database {stored}", name.escape_debug());
-        self.routes.add(stored, route.ok_or_else(refusal)?);
+        let route = route.ok_or_else(refusal)?;
+        self.heir = Some(route.scope.clone());
+        self.routes.add(stored, route);
         Ok(())
+    }
+
+    /// Returns the scope that gets the libraries and indexes of the backup's plain databases.
+    pub(super) fn plain_scope(&self) -> Scope {
+        self.heir.clone().unwrap_or(Scope::PLAIN)
+    }
+
+    /// Returns those of an application's libraries and indexes that are restored. A restore of some
+    /// databases brings their indexes, and one of a prefix only names them.
+    pub(super) fn libraries_of(
+        &mut self,
+        saved: SavedApplication,
+        selection: &Selection,
+    ) -> Vec<Vec<u8>> {
+        if !selection.is_partial() {
+            return saved.libraries;
+        }
+        let mut sources = Vec::new();
+        for index in saved.libraries.iter().filter_map(|source| SavedIndex::in_source(source)) {
+            let Some(database) = selection.target_of(index.database) else { continue };
+            if selection.prefix.is_some() {
+                self.notes.push(format!("note: {}", left_out_note(&index)));
+            } else {
+                sources.push(SavedIndex { database, ..index }.to_source());
+            }
+        }
+        sources
     }
 
     /// Gives their routes to the chosen ones of the wanted applications that the target has already.

@@ -14,7 +14,7 @@ use eviction::Databases;
 use names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use terminal::show;
-use transfer::connections::redis_databases::DatabaseMap;
+use transfer::connections::redis_databases::{DatabaseMap, index_left_out};
 use transfer::connections::routes::Routes;
 use transfer::connections::scope::Scope;
 use transfer::keys::entry::{End, Found, Place};
@@ -148,6 +148,8 @@ pub(super) struct Selected {
     refused: BTreeMap<u8, (String, u64)>,
     /// Whether the plain clients' libraries of functions are restored.
     has_libraries: bool,
+    /// The scope that gets the indexes of the backup's plain databases.
+    plain_scope: Scope,
     /// The moves from a Redis during which the backup was made.
     moves: Unfinished,
 }
@@ -162,9 +164,23 @@ impl Selected {
             routes: plan.routes.clone(),
             refused: refused.collect(),
             has_libraries: plan.is_whole,
+            plain_scope: plan.plain_scope(),
             moves: Unfinished::default(),
         }
     }
+
+    /// Returns the database that gets the keys of a plain index. An application that had adopted a
+    /// database brings its indexes itself.
+    fn target_of(&self, index: &SavedIndex) -> Option<u8> {
+        let route = self.routes.get(index.database)?;
+        (route.scope == self.plain_scope).then_some(route.database)
+    }
+}
+
+/// Says that an index of a backup is not restored.
+pub(super) fn left_out_note(index: &SavedIndex) -> String {
+    let name = index.name.escape_ascii();
+    index_left_out(&format!("the index {name} of database {}", index.database))
 }
 
 impl Source for Selected {
@@ -201,20 +217,28 @@ impl Source for Selected {
     }
 
     fn libraries(&self) -> Vec<Vec<u8>> {
-        if !self.has_libraries {
+        if self.selection.prefix.is_some() {
             return Vec::new();
         }
-        // An application that had adopted a database brings its indexes itself.
         let route = |source: Vec<u8>| {
-            let Some(index) = SavedIndex::in_source(&source) else { return Some(source) };
-            let route = self.routes.get(index.database).filter(|it| it.scope == Scope::PLAIN)?;
-            Some(SavedIndex { database: route.database, ..index }.to_source())
+            let Some(index) = SavedIndex::in_source(&source) else {
+                return self.has_libraries.then_some(source);
+            };
+            Some(SavedIndex { database: self.target_of(&index)?, ..index }.to_source())
         };
         self.source.libraries().into_iter().filter_map(route).collect()
     }
 
     fn notes(&self) -> Vec<String> {
-        self.source.notes()
+        let is_left_out = |index: &SavedIndex| match self.target_of(index) {
+            Some(_) => self.selection.prefix.is_some(),
+            None => self.refused.contains_key(&index.database),
+        };
+        let sources = self.source.libraries();
+        let indexes = sources.iter().filter_map(|source| SavedIndex::in_source(source));
+        let mut notes = self.source.notes();
+        notes.extend(indexes.filter(is_left_out).map(|index| left_out_note(&index)));
+        notes
     }
 
     fn left_out(&self) -> Vec<String> {
