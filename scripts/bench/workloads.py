@@ -112,6 +112,12 @@ SET = Workload((SET_STEP,))
 GET = Workload((GET_STEP,), fill=FILL_STRINGS, key_count=1000)
 SET_AND_GET = Workload((SET_STEP, GET_STEP), fill=FILL_STRINGS, key_count=1000)
 MOSTLY_READS = Workload((*[GET_STEP] * 9, SET_STEP), fill=FILL_STRINGS, key_count=10_000)
+# Each write adds a key, so a cache at its limit must evict one. GETRANGE answers an evicted key with as many lines as any other.
+GROWING_CACHE = Workload(
+    (*[step(r"\$\d+\r\n[\d.]*\r\n", "GETRANGE", key("string"), 0, -1, is_write=False)] * 9, step(OK, "SET", key("new", NEXT), VALUE)),
+    fill=FILL_STRINGS,
+    key_count=10_000,
+)
 HGET = Workload((step(bulk(100), "HGET", PREFIX + "hash", RANDOM, is_write=False),), fill=FILL_HASH)
 HSET = Workload((step(FLAG, "HSET", PREFIX + "hash", RANDOM, VALUE),))
 LPUSH = Workload((step(POSITIVE, "LPUSH", PREFIX + "list", VALUE),))

@@ -60,6 +60,7 @@ mod message;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod pauses;
+mod pending_keys;
 mod permit;
 mod request_id;
 pub mod router;

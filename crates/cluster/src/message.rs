@@ -85,7 +85,11 @@ pub enum Message {
         upto: u64,
     },
     /// From the primary, after relaxed records: answer with [`Written`](Self::Written).
-    AskWritten,
+    AskWritten {
+        /// Whether nothing waits for the acknowledgement of the messages so far, so that their sync
+        /// may be delayed (R170). `false` also ends a delay.
+        may_delay_sync: bool,
+    },
     /// From the acceptor: its kernel has everything up to this position of the opener's messages,
     /// except what was refused (R139).
     Written {
@@ -138,7 +142,7 @@ impl Message {
             | Self::Pull { .. }
             | Self::Push(_)
             | Self::Ack { .. }
-            | Self::AskWritten
+            | Self::AskWritten { .. }
             | Self::Written { .. } => false,
         }
     }

@@ -6,9 +6,14 @@
 //! ```
 //!
 //! A permit says that this server may read the slot, and when its leases end (R13, R14). The state machine withdraws it *before*
-//! anything changes that it depends on: the server's role, the servers whose leases it needs, or a pending record on a backup. A
+//! anything changes that it depends on: the server's role, the servers whose leases it needs, or a vote. A
 //! thread returns a value only if the permit is still valid after reading. So a thread that is delayed in between returns no old
 //! value. A thread that finds no permit asks the state machine, which grants a new one if it can.
+//!
+//! A permit reads only published records. So where a pending record may have been acknowledged, the
+//! permit does not [cover](Permits::covers) that record's key: always at a replica (R14), and at a
+//! primary that has answered relaxed writes before their commit (R141). A thread checks that
+//! *before* it reads the key, because the record may be published right after the read.
 //!
 //! Threads never wait for a permit. The simulator uses permits without threads.
 
@@ -17,6 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::time::Duration;
 
 use crate::map::forms::{Forms, SharedForms};
+use crate::pending_keys::PendingKeys;
 use crate::rules::safe_reads;
 use crate::types::{SlotId, Time};
 
@@ -36,6 +42,7 @@ pub struct Permits {
     were_read: Box<[AtomicU64]>,
     /// The forms of the databases in the state machine's map.
     forms: SharedForms,
+    pending_keys: PendingKeys,
 }
 
 #[derive(Debug, Default)]
@@ -43,8 +50,8 @@ struct Permit {
     /// When the permit ends, in nanoseconds of the machine's clock; zero if there is none.
     until: AtomicU64,
     withdrawn_count: AtomicU64,
-    /// Whether asking for a permit is in vain for now. This is only a hint.
-    is_withheld: AtomicBool,
+    /// Whether a pending record of the slot may have been acknowledged to a client.
+    excludes_pending_keys: AtomicBool,
     /// Reads with this permit. The machine does not see them in any other way.
     read_count: AtomicU64,
 }
@@ -64,6 +71,7 @@ impl Permits {
             are_awaited: (0..slot_count).map(|_| AtomicBool::new(false)).collect(),
             were_read: (0..slot_count.div_ceil(WORD_LEN)).map(|_| AtomicU64::new(0)).collect(),
             forms: SharedForms::default(),
+            pending_keys: PendingKeys::new(slot_count),
         }
     }
 
@@ -130,17 +138,36 @@ impl Permits {
         }
     }
 
-    /// Returns whether the slot's primary has answered writes that it has not published, and so gives
-    /// no permit (R141). A read then runs as an update at once.
-    #[must_use]
-    pub fn is_withheld(&self, slot: SlotId) -> bool {
-        self.slot(slot).is_some_and(|permit| permit.is_withheld.load(Ordering::Relaxed))
+    /// Withdraws a permit while `change` runs, and then gives it back. No read spans the change.
+    pub(crate) fn suspend(&self, slot: SlotId, change: impl FnOnce()) {
+        let until = self.until(slot);
+        self.withdraw(slot);
+        change();
+        self.grant(slot, until);
     }
 
-    pub(crate) fn note_withheld(&self, slot: SlotId, is_withheld: bool) {
+    /// Returns whether a key may be read by its slot's permit, because its published record is at
+    /// least as new as every write that was acknowledged so far. Call this after the
+    /// [`snapshot`](Self::snapshot), and before the read.
+    #[must_use]
+    #[inline]
+    pub fn covers(&self, slot: SlotId, name: &[u8]) -> bool {
+        let excludes_pending_keys = self
+            .slot(slot)
+            .is_some_and(|permit| permit.excludes_pending_keys.load(Ordering::Acquire));
+        !(excludes_pending_keys && self.pending_keys.may_contain(name))
+    }
+
+    /// Sets whether a slot's permit leaves out the keys with pending records. Set it before such a
+    /// record can be acknowledged, and clear it only after all of those are published.
+    pub(crate) fn exclude_pending_keys(&self, slot: SlotId, are_excluded: bool) {
         if let Some(permit) = self.slot(slot) {
-            permit.is_withheld.store(is_withheld, Ordering::Relaxed);
+            permit.excludes_pending_keys.store(are_excluded, Ordering::Release);
         }
+    }
+
+    pub(crate) fn pending_keys(&self) -> &PendingKeys {
+        &self.pending_keys
     }
 
     /// Returns whether a value of the slot may be replaced unread. It may not while blocked clients

@@ -81,7 +81,7 @@ pub fn message(message: &Message) -> String {
         | Message::Hello { .. }
         | Message::Pull { .. }
         | Message::Ack { .. }
-        | Message::AskWritten
+        | Message::AskWritten { .. }
         | Message::Written { .. } => {
             format!("{message:?}")
         }

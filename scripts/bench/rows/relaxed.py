@@ -4,18 +4,21 @@ from dataclasses import replace
 from functools import partial
 
 from load import Load
+from resp import expect
 from results import Figures
 from row import PER_SECOND, Row, Turn
 from rows.cluster import Measure, with_delay
 from settings import Settings
 from stores import CLUSTER, VALKEY, Spec, addresses
 from tools import metered, stepwise
-from workloads import MOSTLY_READS, SET
+from workloads import GROWING_CACHE, MOSTLY_READS, SET, Workload
 
 DATABASE = 3
 DELAY_MS = 2
 # The queue works so much longer than the client beside it, whose last request must still meet it.
 QUEUE_MARGIN_SECONDS = 0.2
+# A little more than the keys that GROWING_CACHE reads.
+LIMIT = "2mb"
 
 
 def set_latency(turn: Turn) -> Figures:
@@ -35,14 +38,20 @@ def set_latency_beside_queue(turn: Turn) -> Figures:
     return figures | {"queue_jobs": queue["value"]}
 
 
-def mixed_rate(turn: Turn) -> Figures:
+def mixed_rate(turn: Turn, workload: Workload = MOSTLY_READS) -> Figures:
     """Counts requests. 50 connections are spread over the servers."""
-    with Load(turn.store, MOSTLY_READS, ports=turn.store.ports, connection_count=50, database=DATABASE) as load:
+    with Load(turn.store, workload, ports=turn.store.ports, connection_count=50, database=DATABASE) as load:
         load.run(seconds=turn.settings.warm_up_seconds())
         with metered(turn.store) as usage:
             outcome = load.run(seconds=turn.settings.seconds)
-    count = len(outcome.latencies) * len(MOSTLY_READS.steps)
+    count = len(outcome.latencies) * len(workload.steps)
     return {"value": count / outcome.seconds, **usage.per_operation(count)}
+
+
+def rate_at_limit(turn: Turn) -> Figures:
+    with turn.store.client() as client:
+        expect(client.call("CONFIG", "SET", "maxmemory", LIMIT, "maxmemory-policy", "allkeys-lru"), "OK")
+    return mixed_rate(turn, GROWING_CACHE)
 
 
 def row(name: str, title: str, unit: str, measure: Measure, synced: Spec, peers: dict[str, Spec]) -> Row:
@@ -59,10 +68,17 @@ def mixed_row(form: str, synced: Spec) -> Row:
     return row(f"mixed-{form}", form, PER_SECOND, mixed_rate, synced, peers)
 
 
+def limit_row(spread: Spec, pinned: Spec) -> Row:
+    peer = replace(spread, relaxed_databases=str(DATABASE), purpose="limit")
+    return row("limit", "pinned, at its limit", PER_SECOND, rate_at_limit, replace(pinned, purpose="limit"), {"spread": peer})
+
+
 def rows(_: Settings) -> list[Row]:
+    pinned = replace(CLUSTER, ecs_flags=("--pin", str(DATABASE)))
     return [
         row("set", "on idle servers", "ms", set_latency, CLUSTER, {"synced": CLUSTER}),
         row("set-busy", "beside a busy synced queue", "ms", set_latency_beside_queue, CLUSTER, {"synced": CLUSTER}),
         mixed_row("spread", CLUSTER),
-        mixed_row("pinned", replace(CLUSTER, ecs_flags=("--pin", str(DATABASE)))),
+        mixed_row("pinned", pinned),
+        limit_row(CLUSTER, pinned),
     ]

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread;
+use std::time::Instant;
 
 use harness::{eventually, figure};
 use hashring::Token;
@@ -22,6 +23,26 @@ fn a_relaxed_write_is_answered_and_read_at_every_server_while_no_sync_ends_r140_
         }
         site.hold_syncs(false);
         assert_eq!(clients[writer].last_of("WAITAOF 1 2 0"), ":1 :2");
+    }
+}
+
+#[test]
+fn a_thousand_relaxed_writes_share_one_sync_in_25_ms_r170() {
+    let site = Site::start();
+    let client = &mut site.client(0, CACHE);
+    let sync_counts = || -> Vec<u64> {
+        site.cluster.servers.iter().map(|server| figure(&server.ask("info"), "syncs")).collect()
+    };
+    let counts_before = sync_counts();
+    let begun_at = Instant::now();
+    for number in 0..1000 {
+        assert_eq!(client.last_of(&format!("SETEX {{tag}}{number} 100 value")), "+OK");
+    }
+    let counts_after = sync_counts();
+    // A sync may also begin for a message that arrives in two pieces, or for the upkeep of files.
+    let count_max = u64::try_from(begun_at.elapsed().as_millis() / 25).unwrap() + 50;
+    for (before, after) in counts_before.into_iter().zip(counts_after) {
+        assert!(after - before <= count_max, "{} syncs, and not {count_max}", after - before);
     }
 }
 

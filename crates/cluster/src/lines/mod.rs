@@ -42,6 +42,7 @@
 //! | `committed <slot> <epoch> <lsn>` | | |
 //! | `ack <upto>` | | `Ack` |
 //! | `ask_written` | | `AskWritten` |
+//! | `ask_written_only` | | the same, and the sync may be delayed; from level 9 on |
 //! | `written <upto>` | | `Written` |
 //!
 //! | record | meaning |

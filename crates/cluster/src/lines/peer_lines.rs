@@ -29,7 +29,8 @@ pub fn write_message(out: &mut Vec<u8>, message: &Message) {
             out.extend_from_slice(b"ack");
             text::number(out, *upto);
         }
-        Message::AskWritten => out.extend_from_slice(b"ask_written"),
+        Message::AskWritten { may_delay_sync: false } => out.extend_from_slice(b"ask_written"),
+        Message::AskWritten { may_delay_sync: true } => out.extend_from_slice(b"ask_written_only"),
         Message::Written { upto } => {
             out.extend_from_slice(b"written");
             text::number(out, *upto);
@@ -174,7 +175,8 @@ pub(super) fn read_first(
             Message::Slot { slot, epoch, body: SlotMessage::Prepare { commit, record } }
         }
         b"ack" => Message::Ack { upto: words.number("position")? },
-        b"ask_written" => Message::AskWritten,
+        b"ask_written" => Message::AskWritten { may_delay_sync: false },
+        b"ask_written_only" => Message::AskWritten { may_delay_sync: true },
         b"written" => Message::Written { upto: words.number("position")? },
         b"commits" => {
             Message::Commits(words.list("commit points", COMMIT_COUNT_MAX, read_commit_point)?)

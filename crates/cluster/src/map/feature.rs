@@ -21,6 +21,8 @@ pub enum Feature {
     SharedMasters,
     /// Primaries tell how many copies their slots have, for `WAIT` (R145).
     CopyCounts,
+    /// Primaries allow their secondaries to delay the sync of relaxed records (R170).
+    DelayedSyncs,
     /// Replicas and the folders of a backup can be read at a moment, and servers check such folders
     /// (R154).
     CopiesAtMoments,
@@ -63,6 +65,7 @@ impl Level {
             | Feature::Documents
             | Feature::SharedMasters
             | Feature::CopyCounts
+            | Feature::DelayedSyncs
             | Feature::CopiesAtMoments
             | Feature::TwoCopies
             | Feature::GuardedLeaves

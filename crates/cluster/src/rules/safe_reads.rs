@@ -35,3 +35,11 @@ pub(crate) fn needs_leases(reports_state: bool) -> bool {
 pub(crate) fn must_await_commit(is_pending: bool) -> bool {
     is_pending && !mutant!("a condition answered from pending state")
 }
+
+/// Returns whether a permit must leave out the keys with pending records. It must where a client
+/// may have been told that such a record is done: at a replica (R14), and at a primary that has
+/// answered relaxed writes before their commit (R141).
+pub(crate) fn excludes_pending_keys(is_replica: bool, has_early_replies: bool) -> bool {
+    is_replica && !mutant!("a permit that reads a pending key")
+        || has_early_replies && !mutant!("a permit that reads an answered key")
+}

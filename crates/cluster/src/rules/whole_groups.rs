@@ -35,10 +35,11 @@ pub(crate) fn append(
     storage.append_group(slot, records)
 }
 
-/// Withdraws the primary's permit before it publishes a group: the records become visible one after the other, and nobody may return
-/// one of the new values and then an old one.
-pub(crate) fn before_publishing(permits: &Permits, slot: SlotId) {
-    if !mutant!("a permit kept while a group is published") {
-        permits.withdraw(slot);
+/// Publishes groups while nobody reads by the slot's permit: the records become visible one after the other, and nobody may
+/// return one of the new values and then an old one.
+pub(crate) fn publish(permits: &Permits, slot: SlotId, publish_records: impl FnOnce()) {
+    if mutant!("a permit kept while a group is published") {
+        return publish_records();
     }
+    permits.suspend(slot, publish_records);
 }

@@ -3,8 +3,11 @@
 //! A permit lets other threads read a slot without asking the state machine. After it is withdrawn, a value that is still being
 //! read with it is not returned.
 
+use bitcask::reserved::is_clearing;
+
 use crate::permit::Permits;
-use crate::types::SlotId;
+use crate::txn::ledger::FIRST_VOTE;
+use crate::types::{Record, SlotId};
 
 /// Withdraws a slot's permit before a new epoch begins, because other servers may have become its members (R9).
 pub(crate) fn before_epoch(permits: &Permits, slot: SlotId) {
@@ -13,24 +16,16 @@ pub(crate) fn before_epoch(permits: &Permits, slot: SlotId) {
     }
 }
 
-/// Withdraws a backup's permit, and then appends a record with `append`, because a backup must not read a key with a pending record
-/// (R14). Returns the result of `append`: whether there was room.
-pub(crate) fn before_record(
-    permits: &Permits,
-    slot: SlotId,
-    append: impl FnOnce() -> bool,
-) -> bool {
-    if mutant!("a permit withdrawn behind the record") {
-        let has_room = append();
-        if has_room {
-            permits.withdraw(slot);
-        }
-        return has_room;
-    }
-    if !mutant!("a permit kept with a record pending") {
+/// Withdraws a replica's permit before it appends a vote or a clearing. These records change keys
+/// that they do not name, so it is not enough to leave their own keys out (R42, R50).
+pub(crate) fn before_records(permits: &Permits, slot: SlotId, records: &[Record]) {
+    let changes_other_keys = |record: &Record| {
+        *record.key == FIRST_VOTE && !mutant!("a replica's permit kept over a vote")
+            || is_clearing(&record.key) && !mutant!("a replica's permit kept over a clearing")
+    };
+    if records.iter().any(changes_other_keys) {
         permits.withdraw(slot);
     }
-    append()
 }
 
 /// Withdraws a backup's permit before it confirms that it no longer reads, because its primary then removes it (R21).
@@ -51,14 +46,6 @@ pub(crate) fn before_asking(permits: &Permits, slot: SlotId) {
 /// Withdraws a primary's permit before it hands the slot over, because from then on it does not serve the slot (R23).
 pub(crate) fn before_hand_over(permits: &Permits, slot: SlotId) {
     if !mutant!("a permit kept while a slot is handed over") {
-        permits.withdraw(slot);
-    }
-}
-
-/// Withdraws a primary's permit before it answers a relaxed write, because a permit reads only
-/// published records (R141).
-pub(crate) fn before_early_reply(permits: &Permits, slot: SlotId) {
-    if !mutant!("a permit kept over an early reply") {
         permits.withdraw(slot);
     }
 }

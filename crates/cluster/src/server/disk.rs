@@ -7,6 +7,7 @@
 //! member, it still answers reads (R3).
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use super::server_machine::{Context, Server};
 use crate::storage_types::Position;
@@ -68,6 +69,11 @@ impl Disk {
     /// Returns since when this server has waited for its oldest unfinished sync.
     pub(super) fn syncing_since(&self) -> Option<Time> {
         self.awaited.map(|sync| sync.since)
+    }
+
+    /// Returns the end of the oldest records that are not durable, if they have waited for `limit`.
+    pub(super) fn overdue_upto(&self, now: Time, limit: Duration) -> Option<Position> {
+        self.awaited.filter(|sync| now.since(sync.since) >= limit).map(|sync| sync.upto)
     }
 
     /// Touches a slot later, when everything up to `position` is durable.

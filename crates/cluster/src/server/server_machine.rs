@@ -138,13 +138,16 @@ impl Server {
     /// recovered.
     #[must_use]
     pub fn new(config: Config, identity: Identity, map: Map, storage: &dyn Storage) -> Self {
-        let permits = Permits::new(usize::from(map.slot_count()));
+        let permits = Arc::new(Permits::new(usize::from(map.slot_count())));
         permits.set_forms(map.forms());
         let mut server = Self {
             identity,
             config,
-            local_slots: map.slots().map(|(slot, _)| LocalSlot::new(slot)).collect(),
-            permits: Arc::new(permits),
+            local_slots: map
+                .slots()
+                .map(|(slot, _)| LocalSlot::new(slot, Arc::clone(&permits)))
+                .collect(),
+            permits,
             map: Arc::new(map),
             peers: BTreeMap::new(),
             wanted_peers: BTreeSet::new(),
@@ -306,9 +309,10 @@ impl Server {
         }
         self.membership.pause_moves();
         self.send_requested_changes(cx);
+        self.disk.watch_syncs(cx);
+        self.pace_syncs(cx);
         self.exchange_written(cx);
         self.send_acks(cx);
-        self.disk.watch_syncs(cx);
     }
 
     fn progress_touched(&mut self, cx: &mut Context<'_>) {
@@ -336,6 +340,7 @@ impl Server {
         }
         self.resume(slot, cx);
         self.note_rest(slot);
+        self.hurry_syncs_for(slot);
     }
 
     fn tick(&mut self, cx: &mut Context<'_>) {

@@ -2,7 +2,7 @@
 //!
 //! Each slot's permit must stand from the first record to the end of the run. A change of several
 //! records withdraws it (R53), so a collection is read at one moment. If the run reads several
-//! keys, their versions are read again afterwards (R45).
+//! keys, it checks afterwards that none has a new version or has become pending (R45).
 
 use budget::{Allowance, Exit, Spent};
 use hashring::Ring;
@@ -134,7 +134,11 @@ impl ReadRun<'_> {
     /// Returns whether all that the run has read was the state of one moment.
     fn is_valid(&self) -> bool {
         let Reader { copies, permits, .. } = &self.reader;
-        let is_same = |seen: &Seen| copies.version(seen.slot, &seen.key) == Ok(seen.entry);
+        let is_same = |seen: &Seen| {
+            let is_covered = permits.covers(seen.slot, &seen.key)
+                || mutant!("a validation that overlooks a pending key");
+            is_covered && copies.version(seen.slot, &seen.key) == Ok(seen.entry)
+        };
         if self.seen.len() > 1
             && !self.seen.iter().all(is_same)
             && !mutant!("a read of several keys that is not validated")
@@ -152,14 +156,15 @@ impl ReadRun<'_> {
             .all(|(slot, permit)| copies.is_durable(*slot) && permits.confirm(*permit, now))
     }
 
-    /// Does `work` under the slot's permit. After a failure all further work fails too.
+    /// Does `work` on a record under its slot's permit. After a failure all further work fails too.
     fn in_slot<T>(
         &mut self,
         slot: SlotId,
+        name: &[u8],
         work: impl FnOnce(&mut Self) -> Result<T, Unanswered>,
     ) -> Result<T, Refusal> {
         if self.failure.is_none() {
-            match self.take_permit(slot).and_then(|()| work(self)) {
+            match self.take_permit(slot, name).and_then(|()| work(self)) {
                 Ok(done) => return Ok(done),
                 Err(failure) => self.failure = Some(failure),
             }
@@ -168,12 +173,12 @@ impl ReadRun<'_> {
         Err(Refusal::Stopped)
     }
 
-    fn take_permit(&mut self, slot: SlotId) -> Result<(), Unanswered> {
+    fn take_permit(&mut self, slot: SlotId, name: &[u8]) -> Result<(), Unanswered> {
         if self.permits.last().is_none_or(|(last, _)| *last != slot) {
             let permit = self.reader.permits.snapshot(slot, self.begun_at);
             self.permits.push((slot, permit.ok_or(Unanswered::NotNow)?));
         }
-        Ok(())
+        if self.reader.permits.covers(slot, name) { Ok(()) } else { Err(Unanswered::NotNow) }
     }
 
     fn read_key(
@@ -243,7 +248,7 @@ impl ReadRun<'_> {
         name: &[u8],
         look: Look<'_>,
     ) -> Result<(), Refusal> {
-        self.in_slot(slot, |run| {
+        self.in_slot(slot, name, |run| {
             if is_page(name) {
                 run.read_page(slot, name, look)?;
             } else {
@@ -275,7 +280,7 @@ impl Records for ReadRun<'_> {
     }
 
     fn newest(&mut self, slot: SlotId, key: &[u8], _: u64) -> Result<Option<Entry>, Refusal> {
-        self.in_slot(slot, |run| {
+        self.in_slot(slot, key, |run| {
             let entry = run.reader.copies.version(slot, key)?;
             run.note(slot, key, entry)?;
             Ok(Some(entry))

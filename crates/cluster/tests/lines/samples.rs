@@ -95,7 +95,8 @@ pub(crate) fn messages() -> Vec<(Message, String)> {
             "commits 17:3:3.41,4095:5:4.0\n".to_owned()
         }),
         (Message::Commits(Vec::new()), "commits -\n".to_owned()),
-        (Message::AskWritten, "ask_written\n".to_owned()),
+        (Message::AskWritten { may_delay_sync: false }, "ask_written\n".to_owned()),
+        (Message::AskWritten { may_delay_sync: true }, "ask_written_only\n".to_owned()),
         (Message::Written { upto: 7 }, "written 7\n".to_owned()),
         (Message::Ack { upto: u64::MAX }, "ack 18446744073709551615\n".to_owned()),
     ]);

@@ -28,6 +28,7 @@ mod large_transactions;
 mod lineage;
 mod lives;
 mod moves;
+mod permits;
 mod reads;
 mod repairs;
 mod rounds;

@@ -147,7 +147,7 @@ fn a_read_waits_for_the_reconciliation_of_a_new_primary_r18() {
 }
 
 /// Returns a backup of B that has been one for long, in an epoch that has just begun; and B's session.
-fn backup_in_new_epoch() -> (Host, Link) {
+pub fn backup_in_new_epoch() -> (Host, Link) {
     let mut host = Host::new(led(1, B, ME));
     let link = host.greet(B);
     for _ in 0..10 {
@@ -158,7 +158,7 @@ fn backup_in_new_epoch() -> (Host, Link) {
     (host, link)
 }
 
-fn open_reads(host: &mut Host, link: Link) {
+pub fn open_reads(host: &mut Host, link: Link) {
     let (commit, floor, request_floor) = (Lsn::new(2, 0), Lsn(0), Lsn(0));
     host.tell(link, 2, SlotMessage::Commit { commit, floor, request_floor, has_reads: true });
 }

@@ -52,6 +52,9 @@ impl Node {
     pub fn await_early_replies(&self, limit: Duration) -> Option<Vec<(SlotId, Epoch)>> {
         let begun_at = clock::now();
         let mut open: Vec<_> = self.inspect(|core| core.machine().early_reply_points().collect());
+        if !open.is_empty() {
+            self.hurry_syncs();
+        }
         loop {
             let terms = self.inspect(|core| {
                 open.retain(|(slot, lsn)| !core.machine().has_committed(*slot, *lsn));

@@ -273,9 +273,8 @@ impl Core {
             self.effects.unsynced =
                 Some(position).filter(|position| !unsynced_replies.is_synced(*position));
         } else if self.sync == SyncPolicy::Always {
-            let written = self.storage.written().0;
-            self.effects.unsynced =
-                Some(written).filter(|written| *written > self.durable_position);
+            let target = self.machine.sync_target(self.storage.written()).0;
+            self.effects.unsynced = Some(target).filter(|target| *target > self.durable_position);
             self.effects.urgency = self.storage.take_urgency();
         } else if let Some(forced) = self.forced_syncs.front() {
             self.effects.unsynced = Some(*forced).filter(|it| *it <= self.storage.written().0);

@@ -35,6 +35,14 @@ impl Node {
         self.execute(effects, SyncBy::Helper);
     }
 
+    /// Makes all members sync this primary's relaxed writes now, because the caller is about to
+    /// wait for their commit (R170).
+    pub(crate) fn hurry_syncs(&self) {
+        self.with_core(|core| core.machine.hurry_syncs());
+        // The state machine acts on it in its next step.
+        self.host.inbox.push_turn();
+    }
+
     /// Like [`run`](Self::run), for bulk work that may wait for the processor.
     pub(crate) fn run_bulk_work(self: &Arc<Self>, work: impl FnOnce(&mut Core)) {
         let effects = Self::step(self.lock_for_bulk_work(), work);

@@ -67,6 +67,7 @@ impl Node {
             slots.iter().filter_map(|slot| machine.mark_list(now, *slot, storage)).collect()
         });
         let mut ready = Vec::with_capacity(waiting.len());
+        let mut has_hurried = false;
         loop {
             self.inspect(|core| {
                 let now = clock::now();
@@ -80,6 +81,9 @@ impl Node {
             });
             if waiting.is_empty() {
                 return ready;
+            }
+            if !std::mem::replace(&mut has_hurried, true) {
+                self.hurry_syncs();
             }
             clock::sleep(CHECK_EVERY);
         }

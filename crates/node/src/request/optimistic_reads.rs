@@ -74,7 +74,7 @@ pub fn answer_by_permit(
         let mut misses = read.keys.iter().zip(found).filter(|(_, found)| !found.is_live);
         if misses.all(|(key, _)| may_report_miss(records, slot, key)) { Some(answer) } else { None }
     };
-    let answer = with_permit(permits, slot, now(), answer, || true, now)?;
+    let answer = with_permit(permits, slot, &read.keys, now(), answer, || true, now)?;
     let forms = permits.forms();
     read.keys.iter().all(|key| forms.admits(key)).then_some(answer)
 }
@@ -103,16 +103,21 @@ pub fn answer_unchecked(records: &impl Published, slot: SlotId, read: &Read) -> 
     Some(Answer::Found(found.collect::<Option<_>>()?, 0))
 }
 
-/// Returns the result of `read`, if the slot's permit is valid both before and after it.
+/// Returns the result of `read`, if the slot's permit covers `keys`, and is valid both before and
+/// after the read.
 pub(super) fn with_permit<T>(
     permits: &Permits,
     slot: SlotId,
+    keys: &[impl AsRef<[u8]>],
     begun_at: Time,
     read: impl FnOnce() -> Option<T>,
     await_sync: impl FnOnce() -> bool,
     now: impl FnOnce() -> Time,
 ) -> Option<T> {
     let permit = permits.snapshot(slot, begun_at)?;
+    if !keys.iter().all(|key| permits.covers(slot, key.as_ref())) {
+        return None;
+    }
     simulation::delay(Delay::Preemption);
     let found = read()?;
     simulation::delay(Delay::Preemption);

@@ -134,9 +134,9 @@ impl Node {
             if let Some(outcome) = answer.or(refusal) {
                 ended.push((read.index, outcome));
             } else if read.has_key() && self.map().slot(read.slot()).primary_id() == Some(self.id) {
-                // A slot has no permit while it has an open vote (R42), or relaxed writes that are
-                // answered and not yet committed (R141). In a busy slot that may last, so this read
-                // and all later ones run as updates.
+                // A slot has no permit while it has an open vote (R42), and a permit does not cover a
+                // key whose relaxed write is not committed yet (R141). For a busy key that may last,
+                // so this read and all later ones run as updates.
                 let mut updates = Vec::new();
                 for read in reads.iter().skip(position) {
                     match read.postponed(self) {
@@ -170,10 +170,11 @@ impl Node {
         let mut gets = Vec::new();
         let mut wanted = Vec::new();
         for (position, read) in reads.iter().enumerate() {
-            if !read.has_key() || read.needs_run() || self.permits.is_withheld(read.slot()) {
+            let slot = read.slot();
+            if !read.has_key() || read.needs_run() || !self.permits.covers(slot, read.request.key())
+            {
                 continue;
             }
-            let slot = read.slot();
             let has_permit = self.permits.snapshot(slot, now).is_some();
             let needs_get = if has_permit {
                 read.request.read(self, Attempt::default()).is_err()

@@ -90,7 +90,8 @@ impl Node {
         read: impl FnOnce() -> Option<T>,
     ) -> Option<T> {
         let read = || read().filter(|_| self.permits.forms().admits(key));
-        with_permit(&self.permits, slot, begun_at, read, || self.await_slot_sync(slot), clock::now)
+        let await_sync = || self.await_slot_sync(slot);
+        with_permit(&self.permits, slot, &[key], begun_at, read, await_sync, clock::now)
     }
 }
 
@@ -143,7 +144,7 @@ impl Node {
             let newest = self.store.entry(engine_slot(slot), name);
             Some(newest.map_or_else(|| self.store.horizon(engine_slot(slot)), |it| it.lsn).0)
         };
-        with_permit(&self.permits, slot, clock::now(), read, || true, clock::now)
+        with_permit(&self.permits, slot, &[name], clock::now(), read, || true, clock::now)
     }
 
     /// Returns whether this server's copy of a key is a string in pages (R91). That is a hint,

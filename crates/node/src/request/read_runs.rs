@@ -137,8 +137,10 @@ impl Node {
         }
         let now = clock::now();
         let mut is_ready = true;
-        self.visit_keys(request, |slot, _| {
-            is_ready &= self.permits.snapshot(slot, now).is_some() && self.is_slot_synced(slot);
+        self.visit_keys(request, |slot, key| {
+            is_ready &= self.permits.snapshot(slot, now).is_some()
+                && self.permits.covers(slot, key)
+                && self.is_slot_synced(slot);
         });
         is_ready && (attempt.may_be_large || self.stored_len(request) < LARGE_REPLY_LEN)
     }

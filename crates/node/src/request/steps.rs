@@ -175,8 +175,7 @@ fn send_by_server(
 pub(super) fn want_permits(host: &Arc<impl RequestHost>, slots: impl Iterator<Item = SlotId>) {
     let now = clock::now();
     let permits = host.permits();
-    let lacking =
-        slots.filter(|slot| permits.snapshot(*slot, now).is_none() && !permits.is_withheld(*slot));
+    let lacking = slots.filter(|slot| permits.snapshot(*slot, now).is_none());
     let own = host.requests().routing.own;
     let wanted: Vec<_> =
         lacking.filter(|slot| host.borrow_map().slot(*slot).is_member(own)).collect();

@@ -8,7 +8,7 @@
 //! | R138, R140 | it changes keys of one relaxed database, and is no vote or flush | a record is promised |
 //! | R139, R142 | every member has written it | the same, and a member is added |
 //! | R143 | the promises that a member has not synced are from two stretches of 0.1 s | a record is promised |
-//! | R141 | its primary has no permit, and lists no keys | while it is promised |
+//! | R141 | its primary's permit does not cover its keys, and no keys are listed | while it is promised |
 //! | R137 | its write was marked | a put is answered |
 //! | R140 | a power cut or damage has taken it from each member, and nothing behind it was kept | it is lost |
 //!
@@ -317,7 +317,10 @@ impl World {
         let promises = &mut self.promises[at(slot)];
         let is_own = |it: &(&Lsn, &Promise)| (it.1.node, it.1.boot) == (node, host.boot);
         let promised_upto = promises.open.iter().rfind(is_own).map(|(lsn, _)| *lsn);
-        let has_permit = promised_upto.is_some() && machine.permits().snapshot(slot, now).is_some();
+        let permits = machine.permits();
+        let mut promised = promises.open.iter().filter(is_own).flat_map(|(_, it)| &it.records);
+        let has_permit = permits.snapshot(slot, now).is_some()
+            && promised.any(|record| permits.covers(slot, &record.key));
 
         // One list at a time begins behind a promise, and is watched until it ends.
         promises.listing.take_if(|it| (it.node, it.boot) != (node, host.boot));

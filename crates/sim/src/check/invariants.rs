@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bitcask::reserved::{CLEARING, is_clearing};
 use cluster::coordinator::Entry;
+use cluster::txn::FIRST_VOTE;
 use cluster::{
     Ask, Bytes, CopyState, Epoch, Lsn, Mark, Record, Reply, Role, SlotId, SlotStatus, Version,
 };
@@ -609,7 +610,11 @@ impl World {
         let is_wrong = |slot: &SlotId| {
             permits.snapshot(*slot, now).is_some() && {
                 let status = machine.slot_status(now, *slot);
-                !status.can_read || status.role != Role::Primary && !status.pending.is_empty()
+                let is_hidden = |(_, key): &(Lsn, Bytes)| {
+                    permits.covers(*slot, key) || is_clearing(key) || **key == FIRST_VOTE
+                };
+                !status.can_read
+                    || status.role != Role::Primary && status.pending.iter().any(is_hidden)
             }
         };
         let wrong = self.ecs.map.slots().map(|(slot, _)| slot).find(is_wrong);

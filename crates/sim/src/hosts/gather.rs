@@ -54,7 +54,7 @@ fn can_be_gathered(event: &Event) -> bool {
             Message::Slot { .. }
                 | Message::Commits(_)
                 | Message::Ack { .. }
-                | Message::AskWritten
+                | Message::AskWritten { .. }
                 | Message::Written { .. }
         )
     };

@@ -23,6 +23,9 @@ use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
 
+/// The longest delay of a sync of relaxed records (R170).
+const SYNC_DELAY_MAX: Duration = Duration::from_millis(25);
+
 /// What a server's process is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
@@ -98,6 +101,8 @@ pub struct Host {
     pub(super) is_writing: bool,
     is_syncing: bool,
     sync_begun: u64,
+    /// Since when the state machine has delayed the next sync, by this host's clock (R170).
+    sync_delayed_since: Option<Time>,
     /// The last position for which the state machine has forced a sync.
     forced_upto: u64,
     /// Whether the sync under way reaches the disk. Otherwise it stands for a plain write.
@@ -171,6 +176,7 @@ impl Host {
             is_writing: false,
             is_syncing: false,
             sync_begun: 0,
+            sync_delayed_since: None,
             forced_upto: 0,
             is_sync_real: false,
             writes_back: false,
@@ -319,6 +325,7 @@ impl World {
         host.reads = Reads::default();
         host.pages.clear();
         (host.is_syncing, host.sync_begun, host.writes_back) = (false, 0, false);
+        host.sync_delayed_since = None;
         host.forced_upto = 0;
         host.written_upto = 0;
         host.is_writing = false;
@@ -382,6 +389,17 @@ impl World {
         self.run_machine(node, |machine, now, storage, actions| {
             machine.step_all(now, grace.into_iter().chain(events), storage, actions);
         });
+        self.check_sync_delay(node);
+    }
+
+    /// Checks that a state machine which has just seen the time delays no sync for too long.
+    fn check_sync_delay(&mut self, node: usize) {
+        let host = &self.servers[node];
+        let now = host.local(self.now);
+        let is_overdue = host.sync_delayed_since.is_some_and(|at| now.since(at) > SYNC_DELAY_MAX);
+        if is_overdue && !host.disk.is_failed() {
+            self.fail(format!("R170: s{} delays a sync for over 25 ms", node + 1));
+        }
     }
 
     /// Calls a server's machine, checks what it has done, and executes its actions.
@@ -606,6 +624,14 @@ impl World {
         if host.is_syncing || written <= host.sync_begun || host.disk.is_failed() {
             return;
         }
+        let target =
+            host.machine.as_ref().map_or(written, |it| it.sync_target(Position(written)).0);
+        if policy == Policy::Always && target <= host.sync_begun {
+            let now = host.local(self.now);
+            host.sync_delayed_since.get_or_insert(now);
+            return;
+        }
+        host.sync_delayed_since = None;
         host.is_syncing = true;
         host.is_sync_real = policy == Policy::Always || host.forced_upto > host.sync_begun;
         host.sync_begun = written;

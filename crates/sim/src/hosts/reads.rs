@@ -72,9 +72,11 @@ impl World {
         let Some(machine) = host.machine.as_ref().filter(|_| host.rng.u8(0..4) > 0) else {
             return false;
         };
-        let Some(look) = machine.permits().snapshot(slot, host.local(self.now)) else {
+        let permits = machine.permits();
+        let Some(look) = permits.snapshot(slot, host.local(self.now)) else { return false };
+        if !permits.covers(slot, &self.attempts[attempt].key) {
             return false;
-        };
+        }
         let index = put(&mut host.reads.permitted, Permitted { attempt, look, found: None });
         let boot = host.boot;
         self.go_on_with(node, boot, index);

@@ -1,9 +1,9 @@
 //! A server's storage during one step of its machine, watched for changes under the eyes of who reads by a permit.
 //!
 //! Such readers take no lock, so they may look between any two things that a step does, where the simulation has no
-//! event. What they must not see is that something changes and the permit still stands: a record that is appended or
-//! published at a backup (R14), a slot that is dropped. At a primary a value may change while it is read, since nobody
-//! was told of the new one before. But a page must not change together with another record (R53).
+//! event. What they must not see is that something changes and the permit still stands: a record that is published at
+//! a backup while the permit covers its key (R14), a slot that is dropped. At a primary a value may change while it is read,
+//! since nobody was told of the new one before. But a page must not change together with another record (R53).
 
 use std::sync::Arc;
 
@@ -48,12 +48,6 @@ impl<'a> Watch<'a> {
     fn note(&mut self, slot: SlotId, what: &'static str) {
         if self.permits.snapshot(slot, self.now).is_some() {
             self.wrong.get_or_insert((slot, what));
-        }
-    }
-
-    fn note_backed(&mut self, slot: SlotId, what: &'static str) {
-        if self.backed.contains(&slot) {
-            self.note(slot, what);
         }
     }
 }
@@ -121,12 +115,10 @@ impl Storage for Watch<'_> {
     }
 
     fn append(&mut self, slot: SlotId, record: &Record) -> Result<Position, Refused> {
-        self.note_backed(slot, "appends a record");
         self.disk.append(slot, record)
     }
 
     fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
-        self.note_backed(slot, "appends records");
         self.disk.append_group(slot, records)
     }
 
@@ -164,7 +156,9 @@ impl Storage for Watch<'_> {
     }
 
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {
-        self.note_backed(slot, "publishes a record");
+        if self.backed.contains(&slot) && self.permits.covers(slot, key) {
+            self.note(slot, "publishes a record of a key that was not kept from readers");
+        }
         let is_page = names::is_page(key);
         if is_page || !key.is_empty() && names::key_in(key).is_some() {
             let before = self.published.replace((slot, lsn, is_page));

@@ -15,11 +15,11 @@ const FOUND: &[(&str, u64, &str)] = &[
     ("an early reply without a joiner", 1, "has written it"),
     ("a reply point that passes a synced record", 2, "is answered early"),
     ("a sweep answered early", 49, "a sweep is answered early"),
-    ("a permit kept over an early reply", 1, "a permit hides"),
-    ("a permit given over an early reply", 3, "a permit hides"),
+    ("a permit that reads an answered key", 1, "a permit hides"),
     ("a get that ignores the reply point", 4, "R13/R14"),
     ("a count that ignores the reply point", 1, "a count misses"),
     ("early replies on a hanging disk", 11, "R143"),
+    ("a delayed sync that never begins", 1, "R170"),
 ];
 
 /// The defects that `cluster/tests/machine/commits/early_replies.rs` finds, because few seeds do.
@@ -27,6 +27,7 @@ const FOUND: &[(&str, u64, &str)] = &[
 const FOUND_BY_HAND: &[&str] = &[
     "a write reported on an earlier connection",
     "a learner promoted by the commit point",
+    "a synced write behind a delayed sync",
     "a moment before the reply points",
 ];
 

@@ -105,7 +105,12 @@ impl Server {
             Request::Pause(take) => {
                 self.pause(now, take, storage).map(|()| Answer::Now(Reply::Done))
             }
-            Request::HoldReplies(id) => Ok(Answer::Now(self.hold_early_replies(now, id))),
+            Request::HoldReplies(id) => {
+                let reply = self.hold_early_replies(now, id);
+                self.hurry_syncs();
+                self.step_all(now, [], storage, actions);
+                Ok(Answer::Now(reply))
+            }
             Request::Release(id) => {
                 let report = self.release(now, id).ok_or(Refusal::Void)?;
                 self.step_all(now, [], storage, actions);

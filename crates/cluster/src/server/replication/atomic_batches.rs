@@ -10,7 +10,7 @@ use super::log::pending_info;
 use super::primary::Proposal;
 use crate::event::Refusal;
 use crate::message::SlotMessage;
-use crate::rules::{pages, whole_groups};
+use crate::rules::whole_groups;
 use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Refused;
 use crate::types::{Lsn, Record, ServerId, SlotId};
@@ -44,13 +44,6 @@ impl Server {
             proposals.into_iter().map(|proposal| proposal.into_record(lsn)).collect();
         let position = whole_groups::append(cx.storage, slot, &records).map_err(Refusal::from)?;
         primary.next_counter += 1;
-        // Records become visible one by one, so readers must be kept out while several are
-        // published. Records that readers never see, such as votes, do not count.
-        let mut visible = records.iter().filter(|record| pages::is_read_by_permit(&record.key));
-        let has_several_visible = visible.nth(1).is_some();
-        if has_several_visible {
-            primary.last_batch = lsn;
-        }
 
         // The records are pending until they are durable here and at the other members.
         local.pending.insert_batch(records.iter().map(pending_info), position);

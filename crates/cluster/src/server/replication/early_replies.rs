@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use super::local_slot::{LocalSlot, Primary};
 use super::waiters::{Awaiting, Waiters};
-use crate::rules::withdrawals;
+use crate::rules::safe_reads;
 use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Position;
 use crate::txn::ledger;
@@ -103,6 +103,19 @@ impl LocalSlot {
         self.reply_point() > self.commit
     }
 
+    /// Returns whether more than an early reply waits for this primary's pending records: one of
+    /// them is not relaxed, or an operation needs their commit.
+    pub(super) fn awaits_commit(&self) -> bool {
+        let Some(early) = self.primary().map(|primary| &primary.early_replies) else {
+            return false;
+        };
+        // A primary's lsns have no gaps within an epoch. Records of an older epoch only make the
+        // count too high.
+        let last = self.pending.last().unwrap_or_default();
+        let unanswered_count = last.0.saturating_sub(self.reply_point().0);
+        unanswered_count > early.relaxed.len() as u64 || !early.commit_waiters.is_empty()
+    }
+
     /// Returns the lsn to which the reply point can rise, if it can. This server has written its log
     /// up to `written`.
     fn next_reply_point(&self, written: Position) -> Option<Lsn> {
@@ -141,6 +154,7 @@ impl Server {
         let Some((position, primary)) = position.zip(local.primary_mut()) else { return };
         primary.early_replies.relaxed.push_back(lsn);
         self.disk.await_write_of(slot, position);
+        self.delay_sync_upto(position);
         self.ask_secondaries_for_written(slot);
     }
 
@@ -167,11 +181,13 @@ impl Server {
         primary.early_replies.forget_upto(point);
         let has_commit_waiters = !primary.early_replies.commit_waiters.is_empty();
 
-        // Withdraw the read permit before the first early reply leaves. A reader with a permit sees
-        // only published records, so it would miss the answered write (R141).
-        self.permits.note_withheld(slot, is_early);
-        if is_early && old_point == commit {
-            withdrawals::before_early_reply(&self.permits, slot);
+        // A reader with a permit sees only published records. So the permit must leave out the
+        // pending keys before the first early reply leaves (R141).
+        let is_replica = false;
+        let excludes = safe_reads::excludes_pending_keys(is_replica, is_early);
+        self.permits.exclude_pending_keys(slot, excludes);
+        if !may_rise {
+            self.hurry_syncs();
         }
         if is_early {
             self.answer_waiters(slot, point, Awaiting::ReplyPoint, cx);

@@ -12,15 +12,17 @@
 //! rises with each new epoch of the slot, unless this server stays the primary in the same term.
 //! Operations that began under an earlier number cannot finish.
 
+use std::sync::Arc;
+
 use super::early_replies::EarlyReplies;
 use super::pending::Pending;
 use super::secondary_progress::{RecordNames, Secondaries};
 use super::waiters::Waiters;
+use crate::permit::Permits;
 use crate::rules::commits;
 use crate::server::lineage::CopyStanding;
 use crate::server::membership::{Damage, Moves};
 use crate::storage_types::Position;
-use crate::txn::ledger::FIRST_VOTE;
 use crate::types::{Epoch, Incarnation, Lsn, ServerId, SlotId, Time};
 
 /// A slot on this server, in any role or none.
@@ -121,8 +123,6 @@ pub(crate) struct Primary {
     pub(super) next_counter: u64,
     /// The other servers that hold the slot.
     pub(crate) secondaries: Secondaries,
-    /// The lsn of the last atomic batch of which readers can see several records.
-    pub(super) last_batch: Lsn,
     /// Operations that wait until a record is committed, or the reply point has reached it.
     pub(super) waiters: Waiters,
     pub(super) early_replies: EarlyReplies,
@@ -183,7 +183,7 @@ impl Primary {
 }
 
 impl LocalSlot {
-    pub(crate) fn new(slot: SlotId) -> Self {
+    pub(crate) fn new(slot: SlotId, permits: Arc<Permits>) -> Self {
         Self {
             slot,
             state: RoleState::None,
@@ -202,7 +202,7 @@ impl LocalSlot {
             named_committed: Lsn(0),
             has_votes: false,
             op_count: 0,
-            pending: Pending::default(),
+            pending: Pending::new(slot, permits),
         }
     }
 
@@ -228,7 +228,7 @@ impl LocalSlot {
 
     /// Returns whether the slot has a vote, or a pending record that casts or resolves one.
     pub(crate) fn may_have_votes(&self) -> bool {
-        self.has_votes || self.pending.is_dirty(&FIRST_VOTE)
+        self.has_votes || self.pending.has_first_vote()
     }
 
     pub(crate) fn is_stored(&self) -> bool {

@@ -5,7 +5,6 @@
 use std::borrow::Cow;
 
 use super::local_slot::LocalSlot;
-use super::pending::Pending;
 use crate::rules::whole_groups;
 use crate::server::HAS_SLOW_CHECKS;
 use crate::slot_copies::SlotCopy;
@@ -148,11 +147,11 @@ impl LocalSlot {
     /// Publishes pending records up to an lsn, which becomes the commit point. The commit point
     /// never falls (R12).
     pub(super) fn publish_upto(&mut self, commit: Lsn, storage: &mut dyn Storage) {
-        while let Some(item) = self.pending.pop_upto(commit) {
-            storage.publish(self.slot, item.info.lsn, &item.info.key);
-            if *item.info.key == FIRST_VOTE {
-                self.note_votes(storage);
-            }
+        let slot = self.slot;
+        let may_change_votes = self.pending.has_first_vote();
+        self.pending.publish_upto(commit, |info| storage.publish(slot, info.lsn, &info.key));
+        if may_change_votes {
+            self.note_votes(storage);
         }
         if commit > self.commit {
             // A secondary is sent a commit point only after all records up to that point.
@@ -194,7 +193,7 @@ impl LocalSlot {
         self.damage.forget();
         self.standing.note_dropped();
         self.is_unfinished = false;
-        self.pending = Pending::default();
+        self.pending.cut_above(Lsn(0));
     }
 
     /// Records that the slot is created in the storage.

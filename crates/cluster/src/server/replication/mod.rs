@@ -13,6 +13,7 @@
 //! | `primary`, `atomic_batches`, `waiters` | as a primary: new records, commits and replies |
 //! | `direct_commits` | commits in a slot without secondaries |
 //! | `early_replies`, `written` | answers relaxed writes before their commit, when all members have written them |
+//! | `delayed_syncs` | lets relaxed records wait for a shared sync |
 //! | `acknowledgements`, `secondary_progress` | what a primary knows of each secondary |
 //! | `commit_points`, `floors` | tells secondaries what is committed, and what may be forgotten |
 //! | `catch_up`, `reconciliation`, `leftovers` | makes copies equal when a session or an epoch begins |
@@ -32,6 +33,7 @@ mod acknowledgements;
 mod atomic_batches;
 mod catch_up;
 mod commit_points;
+mod delayed_syncs;
 mod direct_commits;
 mod early_replies;
 mod floors;

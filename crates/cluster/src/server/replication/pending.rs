@@ -7,23 +7,31 @@
 //!
 //! ```text
 //! in the order of (lsn, key):  [ 7 a ][ 8 b ][ 9 a ] …      new records are added at the end, commits take from the front
-//! more than a few:             by key: a → 7, 9             by client: 41 → 8
+//! more than a few:             by key: a → 9                by client: 41 → 8
 //! ```
 //!
 //! Most slots have only a few pending records, for the milliseconds of a commit. A short list is
 //! searched linearly. Beyond [`FEW_COUNT_MAX`] the first search builds indexes of keys and clients,
 //! which stay until the slot has no pending records again.
+//!
+//! Threads that read by permits cannot look here. For them, each record's key is also counted in
+//! the server's [`PendingKeys`](crate::pending_keys::PendingKeys) until the record is published.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bitcask::reserved::is_clearing;
+use foldhash::fast::RandomState;
+use hashbrown::HashMap;
 use smallvec::SmallVec;
 
 use crate::message::RequestEntry;
-use crate::rules::clearings;
+use crate::permit::Permits;
+use crate::rules::{clearings, pages, whole_groups};
 use crate::storage_types::{PendingInfo, Position};
-use crate::types::{Bytes, Lsn, Request};
+use crate::txn::ledger::FIRST_VOTE;
+use crate::types::{Bytes, Lsn, SlotId};
 
 /// Up to this many records are searched without an index.
 const FEW_COUNT_MAX: usize = 16;
@@ -41,54 +49,70 @@ pub(crate) struct Item {
 }
 
 /// The pending records of a slot.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Pending {
+    slot: SlotId,
+    permits: Arc<Permits>,
     /// The records, in the order of lsn and key.
     items: VecDeque<Item>,
     /// The index, once more than a few records have been searched.
     index: OnceCell<Box<Index>>,
     /// Approximate bytes of all records.
     len: usize,
-    /// Whether a clearing may be among the records. If not, no lookup searches for one.
-    may_have_clearing: bool,
+    /// How many of the records are clearings. Without one, no lookup searches for one.
+    clearing_count: usize,
+    /// How many of the records cast or resolve the slot's first vote.
+    first_vote_count: usize,
 }
 
-/// The index of the records by key and by client.
-#[derive(Clone, Debug, Default)]
+/// The newest record of each key, and the newest request of each client. Records leave in the order
+/// of their lsns, so an entry never has to fall back to an older record.
+#[derive(Debug, Default)]
 struct Index {
-    by_key: BTreeMap<Bytes, BTreeSet<Lsn>>,
-    by_client: BTreeMap<u64, BTreeMap<Lsn, Request>>,
+    by_key: HashMap<Bytes, Lsn, RandomState>,
+    by_client: HashMap<u64, RequestEntry, RandomState>,
 }
 
 impl Index {
     fn insert(&mut self, info: &PendingInfo) {
         if let Some(request) = info.request {
-            self.by_client.entry(request.client).or_default().insert(info.lsn, request);
+            let entry = RequestEntry { request, lsn: info.lsn };
+            let newest = self.by_client.entry(request.client).or_insert(entry);
+            if newest.lsn <= entry.lsn {
+                *newest = entry;
+            }
         }
-        self.by_key.entry(info.key.clone()).or_default().insert(info.lsn);
+        let newest = self.by_key.entry(info.key.clone()).or_default();
+        *newest = info.lsn.max(*newest);
     }
 
     fn remove(&mut self, info: &PendingInfo) {
-        if let Some(lsns) = self.by_key.get_mut(&info.key) {
-            lsns.remove(&info.lsn);
-            if lsns.is_empty() {
-                self.by_key.remove(&info.key);
-            }
+        if self.by_key.get(&info.key) == Some(&info.lsn) {
+            self.by_key.remove(&info.key);
         }
-        let Some(client) = info.request.map(|request| request.client) else { return };
-        if let Some(entries) = self.by_client.get_mut(&client) {
-            entries.remove(&info.lsn);
-            if entries.is_empty() {
-                self.by_client.remove(&client);
-            }
+        if let Some(request) = info.request
+            && self.by_client.get(&request.client).is_some_and(|newest| newest.lsn == info.lsn)
+        {
+            self.by_client.remove(&request.client);
         }
     }
 }
 
 impl Pending {
+    pub(super) fn new(slot: SlotId, permits: Arc<Permits>) -> Self {
+        Self {
+            slot,
+            permits,
+            items: VecDeque::new(),
+            index: OnceCell::new(),
+            len: 0,
+            clearing_count: 0,
+            first_vote_count: 0,
+        }
+    }
+
     pub(super) fn insert(&mut self, info: PendingInfo, position: Position) {
         self.len += info.record_len;
-        self.may_have_clearing |= is_clearing(&info.key);
         if let Some(index) = self.index.get_mut() {
             index.insert(&info);
         }
@@ -100,7 +124,12 @@ impl Pending {
                     *item = Item { info, position };
                 }
             }
-            Err(place) => self.items.insert(place, Item { info, position }),
+            Err(place) => {
+                self.permits.pending_keys().add(&info.key);
+                self.clearing_count += usize::from(is_clearing(&info.key));
+                self.first_vote_count += usize::from(*info.key == FIRST_VOTE);
+                self.items.insert(place, Item { info, position });
+            }
         }
     }
 
@@ -143,35 +172,67 @@ impl Pending {
         }
     }
 
-    /// Removes and returns the record with the lowest lsn, if that is not above `upto`.
-    pub(super) fn pop_upto(&mut self, upto: Lsn) -> Option<Item> {
-        if self.items.front()?.info.lsn > upto {
-            return None;
+    /// Gives the records up to an lsn to `publish`, in order, and forgets them. No thread reads by
+    /// a permit while it could see half of an atomic batch (R25).
+    pub(super) fn publish_upto(&mut self, upto: Lsn, publish: impl FnMut(&PendingInfo)) {
+        if self.has_batch_upto(upto) {
+            let permits = Arc::clone(&self.permits);
+            whole_groups::publish(&permits, self.slot, || self.drain_upto(upto, publish));
+        } else {
+            self.drain_upto(upto, publish);
         }
-        let item = self.items.pop_front()?;
-        self.forget(&item.info);
-        Some(item)
     }
 
-    /// Forgets the records above an lsn. Only a `mutant!`, a defect planted for tests, does this.
+    /// Returns whether readers can see several records of one lsn up to `upto`. Records that they
+    /// never see, such as votes, do not count.
+    fn has_batch_upto(&self, upto: Lsn) -> bool {
+        let infos = self.items.iter().map(|item| &item.info).take_while(|info| info.lsn <= upto);
+        let mut visible = infos.filter(|info| pages::is_read_by_permit(&info.key));
+        let mut previous = None;
+        visible.any(|info| previous.replace(info.lsn) == Some(info.lsn))
+    }
+
+    fn drain_upto(&mut self, upto: Lsn, mut publish: impl FnMut(&PendingInfo)) {
+        while let Some(item) = self.items.pop_front_if(|item| item.info.lsn <= upto) {
+            if mutant!("a key released before it is published") {
+                self.forget(&item.info);
+                publish(&item.info);
+                continue;
+            }
+            publish(&item.info);
+            self.forget(&item.info);
+        }
+    }
+
+    /// Forgets the records above an lsn, without publishing them.
     pub(super) fn cut_above(&mut self, lsn: Lsn) {
-        while self.last().is_some_and(|last| last > lsn)
-            && let Some(item) = self.items.pop_back()
-        {
+        while let Some(item) = self.items.pop_back_if(|item| item.info.lsn > lsn) {
+            // The index cannot fall back to older records, so the next search builds it again.
+            self.index.take();
             self.forget(&item.info);
         }
     }
 
     fn forget(&mut self, info: &PendingInfo) {
+        self.permits.pending_keys().remove(&info.key);
         self.len -= info.record_len;
+        self.clearing_count -= usize::from(is_clearing(&info.key));
+        self.first_vote_count -= usize::from(*info.key == FIRST_VOTE);
         if let Some(index) = self.index.get_mut() {
             index.remove(info);
         }
         if self.items.is_empty() {
             self.index.take();
-            self.may_have_clearing = false;
             self.items.shrink_to(KEPT_COUNT_MAX);
         }
+    }
+
+    pub(crate) fn has_clearing(&self) -> bool {
+        self.clearing_count > 0
+    }
+
+    pub(super) fn has_first_vote(&self) -> bool {
+        self.first_vote_count > 0
     }
 
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Item> + Clone {
@@ -233,7 +294,7 @@ impl Pending {
     /// every key of its database (R50).
     pub(crate) fn newest(&self, key: &[u8]) -> Option<&Item> {
         let own = self.newest_named(key);
-        if !self.may_have_clearing {
+        if !self.has_clearing() {
             return own;
         }
         let clearing = clearings::covering(key).and_then(|clearing| self.newest_named(clearing));
@@ -244,7 +305,7 @@ impl Pending {
         let Some(index) = self.index() else {
             return self.items.iter().rev().find(|item| *item.info.key == *key);
         };
-        let lsn = index.by_key.get(key)?.last()?;
+        let lsn = index.by_key.get(key)?;
         self.items.get(self.place(*lsn, key).ok()?)
     }
 
@@ -258,14 +319,18 @@ impl Pending {
             });
             return entries.next();
         };
-        let (lsn, request) = index.by_client.get(&client)?.last_key_value()?;
-        Some(RequestEntry { request: *request, lsn: *lsn })
+        index.by_client.get(&client).copied()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::Request;
+
+    fn empty() -> Pending {
+        Pending::new(SlotId::FIRST, Arc::new(Permits::new(1)))
+    }
 
     fn info(lsn: u64, key: &str, client: Option<u64>) -> PendingInfo {
         let request = client.map(|client| Request { client, number: lsn, outcome: 0 });
@@ -275,12 +340,14 @@ mod tests {
     }
 
     fn take_upto(pending: &mut Pending, upto: u64) -> Vec<Lsn> {
-        std::iter::from_fn(|| pending.pop_upto(Lsn(upto))).map(|item| item.info.lsn).collect()
+        let mut lsns = Vec::new();
+        pending.publish_upto(Lsn(upto), |info| lsns.push(info.lsn));
+        lsns
     }
 
     #[test]
     fn records_are_found_by_lsn_key_and_client_until_they_are_taken() {
-        let mut pending = Pending::default();
+        let mut pending = empty();
         for (lsn, key, client) in [(3, "a", Some(1)), (5, "a", Some(1)), (4, "b", None)] {
             pending.insert(info(lsn, key, client), Position(lsn));
         }
@@ -301,7 +368,7 @@ mod tests {
 
     #[test]
     fn a_record_that_comes_twice_is_one() {
-        let mut pending = Pending::default();
+        let mut pending = empty();
         pending.insert(info(3, "a", None), Position(1));
         pending.insert(info(3, "a", None), Position(2));
         assert_eq!((pending.count(), pending.byte_len()), (1, 10));
@@ -314,7 +381,7 @@ mod tests {
     fn many_records_are_found_as_few_are() {
         let keys = ["a", "b", "c"];
         for count in [FEW_COUNT_MAX, FEW_COUNT_MAX + 1, 3 * FEW_COUNT_MAX] {
-            let mut pending = Pending::default();
+            let mut pending = empty();
             let lsns: Vec<u64> = (1..=count as u64).collect();
             // Odd ones first: the others come between them.
             let (odd, even): (Vec<u64>, Vec<u64>) = lsns.iter().partition(|lsn| *lsn % 2 == 1);
@@ -341,7 +408,7 @@ mod tests {
     #[test]
     fn a_hot_key_with_a_long_backlog_is_taken_in_order_at_once() {
         const COUNT: u64 = 200_000;
-        let mut pending = Pending::default();
+        let mut pending = empty();
         for lsn in 1..=COUNT {
             pending.insert(info(lsn, "hot", Some(7)), Position(lsn));
         }

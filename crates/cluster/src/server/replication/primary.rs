@@ -19,7 +19,7 @@ use super::log::pending_info;
 use super::session_state::Milestone;
 use super::waiters::{Awaiting, Waiter};
 use crate::event::{OpId, Reply};
-use crate::rules::{commits, safe_reads, whole_groups, withdrawals};
+use crate::rules::{commits, safe_reads, withdrawals};
 use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Refused;
 use crate::txn::steps::Edit;
@@ -144,11 +144,7 @@ impl Server {
         let durable = self.disk.durable();
         let local = self.local_slot(slot)?;
         let upto = local.committable(durable)?;
-        let has_batch = local.primary()?.last_batch > local.commit;
         self.events.commit(slot, upto);
-        if has_batch {
-            whole_groups::before_publishing(&self.permits, slot);
-        }
         let local = self.local_slot_mut(slot)?;
         local.publish_upto(upto, cx.storage);
         if local.has_votes {
@@ -244,7 +240,6 @@ impl Server {
                 cx.reply(waiter.op, waiter.reply.given_up());
             }
         }
-        self.permits.note_withheld(slot, false);
     }
 
     /// Replies to the operations that wait for a record in any slot, because nothing more will be

@@ -74,7 +74,6 @@ impl Server {
         }
         self.end_events_of_term(slot, listed.term);
         self.events.note_new_term(self.map.version());
-        self.permits.note_withheld(slot, false);
         let secondaries = self.new_secondaries(listed, cx.now);
         if let Some(last) = self.local_slot(slot).and_then(|local| local.pending.end()) {
             self.disk.await_sync(slot, last);

@@ -130,9 +130,8 @@ impl Server {
         let Some(local) = local else { return true };
         // A learner is sent commit points only when its copy is complete.
         let needs_proof = local.is_learner() && (commit.is_some() || local.standing.is_confirmed());
-        let has_space = withdrawals::before_record(&self.permits, slot, || {
-            local.append_prepared(records, commit, cx.storage)
-        });
+        withdrawals::before_records(&self.permits, slot, records);
+        let has_space = local.append_prepared(records, commit, cx.storage);
         if needs_proof {
             self.keep_proof_of_log(slot, cx.storage);
         }

@@ -56,6 +56,10 @@ pub(super) struct Outward {
     written: u64,
     /// Whether relaxed records were sent since the peer was last asked what it has written.
     pub(super) must_ask_written: bool,
+    /// The position of the last message whose acknowledgement must not be delayed (R170).
+    urgent_upto: u64,
+    /// The position of the last message whose sync the peer may delay, or 0.
+    pub(super) delayed_upto: u64,
     /// What the acknowledgements will prove, sorted by position.
     pub(super) awaited_acks: VecDeque<(u64, AwaitedAck)>,
     pub(super) window: Window,
@@ -94,6 +98,8 @@ pub(super) struct Inward {
     /// The position of the last unanswered `AskWritten`, and the storage position that must be
     /// written before the answer.
     pub(super) asked_written: Option<(u64, Position)>,
+    /// The position up to which the peer allows this server to delay its sync, or 0 (R170).
+    pub(super) delayed_upto: u64,
     /// Messages that wait for a newer map, with their positions.
     blocked: VecDeque<(u64, Message)>,
     /// The bytes of the messages in `blocked`.
@@ -168,6 +174,13 @@ impl Inward {
         }
     }
 
+    /// Returns the storage position that must be synced at once, because the peer waits for an
+    /// acknowledgement.
+    pub(super) fn urgent_upto(&self) -> Option<Position> {
+        let (position, appended) = *self.unsent_acks.back()?;
+        (position > self.delayed_upto).then_some(appended)
+    }
+
     /// Returns the highest position that can be acknowledged now, if it is a new one.
     pub(super) fn pop_due_ack(&mut self, durable: Position) -> Option<u64> {
         let mut due = None;
@@ -204,7 +217,23 @@ impl Outward {
         if !is_acknowledged {
             self.awaited_acks.push_back((self.slot_sent, awaited));
         }
+        // A transfer sends its next chunk only after the acknowledgement.
+        if !matches!(awaited.milestone, Milestone::LogUpto(_)) {
+            self.urgent_upto = self.slot_sent;
+        }
         is_acknowledged
+    }
+
+    /// Makes all messages so far urgent. The peer must be told if it may be delaying its sync: any
+    /// later message about a slot has ended that delay by itself.
+    pub(super) fn hurry(&mut self) {
+        self.urgent_upto = self.slot_sent;
+        self.must_ask_written |= self.delayed_upto == self.slot_sent && self.acked < self.slot_sent;
+    }
+
+    /// Returns whether an urgent message is not acknowledged yet.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.acked < self.urgent_upto
     }
 
     /// Records that the peer has acknowledged everything up to a position.

@@ -31,7 +31,7 @@ fn is_known(local_slots: &[LocalSlot], message: &Message) -> bool {
         | Message::Pull { .. }
         | Message::Push(_)
         | Message::Ack { .. }
-        | Message::AskWritten
+        | Message::AskWritten { .. }
         | Message::Written { .. } => true,
     }
 }
@@ -228,7 +228,7 @@ impl Server {
             Message::Hello { .. }
             | Message::Beacon(_)
             | Message::Commits(_)
-            | Message::AskWritten => {}
+            | Message::AskWritten { .. } => {}
             // These belong on heartbeat connections.
             Message::Terms(_) | Message::Heartbeat(_) => {}
         }
@@ -261,7 +261,7 @@ impl Server {
                 self.handle_lease_renewal(id, session.incarnation, renewal, cx.now, cx);
             }
             Message::Push(delta) => self.take_delta(delta, cx),
-            Message::Slot { .. } | Message::Commits(_) | Message::AskWritten => {
+            Message::Slot { .. } | Message::Commits(_) | Message::AskWritten { .. } => {
                 // These messages are handled in order, so they wait behind one that needs a newer
                 // map.
                 if !inward.is_blocked() && is_known(&self.local_slots, &message) {
@@ -346,7 +346,9 @@ impl Server {
                 self.resume(slot, cx);
             }
             Message::Commits(points) => return self.take_commit_points(id, &points, cx),
-            Message::AskWritten => return self.handle_ask_written(id, position, cx),
+            Message::AskWritten { may_delay_sync } => {
+                return self.handle_ask_written(id, position, may_delay_sync, cx);
+            }
             _ => unreachable!("other messages wait for nothing"),
         }
         let inward = self.peers.get_mut(&id).and_then(|peer| peer.sessions.inward.as_mut());

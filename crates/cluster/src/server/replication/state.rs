@@ -1,6 +1,7 @@
 //! Holds replication's state across all slots: which slots have a message to send or to wait for,
 //! the rate limit of transfers, and when the floors were last raised (see `floors`).
 
+use super::delayed_syncs::DelayedSyncs;
 use super::throttle::Throttle;
 use crate::map::slot_set::SlotSet;
 use crate::types::Time;
@@ -14,6 +15,7 @@ pub(crate) struct Replication {
     pub(super) throttle: Throttle,
     /// Whether a session may have an `AskWritten` or a `Written` to send.
     pub(super) has_written_to_exchange: bool,
+    pub(super) delayed_syncs: DelayedSyncs,
     /// When tombstone floors were raised last.
     pub(super) floors_at: Time,
     /// Whether a server that evicts keys needs the memory of their tombstones soon (R93).

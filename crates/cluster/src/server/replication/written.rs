@@ -11,6 +11,7 @@
 
 use super::session_state::Milestone;
 use crate::event::{Action, Link};
+use crate::map::feature::Feature;
 use crate::message::Message;
 use crate::rules::old_messages;
 use crate::server::server_machine::{Context, Server};
@@ -33,11 +34,21 @@ impl Server {
 
     /// Handles a primary's `AskWritten`, after all earlier messages of its session. The answer
     /// waits until everything appended so far is written.
-    pub(super) fn handle_ask_written(&mut self, from: ServerId, position: u64, cx: &Context<'_>) {
+    pub(super) fn handle_ask_written(
+        &mut self,
+        from: ServerId,
+        position: u64,
+        may_delay_sync: bool,
+        cx: &Context<'_>,
+    ) {
         let inward = self.peers.get_mut(&from).and_then(|peer| peer.sessions.inward.as_mut());
         let Some(inward) = inward else { return };
         let appended = cx.storage.appended();
         inward.asked_written = Some((position, appended));
+        inward.delayed_upto = if may_delay_sync { position } else { 0 };
+        if may_delay_sync {
+            self.delay_sync_upto(appended);
+        }
         self.disk.await_write(appended);
         self.replication.has_written_to_exchange = true;
     }
@@ -52,13 +63,17 @@ impl Server {
     }
 
     fn send_written_questions(&mut self, cx: &mut Context<'_>) {
+        let are_delays_known = self.map.allows(Feature::DelayedSyncs);
         for (id, peer) in &mut self.peers {
             if let Some(outward) = &mut peer.sessions.outward
                 && std::mem::take(&mut outward.must_ask_written)
                 && outward.is_connected
             {
+                let may_delay_sync = are_delays_known && !outward.is_urgent();
+                outward.delayed_upto = if may_delay_sync { outward.slot_sent } else { 0 };
                 outward.sent += 1;
-                cx.actions.push(Action::Send(Link::Out(*id, outward.session), Message::AskWritten));
+                let question = Message::AskWritten { may_delay_sync };
+                cx.actions.push(Action::Send(Link::Out(*id, outward.session), question));
             }
         }
     }

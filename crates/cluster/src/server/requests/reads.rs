@@ -83,18 +83,22 @@ impl Server {
     }
 
     /// Gives other threads a permit to read the slot while its leases last. They see only published
-    /// records. So there is no permit if the slot has an open vote or an acknowledged write that is
-    /// not published, or if this is a replica with a pending record.
+    /// records. So there is no permit if the slot has an open vote, or if this is a replica with a
+    /// pending vote or clearing.
     pub(super) fn permit(&self, slot: SlotId, now: Time) {
-        let is_dirty = |local: &LocalSlot| {
-            local.as_secondary().is_some() && !local.pending.is_empty()
-                || local.has_votes() && !mutant!("a permit given over a vote")
-                || local.has_early_replies() && !mutant!("a permit given over an early reply")
+        let Some(local) = self.local_slot(slot) else { return };
+        let is_replica = local.as_secondary().is_some();
+        let may_hide_changes = if is_replica {
+            local.may_have_votes() || local.pending.has_clearing()
+        } else {
+            local.has_votes() && !mutant!("a permit given over a vote")
         };
         if let Ok(until) = self.reads_until(slot)
             && now < until
-            && !self.local_slot(slot).is_none_or(is_dirty)
+            && !may_hide_changes
         {
+            let excludes = safe_reads::excludes_pending_keys(is_replica, local.has_early_replies());
+            self.permits.exclude_pending_keys(slot, excludes);
             self.permits.grant(slot, until);
         }
     }

@@ -15,7 +15,7 @@ use crate::votes::{lock, name, replicated, take, vote};
 const TAKE: Take = Take { id: MomentId(1), recorder: None, pause_max_ms: 50 };
 
 /// Returns a primary that syncs only when it is told to, and the connection to its replica.
-fn unsynced() -> (Host, Link) {
+pub fn unsynced() -> (Host, Link) {
     let mut host = replicated();
     let link = host.out(B);
     host.ack(link);
@@ -24,7 +24,7 @@ fn unsynced() -> (Host, Link) {
 }
 
 /// A client sends a relaxed put, which the primary's kernel gets at once.
-fn write(host: &mut Host) -> OpId {
+pub fn write(host: &mut Host) -> OpId {
     let op = OpId(1000 + host.storage.appended().0);
     host.step(Event::of_client(op, slot(0), (*b"k").into(), put(b"v"), Durability::Relaxed(0)));
     host.step(Event::Written(host.storage.appended()));
@@ -32,18 +32,18 @@ fn write(host: &mut Host) -> OpId {
 }
 
 /// Returns whether a relaxed put is answered when both members have written it.
-fn is_answered_early(host: &mut Host, link: Link) -> bool {
+pub fn is_answered_early(host: &mut Host, link: Link) -> bool {
     let op = write(host);
     assert_eq!(host.reply(op), None, "the replica has not written it");
     host.step(Event::Received(link, Message::Written { upto: host.count(link) }));
     host.reply(op).is_some()
 }
 
-fn sync(host: &mut Host) {
+pub fn sync(host: &mut Host) {
     host.step(Event::Durable(host.storage.appended()));
 }
 
-fn ask(host: &mut Host, request: Request) -> HistoryReply {
+pub fn ask(host: &mut Host, request: Request) -> HistoryReply {
     let Host { machine, storage, actions, now, .. } = host;
     let Answer::Now(reply) = machine.answer_history(*now, request, 1, storage, actions) else {
         panic!("it needs no disk");

@@ -1,5 +1,6 @@
 //! How backups learn what is committed, how commits pause for a moment, and which replies come first.
 
+mod delayed_syncs;
 mod early_replies;
 mod moments;
 
