@@ -3,11 +3,8 @@
 //! A permit lets other threads read a slot without asking the state machine. After it is withdrawn, a value that is still being
 //! read with it is not returned.
 
-use bitcask::reserved::is_clearing;
-
 use crate::permit::Permits;
-use crate::txn::ledger::FIRST_VOTE;
-use crate::types::{Record, SlotId};
+use crate::types::SlotId;
 
 /// Withdraws a slot's permit before a new epoch begins, because other servers may have become its members (R9).
 pub(crate) fn before_epoch(permits: &Permits, slot: SlotId) {
@@ -16,14 +13,18 @@ pub(crate) fn before_epoch(permits: &Permits, slot: SlotId) {
     }
 }
 
-/// Withdraws a replica's permit before it appends a vote or a clearing. These records change keys
-/// that they do not name, so it is not enough to leave their own keys out (R42, R50).
-pub(crate) fn before_records(permits: &Permits, slot: SlotId, records: &[Record]) {
-    let changes_other_keys = |record: &Record| {
-        *record.key == FIRST_VOTE && !mutant!("a replica's permit kept over a vote")
-            || is_clearing(&record.key) && !mutant!("a replica's permit kept over a clearing")
-    };
-    if records.iter().any(changes_other_keys) {
+/// Withdraws a replica's permit before it appends a vote. The record does not name the keys that
+/// the vote changes, so the permit cannot leave them out (R42).
+pub(crate) fn before_pending_vote(permits: &Permits, slot: SlotId) {
+    if !mutant!("a replica's permit kept over a vote") {
+        permits.withdraw(slot);
+    }
+}
+
+/// Withdraws a replica's permit before it appends a clearing, which deletes keys that it does not
+/// name (R50).
+pub(crate) fn before_pending_clearing(permits: &Permits, slot: SlotId) {
+    if !mutant!("a replica's permit kept over a clearing") {
         permits.withdraw(slot);
     }
 }

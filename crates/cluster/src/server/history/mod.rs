@@ -107,12 +107,14 @@ impl Server {
             }
             Request::HoldReplies(id) => {
                 let reply = self.hold_early_replies(now, id);
+                // The moment now waits for the commit of the writes that were answered early.
                 self.hurry_syncs();
                 self.step_all(now, [], storage, actions);
                 Ok(Answer::Now(reply))
             }
             Request::Release(id) => {
                 let report = self.release(now, id).ok_or(Refusal::Void)?;
+                // An empty step makes the commits that the pause has held back.
                 self.step_all(now, [], storage, actions);
                 Ok(Answer::Now(Reply::Released(report)))
             }

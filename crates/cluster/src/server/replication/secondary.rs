@@ -4,6 +4,8 @@
 //! A message of an old epoch is refused (R9). A record that is already here is not appended again
 //! (R12). An appended record is acknowledged when it is durable; see `sessions`.
 
+use bitcask::reserved::is_clearing;
+
 use super::local_slot::{LocalSlot, SlotEpoch};
 use super::log::is_published;
 use super::reports::ReportRequest;
@@ -11,6 +13,7 @@ use crate::event::{Action, Link};
 use crate::message::{CommitPoint, Message, SlotMessage};
 use crate::rules::{complete_copies, old_messages, withdrawals};
 use crate::server::server_machine::{Context, Server};
+use crate::txn::ledger::FIRST_VOTE;
 use crate::types::{Lsn, Record, ServerId, SlotId};
 
 /// The contents of [`SlotMessage::Commit`].
@@ -130,7 +133,13 @@ impl Server {
         let Some(local) = local else { return true };
         // A learner is sent commit points only when its copy is complete.
         let needs_proof = local.is_learner() && (commit.is_some() || local.standing.is_confirmed());
-        withdrawals::before_records(&self.permits, slot, records);
+        for record in records {
+            if *record.key == FIRST_VOTE {
+                withdrawals::before_pending_vote(&self.permits, slot);
+            } else if is_clearing(&record.key) {
+                withdrawals::before_pending_clearing(&self.permits, slot);
+            }
+        }
         let has_space = local.append_prepared(records, commit, cx.storage);
         if needs_proof {
             self.keep_proof_of_log(slot, cx.storage);
