@@ -53,7 +53,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("\"level\" by highest lsn", 26),
     ("a learner's stream of committed records only", 1),
     ("level before the walk ends", 5),
-    ("asked for before it knows that it is level", 136),
+    ("asked for before it knows that it is level", 57),
     ("hand-over that keeps serving", 44),
     ("a condition answered from pending state", 44),
     ("request ids ignored", 4),
