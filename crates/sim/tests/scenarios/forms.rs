@@ -44,7 +44,7 @@ fn databases_above_15_are_pinned_scanned_and_change_their_form_like_the_others_r
 
 /// Defects of pinned databases and of the groups that they use, with a seed of `--pinned` for each.
 const PINNED_SEEDS: [(&str, u64); 9] = [
-    ("a form changed before a replica has the map", 456),
+    ("a form changed before a replica has the map", 1632),
     ("a blocked client that keeps its old name", 12),
     ("a member that leaves without the later ones of its connection", 2),
     ("the reply of another member", 2),
