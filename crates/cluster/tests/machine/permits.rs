@@ -59,7 +59,7 @@ fn a_pending_record_keeps_readers_from_its_own_key_only_r14() {
 fn a_replica_has_no_permit_while_a_vote_or_a_clearing_is_pending_r42_r50() {
     for (key, defect) in [
         (&FIRST_VOTE[..], "a replica's permit kept over a vote"),
-        (&CLEARING[..], "a replica's permit kept over a clearing"),
+        (CLEARING, "a replica's permit kept over a clearing"),
     ] {
         assert_caught(&[defect], || {
             let (mut host, link) = permitted();
