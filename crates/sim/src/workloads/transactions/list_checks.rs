@@ -22,6 +22,7 @@ use resp::{Protocol, Writer};
 
 use super::checks::Evidence;
 use super::lists;
+use super::strings::ENDLESS_TTL_MS;
 use super::workload::{MARK_LEN, Request, Run, run_in};
 use crate::hosts::disk::Ends as _;
 use crate::queue::MS;
@@ -272,7 +273,8 @@ impl Evidence<'_> {
 
     /// Returns pages that the sweep must still take, now or when their head has expired.
     pub(super) fn garbage(&self) -> Option<String> {
-        let is_garbage = |owner: &Owner| *owner != Owner::Live { until_ms: u64::MAX };
+        let is_garbage =
+            |owner: &Owner| !matches!(owner, Owner::Live { until_ms: ENDLESS_TTL_MS.. });
         self.pages().find_map(|(name, id)| {
             let owner = self.owner_of(id).filter(is_garbage)?;
             let record = crate::words::record(self.committed(name)?);

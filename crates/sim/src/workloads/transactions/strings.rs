@@ -12,6 +12,9 @@ use crate::plan::Plan;
 /// A longer string moves into a single page. The shortest elements have so many bytes.
 pub(super) const RENEWED_LEN_MAX: u16 = 8;
 
+/// A time to live of over a century. No run sees such a string expire.
+pub(super) const ENDLESS_TTL_MS: u64 = 1 << 42;
+
 impl Plan {
     /// Returns whether the keys of lists have strings instead, as in one seed in eleven.
     pub fn has_strings(&self) -> bool {
@@ -35,7 +38,7 @@ impl Workload {
     ) -> Request {
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         // Nothing may expire where the engine goes by the real clock.
-        let ttl_ms = if has_expiry { rng.u64(1..3000) } else { 1 << 42 }.to_string();
+        let ttl_ms = if has_expiry { rng.u64(1..3000) } else { ENDLESS_TTL_MS }.to_string();
         let (name, keys, rest) = match rng.u8(..100) {
             0..5 => ("SET", vec![key], words(&[&element(number, 0), "GET"])),
             5..25 => ("SET", vec![key], words(&[&element(number, 0), "GET", "PX", &ttl_ms])),
