@@ -232,7 +232,9 @@ mod tests {
     #[test]
     fn indexes_take_the_place_of_the_cache_and_never_make_a_server_full_r175() {
         let allowance_with = |indexes_mib: u64| {
-            let (program_len, keys_len, indexes_len) = (24 * MIB, 500 * MIB, indexes_mib * MIB);
+            let program_len = 24 * MIB;
+            let keys_len = 500 * MIB;
+            let indexes_len = indexes_mib * MIB;
             limit().step(Reading { program_len, keys_len, indexes_len, ..Reading::default() })
         };
         let [without, with] = [0, 200].map(allowance_with);

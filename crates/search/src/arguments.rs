@@ -47,14 +47,16 @@ impl<'a> Arguments<'a> {
     }
 
     pub(crate) fn count(&mut self, option: &str, range: RangeInclusive<usize>) -> Result<usize> {
-        let (min, max) = (range.start(), range.end());
+        let min = range.start();
+        let max = range.end();
         let wrong =
             || Error::Argument(format!("{option} needs a whole number from {min} to {max}"));
         parse(self.value(option)?).filter(|count| range.contains(count)).ok_or_else(wrong)
     }
 
     pub(crate) fn number(&mut self, option: &str, range: RangeInclusive<f64>) -> Result<f64> {
-        let (min, max) = (range.start(), range.end());
+        let min = range.start();
+        let max = range.end();
         let wrong = || Error::Argument(format!("{option} needs a number from {min} to {max}"));
         parse_number(self.value(option)?).filter(|number| range.contains(number)).ok_or_else(wrong)
     }

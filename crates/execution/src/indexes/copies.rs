@@ -137,7 +137,8 @@ impl<'a> IndexedCopies<'a> {
         match reader.read(names::key_of(&place.name), found.value, &mut records) {
             Ok(None) => Ok(None),
             Ok(Some(document)) => {
-                let (version, expires_at_ms) = (found.lsn.0, found.expires_at_ms);
+                let version = found.lsn.0;
+                let expires_at_ms = found.expires_at_ms;
                 Ok(Some((Document { version, expires_at_ms, ..document }, has_pages(found.value))))
             }
             Err(_) if records.left_len.is_none() => Err(Error::Busy),

@@ -53,7 +53,8 @@ impl Index {
             let seen = found.iter().filter(|id| search.view.has(self.row(*id)));
             frequencies.push(if has_all { found.len() } else { seen.count() as u64 });
         }
-        let (document_count, word_count) = (totals.document_count, totals.word_count);
+        let document_count = totals.document_count;
+        let word_count = totals.word_count;
         Ok(Counts { document_count, word_count, frequencies })
     }
 }

@@ -71,7 +71,8 @@ impl Parser<'_> {
         let bytes = self.scanner.parameter()?;
         self.count_term(bytes.len())?;
         let vector = vector_in(bytes, kind).ok_or_else(|| {
-            let (dimension, len) = (kind.dimension, bytes.len());
+            let dimension = kind.dimension;
+            let len = bytes.len();
             let needed = format!("{dimension} finite numbers of 4 bytes each");
             self.scanner.error(format!("the vector has {len} bytes, and must be {needed}"))
         })?;

@@ -93,7 +93,9 @@ impl Item {
         let number = self.number.map_or("null".into(), |number| number.to_string());
         let number = if self.is_misfit { "\"x\"" } else { &number };
         let point = self.point.map_or(String::new(), |point| format!(r#","point":{point:?}"#));
-        let (tags, title, body) = (&self.tags, self.title.join(" "), self.body.join(", "));
+        let tags = &self.tags;
+        let title = self.title.join(" ");
+        let body = self.body.join(", ");
         format!(r#"{{"tags":{tags:?},"number":{number},"title":"{title}","body":"{body}"{point}}}"#)
             .into_bytes()
     }
