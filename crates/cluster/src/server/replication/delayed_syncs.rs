@@ -27,8 +27,8 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Position;
 use crate::types::SlotId;
 
-/// How long a relaxed record waits for others. Syncs then take about 1 % of a processor, and three
-/// quarters of R143's limit are left for the disk.
+/// How long a relaxed record waits for others. That makes 40 syncs a second at most, and leaves
+/// three quarters of R143's limit to the disk.
 const DELAY: Duration = Duration::from_millis(25);
 
 /// What decides when this server's next sync begins.
