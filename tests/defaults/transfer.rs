@@ -114,6 +114,7 @@ fn an_export_that_would_leave_data_out_unasked_replaces_no_file_r153() {
     for (part, refusing, holding) in [
         ("applications", &["a.jsonl", "a.csv", "a.rdb", "a.txt"][..], &[][..]),
         ("functions", &["a.jsonl", "a.csv", "a.txt"], &["a.rdb"]),
+        ("indexes", &["a.rdb", "a.csv", "a.txt"], &["a.jsonl"]),
         ("other-keys", &["a.csv", "a.txt"], &["a.jsonl", "a.rdb"]),
         ("expiry", &["a.txt"], &["a.jsonl", "a.csv", "a.rdb"]),
     ] {
@@ -127,6 +128,7 @@ fn an_export_that_would_leave_data_out_unasked_replaces_no_file_r153() {
                 log_in(server.address(), &password).words("SET order 1");
             }
             "functions" => drop(plain.ask(&["FUNCTION", "LOAD", library])),
+            "indexes" => drop(plain.words("FT.CREATE books SCHEMA a TAG")),
             "other-keys" => drop(plain.words("RPUSH jobs a")),
             _ => drop(plain.words("EXPIRE city 9000")),
         }

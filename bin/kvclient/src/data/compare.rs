@@ -69,6 +69,10 @@ fn compare(client: &mut Client, redis: &Redis, tolerance: Duration) -> io::Resul
         sides.visit_extra_keys(|key| report(key, summary::ONLY_IN_TARGET))?;
     }
     bar.finish_and_clear();
+    for line in sides.different_indexes()? {
+        different_count += 1;
+        writeln!(io::stdout(), "{line}")?;
+    }
     for note in sides.notes() {
         complain(&format!("note: {note}"));
     }

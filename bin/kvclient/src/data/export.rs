@@ -38,8 +38,7 @@ use crate::answer::{self, Answer};
 use terminal::exit_status::{Status, complain};
 use terminal::progress;
 use terminal::show;
-use transfer::connections::redis_connection::{RedisConnection, unless_refused};
-use transfer::connections::redis_databases::{index_left_out, indexes_in};
+use transfer::connections::redis_connection::RedisConnection;
 use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
 use transfer::formats::format::Format;
@@ -218,6 +217,10 @@ fn foresee(client: &mut Client, form: Form<'_>) -> io::Result<Written> {
     if form.wants_functions() && form.format != Format::Rdb {
         add("libraries of functions", omissions::functions(client, form.scope));
     }
+    if form.wants_indexes() && form.format != Format::Jsonl {
+        let indexes = omissions::indexes_in(client, form.scope);
+        add("indexes", indexes.map(|indexes| indexes.iter().map(omissions::of_index).collect()));
+    }
     Ok(foreseen)
 }
 
@@ -255,6 +258,11 @@ impl<'a> Form<'a> {
     /// Returns whether libraries of functions belong to the export. A prefix asks only for keys.
     pub(super) fn wants_functions(self) -> bool {
         self.wants(Omittable::Functions) && self.prefix.is_empty()
+    }
+
+    /// Returns whether the definitions of indexes belong to the export.
+    fn wants_indexes(self) -> bool {
+        self.wants(Omittable::Indexes) && self.prefix.is_empty()
     }
 
     fn extras(self) -> Extras {
@@ -398,9 +406,11 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
         export_pieces(client, &mut output, form, &mut moves, &mut written, &progress)?;
     }
     written.notes = moves.notes_of_export();
-    // A prefix asks only for keys.
-    if form.prefix.is_empty() {
-        written.notes.extend(index_notes(client, form.scope));
+    if form.wants_indexes() && form.format == Format::Jsonl {
+        match omissions::indexes_in(client, form.scope) {
+            Ok(indexes) => indexes.iter().try_for_each(|index| output.write_index(index))?,
+            Err(error) => written.unread.push(format!("indexes, if there are any: {error}")),
+        }
     }
     if form.format == Format::Put && form.wants(Omittable::Expiry) && written.expiring_count > 0 {
         let what = format!("the expiry of {}", show::count(written.expiring_count, "key"));
@@ -408,19 +418,6 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
     }
     output.finish()?;
     Ok(written)
-}
-
-/// Names the indexes of a scope, which no export holds.
-fn index_notes(client: &mut Client, scope: &Scope) -> Vec<String> {
-    let databases = 0..scope.database_count().into();
-    let listed =
-        unless_refused(scope.beside(client).and_then(|mut own| indexes_in(&mut own, databases)));
-    match listed {
-        Ok(indexes) => {
-            indexes.iter().flatten().map(|it| format!("note: {}", index_left_out(it))).collect()
-        }
-        Err(error) => vec![format!("note: indexes, if there are any, are left out: {error}")],
-    }
 }
 
 /// Returns whether the server says that the user may not use database 0.

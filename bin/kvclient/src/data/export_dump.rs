@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::{self, Seek as _, Write};
 
 use client::Client;
+use redis::indexes::SavedIndex;
 
 use terminal::progress;
-use transfer::connections::redis_databases::index_left_out;
 use transfer::formats::backup_contents::SavedApplication;
 use transfer::keys::entry::Found;
 use transfer::moves::unfinished::Unfinished;
@@ -33,12 +33,9 @@ pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::R
         Some(application) => application.libraries.clone(),
         None => copy.libraries(),
     };
-    let mut index_notes = Vec::new();
-    for source in libraries {
-        if redis::indexes::SavedIndex::in_source(&source).is_some() {
-            let index = transfer::writer::libraries::describe(&source);
-            index_notes.push(format!("note: {}", index_left_out(&index)));
-        } else if !sink.write_library(&source)? {
+    // The indexes among them were refused before, unless the user has asked to leave them out.
+    for source in libraries.into_iter().filter(|it| SavedIndex::in_source(it).is_none()) {
+        if !sink.write_library(&source)? {
             let library = of_library(&source);
             let what = format!("{}; Redis 6 has no functions", library.what);
             omissions.push(Omission { what, ..library });
@@ -47,7 +44,7 @@ pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::R
     let adapt =
         |found| wanted_part(moves.as_finished(with_own_number(found, application.as_ref())), form);
     let count = sink::copy(&mut copy, &mut sink, &progress, adapt)?;
-    let mut notes = [copy.notes(), moves.notes_of_export(), index_notes].concat();
+    let mut notes = [copy.notes(), moves.notes_of_export()].concat();
     notes.push(format!("note: loading this dump needs {}", sink.finish()?));
     Ok(Written { count, omissions, unread: copy.left_out(), notes, ..Written::default() })
 }

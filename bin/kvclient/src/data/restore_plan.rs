@@ -15,11 +15,12 @@ use applications::{Description, Stage};
 use eviction::Rule;
 use names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
+use transfer::connections::redis_databases::index_left_out;
 use transfer::connections::routes::{Route, Routes};
 use transfer::connections::scope::Scope;
 use transfer::formats::backup_contents::{Contents, SavedApplication};
 
-use super::selection::{Selection, left_out_note};
+use super::selection::Selection;
 
 /// An application of the backup that is restored.
 #[derive(Debug)]
@@ -203,7 +204,7 @@ impl Plan {
         for index in saved.libraries.iter().filter_map(|source| SavedIndex::in_source(source)) {
             let Some(database) = selection.target_of(index.database) else { continue };
             if selection.prefix.is_some() {
-                self.notes.push(format!("note: {}", left_out_note(&index)));
+                self.notes.push(format!("note: {}", index_left_out(&index)));
             } else {
                 sources.push(SavedIndex { database, ..index }.to_source());
             }

@@ -169,18 +169,17 @@ impl Selected {
         }
     }
 
+    /// Returns the indexes of the backup's plain databases.
+    fn indexes(&self) -> impl Iterator<Item = SavedIndex> {
+        self.source.libraries().into_iter().filter_map(|source| SavedIndex::in_source(&source))
+    }
+
     /// Returns the database that gets the keys of a plain index. An application that had adopted a
     /// database brings its indexes itself.
     fn target_of(&self, index: &SavedIndex) -> Option<u8> {
         let route = self.routes.get(index.database)?;
         (route.scope == self.plain_scope).then_some(route.database)
     }
-}
-
-/// Says that an index of a backup is not restored.
-pub(super) fn left_out_note(index: &SavedIndex) -> String {
-    let name = index.name.escape_ascii();
-    index_left_out(&format!("the index {name} of database {}", index.database))
 }
 
 impl Source for Selected {
@@ -230,20 +229,23 @@ impl Source for Selected {
     }
 
     fn notes(&self) -> Vec<String> {
-        let is_left_out = |index: &SavedIndex| match self.target_of(index) {
-            Some(_) => self.selection.prefix.is_some(),
-            None => self.refused.contains_key(&index.database),
-        };
-        let sources = self.source.libraries();
-        let indexes = sources.iter().filter_map(|source| SavedIndex::in_source(source));
         let mut notes = self.source.notes();
-        notes.extend(indexes.filter(is_left_out).map(|index| left_out_note(&index)));
+        // A prefix asks only for keys.
+        if self.selection.prefix.is_some() {
+            let routed = self.indexes().filter(|index| self.target_of(index).is_some());
+            notes.extend(routed.map(|index| index_left_out(&index)));
+        }
         notes
     }
 
     fn left_out(&self) -> Vec<String> {
         let refused = self.refused.values().filter(|(_, count)| *count > 0);
         let refused = refused.map(|(why, count)| format!("{} {why}", show::count(*count, "key")));
+        let indexes = self.indexes().filter(|_| self.selection.prefix.is_none());
+        let refused = refused.chain(indexes.filter_map(|index| {
+            let (why, _) = self.refused.get(&index.database)?;
+            Some(format!("the index {} {why}", index.name.escape_ascii()))
+        }));
         [self.source.left_out(), refused.collect(), self.moves.left_out_of_restore()].concat()
     }
 }

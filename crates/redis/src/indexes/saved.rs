@@ -8,6 +8,7 @@
 //! ```
 
 use resp::{Protocol, Writer, read_reply};
+use search::Schema;
 
 use super::catalog::{from_stored, strings_in};
 
@@ -31,6 +32,15 @@ impl SavedIndex {
     pub fn all_in(value: &[u8], database: u8) -> Option<Vec<Self>> {
         let definitions = from_stored(database, value)?.into_iter();
         Some(definitions.map(|it| Self { database, name: it.name, args: it.args }).collect())
+    }
+
+    /// Checks the arguments, as `FT.CREATE` does.
+    ///
+    /// # Errors
+    /// They are no definition.
+    pub fn check(&self) -> search::Result<()> {
+        let args: Vec<&[u8]> = self.args.iter().map(Vec::as_slice).collect();
+        Schema::parse(&args).map(drop)
     }
 
     /// Returns it in the place of a library's source.

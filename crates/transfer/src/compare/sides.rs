@@ -8,8 +8,8 @@ use client::Client;
 
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
-use crate::connections::redis_connection::{Scanned, integer, is_moved};
-use crate::connections::redis_databases::Survey;
+use crate::connections::redis_connection::{Scanned, integer, is_moved, unless_refused};
+use crate::connections::redis_databases::{Survey, shown_index};
 use crate::moves::checkpoint;
 use crate::sources::redis_keys::RedisKeys;
 use crate::sources::source::Source as _;
@@ -127,6 +127,21 @@ impl Sides {
         Ok(())
     }
 
+    /// Returns the Redis's indexes that Ringcask lacks or defines otherwise, one line each.
+    pub fn different_indexes(&mut self) -> io::Result<Vec<String>> {
+        let mut lines = Vec::new();
+        for index in &self.survey.indexes {
+            let present = unless_refused(self.target.connection().indexes_of(index.database))?;
+            let how = match present.iter().flatten().find(|other| other.name == index.name) {
+                None => "missing in Ringcask; FT.CREATE builds it from the keys",
+                Some(other) if !index.args.is_empty() && other != index => "the definition differs",
+                Some(_) => continue,
+            };
+            lines.push(format!("{}: {how}", shown_index(index)));
+        }
+        Ok(lines)
+    }
+
     /// Returns what was not meant to be compared, one line each.
     pub fn notes(&self) -> Vec<String> {
         let Survey {
@@ -136,7 +151,8 @@ impl Sides {
         let named =
             libraries.iter().map(|it| format!("the function library {}", rdb::library_name(it)));
         let all = unchosen.iter().cloned().chain(named).chain(unread_libraries.clone());
-        let all = all.chain(indexes.iter().cloned());
+        let named_only = indexes.iter().filter(|index| index.args.is_empty());
+        let all = all.chain(named_only.map(|it| format!("the definition of {}", shown_index(it))));
         notes.extend(all.map(|what| format!("not compared: {what}")));
         if *is_cluster_node {
             notes.push(

@@ -133,9 +133,11 @@ impl RedisConnection {
         indexes.collect::<Option<_>>().ok_or_else(|| refused(None))
     }
 
-    /// Returns the names of the selected database's indexes.
-    pub(crate) fn index_names(&mut self) -> io::Result<Vec<Vec<u8>>> {
-        self.call(&[b"FT._LIST"], names_in)
+    /// Returns the selected database's indexes with only their names. `FT.INFO` does not tell all
+    /// of a definition.
+    pub(crate) fn named_indexes(&mut self) -> io::Result<Vec<SavedIndex>> {
+        let names = self.call(&[b"FT._LIST"], names_in)?.into_iter();
+        Ok(names.map(|name| SavedIndex { database: 0, name, args: Vec::new() }).collect())
     }
 
     /// Sends a command for each key of a database, and returns what `take` makes of the replies,

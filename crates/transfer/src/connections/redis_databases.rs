@@ -7,6 +7,7 @@ use std::str::FromStr;
 use names::DATABASE_COUNT;
 use serde::{Deserialize, Serialize};
 
+use redis::indexes::SavedIndex;
 use terminal::show;
 
 use super::redis_connection::{RedisConnection, unless_refused};
@@ -145,8 +146,9 @@ pub(crate) struct Survey {
     /// The sources of its libraries of functions, or why they cannot be read.
     pub(crate) libraries: Vec<Vec<u8>>,
     pub(crate) unread_libraries: Option<String>,
-    /// The indexes, which no move copies, such as `the index books of database 0`.
-    pub(crate) indexes: Vec<String>,
+    /// The search indexes, with the databases that they go to. Only Ringcask tells their arguments;
+    /// those of other servers have none.
+    pub(crate) indexes: Vec<SavedIndex>,
     /// Whether the Redis is a primary of a Redis Cluster.
     pub(crate) is_cluster_node: bool,
     pub(crate) notes: Vec<String>,
@@ -212,14 +214,27 @@ impl Survey {
             }
         }
         if info.has_search() {
-            survey.note_indexes(connection)?;
+            survey.note_indexes(connection, map, info.is_ringcask())?;
         }
         Ok(survey)
     }
 
-    /// Names the indexes of the databases that are read. `FT.INFO` does not tell all of a definition.
-    fn note_indexes(&mut self, connection: &mut RedisConnection) -> io::Result<()> {
-        self.indexes = indexes_in(connection, self.key_counts.keys().copied())?;
+    /// Lists the indexes of the databases that are read, as far as the user may know them.
+    fn note_indexes(
+        &mut self,
+        connection: &mut RedisConnection,
+        map: &DatabaseMap,
+        is_ringcask: bool,
+    ) -> io::Result<()> {
+        for &number in self.key_counts.keys() {
+            let Ok(Some(database)) = map.target_of(number) else { continue };
+            let listed = match u8::try_from(number) {
+                Ok(number) if is_ringcask => connection.indexes_of(number),
+                _ => connection.select(number).and_then(|()| connection.named_indexes()),
+            };
+            let indexes = unless_refused(listed)?.unwrap_or_default().into_iter();
+            self.indexes.extend(indexes.map(|index| SavedIndex { database, ..index }));
+        }
         Ok(())
     }
 
@@ -240,24 +255,14 @@ fn keys_in(database: u32, key_count: u64) -> String {
     format!("{} in database {database}", show::count(key_count, "key"))
 }
 
-/// Names the indexes of some databases, as far as the user may know them.
-pub fn indexes_in(
-    connection: &mut RedisConnection,
-    databases: impl Iterator<Item = u32>,
-) -> io::Result<Vec<String>> {
-    let mut indexes = Vec::new();
-    for number in databases {
-        let names = connection.select(number).and_then(|()| connection.index_names());
-        for name in unless_refused(names)?.unwrap_or_default() {
-            indexes.push(format!("the index {} of database {number}", name.escape_ascii()));
-        }
-    }
-    Ok(indexes)
+/// Names an index, as in `the index books of database 0`.
+pub fn shown_index(index: &SavedIndex) -> String {
+    format!("the index {} of database {}", index.name.escape_ascii(), index.database)
 }
 
-/// Says that an index, such as `the index books`, is not copied, and what helps.
-pub fn index_left_out(index: &str) -> String {
-    format!("{index} is left out; FT.CREATE builds it from the keys")
+/// Says that an index is not copied, and what helps.
+pub fn index_left_out(index: &SavedIndex) -> String {
+    format!("{} is left out; FT.CREATE builds it from the keys", shown_index(index))
 }
 
 #[cfg(test)]

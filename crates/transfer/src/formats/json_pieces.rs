@@ -86,7 +86,8 @@ fn write_rows(part: Part, rows: &[Row]) -> Value {
     wrap(rows.collect(), has_one_row(part))
 }
 
-fn write_word(word: &[u8], kind: Column) -> Value {
+/// Returns one word of a row as JSON.
+pub(super) fn write_word(word: &[u8], kind: Column) -> Value {
     let Some(text) = cells::text(word) else { return json!({ BASE64: cells::to_base64(word) }) };
     let number = match kind {
         Column::Bytes | Column::Id => None,
@@ -155,7 +156,11 @@ fn read_row(part: Part, json: &RawValue) -> Result<Row, String> {
     words.into_iter().zip(columns(part)).map(|(json, column)| read_column(json, column)).collect()
 }
 
-fn read_column(json: &RawValue, (name, kind): (&str, Column)) -> Result<Vec<u8>, String> {
+/// Parses one word of a row. An error has its name.
+pub(super) fn read_column(
+    json: &RawValue,
+    (name, kind): (&str, Column),
+) -> Result<Vec<u8>, String> {
     read_word(json.get(), kind).ok_or_else(|| {
         let expected = match kind {
             Column::Bytes => r#"a string, a number or {"base64":"…"}"#,

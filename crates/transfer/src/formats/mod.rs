@@ -18,6 +18,7 @@ pub mod backup_manifest;
 pub(crate) mod cells;
 pub mod format;
 pub(crate) mod header;
+pub(crate) mod json_indexes;
 pub(crate) mod json_pieces;
 pub mod part;
 pub mod reading;

@@ -3,12 +3,14 @@
 use std::io::{self, Write};
 
 use protocol::Request;
+use redis::indexes::SavedIndex;
 use serde::Serializer as _;
 use serde::ser::SerializeMap;
 
 use crate::formats::cells::{self, WRITTEN_AS};
 use crate::formats::format::Format;
 use crate::formats::header::{EXPIRES_AT, VERSION};
+use crate::formats::json_indexes::IndexLine;
 use crate::formats::json_pieces::{self, DATABASE, MORE, PIECE};
 use crate::keys::entry::Entry;
 use crate::keys::piece::Piece;
@@ -132,6 +134,15 @@ impl<W: Write> EntryWriter<W> {
         object.end()?;
         self.buffer.push(b'\n');
         output.write_all(&self.buffer)
+    }
+
+    /// Writes the definition of an index. Only JSON Lines can hold one.
+    pub fn write_index(&mut self, index: &SavedIndex) -> io::Result<()> {
+        let Form::Json(output) = &mut self.form else {
+            return Err(io::ErrorKind::Unsupported.into());
+        };
+        serde_json::to_writer(&mut *output, &IndexLine::from(index))?;
+        output.write_all(b"\n")
     }
 
     /// Writes all that has been collected.

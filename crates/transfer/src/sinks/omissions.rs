@@ -6,8 +6,10 @@ use applications::Stage;
 use clap::ValueEnum;
 use client::Client;
 use names::DATABASE_COUNT;
+use redis::indexes::SavedIndex;
 
 use crate::connections::redis_connection::{RedisConnection, prefix_pattern, unless_refused};
+use crate::connections::redis_databases::shown_index;
 use crate::connections::scope::{self, Scope};
 
 /// A part of the data that an export can be told to leave out.
@@ -17,6 +19,8 @@ pub enum Omittable {
     Applications,
     /// The libraries of functions.
     Functions,
+    /// The definitions of search indexes.
+    Indexes,
     /// All keys but the strings of database 0.
     OtherKeys,
     /// The times at which keys expire.
@@ -29,6 +33,7 @@ impl Omittable {
         match self {
             Self::Applications => "--app NAME exports an application, and `backup --to` saves all",
             Self::Functions => "a file named .rdb holds functions, except for Redis 6",
+            Self::Indexes => "a file named .jsonl holds indexes",
             Self::OtherKeys => "a file named .jsonl or .rdb holds all keys",
             Self::Expiry => "a file named .csv, .tsv, .jsonl or .rdb holds expiry times",
         }
@@ -67,6 +72,21 @@ pub fn of_library(source: &[u8]) -> Omission {
     Omission { part: Omittable::Functions, what }
 }
 
+/// Returns the search indexes of a scope, as far as the user may know them.
+pub fn indexes_in(client: &mut Client, scope: &Scope) -> io::Result<Vec<SavedIndex>> {
+    let Some(mut connection) = unless_refused(scope.beside(client))? else { return Ok(Vec::new()) };
+    let mut indexes = Vec::new();
+    for database in 0..scope.database_count() {
+        indexes.extend(unless_refused(connection.indexes_of(database))?.unwrap_or_default());
+    }
+    Ok(indexes)
+}
+
+/// Returns the omission of an index.
+pub fn of_index(index: &SavedIndex) -> Omission {
+    Omission { part: Omittable::Indexes, what: shown_index(index) }
+}
+
 /// Returns the applications with data that an export of the plain databases lacks. A user who may
 /// not list applications has none of them to lose.
 pub fn applications(client: &mut Client, prefix: &[u8]) -> io::Result<Vec<Omission>> {
@@ -81,7 +101,7 @@ pub fn applications(client: &mut Client, prefix: &[u8]) -> io::Result<Vec<Omissi
     Ok(omissions)
 }
 
-/// Returns whether an application has functions, or keys outside the plain databases that it has adopted.
+/// Returns whether an application has functions, or keys or indexes outside the plain databases that it has adopted.
 fn has_own_data(client: &mut Client, scope: &Scope, prefix: &[u8]) -> io::Result<bool> {
     let Some(mut connection) = unless_refused(scope.beside(client))? else { return Ok(false) };
     let is_own = |database: &u8| scope.stored(*database) >= Some(DATABASE_COUNT);
@@ -91,7 +111,11 @@ fn has_own_data(client: &mut Client, scope: &Scope, prefix: &[u8]) -> io::Result
             return Ok(true);
         }
     }
-    Ok(prefix.is_empty() && !functions(client, scope)?.is_empty())
+    if !prefix.is_empty() {
+        return Ok(false);
+    }
+    let has_index = indexes_in(client, scope)?.iter().any(|index| is_own(&index.database));
+    Ok(has_index || !functions(client, scope)?.is_empty())
 }
 
 /// Returns whether the selected database has a key that begins with `prefix`.

@@ -101,7 +101,7 @@ impl RedisKeys {
             lacking: _,
             left_out,
             unchosen,
-            libraries,
+            mut libraries,
             unread_libraries,
             indexes,
             is_cluster_node,
@@ -109,7 +109,13 @@ impl RedisKeys {
             doubt,
         } = Survey::of(&mut connection, &redis.databases)?;
         notes.extend(unchosen.iter().map(|keys| format!("not imported: {keys}")));
-        notes.extend(indexes.iter().map(|index| index_left_out(index)));
+        for index in indexes {
+            if index.args.is_empty() {
+                notes.push(index_left_out(&index));
+            } else {
+                libraries.push(index.to_source());
+            }
+        }
         if is_cluster_node {
             notes.push("this is one node of a Redis Cluster; import each of its primaries".into());
         }

@@ -591,8 +591,10 @@ impl Import<'_> {
                 show::count(self.expired.key_count, "record")
             );
         }
-        if counts.skipped > 0 {
-            let count = show::count(counts.skipped, thing);
+        // The line of an index has no key either.
+        let skipped_count = counts.skipped.saturating_sub(self.source.libraries().len() as u64);
+        if skipped_count > 0 {
+            let count = show::count(skipped_count, thing);
             summary += &format!(", skipped {count} (blank, a comment or a header)");
         }
         if let Some((number, option)) = self.continue_at.filter(|_| self.is_resumable) {

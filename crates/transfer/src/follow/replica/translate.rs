@@ -112,6 +112,10 @@ impl Translator<'_> {
 
     fn write(&mut self, name: &[u8], args: Words<'_>) -> Result<(), String> {
         match (name, args) {
+            // These write keys, of a type that Ringcask lacks.
+            (b"FT.SUGADD" | b"FT.SUGDEL", _) => {
+                return Err("Ringcask has no dictionaries of suggestions".to_owned());
+            }
             // RediSearch has private forms, such as `_FT._DROPINDEXIFX`. It replicates the deletion
             // of an index's documents key by key.
             _ if name.starts_with(b"FT.") || name.starts_with(b"_FT.") => {

@@ -231,6 +231,7 @@ mod tests {
             let commands = format!("multi,{command},del a,exec");
             assert_eq!(translate(0, &commands).as_deref(), Ok("DEL a"), "{command}");
         }
+        assert!(translate(0, "FT.SUGADD words a 1").unwrap_err().contains("suggestions"));
     }
 
     #[test]

@@ -120,6 +120,10 @@ impl<S: Source> Source for InOrder<S> {
         !has_piece && self.unexpected.is_none() && self.source.is_quiet()
     }
 
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.source.libraries()
+    }
+
     fn notes(&self) -> Vec<String> {
         self.source.notes()
     }

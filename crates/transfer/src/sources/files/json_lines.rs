@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use names::DATABASE_COUNT;
+use redis::indexes::SavedIndex;
 use serde_json::value::RawValue;
 
 use terminal::lines::{self, Line, LineCount};
@@ -14,6 +15,7 @@ use super::expiries::Expiries;
 use super::input::Input;
 use crate::formats::cells::from_base64;
 use crate::formats::header::{self, EXPIRES_AT};
+use crate::formats::json_indexes::{self, DEFINITION, INDEX};
 use crate::formats::json_pieces::{self, DATABASE, MORE, PIECE};
 use crate::formats::reading::Form;
 use crate::keys::entry::{Entry, Found, Place};
@@ -49,6 +51,7 @@ pub(crate) struct JsonLines {
     unfitting: LineCount,
     /// The lines whose object or array is stored as a string, because `type` names no type.
     unknown_typed: LineCount,
+    indexes: Vec<SavedIndex>,
 }
 
 impl JsonLines {
@@ -61,6 +64,7 @@ impl JsonLines {
             labelled: LineCount::default(),
             unfitting: LineCount::default(),
             unknown_typed: LineCount::default(),
+            indexes: Vec::new(),
             line: Vec::new(),
             number: 0,
             other_value_count: 0,
@@ -72,6 +76,10 @@ impl JsonLines {
         let fields = json_pieces::members(text).map(Fields).map_err(|error| {
             format!("not a JSON object: {} at column {}", plain(&error), error.column())
         })?;
+        if let Some(index) = fields.index(&self.form)? {
+            self.indexes.push(index);
+            return Ok(Found::Nothing);
+        }
         let key = fields.bytes(&self.form.key)?;
         let part = fields.part(&self.form)?;
         let has_labels = part.is_none() && !self.form.as_strings && self.form.value == VALUE;
@@ -177,6 +185,10 @@ impl Source for JsonLines {
         self.input.is_quiet()
     }
 
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.indexes.iter().map(SavedIndex::to_source).collect()
+    }
+
     fn notes(&self) -> Vec<String> {
         let count = show::count(self.other_value_count, "value");
         let note = format!("stored as JSON text: {count} of another type than string");
@@ -224,6 +236,20 @@ impl<'j> Fields<'j> {
             (_, Some(_)) => Err(format!("the object has {} twice", show::key(name.as_bytes()))),
             (first, None) => Ok(first),
         }
+    }
+
+    /// Returns the index that the object defines. One that has a key defines none.
+    fn index(&self, form: &Form) -> Result<Option<SavedIndex>, String> {
+        // Programs for tables write `null` for each field that only other lines have.
+        let given = |name: &str| {
+            let mut named = self.0.iter().filter(|(other, _)| other == name);
+            named.next().map(|(_, json)| *json).filter(|json| json.get() != "null")
+        };
+        let Some((name, definition)) = given(INDEX).zip(given(DEFINITION)) else { return Ok(None) };
+        if given(&form.key).is_some() || given(&format!("{}_base64", form.key)).is_some() {
+            return Ok(None);
+        }
+        json_indexes::read(self.database(self.database_name(form))?, name, definition).map(Some)
     }
 
     /// Returns the part and the rows if the object is a piece. One that has a value is none.
