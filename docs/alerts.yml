@@ -242,6 +242,15 @@ groups:
           description: >-
             Raise its --max-memory, add a server or delete keys before puts are refused.
 
+      - alert: RingcaskIndexFreed
+        expr: ringcask_indexes_freed > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} lacks the memory for a search index"
+          description: >-
+            Searches of that index get OOM, and the server's log names it. Raise its --max-memory, or drop an index.
+
       - alert: RingcaskRequestsFail
         expr: >-
           sum by (instance) (rate(ringcask_requests_failed_total[2m]))

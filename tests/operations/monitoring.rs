@@ -155,6 +155,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ("RingcaskDiskFull", "ringcask_disk_full", "0x60 1x60"),
         ("RingcaskDiskFillsUp", "ringcask_disk_free_bytes", "1000000-2000x60 880000-10000x60"),
         ("RingcaskMemoryFull", "ringcask_memory_full", "0x60 1x60"),
+        ("RingcaskIndexFreed", "ringcask_indexes_freed", "0x60 1x60"),
         ("RingcaskMemoryFillsUp", "ringcask_key_memory_bytes", "79x60 80x60"),
         (
             "RingcaskRequestsFail",

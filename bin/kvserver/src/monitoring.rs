@@ -56,6 +56,12 @@ const METRICS: &[Metric] = &[
         "ringcask_client_memory_bytes",
         "Memory of open transactions, watched keys and subscriptions.",
     ),
+    plain("index_memory_bytes", "ringcask_index_memory_bytes", "Memory of search indexes."),
+    plain(
+        "indexes_freed",
+        "ringcask_indexes_freed",
+        "Search indexes that do not fit into the memory, and whose searches are refused.",
+    ),
     plain(
         "memory_full",
         "ringcask_memory_full",

@@ -1,4 +1,4 @@
-//! Limits the memory that paths and fields take from a document.
+//! Limits the memory and the work that paths and fields take from a document.
 //!
 //! A short path can select each value many times, and many fields can name the same value. The
 //! limits for a document depend only on its length, so all servers leave out the same documents.
@@ -6,26 +6,33 @@
 use json::{Cost, Meter};
 
 use crate::limits::{
-    PARSED_PATHS_LEN_MAX, SELECTION_BASE_LEN, SELECTION_FACTOR, VALUES_BASE_LEN, VALUES_FACTOR,
+    PARSED_PATHS_LEN_MAX, SELECTION_BASE_LEN, SELECTION_FACTOR, STEPS_BASE_COUNT, STEPS_FACTOR,
+    VALUES_BASE_LEN, VALUES_FACTOR,
 };
 
 /// A meter that stops the work with [`json::Error::TooLong`] when its bytes are used up. The steps
-/// count in `cost`, which several budgets may share.
+/// count in `cost`, which several budgets may share, and end it with [`json::Error::Stopped`].
 pub(crate) struct Budget<'c> {
     cost: &'c mut Cost,
     len: usize,
     len_max: usize,
+    step_count_max: usize,
 }
 
 impl<'c> Budget<'c> {
     /// Returns the budget for parsing all paths of a definition or a request.
     pub(crate) fn for_parsing(cost: &'c mut Cost) -> Self {
-        Self { cost, len: 0, len_max: PARSED_PATHS_LEN_MAX }
+        Self { cost, len: 0, len_max: PARSED_PATHS_LEN_MAX, step_count_max: usize::MAX }
     }
 
     /// Returns the budget for following one path into a document of `document_len` bytes.
     pub(crate) fn for_selection(document_len: usize, cost: &'c mut Cost) -> Self {
-        Self { cost, len: 0, len_max: SELECTION_BASE_LEN + SELECTION_FACTOR * document_len }
+        Self {
+            cost,
+            len: 0,
+            len_max: SELECTION_BASE_LEN + SELECTION_FACTOR * document_len,
+            step_count_max: STEPS_BASE_COUNT + STEPS_FACTOR * document_len,
+        }
     }
 
     /// Lowers the limit to `len_max`.
@@ -40,7 +47,8 @@ impl Meter for Budget<'_> {
         if self.len > self.len_max {
             return Err(json::Error::TooLong { len_max: self.len_max });
         }
-        self.cost.spend(cost)
+        self.cost.spend(cost)?;
+        if self.cost.step_count > self.step_count_max { Err(json::Error::Stopped) } else { Ok(()) }
     }
 }
 

@@ -153,6 +153,7 @@ impl Document {
 
         let refusal = |error| match error {
             json::Error::TooLong { .. } => Error::TooLarge,
+            json::Error::Stopped => Error::Argument("RETURN: the paths need too much work".into()),
             error => Error::Argument(format!("RETURN: {error}")),
         };
         let cost = &mut Cost::default();

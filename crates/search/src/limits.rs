@@ -38,6 +38,13 @@ pub const SELECTION_FACTOR: usize = 64;
 /// The memory that any path may take besides, so that a small document allows any usual path.
 pub const SELECTION_BASE_LEN: usize = 1 << 20;
 
+/// Most steps of all paths into one document, for each of its bytes. No clock can stop them,
+/// because all servers must leave out the same documents. A visit to each value takes about one.
+pub const STEPS_FACTOR: usize = 64;
+
+/// The steps that the paths may take besides: a few milliseconds.
+pub const STEPS_BASE_COUNT: usize = 1 << 18;
+
 /// How many times the fields of an index may together take a whole document. Libraries index a
 /// value two or three times, such as for a text and a tag.
 pub const VALUES_FACTOR: usize = 8;

@@ -7,6 +7,7 @@ use harness::resp::Resp;
 use harness::{Server, eventually, run, skip};
 
 use super::{Site, write};
+use crate::server::memory_limit::info;
 
 const SEED: &str = "SELECT 1, FT.CREATE books ON JSON SCHEMA $.year AS year NUMERIC, \
                     JSON.SET book $ {\"year\":1815}";
@@ -33,7 +34,6 @@ fn indexes_pass_through_backups_rewinds_and_changes_of_form_and_end_with_their_o
         assert_eq!(state(other.log_in(&password)), ["books", ":1 book"], "{backup}");
         assert_eq!(state(other.plain()), ["books", ":1 plain"], "{backup}");
     }
-    assert!(site.run("export all.rdb --without applications").stderr.contains("the index books"));
 
     write(
         &mut site.log_in(&password),
@@ -101,26 +101,64 @@ fn a_history_has_the_indexes_of_its_moments_r174() {
 }
 
 #[test]
-fn an_import_from_a_running_server_names_the_indexes_that_it_leaves_out() {
+fn an_import_from_a_running_ringcask_brings_its_indexes_and_compare_misses_them_until_then() {
     let source = Server::start(&[]);
     write(&mut Resp::connect(source.address()), SEED);
-    let ended = Site::standalone().run(&format!("import redis://{}", source.address()));
-    assert!(ended.stderr.contains("the index books of database 1 is left out"), "{ended:?}");
+    let site = Site::standalone();
+    let compare = || run(&mut site.command(&format!("compare redis://{}", source.address())));
+    site.run(&format!("import redis://{}", source.address()));
+    assert_eq!(state(site.plain()), ["books", ":1 book"]);
+    compare().succeeded();
+    for (change, said) in [
+        ("SELECT 1, FT.DROPINDEX books", "the index books of database 1: missing in Ringcask"),
+        ("SELECT 1, FT.CREATE books SCHEMA a TAG", "of database 1: the definition differs"),
+    ] {
+        write(&mut site.plain(), change);
+        let ended = compare();
+        assert!(ended.code() == 1 && ended.stdout.contains(said), "{ended:?}");
+    }
 }
 
 #[test]
-fn an_export_and_a_comparison_name_the_indexes_that_they_leave_out() {
+fn json_lines_hold_indexes_and_an_invalid_one_leaves_the_old_index() {
     let site = Site::standalone();
     write(&mut site.log_in(&site.add("shop --store --databases 2")), SEED);
     write(&mut site.plain(), SEED);
-    for words in ["export all.jsonl --without applications", "--app shop export shop.jsonl"] {
-        let ended = site.run(words);
-        assert!(ended.stderr.contains("the index books of database 1 is left out"), "{ended:?}");
-    }
+    site.run("export all.jsonl --without applications");
+    site.run("--app shop export shop.jsonl");
     let other = Site::standalone();
+    let password = other.add("heir --store --databases 2");
     other.run(&format!("import {}", site.path("all.jsonl").display()));
-    let ended = other.run(&format!("compare redis://{}", site.address(0)));
-    assert!(ended.stderr.contains("not compared: the index books of database 1"), "{ended:?}");
+    other.run(&format!("--app heir import {}", site.path("shop.jsonl").display()));
+    assert_eq!(state(other.plain()), ["books", ":1 book"]);
+    assert_eq!(state(other.log_in(&password)), ["books", ":1 book"]);
+
+    let line = r#"{"database":1,"index":"books","definition":["SCHEMA","a","SHAPE"]}"#;
+    std::fs::write(other.path("bad.jsonl"), line).unwrap();
+    let ended = run(&mut other.command("import bad.jsonl"));
+    assert!(ended.code() == 1 && ended.stderr.contains("SHAPE"), "{ended:?}");
+    assert_eq!(state(other.plain()), ["books", ":1 book"]);
+}
+
+#[test]
+fn the_indexes_of_an_application_with_many_databases_do_not_push_out_a_neighbours_r175() {
+    let site = Site::standalone_with(&["--max-memory=128MiB"]);
+    let fill = |client: &mut Resp, database: usize, count: usize| {
+        write(client, &format!("SELECT {database}, FT.CREATE words SCHEMA text TEXT NOSTEM"));
+        for number in 0..count {
+            // Each word is new, and takes far more memory than disk.
+            let words: Vec<_> = (0..2000).map(|word| format!("{number}x{word}")).collect();
+            write(client, &format!("HSET k{number} text {}", words.join(".")));
+        }
+        client.last_of("FT.SEARCH words 1x1 NOCONTENT")
+    };
+    let neighbour = &mut site.log_in(&site.add("mail --store"));
+    assert_eq!(fill(neighbour, 0, 60), ":1 k1");
+    // Each of these indexes is smaller than the neighbour's.
+    let greedy = &mut site.log_in(&site.add("shop --store --databases 16"));
+    (0..16).for_each(|database| drop(fill(greedy, database, 40)));
+    eventually("one is freed", || info(site.standalone.as_ref().unwrap(), "indexes_freed") > 0);
+    assert_eq!(neighbour.last_of("FT.SEARCH words 1x1 NOCONTENT"), ":1 k1");
 }
 
 /// Runs `tests/clients/agents/run.sh`, and returns what it prints, unless PyPI cannot be reached.

@@ -39,7 +39,12 @@ impl Site {
     }
 
     fn standalone() -> Self {
-        Self { cluster: None, standalone: Some(Server::start(&["--sync=never"])), folder: folder() }
+        Self::standalone_with(&[])
+    }
+
+    fn standalone_with(flags: &[&str]) -> Self {
+        let server = Server::start(&[&["--sync=never"], flags].concat());
+        Self { cluster: None, standalone: Some(server), folder: folder() }
     }
 
     /// Returns the address of a server. A standalone one has every index.

@@ -3,7 +3,7 @@
 use std::thread;
 
 use harness::resp::Resp;
-use harness::{Server, Setup, eventually};
+use harness::{Server, Setup, eventually, kvclient};
 
 /// Sends requests that must succeed.
 fn send_all(client: &mut Resp, requests: impl Iterator<Item = String>) {
@@ -29,7 +29,8 @@ fn evicted_documents_leave_their_index_r175() {
 
 #[test]
 fn an_index_that_outgrows_the_memory_is_freed_and_writes_go_on_r175() {
-    let server = Server::start(&["--sync=never", "--max-memory=128MiB"]);
+    let cluster = Setup::steady(1).with_servers(&["--sync=never", "--max-memory=128MiB"]).start();
+    let server = &cluster.servers[0];
     let client = &mut Resp::connect(server.address());
     client.last_of("FT.CREATE small SCHEMA none TAG,FT.CREATE large SCHEMA text TEXT NOSTEM");
     // Each word is new, and takes far more memory than disk.
@@ -40,6 +41,9 @@ fn an_index_that_outgrows_the_memory_is_freed_and_writes_go_on_r175() {
     eventually("it is freed", || client.last_of("FT.SEARCH large 1x1 NOCONTENT") == refusal);
     assert!(client.last_of("FT.INFO large").contains("status OOM failure"));
     assert!(server.log().contains("freed the index large of database 0"));
+    eventually("the status says so", || {
+        kvclient(server, &["cluster", "status"]).stdout.contains("1 of its search indexes")
+    });
     assert_eq!(client.last_of("HSET new a b,FT.SEARCH small * LIMIT 0 0"), ":701");
     assert!(!server.log().contains("memory full"));
 }

@@ -155,7 +155,12 @@ fn warnings(address: &str, info: &Info) -> Vec<String> {
             "{address} has replaced copies, and keeps their files in {name} ({bytes} bytes) in its data folder. They may have writes that the cluster lacks: save what you need, and delete the folder"
         )
     });
-    [slow, memory, skew, certificate, damage(address, info), stuck_votes(address, info)]
+    let indexes = number(info, "indexes_freed").filter(|count: &u64| *count > 0).map(|count| {
+        format!(
+            "{address} lacks the memory for {count} of its search indexes, whose searches get OOM: its log names them. Raise its --max-memory, or drop an index"
+        )
+    });
+    [slow, memory, indexes, skew, certificate, damage(address, info), stuck_votes(address, info)]
         .into_iter()
         .flatten()
         .chain(aside)

@@ -77,6 +77,12 @@ impl LocalIndexes {
         self.live().iter().map(|(_, index)| index.memory_len() as u64).sum()
     }
 
+    /// Returns how many indexes are freed for lack of memory.
+    pub(crate) fn freed_count(&self) -> usize {
+        let kept = self.kept.read().unwrap_or_else(PoisonError::into_inner);
+        kept.values().filter(|kept| matches!(kept.state, IndexState::Freed(_))).count()
+    }
+
     /// Changes a copy of the indexes, and puts it in their place. Those that it lacks are dropped
     /// after the lock, because that takes long.
     fn change(&self, change: impl FnOnce(&mut Arc<Catalog>, &mut BTreeMap<u64, Kept>)) {
@@ -126,17 +132,18 @@ impl LocalIndexes {
         }
     }
 
-    /// Frees indexes until the others fit into `len_max` bytes. The database whose indexes hold the
-    /// most loses its largest first, so one application cannot take the memory of all.
-    pub(super) fn limit(&self, len_max: u64) {
+    /// Frees indexes until the others fit into `len_max` bytes. The owner whose indexes hold the
+    /// most loses its largest first, so no application can take another's equal part. `owner_of`
+    /// returns the same for all stored databases of one owner.
+    pub(super) fn limit(&self, len_max: u64, owner_of: impl Fn(u8) -> Option<u8>) {
         while self.memory_len() > len_max {
-            let mut by_database = BTreeMap::<u8, Vec<_>>::new();
+            let mut by_owner = BTreeMap::<Option<u8>, Vec<_>>::new();
             for (definition, index) in self.live() {
-                let lens = by_database.entry(definition.database).or_default();
+                let lens = by_owner.entry(owner_of(definition.database)).or_default();
                 lens.push((index.memory_len(), definition));
             }
             let sum_of = |lens: &Vec<(usize, _)>| lens.iter().map(|(len, _)| len).sum::<usize>();
-            let fullest = by_database.into_values().max_by_key(sum_of).unwrap_or_default();
+            let fullest = by_owner.into_values().max_by_key(sum_of).unwrap_or_default();
             let Some((len, largest)) = fullest.into_iter().max_by_key(|(len, _)| *len) else {
                 return;
             };

@@ -115,7 +115,8 @@ impl Work {
         if self.memory_checked_at.elapsed() >= MEMORY_PAUSE {
             self.memory_checked_at = Instant::now();
             let shared_len = context.memory.read().lasting_keys_len_max / 100 * MEMORY_PERCENT;
-            context.indexes.limit(shared_len.saturating_sub(context.store.keys_len()));
+            let len_max = shared_len.saturating_sub(context.store.keys_len());
+            context.indexes.limit(len_max, |database| context.redis.applications.home_of(database));
         }
         pause
     }

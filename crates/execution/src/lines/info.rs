@@ -95,7 +95,7 @@ fn of_care(context: &ServerContext) -> [InfoPair<'static>; 9] {
     ]
 }
 
-fn of_memory(context: &ServerContext) -> [InfoPair<'static>; 5] {
+fn of_memory(context: &ServerContext) -> [InfoPair<'static>; 7] {
     let MemoryFigures { limit_len, keys_len, keys_len_max, is_full, .. } = context.memory.read();
     [
         pair("max_memory_bytes", limit_len.to_string()),
@@ -103,6 +103,8 @@ fn of_memory(context: &ServerContext) -> [InfoPair<'static>; 5] {
         pair("key_memory_max_bytes", keys_len_max.to_string()),
         pair("client_memory_bytes", context.redis.client_held_len().to_string()),
         pair("memory_full", if is_full { "yes" } else { "no" }),
+        pair("index_memory_bytes", context.indexes.memory_len().to_string()),
+        pair("indexes_freed", context.indexes.freed_count().to_string()),
     ]
 }
 

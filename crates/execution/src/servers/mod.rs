@@ -8,7 +8,7 @@
 //! | `answers` | answers the questions of other servers |
 //! | `exact_count` | counts the keys of all servers |
 //! | `scans`, `listed_keys` | list them; what a primary answers for that |
-//! | `searches` | searches the indexes of all primaries |
+//! | `searches`, `search_rounds` | search the indexes of all primaries; decide which answers count |
 //! | `relaxed_writes`, `sync_waits` | remember a connection's relaxed writes, and wait for their syncs |
 //! | `holders` | decides whether relaxed writes have outlived a change of the map |
 //! | `copy_counts` | counts the copies that have a connection's writes |
@@ -29,5 +29,6 @@ mod listed_keys;
 mod questions;
 mod relaxed_writes;
 mod scans;
+mod search_rounds;
 mod searches;
 mod sync_waits;

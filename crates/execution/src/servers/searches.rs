@@ -1,18 +1,16 @@
-//! Asks the primaries about an index, until each slot is in exactly one answer (R176).
-//!
-//! While slots change their primaries, two answers may have the same slot. An answer cannot be split,
-//! so the second is dropped, and its other slots are asked for again.
+//! Asks the primaries about an index, in the rounds that [`SearchRounds`] decides (R176).
 
 use std::time::Instant;
 
 use cluster::router::Router;
 use cluster::{Epoch, SlotSet};
 use redis::host::{IndexQuestion, Indexes};
-use resp::{Arg, Reply, read_reply};
+use resp::Arg;
 use search::{Part, Scope, Summary};
 
 use super::handle::ServerHandle;
-use super::questions::{UNREADABLE, ask};
+use super::questions::{UNREADABLE, ask, read_string};
+use super::search_rounds::{Cause, Next, Placement, SearchRounds};
 use crate::indexes::question::{IndexAnswer, IndexTask, QuestionHead, READ_DEFINITIONS, SEARCH};
 use crate::request::level::present_context;
 use crate::wire::errors::CHANGING;
@@ -45,20 +43,32 @@ impl Indexes for ServerHandle {
     }
 }
 
-/// Returns the slots that may have keys of a database.
-fn slots_of(server: &ServerHandle, database: u8, is_pinned: bool) -> SlotSet {
+/// Returns where a database lies now.
+fn placement_of(server: &ServerHandle, database: u8) -> Placement {
+    let is_pinned = server.node.forms().pinned.has(database);
     let map = server.node.map();
     // A slot that never had an epoch was never written (R17).
     let mut slots = map.slots_like(|slot| map.slot(slot).epoch > Epoch(0));
     if is_pinned {
         slots.intersect(&SlotSet::from_iter([map.pinned_slot(database)]));
     }
-    slots
+    Placement { is_pinned, slots }
 }
 
-fn read_answer(reply: &[u8]) -> Option<IndexAnswer> {
-    let (Reply::Bulk(bytes), _) = read_reply(reply).ok()?? else { return None };
-    IndexAnswer::from_bytes(bytes)
+/// Asks the primaries of a question's slots.
+fn ask_round(
+    server: &ServerHandle,
+    head: &QuestionHead<'_>,
+    args: &[&[u8]],
+) -> redis::Outcome<Vec<IndexAnswer>> {
+    let mut words: Vec<Arg<'_>> = vec![SEARCH.into(), head.to_bytes().into()];
+    words.extend(args.iter().map(|arg| Arg::from(*arg)));
+    let primaries = server.node.map().primaries_of(&head.slots);
+    let read = |reply: redis::Outcome<Vec<u8>>| {
+        let bytes = read_string(&reply?).ok_or(UNREADABLE)?;
+        Ok(IndexAnswer::from_bytes(&bytes).ok_or(UNREADABLE)?)
+    };
+    ask(server, primaries.into_values(), &words).into_iter().map(read).collect()
 }
 
 /// Returns answers that have each slot of the index's database once. `take` parses one.
@@ -70,67 +80,42 @@ fn gather<T>(
     take: fn(&mut &[u8]) -> Option<T>,
 ) -> redis::Outcome<Vec<T>> {
     let IndexQuestion { definition, rights, hidden_keys } = question;
-    let is_pinned = || server.node.forms().pinned.has(definition.database);
-    let first_head = |is_pinned| QuestionHead {
-        id: definition.id,
-        is_pinned,
-        slots: slots_of(server, definition.database, is_pinned),
-        rights,
-        hidden_keys: hidden_keys.to_vec(),
-        task: task.clone(),
-    };
-    let mut head = first_head(is_pinned());
-    let mut answers = Vec::new();
+    let name = definition.name.escape_ascii();
+    let placement = || placement_of(server, definition.database);
+    let mut rounds = SearchRounds::new(task, placement());
     let begun_at = Instant::now();
     loop {
-        // Ask for the slots that are left.
-        let mut words: Vec<Arg<'_>> = vec![SEARCH.into(), head.to_bytes().into()];
-        words.extend(args.iter().map(|arg| Arg::from(*arg)));
-        let primaries = server.node.map().primaries_of(&head.slots);
-        let mut is_building = false;
-        for reply in ask(server, primaries.into_values(), &words) {
-            match read_answer(&reply?).ok_or(UNREADABLE)? {
-                IndexAnswer::NotNow => {}
-                IndexAnswer::Building => is_building = true,
-                IndexAnswer::Failed(text) => return Err(text.into()),
-                IndexAnswer::Given(slots, bytes) if is_within(&slots, &head.slots) => {
-                    answers.push(take(&mut &*bytes).ok_or(UNREADABLE)?);
-                    head.slots.remove_all(&slots);
-                }
-                IndexAnswer::Given(..) => {}
+        let Placement { is_pinned, slots } = rounds.unanswered().clone();
+        let head = QuestionHead {
+            id: definition.id,
+            is_pinned,
+            slots,
+            rights,
+            hidden_keys: hidden_keys.to_vec(),
+            task: rounds.task(),
+        };
+        let answers = ask_round(server, &head, args)?;
+        match rounds.step(begun_at.elapsed(), answers, placement) {
+            Next::Finish(answers) => {
+                let parsed = answers.iter().map(|bytes| take(&mut bytes.as_slice()));
+                return Ok(parsed.collect::<Option<_>>().ok_or(UNREADABLE)?);
             }
-        }
-        if head.slots.is_empty() {
-            return Ok(answers);
-        }
-
-        // Prepare the next round. A database that has changed its form lies in other slots.
-        if head.is_pinned != is_pinned() {
-            head = first_head(!head.is_pinned);
-            answers.clear();
-        } else if head.task == IndexTask::Whole && !answers.is_empty() {
-            head.task = IndexTask::Partial(None);
-        }
-        let name = definition.name.escape_ascii();
-        if begun_at.elapsed() >= Router::RETRY_MAX {
-            let building =
-                format!("TRYAGAIN the index {name} is being built; FT.INFO shows how far");
-            return Err(if is_building { building.into() } else { CHANGING.into() });
-        }
-        if !is_building {
-            std::thread::sleep(Router::RETRY_PAUSE);
-            // The primaries will never know an index that was dropped meanwhile.
-            let cx = present_context(server.context.call_context, &server.node);
-            let catalog = server.context.redis.indexes.read(server, cx)?;
-            if !catalog.definitions.iter().any(|other| other.id == definition.id) {
-                return Err(format!("ERR No such index {name}").into());
+            Next::Ask => {}
+            Next::AskLater => {
+                std::thread::sleep(Router::RETRY_PAUSE);
+                // The primaries will never know an index that was dropped meanwhile.
+                let cx = present_context(server.context.call_context, &server.node);
+                let catalog = server.context.redis.indexes.read(server, cx)?;
+                if !catalog.definitions.iter().any(|other| other.id == definition.id) {
+                    return Err(format!("ERR No such index {name}").into());
+                }
+            }
+            Next::GiveUp(Cause::Failed(text)) => return Err(text.into()),
+            Next::GiveUp(Cause::Changing) => return Err(CHANGING.into()),
+            Next::GiveUp(Cause::Building) => {
+                let text = format!("the index {name} is being built; FT.INFO shows how far");
+                return Err(format!("TRYAGAIN {text}").into());
             }
         }
     }
-}
-
-fn is_within(slots: &SlotSet, all: &SlotSet) -> bool {
-    let mut others = slots.clone();
-    others.remove_all(all);
-    others.is_empty()
 }

@@ -162,6 +162,11 @@ impl Directory {
         self.lock().known.of_database(database).cloned()
     }
 
+    /// Returns the stored database 0 of the application that has a stored database.
+    pub fn home_of(&self, database: u8) -> Option<u8> {
+        self.lock().known.home_of(database)
+    }
+
     /// Returns which plain databases share their channels.
     pub fn own_channels(&self) -> OwnChannels {
         self.lock().known.own_channels

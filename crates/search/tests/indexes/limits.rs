@@ -64,6 +64,21 @@ fn a_path_may_visit_each_value_but_not_a_few_values_a_million_times() {
 }
 
 #[test]
+fn the_work_of_paths_is_bounded_by_the_length_of_the_document() {
+    let array = |count: usize| Body::Json(format!("[{}1]", "1,".repeat(count)).into());
+    // The whole array is compared for each element, which allocates next to nothing.
+    let slow = "$[?($==$)]";
+    assert!(is_indexed(&format!("ON JSON SCHEMA {slow} AS n NUMERIC"), array(100)));
+    assert!(!is_indexed(&format!("ON JSON SCHEMA {slow} AS n NUMERIC"), array(3000)));
+
+    let records = Records::new(&words_of("ON JSON SCHEMA $.n AS n NUMERIC"));
+    records.put("doc", array(3000), None);
+    let request = records.request(&words_of(&format!("* RETURN 1 {slow}"))).unwrap();
+    let error = records.search(&records.whole(&request)).unwrap_err();
+    assert!(error.to_string().contains("too much work"), "{error}");
+}
+
+#[test]
 fn the_paths_of_a_definition_or_a_request_share_one_limit_of_memory() {
     let paths = || (0..8).map(|it| format!("$.a{it}{}", repeated("0", 30_000)));
     let fields: Vec<_> = paths().map(|path| format!("{path} TAG")).collect();

@@ -63,6 +63,8 @@
 //! * What `WAITAOF` reports after a relaxed write, and when a server learns the setting. Code:
 //!   `execution/src/servers/relaxed_writes.rs`, `node/src/cache/relaxed.rs`. Tests: the tests with
 //!   real processes.
+//! * Which answers of a search count, and which index is freed. Code: `execution/src/indexes`,
+//!   `execution/src/servers/search_rounds.rs`. Tests: unit tests, `tests/documents/search`.
 //! * When keys are counted. Code: `execution/src/servers/key_counts.rs`. Tests:
 //!   `tests/redis/one_redis.rs`.
 //! * Whether a script would bring back a value that expired during its run. Code: the check of

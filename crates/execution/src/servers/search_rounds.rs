@@ -1,0 +1,185 @@
+//! Decides which answers of a search count, and when it asks again (R176).
+//!
+//! A search asks the primaries in rounds, until each slot is in exactly one answer. While slots
+//! change their primaries, two answers may have the same slot. An answer cannot be split, so the
+//! second is dropped, and its other slots are asked for again.
+
+use std::time::Duration;
+
+use cluster::SlotSet;
+use cluster::router::Router;
+
+use crate::indexes::question::{IndexAnswer, IndexTask};
+
+/// Where a database lies, as the asking server knows it.
+#[derive(Clone, Debug)]
+pub(super) struct Placement {
+    pub(super) is_pinned: bool,
+    /// The slots that may have its keys.
+    pub(super) slots: SlotSet,
+}
+
+/// What the host does after a round.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Next {
+    /// Use these answers, which have each slot once.
+    Finish(Vec<Vec<u8>>),
+    /// Ask at once: a primary has spent its time on the index.
+    Ask,
+    /// Ask after a pause, if the index still exists.
+    AskLater,
+    GiveUp(Cause),
+}
+
+/// Why a search has no answer.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// A primary has sent this error.
+    Failed(String),
+    /// A primary is still building the index.
+    Building,
+    /// A slot has had no primary that answers.
+    Changing,
+}
+
+/// The state of one search.
+#[derive(Debug)]
+pub(super) struct SearchRounds {
+    task: IndexTask,
+    /// Its slots are those that no answer has yet.
+    unanswered: Placement,
+    answers: Vec<Vec<u8>>,
+}
+
+impl SearchRounds {
+    pub(super) fn new(task: IndexTask, placement: Placement) -> Self {
+        Self { task, unanswered: placement, answers: Vec::new() }
+    }
+
+    /// Returns the slots that the next round asks for.
+    pub(super) fn unanswered(&self) -> &Placement {
+        &self.unanswered
+    }
+
+    /// Returns what the next round asks. A primary that has all slots that are left must not take
+    /// them for the whole database.
+    pub(super) fn task(&self) -> IndexTask {
+        match &self.task {
+            IndexTask::Whole if !self.answers.is_empty() => IndexTask::Partial(None),
+            task => task.clone(),
+        }
+    }
+
+    /// Takes the answers of a round. `elapsed` counts from the search's beginning, and `present`
+    /// tells where the database lies now.
+    pub(super) fn step(
+        &mut self,
+        elapsed: Duration,
+        answers: Vec<IndexAnswer>,
+        present: impl FnOnce() -> Placement,
+    ) -> Next {
+        let mut is_building = false;
+        for answer in answers {
+            match answer {
+                IndexAnswer::NotNow => {}
+                IndexAnswer::Building => is_building = true,
+                IndexAnswer::Failed(text) => return Next::GiveUp(Cause::Failed(text)),
+                IndexAnswer::Given(slots, bytes) if self.lacks_all(&slots) => {
+                    self.answers.push(bytes);
+                    self.unanswered.slots.remove_all(&slots);
+                }
+                IndexAnswer::Given(..) => {}
+            }
+        }
+        if self.unanswered.slots.is_empty() {
+            return Next::Finish(std::mem::take(&mut self.answers));
+        }
+
+        // A database that has changed its form lies in other slots.
+        let present = present();
+        if present.is_pinned != self.unanswered.is_pinned {
+            self.unanswered = present;
+            self.answers.clear();
+        }
+        match (elapsed < Router::RETRY_MAX, is_building) {
+            (true, true) => Next::Ask,
+            (true, false) => Next::AskLater,
+            (false, true) => Next::GiveUp(Cause::Building),
+            (false, false) => Next::GiveUp(Cause::Changing),
+        }
+    }
+
+    fn lacks_all(&self, slots: &SlotSet) -> bool {
+        let mut answered = slots.clone();
+        answered.remove_all(&self.unanswered.slots);
+        answered.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use super::*;
+
+    fn placement(is_pinned: bool, slots: Range<usize>) -> Placement {
+        Placement { is_pinned, slots: SlotSet::of_range(slots) }
+    }
+
+    /// Returns an answer whose bytes are its slots.
+    fn given(slots: Range<u8>) -> IndexAnswer {
+        let set = SlotSet::of_range(slots.start.into()..slots.end.into());
+        IndexAnswer::Given(Box::new(set), slots.collect())
+    }
+
+    #[test]
+    fn each_slot_counts_once_however_the_primaries_overlap_r176() {
+        let mut random = fastrand::Rng::with_seed(176);
+        for _ in 0..500 {
+            let mut rounds = SearchRounds::new(IndexTask::Whole, placement(false, 0..12));
+            let answers = loop {
+                let is_whole = rounds.unanswered().slots.count() == 12;
+                assert_eq!(rounds.task() == IndexTask::Whole, is_whole);
+                let answers = std::iter::repeat_with(|| {
+                    let start = random.u8(0..12);
+                    given(start..random.u8(start + 1..=12))
+                });
+                let answers = answers.take(3).collect();
+                match rounds.step(Duration::ZERO, answers, || placement(false, 0..12)) {
+                    Next::Finish(answers) => break answers,
+                    next => assert_eq!(next, Next::AskLater),
+                }
+            };
+            let mut slots = answers.concat();
+            slots.sort_unstable();
+            assert_eq!(slots, Vec::from_iter(0..12));
+        }
+    }
+
+    #[test]
+    fn a_change_of_form_drops_the_answers_so_far_r176() {
+        let mut rounds = SearchRounds::new(IndexTask::Whole, placement(false, 0..12));
+        let pinned = || placement(true, 3..4);
+        assert_eq!(rounds.step(Duration::ZERO, vec![given(0..6)], pinned), Next::AskLater);
+        assert_eq!(rounds.task(), IndexTask::Whole);
+        let next = rounds.step(Duration::ZERO, vec![given(3..4)], pinned);
+        assert_eq!(next, Next::Finish(vec![vec![3]]));
+    }
+
+    #[test]
+    fn a_search_that_lacks_a_slot_gives_up_and_names_the_cause_r176() {
+        let early = Router::RETRY_MAX - Duration::from_millis(1);
+        let failed = Next::GiveUp(Cause::Failed("OOM".to_owned()));
+        for (elapsed, answer, expected) in [
+            (early, IndexAnswer::Building, Next::Ask),
+            (early, IndexAnswer::NotNow, Next::AskLater),
+            (early, IndexAnswer::Failed("OOM".to_owned()), failed),
+            (Router::RETRY_MAX, IndexAnswer::Building, Next::GiveUp(Cause::Building)),
+            (Router::RETRY_MAX, IndexAnswer::NotNow, Next::GiveUp(Cause::Changing)),
+        ] {
+            let mut rounds = SearchRounds::new(IndexTask::Summary, placement(false, 0..12));
+            let answers = vec![given(0..11), answer];
+            assert_eq!(rounds.step(elapsed, answers, || placement(false, 0..12)), expected);
+        }
+    }
+}
