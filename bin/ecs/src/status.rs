@@ -5,8 +5,8 @@ use std::time::Duration;
 use cluster::coordinator::{ServerStatus, Status};
 
 use crate::host::{Host, Unanswered};
-use crate::server_facts::certificate_warning;
-use crate::server_facts::pinned::size_warning;
+use crate::server_facts::pinned::{advice_to_spread, size_warning};
+use crate::server_facts::{certificate_warning, room};
 
 /// Returns the state of the cluster, if this node leads.
 pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswered> {
@@ -46,6 +46,7 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
             size_warning(pinned.database, pinned.bytes, &member.address, facts.get(&member.id)?)
         }));
     }
+    status.hints.extend(advice_to_spread(&status, &room(&facts)));
     for (id, facts) in facts.iter().filter(|(_, it)| it.memory.is_some_and(|it| it.is_full)) {
         status.note_full_memory(*id, facts.has_full_disk);
     }

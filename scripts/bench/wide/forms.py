@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 
 from stores import CLUSTER, RINGCASK, VALKEY, Spec
 
-# No case gets near it, so nothing is evicted or refused.
-DATA_LEN_MAX = 8 * 2**30
+# No case gets near it, so nothing is evicted or refused. A cache of this size has the default form.
+DATA_LEN_MAX = 2 * 2**30
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ use std::fs;
 use std::process::{Command, Stdio};
 
 use harness::tool::Group;
-use harness::{eventually, has_command, skip};
+use harness::{Setup, eventually, folder, has_command, skip};
 use rustix::process::Signal;
 
 use super::{Site, fill, load_library, push_during, pushed, write};
@@ -49,6 +49,60 @@ fn an_application_with_keys_changes_its_form_under_load_and_keeps_all_of_them_r1
     // The chosen form outlasts the kind that it has already.
     site.run("app apply shop --queue");
     assert_eq!((site.names(), site.pinned()), (vec!["shop".to_owned()], Vec::new()));
+}
+
+#[test]
+fn a_new_cache_of_up_to_2_gib_is_pinned_and_any_other_keeps_its_form() {
+    let site = Site::cluster();
+    write(&mut site.plain(), "SELECT 3, SET page old");
+    for (words, is_pinned) in [
+        ("small --cache", true),
+        ("limit --cache --maxmemory 2147483648", true),
+        ("large --cache --maxmemory 2147483649", false),
+        ("endless --cache --maxmemory 0", false),
+        ("chosen --cache --spread", false),
+        ("adopted --cache --adopt 3", false),
+    ] {
+        site.add(words);
+        let (name, _) = words.split_once(' ').unwrap();
+        assert_eq!(are_pinned(&site, name), [is_pinned], "{words}");
+    }
+    site.run("app apply applied --cache --databases 2");
+    site.run("app apply small --cache --maxmemory 20GiB");
+    site.run("app apply large --cache --maxmemory 1GiB");
+    site.run("app apply chosen --cache");
+    site.run("backup --to file");
+    let other = Site::cluster();
+    other.run(&format!("restore --cluster {}", site.path("file").display()));
+    for site in [&site, &other] {
+        assert_eq!(are_pinned(site, "applied"), [true, true]);
+        let forms = ["small", "large", "chosen", "adopted"].map(|name| are_pinned(site, name));
+        assert_eq!(forms, [[true], [false], [false], [false]]);
+    }
+}
+
+#[test]
+fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_servers() {
+    let cluster = Setup::steady(2)
+        .with_ecs(&["--replicas=1"])
+        .with_servers(&["--sync=never", "--max-memory=128MiB"])
+        .start();
+    let site = Site { cluster: Some(cluster), standalone: None, folder: folder() };
+    let client = &mut site.log_in(&site.add("pages --cache"));
+    let advises =
+        || site.run("cluster status").stdout.contains("`kvclient app set pages --spread`");
+    assert!(!advises());
+    // Long keys fill the memory quickly.
+    let mut numbers = 0..;
+    eventually("the status advises it", || {
+        for _ in 0..20 {
+            let keys = numbers.by_ref().take(500);
+            let requests: Vec<_> = keys.map(|number| format!("SET {number:0>900} x")).collect();
+            client.send_together(&requests);
+            requests.iter().for_each(|_| assert_eq!(client.gist(), "+OK"));
+        }
+        advises()
+    });
 }
 
 #[test]

@@ -1,6 +1,43 @@
-//! Warns of a pinned database that will outgrow one of its servers (R105).
+//! Warns of a pinned database that outgrows one of its servers (R105).
+
+use std::collections::BTreeMap;
+
+use cluster::coordinator::{ApplicationStatus, Status};
+use cluster::{ServerId, Standing};
 
 use super::ServerFacts;
+
+/// A cache that evicts below so many hundredths of its limit does so for lack of room.
+const BELOW_LIMIT_PERCENT: u128 = 80;
+
+/// Returns an advice for each pinned cache that evicts for lack of room which other servers have.
+/// `room` has the free bytes of each server.
+pub(crate) fn advice_to_spread(status: &Status, room: &BTreeMap<ServerId, u64>) -> Vec<String> {
+    let serving = status.servers.iter().filter(|it| it.standing == Standing::Serving && it.is_seen);
+    let is_crowded = |members: &[ServerId]| {
+        let own_len = members.iter().filter_map(|id| room.get(id)).min();
+        let others = serving.clone().filter(|server| !members.contains(&server.id));
+        let other_len = others.filter_map(|server| room.get(&server.id)).max();
+        // A cache leaves 40 % of its room, so an equal server without it has over twice as much.
+        own_len.zip(other_len).is_some_and(|(own_len, other_len)| *own_len < other_len / 2)
+    };
+    let needs_spreading = |application: &&ApplicationStatus| {
+        let mut own =
+            status.pinned.iter().filter(|it| application.databases.contains(&it.database));
+        evicts_below_limit(application) && own.any(|pinned| is_crowded(&pinned.members))
+    };
+    let advice = |ApplicationStatus { name, .. }: &ApplicationStatus| {
+        format!(
+            "application {name} is pinned, and evicts keys for lack of room that other servers have: `kvclient app set {name} --spread` uses all servers"
+        )
+    };
+    status.applications.iter().filter(needs_spreading).map(advice).collect()
+}
+
+fn evicts_below_limit(application: &ApplicationStatus) -> bool {
+    let [len, len_max] = [application.bytes, application.max_bytes].map(u128::from);
+    application.recent.evictions > 0 && (len_max == 0 || len * 100 < len_max * BELOW_LIMIT_PERCENT)
+}
 
 /// Returns a warning if a pinned database with records of `len` bytes has half of a member's disk or
 /// memory. Its keys are taken to need as much memory as that server's do on average.

@@ -58,6 +58,7 @@ pub(super) fn run_add(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, A
         return apply(admin, args, Some(given.as_slice()), Copying::default(), Keeping::default());
     }
     let passwords = Passwords::of(given.as_deref());
+    let options = forms::with_first_form(admin, options, present.as_ref())?;
     Ok(add_new(admin, &args.name, &options, &passwords, present.as_ref())?.1)
 }
 
@@ -88,7 +89,10 @@ fn apply(
             let message = format!("{} is new, so it needs --queue, --store or --cache", args.name);
             return Err(Answer::failed(Status::Usage, message));
         }
-        other => return Ok(add_new(admin, &args.name, &options, &passwords, other.as_ref())?.1),
+        other => {
+            let options = forms::with_first_form(admin, options, other.as_ref())?;
+            return Ok(add_new(admin, &args.name, &options, &passwords, other.as_ref())?.1);
+        }
     };
 
     let notes = if keeping.keep_serving {

@@ -128,7 +128,7 @@ pub(super) struct Settings {
     /// For data that must stay: spread over all servers, and nothing is evicted.
     #[arg(long, conflicts_with = "cache")]
     store: bool,
-    /// For a cache: spread over all servers, with the policy allkeys-lru, and relaxed.
+    /// For a cache: with the policy allkeys-lru, and relaxed. A new one of up to 2GiB is pinned, and any other spread.
     #[arg(long)]
     cache: bool,
     /// The most live bytes of one copy of its data, such as 4GiB; 0 for no limit [default: 1GiB, for a new application].
@@ -148,10 +148,10 @@ pub(super) struct Settings {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", hide_possible_values = true)]
     cluster_clients: Option<bool>,
-    /// Keep each database in one slot, whatever the kind [default: for --queue].
+    /// Keep each database in one slot, whatever the kind [default: for --queue, and a new --cache of up to 2GiB].
     #[arg(long, conflicts_with = "spread")]
     pinned: bool,
-    /// Spread the keys over all servers, whatever the kind [default: for --store and --cache].
+    /// Spread the keys over all servers, whatever the kind [default: for --store, and any other --cache].
     #[arg(long)]
     spread: bool,
     /// The commands that its clients may not give, in scripts too, such as flushall,flushdb. It replaces the list; none empties it.

@@ -7,9 +7,9 @@
 use std::io;
 use std::time::Instant;
 
-use applications::{Description, Kind, Options, Stage};
+use applications::{Description, Kind, LEN_MAX_DEFAULT, Options, Stage};
 use client::{Client, Coordinator};
-use cluster::coordinator;
+use cluster::{Feature, coordinator};
 use names::DATABASE_COUNT;
 
 use super::admin::Admin;
@@ -20,6 +20,31 @@ use crate::cluster::{ask, ecs_of, request_json};
 use terminal::exit_status::Status;
 
 use transfer::connections::scope::Scope;
+
+/// A new cache with a limit up to this is pinned, so that its writes of several keys wait for no
+/// disk. A larger one may need the room of more servers.
+const PINNED_CACHE_LEN_MAX: u64 = 2 << 30;
+
+/// Returns the options of `app add` with the form of a small cache, unless they choose a form.
+/// Adopted databases keep theirs. `present` is the application of that name, if there is one.
+pub(super) fn with_first_form(
+    admin: &mut Admin<'_>,
+    options: Options,
+    present: Option<&Description>,
+) -> Result<Options, Answer> {
+    let is_new = present.is_none_or(|it| it.stage == Stage::Adding && it.adopted().is_empty());
+    let len_max = options.len_max.or(present.map(|it| it.rule.len_max)).unwrap_or(LEN_MAX_DEFAULT);
+    let is_small_cache =
+        options.kind == Some(Kind::Cache) && (1..=PINNED_CACHE_LEN_MAX).contains(&len_max);
+    let has_form = options.is_pinned.is_some() || options.adopted.is_some();
+    if !is_new || !is_small_cache || has_form || !is_cluster(admin.client)? {
+        return Ok(options);
+    }
+    // Below this level an entry cannot have another form than its kind's.
+    let status: coordinator::Status = request_json(&mut ecs_of(admin.client)?, "status")?;
+    let may_pin = status.level.is_some_and(|level| level.allows(Feature::CompleteSettings));
+    Ok(Options { is_pinned: may_pin.then_some(true), ..options })
+}
 
 /// Reserves the databases that `options` ask for, and gives them their form. `present` is the
 /// application as it is now.
@@ -209,7 +234,7 @@ fn check_empty(
         return Ok(());
     }
     Err(refused(format!(
-        "database {database} has keys, and another form: --queue is pinned, while --store and --cache are spread. \
+        "database {database} has keys, and another form: --queue pins adopted databases, while --store and --cache spread them. \
          Adopt it as it is, without a kind or with --pinned or --spread; `app set` can then change its form"
     )))
 }
