@@ -70,6 +70,11 @@ fn machines_with_names_are_deployed_grown_and_renewed_too() {
 }
 
 #[test]
+fn a_machine_with_a_name_joins_machines_without_names() {
+    assert_deploys(&DEPLOYED.replace("10.0.0.8", "db8"));
+}
+
+#[test]
 fn add_changes_only_the_lists_of_machines_and_renew_only_the_certificates() {
     let place = deployed();
     assert_eq!(
@@ -100,12 +105,12 @@ fn a_change_of_the_plan_or_the_users_reaches_all_machines_also_after_a_second_re
 
     for _ in 0..2 {
         let steps = deploy(&place, "renew prod").succeeded().stdout;
-        assert!(steps.matches("tar -c *)").count() == 3 && !steps.contains("10.0.0.8"), "{steps}");
+        assert!(steps.matches("tar -cz *)").count() == 3 && !steps.contains("10.0.0.8"), "{steps}");
     }
     let recorders =
         "cd machines/fd00::7 && grep 9d recorder.conf && cmp rclone.conf ../../rclone.conf";
     shell(&place, &format!("cmp users machines/10.0.0.5/users && {recorders}")).succeeded();
-    assert!(deploy(&place, "steps prod").succeeded().stdout.contains("tar -c *"));
+    assert!(deploy(&place, "steps prod").succeeded().stdout.contains("tar -cz *"));
 
     // The folder of a removed machine has stayed, with its old users and flags.
     deploy(&place, "add prod 10.0.0.8=east").succeeded();
@@ -198,6 +203,12 @@ fn a_command_that_is_refused_names_the_cause_and_changes_nothing() {
             "not among the machines",
         ),
         ("sed -i 's/7d/$x/' deployment.json", "renew prod", 1, "flags cannot have"),
+        ("echo nonsense >>users", "renew prod", 1, "prod/users, line 3"),
+        (": >users", "renew prod", 1, "prod/users lacks the user admin"),
+        ("echo other >recorder.password", "add prod 10.0.0.8", 1, "another password for recorder"),
+        ("echo >operator.env", "steps prod", 1, "run `deploy renew` first"),
+        ("", "new zero a b c --one-address 10.0.0.9:0", 1, "a port above 0"),
+        ("", "add prod ::ffff:10.0.0.5", 1, "10.0.0.5 is a machine of the deployment already"),
         ("rm secret", "add prod 10.0.0.8", 1, "cannot read prod/secret"),
         ("rm machines/fd00::7/server.key", "renew prod", 1, "fetch it from the machine"),
         ("echo '{' >deployment.json", "renew prod", 1, "deployment.json: EOF"),

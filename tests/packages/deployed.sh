@@ -101,6 +101,9 @@ mapfile -t copying < <(grep -F 10.0.0.6 /run/said)
 run "${copying[0]}"
 run "! ${copying[1]}" 'ecs.conf: FAILED'
 run 'ssh 10.0.0.6 grep -x FLAGS= /etc/ringcask/ecs.conf'
+# Nor are a machine's files replaced by another's.
+run "(cd prod/machines/10.0.0.6 && tar -c *) | ssh 10.0.0.5 'mkdir other && tar -x -C other'"
+run '! ssh -t 10.0.0.5 sudo sh other/install.sh' 'for another machine'
 run 'ssh 10.0.0.6 rm /etc/ringcask/installed.sha256'
 
 run 'kvclient deploy renew prod'

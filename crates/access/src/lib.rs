@@ -45,4 +45,4 @@ pub use server_flags::{ServerFlags, TlsFiles, TlsMode};
 pub use text_file::read as read_text_file;
 pub use tls::Terms as CertificateTerms;
 pub use users::CLUSTER_USER;
-pub use users_file::DEFAULT_USER;
+pub use users_file::{DEFAULT_USER, check_login};

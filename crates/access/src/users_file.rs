@@ -15,6 +15,7 @@ use std::sync::Arc;
 use crate::error::Error;
 use crate::password::Password;
 use crate::rights::Rights;
+use crate::text_file;
 
 /// The user of Redis clients that send only a password. With `nopass`, also of connections that have not logged in.
 pub const DEFAULT_USER: &str = "default";
@@ -29,6 +30,21 @@ pub(crate) struct User {
     /// `None` takes any password.
     pub(crate) password: Option<Arc<Password>>,
     pub(crate) rights: Rights,
+}
+
+/// Checks that the file of users at `path` is valid, and lets `name` in with `password`.
+///
+/// # Errors
+/// It does not.
+pub fn check_login(path: &Path, name: &str, password: &str) -> Result<(), Error> {
+    let users = parse(path, &text_file::read(path)?)?;
+    let refusal = |why: &str| Error::Invalid(format!("{} {why} {name}", path.display()));
+    let user =
+        users.iter().find(|user| user.name == name).ok_or_else(|| refusal("lacks the user"))?;
+    if user.password.as_ref().is_some_and(|known| !known.matches(password.as_bytes())) {
+        return Err(refusal("has another password for"));
+    }
+    Ok(())
 }
 
 /// Returns the users in `text`, which is that of the file at `path`.

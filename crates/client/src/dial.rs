@@ -35,7 +35,7 @@ pub fn has_learnt_name(server: &str, why: &io::Error, config: &Config) -> bool {
 }
 
 /// `keyrange` has only IP addresses, and certificates may have only names. So after a failed handshake this asks a server that has proved
-/// its own name for those of the others. Returns whether another handshake may succeed.
+/// its own name or address for the names of the others. Returns whether another handshake may succeed.
 fn learn_name(server: &str, why: &io::Error, config: &Config, deadline: &Deadline) -> bool {
     let Some(hosts) = config.tls.as_ref().map(tls::Connector::hosts) else { return false };
     if why.kind() != io::ErrorKind::InvalidData || server.parse::<SocketAddr>().is_err() {

@@ -1,7 +1,6 @@
 //! The client's side of TLS.
 
 use std::io;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -87,7 +86,7 @@ impl Connector {
             (None, None) => server_name(host.trim_matches(['[', ']'])),
         };
         let name = name.map_err(io::Error::other)?;
-        let is_by_name = self.name.is_none() && address.parse::<SocketAddr>().is_err();
+        let proves_address = self.name.is_none() && learnt.is_none();
         let (config, _) = self.config.get();
         let mut connection = ClientConnection::new(config, name).map_err(io::Error::other)?.into();
         handshake::flush(socket.tcp(), &mut connection)?;
@@ -99,7 +98,7 @@ impl Connector {
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
         }
         handshake::complete(socket, connection, until)?;
-        if is_by_name {
+        if proves_address {
             self.hosts.add_proven(address);
         }
         socket.tcp().set_read_timeout(None)

@@ -14,7 +14,7 @@ struct Known {
 }
 
 impl Hosts {
-    /// Returns each `name:port` whose certificate has proved its name. These can be asked for the names of others.
+    /// Returns each `host:port` whose certificate has proved that host. These can be asked for the names of others.
     #[must_use]
     pub fn proven(&self) -> Vec<String> {
         self.known().proven.iter().cloned().collect()

@@ -20,6 +20,7 @@ use super::settings;
 use crate::certificates::{Authority, Holder, LOOPBACK_NAMES};
 
 const PLAN: &str = "deployment.json";
+const OPERATOR: &str = "operator.env";
 
 /// The authority's name. Certificates name their issuer by it, so it must never change.
 const AUTHORITY_NAME: &str = "Ringcask authority";
@@ -99,7 +100,7 @@ impl Folder {
         let authority = read(&self.root.join("ca.pem"))?;
         let json = serde_json::to_string_pretty(plan).map_err(|error| error.to_string())? + "\n";
         for (name, text) in [
-            ("operator.env", &*settings::operator(plan, home)),
+            (OPERATOR, &*settings::operator(plan, home)),
             ("haproxy/haproxy.cfg", &settings::haproxy(plan)),
             ("haproxy/ringcask-ca.pem", &authority),
             ("prometheus/prometheus.yml", &settings::prometheus(plan)),
@@ -110,6 +111,23 @@ impl Folder {
             write(&self.root.join(name), text, Readers::All)?;
         }
         Ok(())
+    }
+
+    /// Checks that the servers would take the file of users, and let the operator and the recorder
+    /// in. A server with an invalid file runs on, but does not start again.
+    pub(super) fn check_users(&self) -> Result<(), String> {
+        for name in USERS {
+            let file = format!("{name}.password");
+            let password = read(&self.root.join(&file))?;
+            access::check_login(&self.root.join("users"), name, password.trim_end())
+                .map_err(|error| format!("{error}; {name} must log in with {file}"))?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether `operator.env` is as it should be for a folder with the full path `home`.
+    pub(super) fn has_operator_file(&self, plan: &Plan, home: &Path) -> bool {
+        read(&self.root.join(OPERATOR)).is_ok_and(|text| text == settings::operator(plan, home))
     }
 
     /// Returns the key of a machine that may run already. A new key would not fit its certificate.

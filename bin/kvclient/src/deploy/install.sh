@@ -9,6 +9,17 @@ if [ -e "/etc/ringcask/$sums" ] && ! (cd /etc/ringcask && sha256sum --check --qu
     echo "kvclient deploy, and renew. Then delete /etc/ringcask/$sums, and copy again." >&2
     exit 1
 fi
+if [ -e "/etc/ringcask/$sums" ] && ! { cmp -s secret /etc/ringcask/secret && cmp -s server.key /etc/ringcask/server.key; }; then
+    echo "Nothing was installed: this folder is for another machine, or for another cluster." >&2
+    exit 1
+fi
+# A service reads its flags only at its start.
+for pair in ecs:ringcask-ecs server-main:ringcask-server@main recorder:ringcask-recorder; do
+    flags=${pair%:*}.conf
+    if [ -e "/etc/ringcask/$sums" ] && [ -e "$flags" ] && ! cmp -s "$flags" "/etc/ringcask/$flags"; then
+        echo "$flags has changed. When the cluster is healthy, run here: sudo systemctl restart ${pair#*:}"
+    fi
+done
 rm install.sh
 set -- *
 sha256sum -- "$@" >"$sums"

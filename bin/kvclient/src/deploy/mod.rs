@@ -139,6 +139,9 @@ fn renew(path: &Path) -> Result<String, String> {
 fn print_steps(path: &Path) -> Result<String, String> {
     let folder = Folder::open(path)?;
     let plan = folder.read_plan()?;
+    if !folder.has_operator_file(&plan, &path.canonicalize().map_err(cannot("find", path))?) {
+        return Err("operator.env is not up to date; run `deploy renew` first".to_owned());
+    }
     for machine in &plan.machines {
         if !folder.has(machine, &folder.files_for(&plan, machine)?) {
             return Err(format!(
@@ -157,6 +160,7 @@ fn write_machines(
     machines: &[Machine],
     key_of: fn(&Folder, &Machine) -> Result<KeyPair, String>,
 ) -> Result<(), String> {
+    folder.check_users()?;
     // The other machines have the cluster's secret, so they are checked too.
     for machine in &plan.machines {
         folder.files_for(plan, machine)?;

@@ -81,7 +81,7 @@ impl FromStr for Host {
             if address.is_unspecified() {
                 return Err(format!("other machines cannot connect to {address}"));
             }
-            return Ok(Self(address.to_string()));
+            return Ok(Self(address.to_canonical().to_string()));
         }
         if text.parse::<Endpoint>().is_ok() {
             return Err("give the host without a port; the services use 5152 and 5153".to_owned());
@@ -181,6 +181,9 @@ impl Plan {
         if let Some(address) = &self.one_address {
             let host: Host =
                 address.host.parse().map_err(|why| format!("the one address: {why}"))?;
+            if address.port == 0 {
+                return Err("the one address needs a port above 0".to_owned());
+            }
             if self.hosts().any(|machine| *machine == host) && PORTS.contains(&address.port) {
                 return Err(format!(
                     "the one address {address} is a port of that machine's services"

@@ -65,12 +65,14 @@ pub(super) fn operator(plan: &Plan, home: &Path) -> String {
     let servers = list(plan.hosts(), SERVER_PORT);
     let authority = quoted(&home.join("ca.pem"));
     let password = quoted(&home.join("admin.password"));
+    let remotes = quoted(&home.join("rclone.conf"));
     format!(
         "{GENERATED}\n\
          export RINGCASK_SERVERS='{servers}'\n\
          export RINGCASK_TLS_CA={authority}\n\
          export RINGCASK_USER=admin\n\
-         export RINGCASK_PASSWORD=\"$(cat {password})\"\n"
+         export RINGCASK_PASSWORD=\"$(cat {password})\"\n\
+         [ ! -e {remotes} ] || export RCLONE_CONFIG={remotes}\n"
     )
 }
 

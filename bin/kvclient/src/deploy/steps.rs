@@ -19,7 +19,7 @@ pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
         let node = if plan.nodes.contains(host) { "ringcask-ecs " } else { "" };
         lines.push(start(host, &format!("--no-block {node}ringcask-server@main")));
     }
-    lines.push("3. Wait for the cluster, and start the recorder of its history. After a loss, restore before you start it:".to_owned());
+    lines.push("3. Wait for the cluster, and start the recorder of its history. After a loss, first run `kvclient restore --cluster`:".to_owned());
     lines.push(format!("    . {}", quoted(&Path::new(".").join(folder).join("operator.env"))));
     lines.push("    kvclient cluster health --wait 60".to_owned());
     lines.push(start(&plan.recorder, "ringcask-recorder"));
@@ -32,7 +32,9 @@ pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
         ["haproxy", "prometheus", "ca.pem"].map(|name| quoted(&folder.join(name)));
     lines.push(format!("4. Run HAProxy {place}, with the files of {haproxy} in /etc/haproxy."));
     lines.push(format!("5. Run Prometheus with the files of {prometheus} in /etc/prometheus."));
-    lines.push(format!("6. Run `kvclient app add` for each application, and give it {authority}."));
+    lines.push(format!(
+        "6. Run `kvclient app add` for each new application, and give it {authority}."
+    ));
     lines.join("\n")
 }
 
@@ -54,7 +56,7 @@ pub(super) fn after_renew(folder: &Path, plan: &Plan) -> String {
     ];
     lines.extend(plan.hosts().flat_map(|host| copy(folder, host)));
     lines.push(
-        "Certificates and users need no restart. For changed flags, restart one service at a time."
+        "Certificates and users need no restart. If flags have changed, install.sh prints the restart that they need; restart one machine at a time."
             .to_owned(),
     );
     lines.push(format!("If machines or the one address have changed: {}", copy_lists(folder)));
@@ -72,9 +74,10 @@ fn copy_lists(folder: &Path) -> String {
 fn copy(folder: &Path, host: &Host) -> [String; 2] {
     let source = quoted(&Path::new(".").join(folder).join("machines").join(host.to_string()));
     // The archive carries the files' modes, so no other user of the machine reads them meanwhile.
-    let send = format!(
-        "    (cd {source} && tar -c *) | ssh {host} 'mkdir -p ringcask-new && tar -x -C ringcask-new'"
-    );
+    // It is compressed, so that one which is cut off fails, and the folder gets its name last.
+    let unpack = "rm -rf ringcask-new ringcask-part && mkdir ringcask-part && \
+                  tar -xz -C ringcask-part && mv ringcask-part ringcask-new";
+    let send = format!("    (cd {source} && tar -cz *) | ssh {host} '{unpack}'");
     [send, format!("    ssh -t {host} sudo sh ringcask-new/install.sh")]
 }
 
