@@ -110,7 +110,7 @@ def all_settings():
     release.put_own_secret("own", ["first"])
     apps = {
         "shop": {"kind": "queue", "maxmemory": "2GiB", "databases": 2},
-        "pages": {"kind": "cache", "maxmemory": 4294967296, "policy": "allkeys-lfu", "clusterClients": True, "existingSecret": "own"},
+        "pages": {"kind": "cache", "form": "spread", "maxmemory": 4294967296, "policy": "allkeys-lfu", "clusterClients": True, "existingSecret": "own"},
         "old": {"adopt": [3, 4], "maxmemory": 0, "clusterClients": False},
         "gone": None,
     }

@@ -14,6 +14,8 @@ apps: {}
 #  shop:
 #    # queue, store or cache.
 #    kind: queue
+#    # pinned or spread. By default a queue is pinned, and so is a new cache of up to 2GiB.
+#    form: pinned
 #    # As the flags of `kvclient app apply`.
 #    maxmemory: 2GiB
 #    policy: noeviction

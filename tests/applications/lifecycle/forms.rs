@@ -68,6 +68,10 @@ fn a_new_cache_of_up_to_2_gib_is_pinned_and_any_other_keeps_its_form() {
         assert_eq!(are_pinned(&site, name), [is_pinned], "{words}");
     }
     site.run("app apply applied --cache --databases 2");
+    let half_added = r#"{"kind":"cache","is_pinned":true}"#;
+    site.plain().ask(&["APP", "RESERVE", "again", half_added]);
+    site.add("again --cache --maxmemory 20GiB");
+    assert_eq!(are_pinned(&site, "again"), [false]);
     site.run("app apply small --cache --maxmemory 20GiB");
     site.run("app apply large --cache --maxmemory 1GiB");
     site.run("app apply chosen --cache");
@@ -90,7 +94,7 @@ fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_serv
     let site = Site { cluster: Some(cluster), standalone: None, folder: folder() };
     let client = &mut site.log_in(&site.add("pages --cache"));
     let advises =
-        || site.run("cluster status").stdout.contains("`kvclient app set pages --spread`");
+        || site.run("cluster status").stdout.contains("`kvclient app set pages --spread --empty`");
     assert!(!advises());
     // Long keys fill the memory quickly.
     let mut numbers = 0..;
@@ -103,6 +107,9 @@ fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_serv
         }
         advises()
     });
+    site.refuses("app set pages --spread --yes", "a copy of it would fill its servers");
+    site.run("app set pages --spread --empty --yes");
+    assert_eq!(are_pinned(&site, "pages"), [false]);
 }
 
 #[test]

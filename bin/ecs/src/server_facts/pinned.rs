@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use cluster::coordinator::{ApplicationStatus, Status};
+use cluster::coordinator::{ApplicationStatus, ServerStatus, Status};
 use cluster::{ServerId, Standing};
 
 use super::ServerFacts;
-
-/// A cache that evicts below so many hundredths of its limit does so for lack of room.
-const BELOW_LIMIT_PERCENT: u128 = 80;
 
 /// Returns an advice for each pinned cache that evicts for lack of room which other servers have.
 /// `room` has the free bytes of each server.
@@ -17,26 +14,26 @@ pub(crate) fn advice_to_spread(status: &Status, room: &BTreeMap<ServerId, u64>) 
     let is_crowded = |members: &[ServerId]| {
         let own_len = members.iter().filter_map(|id| room.get(id)).min();
         let others = serving.clone().filter(|server| !members.contains(&server.id));
-        let other_len = others.filter_map(|server| room.get(&server.id)).max();
+        // A server that is over half full has little to offer.
+        let free_len =
+            |server: &ServerStatus| room.get(&server.id).filter(|it| **it > server.bytes);
+        let other_len = others.filter_map(free_len).max();
         // A cache leaves 40 % of its room, so an equal server without it has over twice as much.
         own_len.zip(other_len).is_some_and(|(own_len, other_len)| *own_len < other_len / 2)
     };
     let needs_spreading = |application: &&ApplicationStatus| {
         let mut own =
             status.pinned.iter().filter(|it| application.databases.contains(&it.database));
-        evicts_below_limit(application) && own.any(|pinned| is_crowded(&pinned.members))
+        application.evicts_for_room() && own.any(|pinned| is_crowded(&pinned.members))
     };
-    let advice = |ApplicationStatus { name, .. }: &ApplicationStatus| {
+    let advice = |ApplicationStatus { name, policy, .. }: &ApplicationStatus| {
+        // Its servers have no room for a copy, and only a policy for all keys lets it begin empty.
+        let empty = if policy.starts_with("allkeys-") { " --empty" } else { "" };
         format!(
-            "application {name} is pinned, and evicts keys for lack of room that other servers have: `kvclient app set {name} --spread` uses all servers"
+            "application {name} is pinned, and evicts keys for lack of room that other servers have: `kvclient app set {name} --spread{empty}` uses all servers"
         )
     };
     status.applications.iter().filter(needs_spreading).map(advice).collect()
-}
-
-fn evicts_below_limit(application: &ApplicationStatus) -> bool {
-    let [len, len_max] = [application.bytes, application.max_bytes].map(u128::from);
-    application.recent.evictions > 0 && (len_max == 0 || len * 100 < len_max * BELOW_LIMIT_PERCENT)
 }
 
 /// Returns a warning if a pinned database with records of `len` bytes has half of a member's disk or

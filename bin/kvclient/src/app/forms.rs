@@ -25,7 +25,7 @@ use transfer::connections::scope::Scope;
 /// disk. A larger one may need the room of more servers.
 const PINNED_CACHE_LEN_MAX: u64 = 2 << 30;
 
-/// Returns the options of `app add` with the form of a small cache, unless they choose a form.
+/// Returns the options of `app add` with the form of a new cache, unless they choose a form.
 /// Adopted databases keep theirs. `present` is the application of that name, if there is one.
 pub(super) fn with_first_form(
     admin: &mut Admin<'_>,
@@ -34,11 +34,13 @@ pub(super) fn with_first_form(
 ) -> Result<Options, Answer> {
     let is_new = present.is_none_or(|it| it.stage == Stage::Adding && it.adopted().is_empty());
     let len_max = options.len_max.or(present.map(|it| it.rule.len_max)).unwrap_or(LEN_MAX_DEFAULT);
-    let is_small_cache =
-        options.kind == Some(Kind::Cache) && (1..=PINNED_CACHE_LEN_MAX).contains(&len_max);
     let has_form = options.is_pinned.is_some() || options.adopted.is_some();
-    if !is_new || !is_small_cache || has_form || !is_cluster(admin.client)? {
+    if !is_new || options.kind != Some(Kind::Cache) || has_form {
         return Ok(options);
+    }
+    // An earlier try with a lower limit may have stored the other form.
+    if !(1..=PINNED_CACHE_LEN_MAX).contains(&len_max) || !is_cluster(admin.client)? {
+        return Ok(Options { is_pinned: Some(false), ..options });
     }
     // Below this level an entry cannot have another form than its kind's.
     let status: coordinator::Status = request_json(&mut ecs_of(admin.client)?, "status")?;

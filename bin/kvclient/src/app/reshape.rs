@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use applications::{Description, Options, Task};
 use client::Client;
+use cluster::coordinator::ApplicationStatus;
 use indicatif::HumanDuration;
 use terminal::exit_status::complain;
 use terminal::show;
@@ -84,6 +85,11 @@ fn ask(
     }
     let mut lines = Vec::from_iter(check_exchangeable(admin.client, present, task)?);
     let counted = listing::gather(admin)?.items.into_iter().find(|it| it.name == *name);
+    if !copying.empty && counted.as_ref().is_some_and(ApplicationStatus::evicts_for_room) {
+        return Err(refused(format!(
+            "{name} evicts keys for lack of room, so a copy of it would fill its servers; add --empty, or lower its --maxmemory first"
+        )));
+    }
     let (key_count, len) = counted.map_or((0, 0), |it| (it.keys, it.bytes));
     let data = format!("{} with {}", show::count(key_count, "key"), size(len));
     let wait = Duration::from_secs(1 + key_count / KEY_COUNT_PER_S + len / LEN_PER_S);

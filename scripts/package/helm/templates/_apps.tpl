@@ -39,6 +39,9 @@
 {{- with $app.kind }}
 - --{{ . }}
 {{- end }}
+{{- with $app.form }}
+- --{{ . }}
+{{- end }}
 {{- if kindIs "string" $app.maxmemory }}
 - --maxmemory={{ $app.maxmemory }}
 {{- else if not (kindIs "invalid" $app.maxmemory) }}

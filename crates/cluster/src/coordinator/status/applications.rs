@@ -174,6 +174,14 @@ impl ApplicationStatus {
         if self.is_pinned { "pinned" } else { "spread" }
     }
 
+    /// Returns whether it has lately evicted keys well below its limit, and so for lack of room.
+    #[must_use]
+    pub fn evicts_for_room(&self) -> bool {
+        let is_at_limit =
+            self.max_bytes > 0 && percent_of(self.bytes, self.max_bytes) >= WARNING_PERCENT;
+        self.recent.evictions > 0 && !is_at_limit
+    }
+
     fn add(&mut self, part: &Self) {
         self.keys = self.keys.saturating_add(part.keys);
         self.bytes = self.bytes.saturating_add(part.bytes);
