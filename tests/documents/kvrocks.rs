@@ -153,6 +153,10 @@ fn random_commands_have_the_replies_and_effects_of_kvrocks() {
         if REVERSED.contains(&name) {
             expected[0].as_array_mut().unwrap().reverse();
         }
+        // Redis's documentation says that a document goes when a deletion has emptied it.
+        if name == "DEL" && expected[0] != 0 && [json!([{}]), json!([[]])].contains(&expected[1]) {
+            expected[1] = Value::Null;
+        }
         compared_count += 1;
         if found != expected {
             differences.push(format!(
@@ -166,4 +170,10 @@ fn random_commands_have_the_replies_and_effects_of_kvrocks() {
     differences.sort_by_key(String::len);
     assert!(differences.is_empty(), "{}", differences.join("\n"));
     assert!(compared_count > COMMAND_COUNT * 3 / 4, "{compared_count}");
+
+    // Its keys move in, although it has not counted them.
+    theirs.words("SET text 1");
+    theirs.words("DEL k");
+    harness::kvclient(&server, &["import", &format!("redis://{address}")]).succeeded();
+    assert_eq!(ours.last_of("GET text"), "1");
 }

@@ -71,6 +71,8 @@ fn a_path_that_needs_too_many_steps_or_too_much_memory_is_refused_r78() {
         (format!("JSON.DEL k ${}", "..*".repeat(20)), "-OOM"),
         (format!("JSON.GET k $[{}]", vec!["1"; 400].join(",")), "-OOM"),
         ("JSON.DEL k $[?(@=~'a{5000}b')]".to_owned(), "-ERR the path or the document needs more"),
+        (format!("JSON.DEL k $[?(@=~'{}')]", r"\\w".repeat(20_000)), "-OOM"),
+        (format!("JSON.DEL k $[?(@=~'(?i){}')]", r"\\p{Any}".repeat(500)), "-ERR the path or the"),
     ] {
         let reply = ask(client, &request);
         assert!(reply.starts_with(refusal), "{request:.40}: {reply:.200}");

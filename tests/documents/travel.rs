@@ -76,6 +76,14 @@ fn an_invalid_document_in_a_file_leaves_the_old_value() {
 }
 
 #[test]
+fn an_export_names_the_document_that_json_lines_cannot_hold() {
+    let server = Server::start(&NO_SYNC);
+    ask_at(&server, r#"JSON.SET odd $ {"$serde_json::private::RawValue":"1"}"#);
+    let ended = kvclient(&server, &["export", "-", "--format", "jsonl"]);
+    assert!(ended.code() == 1 && ended.stderr.contains("key odd"), "{ended:?}");
+}
+
+#[test]
 fn a_scan_copies_documents_and_compare_ignores_only_the_order_of_members() {
     let [source, target] = [(); 2].map(|()| Server::start(&NO_SYNC));
     store_all(&source);

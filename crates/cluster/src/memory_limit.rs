@@ -97,7 +97,7 @@ pub struct MemoryLimit {
     cache_len_max: u64,
     is_full: bool,
     last_keys_len: u64,
-    /// The most that keys and cache have had together.
+    /// The most that keys, indexes and cache have had together.
     fitted_len: u64,
     /// `None` unless the process is near its limit.
     peak: Option<Peak>,
@@ -174,9 +174,10 @@ impl MemoryLimit {
         }
     }
 
-    fn note_process(&mut self, Reading { keys_len, cache_len, process_len, .. }: Reading) {
+    fn note_process(&mut self, reading: Reading) {
+        let Reading { keys_len, indexes_len, cache_len, process_len, .. } = reading;
         let have_keys_grown = keys_len > std::mem::replace(&mut self.last_keys_len, keys_len);
-        self.fitted_len = self.fitted_len.max(keys_len + cache_len);
+        self.fitted_len = self.fitted_len.max(keys_len + indexes_len + cache_len);
         let noise_len = self.len_max / NOISE_PART;
         let is_tight = process_len >= percent(self.len_max, TIGHT_PERCENT);
         self.peak = match self.peak {
@@ -241,6 +242,15 @@ mod tests {
         assert_eq!((with.pressure, with.keys_len_max), (without.pressure, without.keys_len_max));
         assert!(with.cache_len_max == 0 && without.cache_len_max > 0);
         assert!(with.spare_len < without.spare_len);
+    }
+
+    #[test]
+    fn keys_may_have_the_memory_that_a_freed_index_has_left_in_the_process_r175() {
+        let mut limit = limit();
+        let before = Reading { program_len: 24 * MIB, keys_len: 10 * MIB, ..Reading::default() };
+        limit.step(Reading { indexes_len: 500 * MIB, process_len: 800 * MIB, ..before });
+        let after = limit.step(Reading { keys_len: 20 * MIB, process_len: 950 * MIB, ..before });
+        assert_eq!(after.pressure, MemoryPressure::None);
     }
 
     #[test]

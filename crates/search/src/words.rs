@@ -36,7 +36,8 @@ pub(crate) fn is_in_word(byte: u8) -> bool {
 /// Returns a text in small letters. Of one that is not UTF-8, only the ASCII letters change.
 pub(crate) fn lowercase(text: &[u8]) -> Vec<u8> {
     match str::from_utf8(text) {
-        Ok(text) => text.to_lowercase().into_bytes(),
+        // A small sigma has another form at the end of a word, which a prefix would miss.
+        Ok(text) => text.to_lowercase().replace('ς', "σ").into_bytes(),
         Err(_) => text.to_ascii_lowercase(),
     }
 }
@@ -75,6 +76,7 @@ mod tests {
             ("Hello, wide_World!", &["hello", "wide_world"][..]),
             (r"users\.Ann-7 3.14", &["users.ann", "7", "3", "14"]),
             ("ÜBER\tÉté\\", &["über", "été"]),
+            ("ΚΟΣ ΚΟΣΜΟΣ κοσμος", &["κοσ", "κοσμοσ", "κοσμοσ"]),
             (" .. ", &[]),
         ] {
             let mut words = Vec::new();

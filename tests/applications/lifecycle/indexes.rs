@@ -120,6 +120,19 @@ fn an_import_from_a_running_ringcask_brings_its_indexes_and_compare_misses_them_
 }
 
 #[test]
+fn a_move_fails_if_it_cannot_list_an_index_or_has_no_database_for_one() {
+    let source = Site::standalone();
+    write(&mut source.plain(), "SELECT 1, FT.CREATE books SCHEMA a TAG");
+    let site = Site::standalone();
+    site.add("one --store");
+    let import = format!("--app one import redis://{}", source.address(0));
+    site.refuses(&import, "the index books of database 1");
+
+    let password = source.add("shop --store --deny ft._list");
+    site.refuses(&format!("import redis://shop:{password}@{}", source.address(0)), "ft._list");
+}
+
+#[test]
 fn json_lines_hold_indexes_and_an_invalid_one_leaves_the_old_index() {
     let site = Site::standalone();
     write(&mut site.log_in(&site.add("shop --store --databases 2")), SEED);

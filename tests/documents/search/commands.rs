@@ -90,6 +90,33 @@ fn a_user_finds_and_counts_only_the_keys_that_it_may_read_r176() {
 }
 
 #[test]
+fn dropping_an_index_deletes_also_the_documents_that_its_user_may_only_write() {
+    let secrets = Secrets::new(&["shop write"]);
+    let server = secrets.server("USERS");
+    let client = &mut Resp::connect(server.address());
+    client.last_of(&format!("AUTH root root-word,{BOOKS},AUTH shop shop-word"));
+    assert_eq!(client.last_of("FT.DROPINDEX books DD"), "+OK");
+    assert_eq!(client.last_of("AUTH root root-word,EXISTS book:1 book:2"), ":0");
+}
+
+#[test]
+fn dropping_an_index_spares_the_strings_that_replace_its_documents_meanwhile() {
+    let cluster = harness::Setup::steady(2).with_servers(&NO_SYNC).start();
+    let [client, other] = &mut [0, 1].map(|it| Resp::connect(cluster.servers[it].address()));
+    client.last_of("FT.CREATE all SCHEMA a TAG");
+    let writes: Vec<_> = (0..2000).map(|number| format!("HSET k{number} a b")).collect();
+    client.send_together(&writes);
+    writes.iter().for_each(|_| assert_eq!(client.gist(), ":1"));
+    client.send(&["FT.DROPINDEX", "all", "DD"]);
+    // The index deletes in the order of the keys, so these are among its last.
+    let keys: Vec<_> = (900..1000).map(|number| format!("k{number}")).collect();
+    keys.iter().for_each(|key| assert_eq!(other.last_of(&format!("SET {key} text")), "+OK"));
+    assert_eq!(client.gist(), "+OK");
+    assert_eq!(client.last_of(&format!("EXISTS {}", keys.join(" "))), ":100");
+    assert_eq!(client.last_of("DBSIZE"), ":100");
+}
+
+#[test]
 fn libraries_find_the_module_as_in_redis() {
     let server = Server::start(&NO_SYNC);
     let client = &mut Resp::connect(server.address());

@@ -33,8 +33,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The time between two checks of the memory. An index grows by a few megabytes meanwhile.
 const MEMORY_PAUSE: Duration = Duration::from_millis(10);
 
-/// Keys and indexes together may take so many hundredths of the memory for keys.
-const MEMORY_PERCENT: u64 = 95;
+/// Indexes may take so many hundredths of the memory that the keys leave. The allocator wastes more
+/// on their small pieces than on keys, and keeps the pieces of a freed index.
+const MEMORY_PERCENT: u64 = 75;
 
 /// The running thread.
 #[derive(Debug)]
@@ -114,8 +115,9 @@ impl Work {
         }
         if self.memory_checked_at.elapsed() >= MEMORY_PAUSE {
             self.memory_checked_at = Instant::now();
-            let shared_len = context.memory.read().lasting_keys_len_max / 100 * MEMORY_PERCENT;
-            let len_max = shared_len.saturating_sub(context.store.keys_len());
+            let keys_len_max = context.memory.read().lasting_keys_len_max;
+            let left_len = keys_len_max.saturating_sub(context.store.keys_len());
+            let len_max = left_len / 100 * MEMORY_PERCENT;
             context.indexes.limit(len_max, |database| context.redis.applications.home_of(database));
         }
         pause

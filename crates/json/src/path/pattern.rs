@@ -1,7 +1,7 @@
 //! The regular expressions of `=~`, in the syntax of the crate `regex`, as in Redis.
 //!
-//! A search cannot be interrupted, so its worst case is counted before it begins: the length of the
-//! text times the states of the automaton.
+//! Neither compiling nor a search can be interrupted, so their worst cases are counted before they
+//! begin. That of a search is the length of the text times the states of the automaton.
 
 use regex_automata::nfa::thompson::{self, WhichCaptures, pikevm::PikeVM};
 
@@ -11,8 +11,16 @@ use crate::error::Error;
 /// Most bytes of an automaton. `\w{20}` fits.
 const AUTOMATON_LEN_MAX: usize = 1 << 20;
 
-/// The steps that one byte of a pattern may take to compile. Classes of Unicode are slow.
+/// The steps and the memory that one byte of a pattern may take to compile.
 const COMPILE_STEP_COUNT: usize = 256;
+const COMPILE_LEN: usize = 256;
+
+/// The memory of an escape such as `\w`. All of them are expanded before the automaton's limit is
+/// checked.
+const ESCAPE_LEN: usize = 8 << 10;
+
+/// The steps that a class may take if case is ignored, because each of its characters is folded.
+const FOLD_STEP_COUNT: usize = 250_000;
 
 /// So many states cost one step for each byte of text. Most are not active at the same time.
 const STATES_PER_STEP: usize = 16;
@@ -21,10 +29,22 @@ const STATES_PER_STEP: usize = 16;
 #[derive(Clone, Debug)]
 pub(super) struct Pattern(PikeVM);
 
+/// Returns the most that compiling a pattern may cost.
+fn compile_cost(text: &str) -> Cost {
+    let count_of = |part: &str| text.matches(part).count();
+    // Only a group of flags can make a pattern ignore case.
+    let folded_count =
+        if text.contains("(?") { count_of("[") + count_of("\\p") + count_of("\\P") } else { 0 };
+    Cost {
+        step_count: COMPILE_STEP_COUNT * text.len() + FOLD_STEP_COUNT * folded_count,
+        memory_len: COMPILE_LEN * text.len() + ESCAPE_LEN * count_of("\\"),
+    }
+}
+
 impl Pattern {
     /// Compiles a pattern. Returns `None` if it is invalid or too large.
     pub(super) fn compile(text: &str, meter: &mut dyn Meter) -> Result<Option<Self>, Error> {
-        meter.spend(Cost::steps(COMPILE_STEP_COUNT.saturating_mul(text.len())))?;
+        meter.spend(compile_cost(text))?;
         let config = thompson::Config::new()
             .nfa_size_limit(Some(AUTOMATON_LEN_MAX))
             .which_captures(WhichCaptures::Implicit);

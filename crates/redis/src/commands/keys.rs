@@ -9,10 +9,11 @@ use crate::base::change::Change;
 use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag::{Fast, ReadOnly, Write};
-use crate::base::flag::{Flag, Group};
+use crate::base::flag::{Flag, Group, Origin};
 use crate::call::Call;
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
+use crate::events::letters::GENERIC;
 use crate::run_state::keyspace::Keyspace;
 
 #[rustfmt::skip]
@@ -28,6 +29,10 @@ pub(super) static COMMANDS: &[Command] = &[
 /// `DEL` of one key.
 #[rustfmt::skip]
 pub(super) static DEL: Command = command("del", -2, &[Write], (1, -1, 1), One(del), Group::Generic.since("1.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).counts_its_change();
+
+/// `deletetyped key type` is a `DEL` that spares a key of another type. Only servers can send it.
+#[rustfmt::skip]
+pub(crate) static DELETE_TYPED: Command = command("deletetyped", 3, &[Write], (1, 1, 1), One(delete_typed), Origin::INTERNAL, "").with_all(&[Flag::AnyType, Flag::Deletes]).events(|events| events.add(GENERIC, "del")).counts_its_change();
 
 /// `UNLINK` of one key.
 #[rustfmt::skip]
@@ -52,6 +57,14 @@ fn del(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) ->
     Ok(if current.is_some() { Change::Absent } else { Change::Same })
 }
 
+fn delete_typed(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
+    del(call, current.filter(|current| type_of(current.value).as_bytes() == call.arg(2)), out)
+}
+
 fn exists(
     _: &Call<'_>,
     current: Option<PresentValue<'_>>,
@@ -61,13 +74,17 @@ fn exists(
     Ok(Change::Same)
 }
 
-fn kind(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    let kind = |value| match Head::parse(value) {
+/// Returns what `TYPE` calls a value.
+fn type_of(value: &[u8]) -> &'static str {
+    match Head::parse(value) {
         Some(head) => head.names().0,
         None if document::text_in(value).is_some() => document::TYPE_NAME,
         None => "string",
-    };
-    out.simple(current.map_or("none", |current| kind(current.value)));
+    }
+}
+
+fn kind(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    out.simple(current.map_or("none", |current| type_of(current.value)));
     Ok(Change::Same)
 }
 

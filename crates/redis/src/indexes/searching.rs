@@ -24,6 +24,8 @@ pub(crate) struct ParsedSearch<'a> {
     /// The arguments behind the index's name.
     args: Vec<&'a [u8]>,
     now_ms: u64,
+    /// Whether it also finds the keys that its user may not read. No reply may show them then.
+    pub(crate) is_unrestricted: bool,
 }
 
 /// The keys of an index that a run has written, and the documents that they hold now.
@@ -51,7 +53,7 @@ impl<'a> ParsedSearch<'a> {
         now_ms: u64,
     ) -> Outcome<Self> {
         let request = Request::parse(&args, &definition.schema).map_err(|it| failure_of(&it))?;
-        Ok(Self { definition, request, args, now_ms })
+        Ok(Self { definition, request, args, now_ms, is_unrestricted: false })
     }
 
     /// Reads the documents of the keys that a run has written.
@@ -106,7 +108,7 @@ impl<'a> ParsedSearch<'a> {
     ) -> Outcome<Vec<Part>> {
         let question = IndexQuestion {
             definition: &self.definition,
-            rights: cx.limited_rights(),
+            rights: if self.is_unrestricted { None } else { cx.limited_rights() },
             hidden_keys: own.map_or(&[], |own| &own.keys),
         };
         let mut parts = cx.caches().indexes().search(question, &self.args, scope)?;

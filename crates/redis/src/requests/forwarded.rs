@@ -42,6 +42,7 @@ use smallvec::SmallVec;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag;
 use crate::call::{Call, CallContext};
+use crate::commands::keys::DELETE_TYPED;
 use crate::commands::members::field_expiry::REMOVE_EXPIRED;
 use crate::requests::run::CLEAR;
 use crate::requests::watch::{DELETE_EXPIRED, VERSION};
@@ -203,7 +204,7 @@ fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext, shared: &Shared) -> Ou
         // Its key is reserved, which the check of keys would refuse.
         return Ok(Call { command: &CLEAR, args, cx, script: None });
     }
-    let internal = [&VERSION, &DELETE_EXPIRED, &REMOVE_EXPIRED, &PEEK, &EXCHANGE]
+    let internal = [&VERSION, &DELETE_EXPIRED, &DELETE_TYPED, &REMOVE_EXPIRED, &PEEK, &EXCHANGE]
         .into_iter()
         .find(|it| it.name.as_bytes() == name);
     let command = internal.or_else(|| cx.table.find(name));

@@ -21,6 +21,8 @@ pub(super) struct Backlog {
     pub(super) unlisted: BTreeMap<u16, u32>,
     /// The documents that could not be read, and why. The index lacks them, or has an old entry.
     pub(super) unreadable: BTreeMap<Place, Error>,
+    /// The index may lack the keys that expire up to this time.
+    pub(super) forgotten_ms: u64,
 }
 
 impl Backlog {

@@ -78,6 +78,7 @@ pub enum Progress {
 pub struct LiveIndex {
     schema: Arc<Schema>,
     database: u8,
+    slot_count: u16,
     notes: Mutex<Notes>,
     backlog: Mutex<Backlog>,
     index: RwLock<Index>,
@@ -101,6 +102,7 @@ impl LiveIndex {
         Self {
             schema: Arc::clone(schema),
             database,
+            slot_count,
             notes: Mutex::default(),
             backlog: Mutex::new(backlog),
             index: RwLock::new(Index::new(schema)),
@@ -217,7 +219,13 @@ impl LiveIndex {
 
     /// Moves the notes into the backlog, with the hashes that have lost a field.
     fn take_notes(&self, backlog: &mut Backlog, source: &dyn Source) {
-        let notes = std::mem::take(&mut *lock(&self.notes));
+        let mut notes = std::mem::take(&mut *lock(&self.notes));
+        // A clock that goes back revives keys and fields, and no record tells of that.
+        if source.now_ms() < backlog.forgotten_ms {
+            notes.unknown_slots.extend(0..self.slot_count);
+            backlog.forgotten_ms = 0;
+        }
+        backlog.forgotten_ms = backlog.forgotten_ms.max(source.forgotten_ms());
         let index = self.read_index();
         let changed = index.changed_by(source.now_ms());
         notes.places().chain(changed).for_each(|place| backlog.add(place));

@@ -252,3 +252,16 @@ fn rewriting_and_expiry_leave_no_memory_behind() {
     }
     assert!(lens[19] <= lens[2] + lens[2] / 10, "{lens:?}");
 }
+
+#[test]
+fn a_key_that_a_clock_has_expired_too_early_is_found_again_when_that_goes_back() {
+    let mut records = Records::new(&words_of("SCHEMA t TAG"));
+    let body = Body::Hash(vec![(b"t".to_vec(), b"a".to_vec())]);
+    records.put("doc", body, Some(records.now_ms + 600));
+    let request = records.request(&words_of("*")).unwrap();
+    for (now_ms, total) in [(100, 1), (1100, 0), (102, 1)] {
+        records.now_ms = now_ms;
+        while records.index.step(&records) == Progress::Unfinished {}
+        assert_eq!(records.search(&records.whole(&request)).unwrap().total, total, "{now_ms}");
+    }
+}

@@ -130,9 +130,13 @@ impl Sides {
     /// Returns the Redis's indexes that Ringcask lacks or defines otherwise, one line each.
     pub fn different_indexes(&mut self) -> io::Result<Vec<String>> {
         let mut lines = Vec::new();
-        for index in &self.survey.indexes {
-            let present = unless_refused(self.target.connection().indexes_of(index.database))?;
-            let how = match present.iter().flatten().find(|other| other.name == index.name) {
+        for index in self.survey.indexes.iter().chain(&self.survey.named_indexes) {
+            let listed = self.target.connection().indexes_of(index.database);
+            let Some(present) = unless_refused(listed)? else {
+                lines.push(format!("{}: Ringcask refuses FT._LIST", shown_index(index)));
+                continue;
+            };
+            let how = match present.iter().find(|other| other.name == index.name) {
                 None => "missing in Ringcask; FT.CREATE builds it from the keys",
                 Some(other) if !index.args.is_empty() && other != index => "the definition differs",
                 Some(_) => continue,
@@ -145,14 +149,20 @@ impl Sides {
     /// Returns what was not meant to be compared, one line each.
     pub fn notes(&self) -> Vec<String> {
         let Survey {
-            unchosen, libraries, unread_libraries, indexes, is_cluster_node, notes, ..
+            unchosen,
+            libraries,
+            unread_libraries,
+            named_indexes,
+            is_cluster_node,
+            notes,
+            ..
         } = &self.survey;
         let mut notes = notes.clone();
         let named =
             libraries.iter().map(|it| format!("the function library {}", rdb::library_name(it)));
         let all = unchosen.iter().cloned().chain(named).chain(unread_libraries.clone());
-        let named_only = indexes.iter().filter(|index| index.args.is_empty());
-        let all = all.chain(named_only.map(|it| format!("the definition of {}", shown_index(it))));
+        let all = all
+            .chain(named_indexes.iter().map(|it| format!("the definition of {}", shown_index(it))));
         notes.extend(all.map(|what| format!("not compared: {what}")));
         if *is_cluster_node {
             notes.push(

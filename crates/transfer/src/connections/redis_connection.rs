@@ -133,6 +133,18 @@ impl RedisConnection {
         indexes.collect::<Option<_>>().ok_or_else(|| refused(None))
     }
 
+    /// Does the same, but finds none in a database that the user may not select, or at a server
+    /// that is too old to have any.
+    pub(crate) fn visible_indexes_of(&mut self, database: u8) -> io::Result<Vec<SavedIndex>> {
+        if unless_refused(self.select(database.into()))?.is_none() {
+            return Ok(Vec::new());
+        }
+        match self.indexes_of(database) {
+            Err(error) if error.to_string().starts_with("ERR unknown command") => Ok(Vec::new()),
+            listed => listed,
+        }
+    }
+
     /// Returns the selected database's indexes with only their names. `FT.INFO` does not tell all
     /// of a definition.
     pub(crate) fn named_indexes(&mut self) -> io::Result<Vec<SavedIndex>> {

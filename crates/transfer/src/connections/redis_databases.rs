@@ -146,9 +146,10 @@ pub(crate) struct Survey {
     /// The sources of its libraries of functions, or why they cannot be read.
     pub(crate) libraries: Vec<Vec<u8>>,
     pub(crate) unread_libraries: Option<String>,
-    /// The search indexes, with the databases that they go to. Only Ringcask tells their arguments;
-    /// those of other servers have none.
+    /// The search indexes of a Ringcask, with the databases that they go to.
     pub(crate) indexes: Vec<SavedIndex>,
+    /// Those of any other server. They have no arguments, so no move can copy them.
+    pub(crate) named_indexes: Vec<SavedIndex>,
     /// Whether the Redis is a primary of a Redis Cluster.
     pub(crate) is_cluster_node: bool,
     pub(crate) notes: Vec<String>,
@@ -213,27 +214,60 @@ impl Survey {
                 }
             }
         }
-        if info.has_search() {
-            survey.note_indexes(connection, map, info.is_ringcask())?;
+        if info.has_search() && info.is_ringcask() {
+            if let Err(error) = survey.read_indexes(connection, map) {
+                survey.left_out.push(format!("indexes, if there are any: {error}"));
+            }
+        } else if info.has_search() {
+            survey.name_indexes(connection, map)?;
         }
         Ok(survey)
     }
 
-    /// Lists the indexes of the databases that are read, as far as the user may know them.
-    fn note_indexes(
+    /// Reads the indexes of a Ringcask's wanted databases. A database without keys may have some.
+    fn read_indexes(
         &mut self,
         connection: &mut RedisConnection,
         map: &DatabaseMap,
-        is_ringcask: bool,
     ) -> io::Result<()> {
+        for number in 0..DATABASE_COUNT {
+            let target = map.target_of(number.into());
+            if target == Ok(None) {
+                continue;
+            }
+            for index in connection.visible_indexes_of(number)? {
+                match &target {
+                    Ok(database) => {
+                        self.indexes
+                            .extend(database.map(|database| SavedIndex { database, ..index }));
+                    }
+                    Err(why) => self.left_out.push(format!("{}: {why}", shown_index(&index))),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists the indexes of another server's databases that are read.
+    fn name_indexes(
+        &mut self,
+        connection: &mut RedisConnection,
+        map: &DatabaseMap,
+    ) -> io::Result<()> {
+        let mut list = |number| {
+            unless_refused(connection.select(number).and_then(|()| connection.named_indexes()))
+        };
+        // Redis has indexes only in database 0, and lists these in every database.
+        let Some(repeated) = list(0)? else {
+            self.notes
+                .push("the Redis refuses FT._LIST, and no move copies its indexes".to_owned());
+            return Ok(());
+        };
         for &number in self.key_counts.keys() {
             let Ok(Some(database)) = map.target_of(number) else { continue };
-            let listed = match u8::try_from(number) {
-                Ok(number) if is_ringcask => connection.indexes_of(number),
-                _ => connection.select(number).and_then(|()| connection.named_indexes()),
-            };
-            let indexes = unless_refused(listed)?.unwrap_or_default().into_iter();
-            self.indexes.extend(indexes.map(|index| SavedIndex { database, ..index }));
+            let listed = list(number)?.into_iter().flatten();
+            let own = listed.filter(|index| number == 0 || !repeated.contains(index));
+            self.named_indexes.extend(own.map(|index| SavedIndex { database, ..index }));
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ use crate::formats::header::{EXPIRES_AT, VERSION};
 use crate::formats::json_indexes::IndexLine;
 use crate::formats::json_pieces::{self, DATABASE, MORE, PIECE};
 use crate::keys::entry::Entry;
-use crate::keys::piece::Piece;
+use crate::keys::piece::{Piece, shown_key};
 
 /// What is written besides keys and values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -124,7 +124,12 @@ impl<W: Write> EntryWriter<W> {
         if piece.number > 1 {
             object.serialize_entry(PIECE, &piece.number)?;
         }
-        object.serialize_entry(piece.part.name(), &json_pieces::write(piece.part, &piece.rows)?)?;
+        // The library refuses a document with the one name that it keeps for itself.
+        let rows = json_pieces::write(piece.part, &piece.rows).map_err(|error| {
+            let key = shown_key(piece.database, &piece.key);
+            io::Error::other(format!("key {key}: {error}; a file named .rdb holds this document"))
+        })?;
+        object.serialize_entry(piece.part.name(), &rows)?;
         if let Some(end) = piece.end.filter(|_| self.extras.has_ends) {
             object.serialize_entry(EXPIRES_AT, &end.to_string())?;
         }

@@ -72,12 +72,12 @@ pub fn of_library(source: &[u8]) -> Omission {
     Omission { part: Omittable::Functions, what }
 }
 
-/// Returns the search indexes of a scope, as far as the user may know them.
+/// Returns the search indexes of those databases of a scope that the user may select.
 pub fn indexes_in(client: &mut Client, scope: &Scope) -> io::Result<Vec<SavedIndex>> {
-    let Some(mut connection) = unless_refused(scope.beside(client))? else { return Ok(Vec::new()) };
+    let mut connection = scope.beside(client)?;
     let mut indexes = Vec::new();
     for database in 0..scope.database_count() {
-        indexes.extend(unless_refused(connection.indexes_of(database))?.unwrap_or_default());
+        indexes.extend(connection.visible_indexes_of(database)?);
     }
     Ok(indexes)
 }

@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
+use redis::indexes::SavedIndex;
 use resp::Reply;
 
 use super::redis_flights::REQUESTS_LEN_MAX;
@@ -104,24 +105,23 @@ impl RedisKeys {
             mut libraries,
             unread_libraries,
             indexes,
+            named_indexes,
             is_cluster_node,
             mut notes,
             doubt,
         } = Survey::of(&mut connection, &redis.databases)?;
         notes.extend(unchosen.iter().map(|keys| format!("not imported: {keys}")));
-        for index in indexes {
-            if index.args.is_empty() {
-                notes.push(index_left_out(&index));
-            } else {
-                libraries.push(index.to_source());
-            }
-        }
+        notes.extend(named_indexes.iter().map(index_left_out));
+        libraries.extend(indexes.iter().map(SavedIndex::to_source));
         if is_cluster_node {
             notes.push("this is one node of a Redis Cluster; import each of its primaries".into());
         }
         let values = ValueReader::of_source(connection, target)?.up_to(value_len_max);
         let mut databases = redis.databases.pairs();
-        databases.retain(|(number, _)| key_counts.get(number).is_some_and(|count| *count > 0));
+        // Kvrocks counts its keys only on request, and shows its one database under every number.
+        databases.retain(|(number, _)| {
+            key_counts.get(number).is_some_and(|count| *count > 0 || *number == 0)
+        });
         let keys = Self {
             databases: databases.into(),
             libraries,

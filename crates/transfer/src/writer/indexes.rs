@@ -5,9 +5,11 @@ use std::{io, thread};
 
 use redis::indexes::SavedIndex;
 use resp::Reply;
+use terminal::exit_status::complain;
 
 use super::pieces::Existing;
 use crate::connections::redis_connection::RedisConnection;
+use crate::connections::redis_databases::shown_index;
 
 /// The pause between two looks at an index that is being built.
 const BUILD_PAUSE: Duration = Duration::from_millis(50);
@@ -26,6 +28,10 @@ pub(super) fn create(
     let is_replaced = existing == Existing::Replace && namesake.is_some_and(|it| it != index);
     if is_replaced {
         connection.call(&[b"FT.DROPINDEX", &index.name], |_| Some(()))?;
+    }
+    if namesake.is_some_and(|it| it != index) {
+        let how = if is_replaced { "is replaced" } else { "stays" };
+        complain(&format!("note: {} had another definition, which {how}", shown_index(index)));
     }
     if is_replaced || namesake.is_none() {
         let mut words = vec![b"FT.CREATE", &*index.name];

@@ -190,7 +190,7 @@ pub fn store_all(
         complain(&format!("note: function libraries stored: {library_count}"));
     }
     if index_count > 0 {
-        complain(&format!("note: indexes created: {index_count}"));
+        complain(&format!("note: indexes ready: {index_count}"));
     }
     import.finish(path, read, failures)
 }

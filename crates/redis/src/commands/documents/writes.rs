@@ -157,7 +157,7 @@ fn write_one(
     Ok(())
 }
 
-/// `JSON.MSET key path value …`. As in Redis, a member whose object is missing is skipped.
+/// `JSON.MSET key path value …`. It stores all values or none.
 pub(super) fn mset(
     call: &Call<'_>,
     keyspace: &mut Keyspace<'_>,
@@ -177,10 +177,12 @@ pub(super) fn mset(
             Some(old) => write.apply(Some(old), documents)?,
             None => write.apply(documents.load(key)?.as_ref(), documents)?,
         };
-        if let Some(new) = new {
-            changed_len += new.text().len();
-            changed_len -= changed.insert(key, new).map_or(0, |old| old.text().len());
-        }
+        let new = new.ok_or_else(|| {
+            let path = call.arg(key_index + 1).escape_ascii();
+            format!("ERR the path {path} matches no value, and no object that could get it")
+        })?;
+        changed_len += new.text().len();
+        changed_len -= changed.insert(key, new).map_or(0, |old| old.text().len());
         documents.release(changed_len)?;
     }
     // From here on the documents count as changes.
@@ -195,7 +197,7 @@ pub(super) fn mset(
     Ok(())
 }
 
-/// `JSON.DEL key [path]`.
+/// `JSON.DEL key [path]`. As in Redis, the key goes with the root's last child.
 pub(super) fn del(
     call: &Call<'_>,
     keyspace: &mut Keyspace<'_>,
@@ -213,7 +215,11 @@ pub(super) fn del(
         Some(old) => {
             let mut root = Value::parse(old.text(), documents)?;
             let removed_count = root.remove_each(path.locate(&root, documents)?);
-            documents.update(&old, &root)?;
+            if removed_count > 0 && root.child_count() == 0 {
+                documents.store(call.key(), None)?;
+            } else {
+                documents.update(&old, &root)?;
+            }
             removed_count
         }
     };

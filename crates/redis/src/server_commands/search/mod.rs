@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use resp::Writer;
 use search::Schema;
+use search::schema::KeyType;
 
 use super::all_keys::{after_deletes, check_replies};
 use crate::base::failure::{Failure, Outcome};
@@ -25,6 +26,7 @@ use crate::base::flag::{Flag, Group, Origin};
 use crate::call::Call;
 use crate::command::Run::Session;
 use crate::command::{Command, command};
+use crate::commands::keys::DELETE_TYPED;
 use crate::connection::session::Context;
 use crate::host::Retries;
 use crate::indexes::searching::ParsedSearch;
@@ -139,16 +141,23 @@ fn delete_documents(
     cx: &mut Context<'_>,
     has_deleted: &mut bool,
 ) -> Outcome<()> {
-    let del = call.cx.table.find(b"del").ok_or(Failure::SYNTAX)?;
+    // A key may get a value of another type between the search and its deletion.
+    let type_name = match definition.schema.key_type {
+        KeyType::Hash => "hash",
+        KeyType::Json => names::document::TYPE_NAME,
+    };
     let args = ["*", "NOCONTENT", "LIMIT", "0", DELETED_COUNT].map(str::as_bytes);
-    let search = ParsedSearch::new(Arc::clone(definition), args.into(), call.cx.now_ms)?;
+    let mut search = ParsedSearch::new(Arc::clone(definition), args.into(), call.cx.now_ms)?;
+    // The user may write all keys, but perhaps not read them.
+    search.is_unrestricted = true;
     let mut left_count = u64::MAX;
     while left_count > 0 {
         let found = search.run(None, &cx.inquiry())?;
         // The count falls in each round, so writers cannot keep the command running.
         left_count = left_count.min(found.total).saturating_sub(found.hits.len() as u64);
         let deletes = found.hits.iter().map(|hit| {
-            let mut request = Request::of(Call::of(del, [&*hit.key], call.cx));
+            let mut request =
+                Request::of(Call::of(&DELETE_TYPED, [&*hit.key, type_name.as_bytes()], call.cx));
             request.must_be_synced = true;
             request
         });

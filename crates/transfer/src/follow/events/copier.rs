@@ -152,8 +152,8 @@ pub(super) fn remove_staging(target: &mut Target) -> Result<(), Stop> {
     update_state(target, |state| state.staging = None)
 }
 
-/// Stores the source's libraries of functions. Returns the names of those that were copied before,
-/// and that the source no longer has.
+/// Stores the source's libraries of functions and its indexes. Returns the names of the libraries
+/// that were copied before, and that the source no longer has.
 pub(super) fn copy_libraries(origin: &Origin, target: &mut Target) -> Result<Vec<String>, Stop> {
     let mut names = BTreeSet::new();
     for survey in origin.primaries.iter().map(|primary| &primary.survey) {
@@ -165,6 +165,9 @@ pub(super) fn copy_libraries(origin: &Origin, target: &mut Target) -> Result<Vec
                 target
                     .retry(|connection| libraries::load(connection, source, Existing::Replace))?;
             }
+        }
+        for source in survey.indexes.iter().map(|index| index.to_source()) {
+            target.retry(|connection| libraries::load(connection, &source, Existing::Replace))?;
         }
     }
     let copied = state_of(target).libraries;

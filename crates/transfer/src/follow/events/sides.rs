@@ -66,7 +66,7 @@ pub(super) fn note_other_databases(origin: &Origin) {
     for keys in origin.primaries.iter().flat_map(|primary| &primary.survey.unchosen) {
         complain(&format!("note: not imported: {keys}"));
     }
-    for index in origin.primaries.iter().flat_map(|primary| &primary.survey.indexes) {
+    for index in origin.primaries.iter().flat_map(|primary| &primary.survey.named_indexes) {
         complain(&format!("note: {}", index_left_out(index)));
     }
 }

@@ -115,7 +115,7 @@ fn note_other_databases(redis: &Redis) {
     if info.has_search() {
         let survey =
             redis.connect().and_then(|mut source| Survey::of(&mut source, &redis.databases));
-        for index in survey.map(|survey| survey.indexes).unwrap_or_default() {
+        for index in survey.map(|survey| survey.named_indexes).unwrap_or_default() {
             complain(&format!("note: {}", index_left_out(&index)));
         }
     }
