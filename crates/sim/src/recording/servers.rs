@@ -123,7 +123,8 @@ impl World {
             Some(Answer::Now(reply)) => {
                 if let Some(pause_max) = pause_max.filter(|_| reply == Reply::Done) {
                     let until = self.recording.paused_until.entry(node).or_default();
-                    *until = (*until).max(self.now + pause_max);
+                    // The server measures the pause by its own clock, which may be 1 % slow.
+                    *until = (*until).max(self.now + pause_max * 100 / 99);
                     let at = self.now + self.recording.rng.u64(..TICK);
                     self.plan_work(at, node, Work::TickOfPause);
                 }
@@ -164,7 +165,7 @@ impl World {
         if !self.is_paused(node) {
             return;
         }
-        // Its clock may be 1 % slow.
+        // The next tick comes a little early, so that no drift of its clock makes it late.
         let next_at = self.now + TICK * 94 / 100;
         let excess = next_at.saturating_sub(self.recording.paused_until[&node]);
         if excess > 0 {
