@@ -127,6 +127,11 @@ TABLES = {
             ratio_to("÷ Valkey without replicas", "valkey-standalone"),
         ),
     ),
+    "relaxed_limit": Table(
+        "requests a second",
+        names("relaxed-", "limit"),
+        (median_of("relaxed"), spread(), ratio_to("÷ a spread cache", "spread")),
+    ),
     "failover": Table(
         "outage, ms",
         names("failover-", "term kill stop"),
