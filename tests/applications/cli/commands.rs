@@ -88,7 +88,7 @@ impl Site<'_> {
         let heads = "name form policy durability data connections requests/s errors/s slow/s";
         let form = if self.servers.len() > 1 { "pinned" } else { "spread" };
         assert_eq!(rows[0].join(" "), heads);
-        assert_eq!(rows[1][..4], ["pages", "spread", "allkeys-lfu", "relaxed"]);
+        assert_eq!(rows[1][..4], ["pages", form, "allkeys-lfu", "relaxed"]);
         assert_eq!(rows[2][..4], ["shop", form, "noeviction", "synced"]);
         assert!(listed.contains(" of 4 GiB"), "{listed}");
         assert_eq!(json(self.run("app list --json"))[1]["name"], "shop");
@@ -110,6 +110,7 @@ impl Site<'_> {
         }
         let fresh = password_in(&self.run("app add shop --store").succeeded());
         assert_eq!(self.ask(&fresh, "DBSIZE"), ":0");
+        self.run("app remove pages --yes").succeeded();
     }
 }
 

@@ -115,7 +115,7 @@ fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_serv
 #[test]
 fn a_cache_may_begin_empty_and_adopted_databases_stay_beside_their_copy_r159() {
     let site = Site::cluster();
-    let pages = site.add("pages --cache");
+    let pages = site.add("pages --cache --spread");
     write(&mut site.log_in(&pages), "SET k v");
     site.run("app set pages --pinned --empty --yes");
     assert_eq!(
