@@ -92,8 +92,9 @@ fn a_cache_evicts_documents_and_a_store_refuses_more() {
     }
     eventually("documents are evicted", || client.number("DBSIZE") < Some(110));
 
-    assert_eq!(ask(client, &format!("{limit} noeviction")), "+OK");
-    assert_eq!(ask(client, &format!("FLUSHALL ; JSON.SET kept $ {text}")), "+OK");
+    // Servers check the limit ten times a second, and this change of the policy takes a second.
+    assert_eq!(ask(client, &format!("FLUSHALL ; {limit} noeviction")), "+OK");
+    assert_eq!(ask(client, &format!("JSON.SET kept $ {text}")), "+OK");
     let mut numbers = 0..;
     eventually("the limit is reached", || {
         let request = format!("JSON.SET more{} $ {text}", numbers.next().unwrap());

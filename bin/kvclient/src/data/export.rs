@@ -38,7 +38,7 @@ use crate::answer::{self, Answer};
 use terminal::exit_status::{Status, complain};
 use terminal::progress;
 use terminal::show;
-use transfer::connections::redis_connection::RedisConnection;
+use transfer::connections::redis_connection::{DENIED_DATABASE, RedisConnection};
 use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
 use transfer::formats::format::Format;
@@ -91,9 +91,6 @@ const WRITE_LEN: usize = 1024 * 1024;
 
 /// Why a format leaves out other keys.
 const ONLY_STRINGS: &str = "this format holds only the strings of database 0";
-
-/// A part of the server's refusal of a database.
-const DENIED_DATABASE: &str = "no permissions to access database";
 
 impl ExportArgs {
     /// Returns whether it writes a plain file, and not to a pipe or a device.

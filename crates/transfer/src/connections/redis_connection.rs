@@ -13,6 +13,9 @@ use tls::Socket;
 
 use super::redis_info::Info;
 
+/// A part of the server's refusal of a database.
+pub const DENIED_DATABASE: &str = "no permissions to access database";
+
 /// How many bytes are read at once.
 const READ_LEN: usize = 256 * 1024;
 
@@ -139,8 +142,11 @@ impl RedisConnection {
         if unless_refused(self.select(database.into()))?.is_none() {
             return Ok(Vec::new());
         }
+        // A connection begins in database 0, so only the listing finds that one denied.
+        let has_none =
+            |why: &str| why.contains(DENIED_DATABASE) || why.starts_with("ERR unknown command");
         match self.indexes_of(database) {
-            Err(error) if error.to_string().starts_with("ERR unknown command") => Ok(Vec::new()),
+            Err(error) if has_none(&error.to_string()) => Ok(Vec::new()),
             listed => listed,
         }
     }
