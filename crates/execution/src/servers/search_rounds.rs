@@ -28,12 +28,12 @@ pub(super) enum Next {
     Ask,
     /// Ask after a pause, if the index still exists.
     AskLater,
-    GiveUp(Cause),
+    GiveUp(SearchFailure),
 }
 
 /// Why a search has no answer.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(super) enum SearchFailure {
     /// A primary has sent this error.
     Failed(String),
     /// A primary is still building the index.
@@ -83,7 +83,7 @@ impl SearchRounds {
             match answer {
                 IndexAnswer::NotNow => {}
                 IndexAnswer::Building => is_building = true,
-                IndexAnswer::Failed(text) => return Next::GiveUp(Cause::Failed(text)),
+                IndexAnswer::Failed(text) => return Next::GiveUp(SearchFailure::Failed(text)),
                 IndexAnswer::Given(slots, bytes) if self.lacks_all(&slots) => {
                     self.answers.push(bytes);
                     self.unanswered.slots.remove_all(&slots);
@@ -104,8 +104,8 @@ impl SearchRounds {
         match (elapsed < Router::RETRY_MAX, is_building) {
             (true, true) => Next::Ask,
             (true, false) => Next::AskLater,
-            (false, true) => Next::GiveUp(Cause::Building),
-            (false, false) => Next::GiveUp(Cause::Changing),
+            (false, true) => Next::GiveUp(SearchFailure::Building),
+            (false, false) => Next::GiveUp(SearchFailure::Changing),
         }
     }
 
@@ -169,13 +169,13 @@ mod tests {
     #[test]
     fn a_search_that_lacks_a_slot_gives_up_and_names_the_cause_r176() {
         let early = Router::RETRY_MAX - Duration::from_millis(1);
-        let failed = Next::GiveUp(Cause::Failed("OOM".to_owned()));
+        let failed = Next::GiveUp(SearchFailure::Failed("OOM".to_owned()));
         for (elapsed, answer, expected) in [
             (early, IndexAnswer::Building, Next::Ask),
             (early, IndexAnswer::NotNow, Next::AskLater),
             (early, IndexAnswer::Failed("OOM".to_owned()), failed),
-            (Router::RETRY_MAX, IndexAnswer::Building, Next::GiveUp(Cause::Building)),
-            (Router::RETRY_MAX, IndexAnswer::NotNow, Next::GiveUp(Cause::Changing)),
+            (Router::RETRY_MAX, IndexAnswer::Building, Next::GiveUp(SearchFailure::Building)),
+            (Router::RETRY_MAX, IndexAnswer::NotNow, Next::GiveUp(SearchFailure::Changing)),
         ] {
             let mut rounds = SearchRounds::new(IndexTask::Summary, placement(false, 0..12));
             let answers = vec![given(0..11), answer];

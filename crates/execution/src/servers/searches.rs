@@ -10,7 +10,7 @@ use search::{Part, Scope, Summary};
 
 use super::handle::ServerHandle;
 use super::questions::{UNREADABLE, ask, read_string};
-use super::search_rounds::{Cause, Next, Placement, SearchRounds};
+use super::search_rounds::{Next, Placement, SearchFailure, SearchRounds};
 use crate::indexes::question::{IndexAnswer, IndexTask, QuestionHead, READ_DEFINITIONS, SEARCH};
 use crate::request::level::present_context;
 use crate::wire::errors::CHANGING;
@@ -110,9 +110,9 @@ fn gather<T>(
                     return Err(format!("ERR No such index {name}").into());
                 }
             }
-            Next::GiveUp(Cause::Failed(text)) => return Err(text.into()),
-            Next::GiveUp(Cause::Changing) => return Err(CHANGING.into()),
-            Next::GiveUp(Cause::Building) => {
+            Next::GiveUp(SearchFailure::Failed(text)) => return Err(text.into()),
+            Next::GiveUp(SearchFailure::Changing) => return Err(CHANGING.into()),
+            Next::GiveUp(SearchFailure::Building) => {
                 let text = format!("the index {name} is being built; FT.INFO shows how far");
                 return Err(format!("TRYAGAIN {text}").into());
             }
