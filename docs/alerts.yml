@@ -232,6 +232,15 @@ groups:
           description: >-
             Raise its --max-memory, add a server or delete keys. The cluster refuses puts to every slot of a server with full memory.
 
+      - alert: RingcaskIndexFreed
+        expr: ringcask_indexes_freed > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} lacks the memory for a search index"
+          description: >-
+            Searches of that index get OOM, and the server's log names it. Raise its --max-memory, or drop an index.
+
       - alert: RingcaskMemoryFillsUp
         expr: ringcask_key_memory_bytes >= 0.8 * ringcask_key_memory_max_bytes
         for: 5m
@@ -241,15 +250,6 @@ groups:
           summary: "the memory of {{ $labels.instance }} is over 80 % full"
           description: >-
             Raise its --max-memory, add a server or delete keys before puts are refused.
-
-      - alert: RingcaskIndexFreed
-        expr: ringcask_indexes_freed > 0
-        labels:
-          severity: critical
-        annotations:
-          summary: "{{ $labels.instance }} lacks the memory for a search index"
-          description: >-
-            Searches of that index get OOM, and the server's log names it. Raise its --max-memory, or drop an index.
 
       - alert: RingcaskRequestsFail
         expr: >-
