@@ -34,7 +34,7 @@
 //! | `lines/` | messages as lines of text |
 //! | `rules/` | the rules of the design |
 //!
-//! `docs/internals/request-paths.md` follows a put, a get, a failover and a join through these machines.
+//! `docs/internals/request-paths.md` follows requests through these state machines.
 //!
 //! Everything is deterministic: no code iterates over a hash map, and random numbers come from a given seed. So a simulated run can be
 //! repeated from its seed. With the feature `mutants`, tests break one rule at a time and check that the simulator notices.

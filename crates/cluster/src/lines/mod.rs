@@ -11,9 +11,7 @@
 //! sender's clock. `-` means no value or an empty list. Items of lists are separated by commas. *Marks* is a list of the words that
 //! apply, in the order given here.
 //!
-//! | first line | |
-//! |---|---|
-//! | `peer 1 <server> <to> [<secret>]`, `gossip 1 …`, `heartbeats 1 …`, `redis 1 …`, `server 1 <server> [<secret>]` | [`Opening`] |
+//! The first line of a connection is an [`Opening`].
 //!
 //! | between servers | marks | [`Message`](crate::Message) |
 //! |---|---|---|

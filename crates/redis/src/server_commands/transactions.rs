@@ -26,7 +26,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("watch", -2, &[NoScript, Loading, Stale, Fast, AllowBusy], (1, -1, 1), Session(watch), Group::Transactions.since("2.2.0"), "Lets the next transaction fail if a key changes").with_all(&[Flag::Unqueued, Flag::Watches]).key_use(|_, _| KeyUse::Read),
 ];
 
-/// Most bytes of the scripts that a transaction names by their hashes.
+/// Most bytes of a transaction's scripts. Those that it names by their hashes count with their sources.
 const SOURCES_LEN_MAX: usize = 128 << 20;
 
 fn multi(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {

@@ -8,7 +8,8 @@ use applications::{Needed, UNCONFIRMED};
 use crate::base::failure::Outcome;
 use crate::connection::session::Context;
 
-/// How long a change waits. A connection that must end may be in a script, which has 5 s by default.
+/// How long a change waits. A connection that must end may be in a script. Few scripts take longer,
+/// and the operator then repeats the command.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The first pause before the servers are asked again, and the longest. Clients wait
