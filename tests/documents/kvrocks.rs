@@ -3,13 +3,9 @@
 //! Kvrocks sorts the members of objects. So the documents here have sorted members, and each command
 //! gets a new one. Where Kvrocks departs from Redis, `replies.txt` has the reply of Redis.
 
-use std::process::{Command, Stdio};
-
 use fastrand::Rng;
-use harness::cluster::free_address;
 use harness::resp::Resp;
-use harness::tool::Group;
-use harness::{Server, eventually, folder, peer};
+use harness::{Kvrocks, Server};
 use resp::{Reply, read_reply};
 use serde_json::{Value, json};
 
@@ -127,16 +123,9 @@ fn is_left_out(name: &str, words: &[String], document: &str, reply: &Value) -> b
 
 #[test]
 fn random_commands_have_the_replies_and_effects_of_kvrocks() {
-    let Some(program) = peer("kvrocks") else { return };
-    let address = free_address();
-    let home = folder();
-    let mut start = Command::new(program);
-    start.args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string()]);
-    start.stdout(Stdio::null());
-    let _kvrocks = Group::spawn(start.args(["--workers", "1", "--dir"]).arg(home.path()));
-    eventually("Kvrocks listens", || std::net::TcpStream::connect(address).is_ok());
+    let Some(kvrocks) = Kvrocks::start() else { return };
     let server = Server::start(&NO_SYNC);
-    let [ours, theirs] = &mut [server.address(), address].map(Resp::connect);
+    let [ours, theirs] = &mut [server.address(), kvrocks.address].map(Resp::connect);
 
     let random = &mut Rng::with_seed(114);
     let mut differences = Vec::new();
@@ -174,6 +163,6 @@ fn random_commands_have_the_replies_and_effects_of_kvrocks() {
     // Its keys move in, although it has not counted them.
     theirs.words("SET text 1");
     theirs.words("DEL k");
-    harness::kvclient(&server, &["import", &format!("redis://{address}")]).succeeded();
+    harness::kvclient(&server, &["import", &format!("redis://{}", kvrocks.address)]).succeeded();
     assert_eq!(ours.last_of("GET text"), "1");
 }

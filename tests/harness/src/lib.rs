@@ -81,7 +81,7 @@ pub use cluster::{Cluster, Setup};
 pub use crowd::{Crowd, assert_serves_while};
 pub use info::figure;
 pub use line::Line;
-pub use peers::peer;
+pub use peers::{Kvrocks, peer};
 pub use server::{Launch, Server};
 pub use tool::{Ended, kvclient, run, run_fed};
 pub use wait::{eventually, eventually_some, has_command, is_root, skip};

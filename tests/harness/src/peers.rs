@@ -1,10 +1,15 @@
 //! Reference servers of other versions than Debian's.
 
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use super::binaries::top;
-use super::wait::skip;
+use tempfile::TempDir;
+
+use super::binaries::{folder, top};
+use super::cluster::free_address;
+use super::tool::Group;
+use super::wait::{eventually, skip};
 
 /// Returns the program of `redis6`, `redis74`, `redis8`, `valkey9` or `kvrocks`, and installs it.
 /// Where that is not possible, it reports the test as skipped.
@@ -16,4 +21,26 @@ pub fn peer(name: &str) -> Option<PathBuf> {
         return None;
     }
     Some(String::from_utf8_lossy(&output.stdout).trim().into())
+}
+
+/// A running Kvrocks, which ends when it is dropped.
+pub struct Kvrocks {
+    /// Where it listens.
+    pub address: SocketAddr,
+    _process: Group,
+    _home: TempDir,
+}
+
+impl Kvrocks {
+    /// Starts one, or reports the test as skipped.
+    pub fn start() -> Option<Self> {
+        let mut start = Command::new(peer("kvrocks")?);
+        let address = free_address();
+        let home = folder();
+        start.args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string()]);
+        start.args(["--workers", "1", "--dir"]).arg(home.path()).stdout(Stdio::null());
+        let process = Group::spawn(&mut start);
+        eventually("Kvrocks listens", || TcpStream::connect(address).is_ok());
+        Some(Self { address, _process: process, _home: home })
+    }
 }

@@ -9,6 +9,7 @@ mod clocks;
 mod event_safety;
 mod events;
 mod following;
+mod indexes;
 mod interruptions;
 mod mutants;
 mod odd_sources;

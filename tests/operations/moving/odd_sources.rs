@@ -3,7 +3,6 @@
 use super::events::{HOSTED, Move};
 use super::relay::Relay;
 use super::{Redis, Running, ask, standalone};
-use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::{Server, eventually};
 
@@ -218,37 +217,4 @@ fn a_first_replica_of_the_source_changes_nothing_and_a_failover_shows_in_the_lag
     way.wait_until_equal();
     redis.write("FAILOVER");
     drop(follower.says("lag: not known, because the source is a replica now"));
-}
-
-#[test]
-fn a_followed_ringcask_brings_its_documents_and_indexes() {
-    let [source, server] = [(); 2].map(|()| standalone());
-    let write = |request| assert_eq!(ask(source.address(), request), "+OK");
-    write("CONFIG SET notify-keyspace-events EA");
-    write("FT.CREATE early ON JSON SCHEMA $.year AS year NUMERIC");
-    write(r#"JSON.SET book $ {"year":1}"#);
-    let way = Move { nodes: &[source.address()], target: server.address(), options: "" };
-    let follower = way.follow();
-    write("JSON.SET book $.year 1815");
-    write("FT.CREATE late ON JSON SCHEMA $.year AS year NUMERIC");
-    eventually("the change is found", || {
-        ask(server.address(), "FT.SEARCH early @year>1800 NOCONTENT") == ":1 book"
-    });
-    drop(follower);
-    way.finish();
-    assert_eq!(ask(server.address(), "FT.SEARCH late @year>1800 NOCONTENT"), ":1 book");
-}
-
-#[test]
-fn the_indexes_of_a_redis_are_named_once_and_compare_fails_until_ringcask_has_them() {
-    let [source, server] = [(); 2].map(|()| standalone());
-    // Redis lists the indexes of database 0 in every database.
-    let client = &mut Resp::connect(source.address());
-    client.last_of("FT.CREATE books SCHEMA a TAG,SELECT 1,FT.CREATE books SCHEMA a TAG");
-    let relay = Relay::renaming(source.address(), "ringcask_version:", "provider_version:");
-    let way = Move { nodes: &[relay.address], target: server.address(), options: "" };
-    way.start("import").ends(0, "the index books of database 0 is left out");
-    way.start("compare").ends(1, ": 1 difference");
-    assert_eq!(ask(server.address(), "FT.CREATE books SCHEMA a TAG"), "+OK");
-    way.start("compare").ends(0, ": 0 differences");
 }

@@ -1,5 +1,5 @@
 //! A relay that can hold back one request, so that a test decides what happens before it arrives. It
-//! can also hide a word of the replies, to stand in for a provider.
+//! can also replace a word of the replies, to stand in for a provider.
 
 use harness::eventually_some;
 use harness::resp::reply_len;
@@ -42,7 +42,7 @@ struct State {
     /// A word of the request to hold, and its last word.
     wanted: Option<[String; 2]>,
     held: Option<Held>,
-    /// A word of the replies, and the word of the same length that the client gets for it.
+    /// A word of the replies, and the text that the client gets for it.
     renamed: Option<[&'static str; 2]>,
 }
 
@@ -81,20 +81,29 @@ impl Relay {
 
 /// Forwards whole replies, so that no word is cut, and closes the client's connection with the server's.
 fn copy_renaming(from: &mut TcpStream, to: &mut TcpStream, words: [&str; 2]) -> io::Result<()> {
-    let [word, other] = words.map(str::as_bytes);
+    let [word, other] = words;
     let mut unsent = Vec::new();
     let mut buffer = vec![0; 1 << 16];
     while let Ok(len @ 1..) = from.read(&mut buffer) {
         unsent.extend_from_slice(&buffer[..len]);
         while let Some(len) = reply_len(&unsent) {
-            let mut reply: Vec<u8> = unsent.drain(..len).collect();
-            if let Some(at) = reply.windows(word.len()).position(|it| it == word) {
-                reply[at..][..word.len()].copy_from_slice(other);
-            }
-            to.write_all(&reply)?;
+            let reply: Vec<u8> = unsent.drain(..len).collect();
+            to.write_all(&renamed(reply, word, other))?;
         }
     }
     to.shutdown(Shutdown::Both)
+}
+
+/// Replaces a word in a reply that is one string.
+fn renamed(reply: Vec<u8>, word: &str, other: &str) -> Vec<u8> {
+    let string = str::from_utf8(&reply).ok().and_then(|it| it.strip_prefix('$'));
+    match string.and_then(|it| it.strip_suffix("\r\n")?.split_once("\r\n")) {
+        Some((_, text)) => {
+            let text = text.replacen(word, other, 1);
+            format!("${}\r\n{text}\r\n", text.len()).into_bytes()
+        }
+        None => reply,
+    }
 }
 
 fn forward(mut client: TcpStream, mut server: TcpStream, state: &Mutex<State>) -> io::Result<()> {

@@ -15,7 +15,7 @@ use applications::{Description, Stage};
 use eviction::Rule;
 use names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
-use transfer::connections::redis_databases::index_left_out;
+use transfer::connections::redis_indexes::IndexName;
 use transfer::connections::routes::{Route, Routes};
 use transfer::connections::scope::Scope;
 use transfer::formats::backup_contents::{Contents, SavedApplication};
@@ -204,7 +204,7 @@ impl Plan {
         for index in saved.libraries.iter().filter_map(|source| SavedIndex::in_source(source)) {
             let Some(database) = selection.target_of(index.database) else { continue };
             if selection.prefix.is_some() {
-                self.notes.push(format!("note: {}", index_left_out(&index)));
+                self.notes.push(format!("note: {}", IndexName::of(&index).left_out()));
             } else {
                 sources.push(SavedIndex { database, ..index }.to_source());
             }

@@ -14,7 +14,8 @@ use eviction::Databases;
 use names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use terminal::show;
-use transfer::connections::redis_databases::{DatabaseMap, index_left_out};
+use transfer::connections::redis_databases::DatabaseMap;
+use transfer::connections::redis_indexes::IndexName;
 use transfer::connections::routes::Routes;
 use transfer::connections::scope::Scope;
 use transfer::keys::entry::{End, Found, Place};
@@ -233,7 +234,7 @@ impl Source for Selected {
         // A prefix asks only for keys.
         if self.selection.prefix.is_some() {
             let routed = self.indexes().filter(|index| self.target_of(index).is_some());
-            notes.extend(routed.map(|index| index_left_out(&index)));
+            notes.extend(routed.map(|index| IndexName::of(&index).left_out()));
         }
         notes
     }

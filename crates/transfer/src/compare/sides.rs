@@ -9,7 +9,8 @@ use client::Client;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::{Scanned, integer, is_moved, unless_refused};
-use crate::connections::redis_databases::{Survey, shown_index};
+use crate::connections::redis_databases::Survey;
+use crate::connections::redis_indexes::IndexName;
 use crate::moves::checkpoint;
 use crate::sources::redis_keys::RedisKeys;
 use crate::sources::source::Source as _;
@@ -130,18 +131,21 @@ impl Sides {
     /// Returns the Redis's indexes that Ringcask lacks or defines otherwise, one line each.
     pub fn different_indexes(&mut self) -> io::Result<Vec<String>> {
         let mut lines = Vec::new();
-        for index in self.survey.indexes.iter().chain(&self.survey.named_indexes) {
+        let indexes = &self.survey.indexes;
+        let defined = indexes.defined.iter().map(|it| (IndexName::of(it), Some(it)));
+        let named = indexes.named.iter().map(|it| (it.clone(), None));
+        for (index, definition) in defined.chain(named) {
             let listed = self.target.connection().indexes_of(index.database);
             let Some(present) = unless_refused(listed)? else {
-                lines.push(format!("{}: Ringcask refuses FT._LIST", shown_index(index)));
+                lines.push(format!("{index}: Ringcask refuses FT._LIST"));
                 continue;
             };
             let how = match present.iter().find(|other| other.name == index.name) {
                 None => "missing in Ringcask; FT.CREATE builds it from the keys",
-                Some(other) if !index.args.is_empty() && other != index => "the definition differs",
+                Some(other) if definition.is_some_and(|it| it != other) => "the definition differs",
                 Some(_) => continue,
             };
-            lines.push(format!("{}: {how}", shown_index(index)));
+            lines.push(format!("{index}: {how}"));
         }
         Ok(lines)
     }
@@ -149,20 +153,13 @@ impl Sides {
     /// Returns what was not meant to be compared, one line each.
     pub fn notes(&self) -> Vec<String> {
         let Survey {
-            unchosen,
-            libraries,
-            unread_libraries,
-            named_indexes,
-            is_cluster_node,
-            notes,
-            ..
+            unchosen, libraries, unread_libraries, indexes, is_cluster_node, notes, ..
         } = &self.survey;
         let mut notes = notes.clone();
         let named =
             libraries.iter().map(|it| format!("the function library {}", rdb::library_name(it)));
         let all = unchosen.iter().cloned().chain(named).chain(unread_libraries.clone());
-        let all = all
-            .chain(named_indexes.iter().map(|it| format!("the definition of {}", shown_index(it))));
+        let all = all.chain(indexes.named.iter().map(|it| format!("the definition of {it}")));
         notes.extend(all.map(|what| format!("not compared: {what}")));
         if *is_cluster_node {
             notes.push(
@@ -177,6 +174,7 @@ impl Sides {
         let mut lines =
             [self.survey.left_out.clone(), self.source.left_out(), self.target.left_out()].concat();
         lines.extend(self.survey.doubt.clone());
+        lines.extend(self.survey.indexes.unlisted.clone());
         // A replica may have lost its link meanwhile.
         if let Some(missed) = self.source.connection().info().ok().and_then(|it| it.missed_writes())
             && !lines.iter().any(|line| line == missed)

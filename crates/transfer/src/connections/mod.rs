@@ -11,6 +11,7 @@ pub mod redis_address;
 pub(crate) mod redis_cluster;
 pub mod redis_connection;
 pub mod redis_databases;
+pub mod redis_indexes;
 pub mod redis_info;
 pub(crate) mod retries;
 pub mod routes;

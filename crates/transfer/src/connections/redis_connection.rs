@@ -151,11 +151,10 @@ impl RedisConnection {
         }
     }
 
-    /// Returns the selected database's indexes with only their names. `FT.INFO` does not tell all
-    /// of a definition.
-    pub(crate) fn named_indexes(&mut self) -> io::Result<Vec<SavedIndex>> {
-        let names = self.call(&[b"FT._LIST"], names_in)?.into_iter();
-        Ok(names.map(|name| SavedIndex { database: 0, name, args: Vec::new() }).collect())
+    /// Returns the names of the selected database's indexes. `FT.INFO` does not tell all of a
+    /// definition.
+    pub(crate) fn index_names(&mut self) -> io::Result<Vec<Vec<u8>>> {
+        self.call(&[b"FT._LIST"], names_in)
     }
 
     /// Sends a command for each key of a database, and returns what `take` makes of the replies,
@@ -178,10 +177,12 @@ impl RedisConnection {
 
     /// Returns the server's reply to `INFO`.
     pub fn info(&mut self) -> io::Result<Info> {
-        self.call(&[b"INFO"], |reply| match reply {
-            Reply::Bulk(text) => Some(Info(String::from_utf8_lossy(text).into_owned())),
-            _ => None,
-        })
+        self.call(&[b"INFO"], info_in)
+    }
+
+    /// Returns one section of `INFO`.
+    pub(crate) fn info_of(&mut self, section: &[u8]) -> io::Result<Info> {
+        self.call(&[b"INFO", section], info_in)
     }
 
     /// Returns the socket of a connection whose replies have all been read.
@@ -339,6 +340,13 @@ fn names_in(reply: &Reply<'_>) -> Option<Vec<Vec<u8>>> {
         _ => None,
     };
     items.iter().map(name_in).collect()
+}
+
+fn info_in(reply: &Reply<'_>) -> Option<Info> {
+    match reply {
+        Reply::Bulk(text) => Some(Info(String::from_utf8_lossy(text).into_owned())),
+        _ => None,
+    }
 }
 
 /// Returns the text of a reply that is an error.

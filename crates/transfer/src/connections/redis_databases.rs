@@ -7,10 +7,10 @@ use std::str::FromStr;
 use names::DATABASE_COUNT;
 use serde::{Deserialize, Serialize};
 
-use redis::indexes::SavedIndex;
 use terminal::show;
 
-use super::redis_connection::{RedisConnection, unless_refused};
+use super::redis_connection::RedisConnection;
+use super::redis_indexes::SourceIndexes;
 use super::scope::Scope;
 
 /// The error of a survey at such a node.
@@ -146,10 +146,7 @@ pub(crate) struct Survey {
     /// The sources of its libraries of functions, or why they cannot be read.
     pub(crate) libraries: Vec<Vec<u8>>,
     pub(crate) unread_libraries: Option<String>,
-    /// The search indexes of a Ringcask, with the databases that they go to.
-    pub(crate) indexes: Vec<SavedIndex>,
-    /// Those of any other server. They have no arguments, so no move can copy them.
-    pub(crate) named_indexes: Vec<SavedIndex>,
+    pub(crate) indexes: SourceIndexes,
     /// Whether the Redis is a primary of a Redis Cluster.
     pub(crate) is_cluster_node: bool,
     pub(crate) notes: Vec<String>,
@@ -215,61 +212,14 @@ impl Survey {
             }
         }
         if info.has_search() && info.is_ringcask() {
-            if let Err(error) = survey.read_indexes(connection, map) {
-                survey.left_out.push(format!("indexes, if there are any: {error}"));
+            match survey.indexes.read_definitions(connection, map) {
+                Ok(left_out) => survey.left_out.extend(left_out),
+                Err(error) => survey.left_out.push(format!("indexes, if there are any: {error}")),
             }
         } else if info.has_search() {
-            survey.name_indexes(connection, map)?;
+            survey.indexes.read_names(connection, survey.key_counts.keys().copied(), map)?;
         }
         Ok(survey)
-    }
-
-    /// Reads the indexes of a Ringcask's wanted databases. A database without keys may have some.
-    fn read_indexes(
-        &mut self,
-        connection: &mut RedisConnection,
-        map: &DatabaseMap,
-    ) -> io::Result<()> {
-        for number in 0..DATABASE_COUNT {
-            let target = map.target_of(number.into());
-            if target == Ok(None) {
-                continue;
-            }
-            for index in connection.visible_indexes_of(number)? {
-                match &target {
-                    Ok(database) => {
-                        self.indexes
-                            .extend(database.map(|database| SavedIndex { database, ..index }));
-                    }
-                    Err(why) => self.left_out.push(format!("{}: {why}", shown_index(&index))),
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Lists the indexes of another server's databases that are read.
-    fn name_indexes(
-        &mut self,
-        connection: &mut RedisConnection,
-        map: &DatabaseMap,
-    ) -> io::Result<()> {
-        let mut list = |number| {
-            unless_refused(connection.select(number).and_then(|()| connection.named_indexes()))
-        };
-        // Redis has indexes only in database 0, and lists these in every database.
-        let Some(repeated) = list(0)? else {
-            self.notes
-                .push("the Redis refuses FT._LIST, and no move copies its indexes".to_owned());
-            return Ok(());
-        };
-        for &number in self.key_counts.keys() {
-            let Ok(Some(database)) = map.target_of(number) else { continue };
-            let listed = list(number)?.into_iter().flatten();
-            let own = listed.filter(|index| number == 0 || !repeated.contains(index));
-            self.named_indexes.extend(own.map(|index| SavedIndex { database, ..index }));
-        }
-        Ok(())
     }
 
     fn note_unreadable(&mut self, number: u32, key_count: u64, map: &DatabaseMap) {
@@ -287,16 +237,6 @@ impl Survey {
 
 fn keys_in(database: u32, key_count: u64) -> String {
     format!("{} in database {database}", show::count(key_count, "key"))
-}
-
-/// Names an index, as in `the index books of database 0`.
-pub fn shown_index(index: &SavedIndex) -> String {
-    format!("the index {} of database {}", index.name.escape_ascii(), index.database)
-}
-
-/// Says that an index is not copied, and what helps.
-pub fn index_left_out(index: &SavedIndex) -> String {
-    format!("{} is left out; FT.CREATE builds it from the keys", shown_index(index))
 }
 
 #[cfg(test)]

@@ -35,9 +35,10 @@ impl Info {
         )
     }
 
-    /// Returns whether the server has the commands `FT.*`.
+    /// Returns whether the server has the commands `FT.*`. Kvrocks has them without a module.
     pub(crate) fn has_search(&self) -> bool {
-        self.0.lines().any(|line| line.starts_with("module:name=search,"))
+        let is_kvrocks = self.field("kvrocks_version").is_some();
+        is_kvrocks || self.0.lines().any(|line| line.starts_with("module:name=search,"))
     }
 
     pub(crate) fn is_ringcask(&self) -> bool {

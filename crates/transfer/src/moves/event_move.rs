@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::mutants::is_planted;
+use crate::connections::redis_indexes::IndexName;
 
 /// Stands for a lost primary that had no id, so that nothing can prove its data to be there.
 const NO_ID: &str = "";
@@ -38,6 +39,9 @@ pub(crate) struct EventMove {
     pub(crate) staging: Option<(u8, Vec<u8>)>,
     /// The names of the libraries of functions that were copied.
     pub(crate) libraries: BTreeSet<String>,
+    /// The search indexes that were copied.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) indexes: BTreeSet<IndexName>,
 }
 
 impl EventMove {

@@ -9,7 +9,7 @@ use names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 
 use crate::connections::redis_connection::{RedisConnection, prefix_pattern, unless_refused};
-use crate::connections::redis_databases::shown_index;
+use crate::connections::redis_indexes::IndexName;
 use crate::connections::scope::{self, Scope};
 
 /// A part of the data that an export can be told to leave out.
@@ -84,7 +84,7 @@ pub fn indexes_in(client: &mut Client, scope: &Scope) -> io::Result<Vec<SavedInd
 
 /// Returns the omission of an index.
 pub fn of_index(index: &SavedIndex) -> Omission {
-    Omission { part: Omittable::Indexes, what: shown_index(index) }
+    Omission { part: Omittable::Indexes, what: IndexName::of(index).to_string() }
 }
 
 /// Returns the applications with data that an export of the plain databases lacks. A user who may

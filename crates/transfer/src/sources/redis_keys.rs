@@ -21,7 +21,7 @@ use super::source::Source;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::{RedisConnection, error_of, prefix_pattern, refused};
-use crate::connections::redis_databases::{Survey, index_left_out};
+use crate::connections::redis_databases::Survey;
 use crate::keys::entry::{Entry, Found, Place};
 use crate::keys::piece::{Part, Piece, Tally, shown_key};
 use crate::keys::walk::Walk;
@@ -105,14 +105,13 @@ impl RedisKeys {
             mut libraries,
             unread_libraries,
             indexes,
-            named_indexes,
             is_cluster_node,
             mut notes,
             doubt,
         } = Survey::of(&mut connection, &redis.databases)?;
         notes.extend(unchosen.iter().map(|keys| format!("not imported: {keys}")));
-        notes.extend(named_indexes.iter().map(index_left_out));
-        libraries.extend(indexes.iter().map(SavedIndex::to_source));
+        notes.extend(indexes.notes());
+        libraries.extend(indexes.defined.iter().map(SavedIndex::to_source));
         if is_cluster_node {
             notes.push("this is one node of a Redis Cluster; import each of its primaries".into());
         }

@@ -1,4 +1,4 @@
-//! Creates the indexes of a backup or of another application in Ringcask (R174).
+//! Creates and drops the indexes of a backup or of another application in Ringcask (R174).
 
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -9,7 +9,7 @@ use terminal::exit_status::complain;
 
 use super::pieces::Existing;
 use crate::connections::redis_connection::RedisConnection;
-use crate::connections::redis_databases::shown_index;
+use crate::connections::redis_indexes::IndexName;
 
 /// The pause between two looks at an index that is being built.
 const BUILD_PAUSE: Duration = Duration::from_millis(50);
@@ -18,7 +18,7 @@ const BUILD_PAUSE: Duration = Duration::from_millis(50);
 const BUILD_MAX: Duration = Duration::from_secs(600);
 
 /// Creates an index, and waits until it is built, so that a swap finds it ready. It may be repeated.
-pub(super) fn create(
+pub(crate) fn create(
     connection: &mut RedisConnection,
     index: &SavedIndex,
     existing: Existing,
@@ -31,7 +31,7 @@ pub(super) fn create(
     }
     if namesake.is_some_and(|it| it != index) {
         let how = if is_replaced { "is replaced" } else { "stays" };
-        complain(&format!("note: {} had another definition, which {how}", shown_index(index)));
+        complain(&format!("note: {} had another definition, which {how}", IndexName::of(index)));
     }
     if is_replaced || namesake.is_none() {
         let mut words = vec![b"FT.CREATE", &*index.name];
@@ -43,6 +43,15 @@ pub(super) fn create(
         && begun_at.elapsed() < BUILD_MAX
     {
         thread::sleep(BUILD_PAUSE);
+    }
+    Ok(())
+}
+
+/// Drops an index if it exists, and keeps its keys.
+pub(crate) fn remove(connection: &mut RedisConnection, index: &IndexName) -> io::Result<()> {
+    let present = connection.indexes_of(index.database)?;
+    if present.iter().any(|other| other.name == index.name) {
+        connection.call(&[b"FT.DROPINDEX", &index.name], |_| Some(()))?;
     }
     Ok(())
 }

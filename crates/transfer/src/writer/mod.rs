@@ -22,7 +22,7 @@
 pub(crate) mod batches;
 pub(crate) mod eviction_pause;
 mod expired;
-mod indexes;
+pub(crate) mod indexes;
 mod kept_keys;
 pub mod libraries;
 pub(crate) mod link;

@@ -1,4 +1,4 @@
-//! Copies keys and libraries from the source to the target, each key whole (R111).
+//! Copies keys from the source to the target, each key whole (R111).
 
 use std::collections::BTreeSet;
 
@@ -15,8 +15,6 @@ use crate::moves::stop::Stop;
 use crate::sources::redis_dumps::{DumpReader, Dumped};
 use crate::sources::source::Source as _;
 use crate::writer::batches::Unit;
-use crate::writer::libraries;
-use crate::writer::pieces::Existing;
 use crate::writer::target::Target;
 
 /// Returns the part of the checkpoint that belongs to a move by events.
@@ -150,29 +148,4 @@ pub(super) fn remove_staging(target: &mut Target) -> Result<(), Stop> {
     let Some((database, staging)) = state_of(target).staging else { return Ok(()) };
     target.push(Unit::of(database, &[b"DEL", &staging]))?;
     update_state(target, |state| state.staging = None)
-}
-
-/// Stores the source's libraries of functions and its indexes. Returns the names of the libraries
-/// that were copied before, and that the source no longer has.
-pub(super) fn copy_libraries(origin: &Origin, target: &mut Target) -> Result<Vec<String>, Stop> {
-    let mut names = BTreeSet::new();
-    for survey in origin.primaries.iter().map(|primary| &primary.survey) {
-        if let Some(why) = &survey.unread_libraries {
-            return Err(format!("cannot copy the {why}").into());
-        }
-        for source in &survey.libraries {
-            if names.insert(rdb::library_name(source)) {
-                target
-                    .retry(|connection| libraries::load(connection, source, Existing::Replace))?;
-            }
-        }
-        for source in survey.indexes.iter().map(|index| index.to_source()) {
-            target.retry(|connection| libraries::load(connection, &source, Existing::Replace))?;
-        }
-    }
-    let copied = state_of(target).libraries;
-    if !names.is_subset(&copied) {
-        update_state(target, |state| state.libraries.extend(names.iter().cloned()))?;
-    }
-    Ok(copied.difference(&names).cloned().collect())
 }

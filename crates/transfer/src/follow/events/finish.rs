@@ -12,9 +12,10 @@ use terminal::show;
 
 use super::comparison::Comparison;
 use super::copier::{self, state_of};
+use super::definitions::{self, Dropped};
 use super::fault::Fault;
 use super::origin::Origin;
-use super::sides;
+use super::sides::{self, Relation};
 use super::trust::{self, IF_REPLACED};
 use super::watch::Watch;
 use crate::connections::redis_address::Redis;
@@ -62,8 +63,8 @@ pub(in crate::follow) fn finish(
 fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<String, Fault> {
     // All that can refuse the step comes first, while the follower still runs.
     let mut origin = Origin::open(redis, target.clock)?;
-    let is_same_store = sides::check(redis, &origin, target)?;
-    if !is_same_store {
+    let relation = sides::check(redis, &origin, target)?;
+    if relation == Relation::Separate {
         sides::note_other_databases(&origin);
     }
     let keys = show::count(origin.key_count(), "key");
@@ -80,11 +81,8 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
     copier::remove_staging(target)?;
     let mended = comparison.mend_all(target)?;
     let deleted_count = if may_delete { delete_extra_keys(&mut comparison, target)? } else { 0 };
-    if !is_same_store {
-        for name in copier::copy_libraries(comparison.origin, target)? {
-            target.change_functions(&[b"FUNCTION".into(), b"DELETE".into(), name.into()])?;
-        }
-    }
+    definitions::copy(comparison.origin, target, relation)?;
+    Dropped::find(comparison.origin, &state_of(target)).delete(target)?;
 
     // Check that nothing has changed meanwhile, with or without an event.
     let evicted = watch.end(comparison.origin)?;
@@ -157,10 +155,8 @@ fn check_trust(
     let doubt =
         if state.is_in_doubt { "has restarted or been replaced" } else { "cannot be recognized" };
     let refusal = |what: &str| format!("the source {doubt}, and {what}. {IF_REPLACED}");
-    let kept: Vec<String> =
-        comparison.origin.libraries().into_iter().map(rdb::library_name).collect();
-    if let Some(name) = state.libraries.iter().find(|name| !kept.contains(name)) {
-        return Err(refusal(&format!("lacks the library {name}")).into());
+    if let Some(dropped) = Dropped::find(comparison.origin, &state).example() {
+        return Err(refusal(&format!("lacks {dropped}")).into());
     }
     if state.is_in_doubt {
         comparison.check_equal(target, |key| refusal(&format!("differs in the key {key}")))?;

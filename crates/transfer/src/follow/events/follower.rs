@@ -18,10 +18,12 @@ use terminal::show;
 
 use super::backlog::{Backlog, Cause, Round, SourceKey};
 use super::copier::{self, Copied, state_of, update_state};
+use super::definitions;
 use super::fault::{Fault, is_passing};
 use super::feed::Feed;
 use super::ledger::{Ledger, Sighting, Silence};
 use super::origin::{Origin, Scan};
+use super::sides::Relation;
 use super::subscription::SWITCH_ON;
 use super::trust::{self, IF_REPLACED};
 use crate::connections::redis_address::Redis;
@@ -58,8 +60,7 @@ pub(super) struct Follower<'a> {
     backlog: Backlog,
     /// The accounts of the primaries that hide their setting of events, by their indexes.
     ledgers: BTreeMap<usize, Ledger>,
-    /// Whether source and target are one cluster, and so have the same libraries.
-    is_same_store: bool,
+    relation: Relation,
     report: Report,
     /// When the stored checkpoint was last read.
     looked_at: Instant,
@@ -72,7 +73,7 @@ impl<'a> Follower<'a> {
         target: &'a mut Target,
         origin: Origin,
         feed: Feed,
-        is_same_store: bool,
+        relation: Relation,
     ) -> Self {
         Self {
             redis,
@@ -83,7 +84,7 @@ impl<'a> Follower<'a> {
             feed,
             backlog: Backlog::default(),
             ledgers: BTreeMap::new(),
-            is_same_store,
+            relation,
             report: Report::default(),
             looked_at: Instant::now(),
             inspected_at: None,
@@ -257,9 +258,7 @@ impl<'a> Follower<'a> {
             return Ok(());
         }
         self.is_catching_up = false;
-        if !self.is_same_store {
-            copier::copy_libraries(&self.origin, self.target)?;
-        }
+        definitions::copy(&self.origin, self.target, self.relation)?;
         if self.target.checkpoint.as_ref().is_some_and(|stored| stored.phase == Phase::Copying) {
             self.target.update(|checkpoint| checkpoint.phase = Phase::Following)?;
         }

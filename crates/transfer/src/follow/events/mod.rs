@@ -26,6 +26,7 @@
 mod backlog;
 mod comparison;
 mod copier;
+mod definitions;
 mod fault;
 mod feed;
 mod finish;

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::io;
 use std::ops::RangeInclusive;
 
+use redis::indexes::SavedIndex;
+
 use super::backlog::SourceKey;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
@@ -125,6 +127,9 @@ impl Origin {
         if self.libraries() != before.libraries() {
             return Some("its functions".to_owned());
         }
+        if self.indexes() != before.indexes() {
+            return Some("its indexes".to_owned());
+        }
         let counts_before = before.key_counts();
         let has_grown =
             |(database, count): &(u32, u64)| count > counts_before.get(database).unwrap_or(&0);
@@ -143,6 +148,11 @@ impl Origin {
     /// Returns the source code of its libraries of functions.
     pub(super) fn libraries(&self) -> BTreeSet<&[u8]> {
         self.primaries.iter().flat_map(|it| &it.survey.libraries).map(Vec::as_slice).collect()
+    }
+
+    /// Returns the definitions of its search indexes, if it is a Ringcask.
+    pub(super) fn indexes(&self) -> Vec<&SavedIndex> {
+        self.primaries.iter().flat_map(|it| &it.survey.indexes.defined).collect()
     }
 
     /// Returns the primary that has a key.

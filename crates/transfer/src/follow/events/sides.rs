@@ -6,13 +6,23 @@ use terminal::exit_status::complain;
 use super::origin::Origin;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::RedisConnection;
-use crate::connections::redis_databases::index_left_out;
 use crate::connections::scope::{self, Scope};
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
-/// Refuses a source of which some keys cannot be copied. Returns whether it is the target's own cluster.
-pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Result<bool, Stop> {
+/// What the source has in common with the target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Relation {
+    /// They are two stores.
+    Separate,
+    /// They are one store, but have different owners, each with its own functions.
+    SameStore,
+    /// They are other databases of one application, or of the plain clients, and share all functions.
+    SameScope,
+}
+
+/// Refuses a source of which some keys cannot be copied.
+pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Result<Relation, Stop> {
     let target_info = target.retry(RedisConnection::info)?;
     let mut is_same_store = false;
     for primary in &origin.primaries {
@@ -22,16 +32,19 @@ pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Resu
         if !primary.survey.left_out.is_empty() {
             return Err(format!("cannot copy {}", primary.survey.left_out.join("; nor ")).into());
         }
-        let shared = shared_databases(redis, &scope_of_source(redis, target));
         is_same_store |=
             primary.info.ringcask_id().is_some_and(|id| target_info.ringcask_id() == Some(id));
-        if is_same_store && let Some(database) = shared.first() {
-            return Err(format!(
-                "database {database} would be both source and target, because both addresses are of the same Ringcask; --map-db names others, such as 0:1"
-            ).into());
-        }
     }
-    Ok(is_same_store)
+    if !is_same_store {
+        return Ok(Relation::Separate);
+    }
+    let source = scope_of_source(redis, target);
+    if let Some(database) = shared_databases(redis, &source).first() {
+        return Err(format!(
+            "database {database} would be both source and target, because both addresses are of the same Ringcask; --map-db names others, such as 0:1"
+        ).into());
+    }
+    Ok(if source == *redis.scope() { Relation::SameScope } else { Relation::SameStore })
 }
 
 /// Returns the databases of the target that would also be read, if both sides were one store.
@@ -66,7 +79,7 @@ pub(super) fn note_other_databases(origin: &Origin) {
     for keys in origin.primaries.iter().flat_map(|primary| &primary.survey.unchosen) {
         complain(&format!("note: not imported: {keys}"));
     }
-    for index in origin.primaries.iter().flat_map(|primary| &primary.survey.named_indexes) {
-        complain(&format!("note: {}", index_left_out(index)));
+    for note in origin.primaries.iter().flat_map(|primary| primary.survey.indexes.notes()) {
+        complain(&format!("note: {note}"));
     }
 }

@@ -5,7 +5,7 @@ use terminal::exit_status::complain;
 use super::feed::Feed;
 use super::follower::Follower;
 use super::origin::Origin;
-use super::sides;
+use super::sides::{self, Relation};
 use super::subscription::SWITCH_ON;
 use super::trust::UNRECOGNIZABLE;
 use crate::connections::redis_address::Redis;
@@ -25,7 +25,7 @@ pub(in crate::follow) fn follow(
     reason: &str,
 ) -> Result<(), Stop> {
     let origin = Origin::open(redis, target.clock)?;
-    let is_same_store = sides::check(redis, &origin, target)?;
+    let relation = sides::check(redis, &origin, target)?;
     let is_continued =
         |it: &Checkpoint| !options.start_over && (it.events.is_some() || options.by_events);
     let continued = target.checkpoint.clone().filter(is_continued);
@@ -44,7 +44,7 @@ pub(in crate::follow) fn follow(
     if origin.ids().is_empty() {
         complain(&UNRECOGNIZABLE);
     }
-    if !is_same_store {
+    if relation == Relation::Separate {
         sides::note_other_databases(&origin);
     }
 
@@ -69,7 +69,7 @@ pub(in crate::follow) fn follow(
             }
         })?,
     }
-    Follower::new(redis, target, origin, feed, is_same_store).run(options.trust_source)
+    Follower::new(redis, target, origin, feed, relation).run(options.trust_source)
 }
 
 /// Makes a replica's move one by events, whose first scan then replaces all keys.

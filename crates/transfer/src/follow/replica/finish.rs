@@ -17,7 +17,7 @@ use resp::Reply;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::integer;
-use crate::connections::redis_databases::{Survey, index_left_out};
+use crate::connections::redis_databases::Survey;
 use crate::keys::entry::{End, Found};
 use crate::keys::skew::Skew;
 use crate::sources::redis_keys::RedisKeys;
@@ -115,8 +115,8 @@ fn note_other_databases(redis: &Redis) {
     if info.has_search() {
         let survey =
             redis.connect().and_then(|mut source| Survey::of(&mut source, &redis.databases));
-        for index in survey.map(|survey| survey.named_indexes).unwrap_or_default() {
-            complain(&format!("note: {}", index_left_out(&index)));
+        for note in survey.map(|survey| survey.indexes.notes()).unwrap_or_default() {
+            complain(&format!("note: {note}"));
         }
     }
 }

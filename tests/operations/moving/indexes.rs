@@ -1,0 +1,92 @@
+//! What a move does with search indexes: it copies those of a Ringcask, and names all others (R174).
+
+use super::events::Move;
+use super::relay::Relay;
+use super::{Redis, ask, kvclient, standalone};
+use harness::resp::Resp;
+use harness::{Kvrocks, eventually, run};
+
+#[test]
+fn a_followed_ringcask_brings_its_documents_and_indexes() {
+    let [source, server] = [(); 2].map(|()| standalone());
+    let write = |request| assert_eq!(ask(source.address(), request), "+OK");
+    write("CONFIG SET notify-keyspace-events EA");
+    write("FT.CREATE early ON JSON SCHEMA $.year AS year NUMERIC");
+    write(r#"JSON.SET book $ {"year":1}"#);
+    write("FT.CREATE dropped ON JSON SCHEMA $.year AS year NUMERIC");
+    let way = Move { nodes: &[source.address()], target: server.address(), options: "" };
+    let follower = way.follow();
+    assert_eq!(ask(server.address(), "FT.CREATE own SCHEMA a TAG"), "+OK");
+    write("FT.DROPINDEX dropped");
+    write("JSON.SET book $.year 1815");
+    write("FT.CREATE late ON JSON SCHEMA $.year AS year NUMERIC");
+    eventually("the change is found", || {
+        ask(server.address(), "FT.SEARCH early @year>1800 NOCONTENT") == ":1 book"
+    });
+    drop(follower);
+    way.finish();
+    assert_eq!(ask(server.address(), "FT.SEARCH late @year>1800 NOCONTENT"), ":1 book");
+    assert_eq!(ask(server.address(), "FT._LIST"), "early own late");
+}
+
+#[test]
+fn the_indexes_of_a_redis_are_named_once_and_compare_fails_until_ringcask_has_them() {
+    let [source, server] = [(); 2].map(|()| standalone());
+    // Redis lists the indexes of database 0 in every database.
+    let client = &mut Resp::connect(source.address());
+    client.last_of("FT.CREATE books SCHEMA a TAG,SELECT 1,FT.CREATE books SCHEMA a TAG");
+    let relay = Relay::renaming(source.address(), "ringcask_version:", "provider_version:");
+    let way = Move { nodes: &[relay.address], target: server.address(), options: "" };
+    way.start("import").ends(0, "the index books of database 0 is left out");
+    way.start("compare").ends(1, ": 1 difference");
+    assert_eq!(ask(server.address(), "FT.CREATE books SCHEMA a TAG"), "+OK");
+    way.start("compare").ends(0, ": 0 differences");
+}
+
+#[test]
+fn a_move_within_one_store_brings_its_indexes_and_an_application_gets_the_functions() {
+    for (options, entry) in [(" --map-db 0:1", "SELECT 1"), (" --app shop", "APP USE shop")] {
+        let server = standalone();
+        let address = server.address();
+        run(&mut kvclient(address, "app add shop --store")).succeeded();
+        let client = &mut Resp::connect(address);
+        let library = "#!lua name=own\nredis.register_function('seven', function() return 7 end)";
+        client.ask(&["FUNCTION", "LOAD", library]);
+        client.last_of("CONFIG SET notify-keyspace-events EA,FT.CREATE books SCHEMA a TAG");
+        assert_eq!(client.last_of("HSET book a x"), ":1");
+        let way = Move { nodes: &[address], target: address, options };
+        drop(way.follow());
+        way.finish();
+        assert_eq!(client.last_of(&format!("{entry},FT.SEARCH books * NOCONTENT")), ":1 book");
+        assert_eq!(client.last_of("FCALL seven 0"), ":7");
+    }
+}
+
+#[test]
+fn compare_fails_if_the_source_refuses_to_name_its_indexes_unless_it_counts_none() {
+    let Some(redis) = Redis::start("") else { return };
+    let server = standalone();
+    for (section, code, said) in [
+        ("module:name=search,ver=8\r\nsearch_number_of_indexes:0", 0, "0 differences"),
+        ("module:name=search,ver=8\r\nsearch_number_of_indexes:2", 1, "search indexes (2)"),
+        ("module:name=search,ver=8\r\n", 1, "search indexes, if there are any"),
+    ] {
+        let relay = Relay::renaming(redis.address, "# Modules", section);
+        let way = Move { nodes: &[relay.address], target: server.address(), options: "" };
+        way.start("compare").ends(code, said);
+        if code == 1 {
+            way.start("import").ends(0, &format!("not imported: {said}"));
+        }
+    }
+}
+
+#[test]
+fn the_indexes_of_kvrocks_are_named() {
+    let Some(kvrocks) = Kvrocks::start() else { return };
+    let address = kvrocks.address;
+    assert_eq!(ask(address, "FT.CREATE books ON HASH PREFIX 1 b SCHEMA a TAG"), "+OK");
+    let server = standalone();
+    let way = Move { nodes: &[address], target: server.address(), options: "" };
+    way.start("import").ends(0, "the index books of database 0 is left out");
+    way.start("compare").ends(1, "the index books of database 0: missing in Ringcask");
+}
