@@ -5,7 +5,7 @@ use std::fs;
 use std::process::{Command, Stdio};
 
 use harness::tool::Group;
-use harness::{Setup, eventually, folder, has_command, skip};
+use harness::{Setup, eventually, eventually_some, folder, has_command, run, skip};
 use rustix::process::Signal;
 
 use super::{Site, fill, load_library, push_during, pushed, write};
@@ -85,31 +85,62 @@ fn a_new_cache_of_up_to_2_gib_is_pinned_and_any_other_keeps_its_form() {
     }
 }
 
-#[test]
-fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_servers() {
+/// Adds the pinned cache `pages` beside an empty server, and fills it until the status advises to
+/// spread it. Returns the commands of that advice.
+fn crowded_cache(options: &str) -> (Site, Vec<String>) {
     let cluster = Setup::steady(2)
         .with_ecs(&["--replicas=1"])
         .with_servers(&["--sync=never", "--max-memory=128MiB"])
         .start();
     let site = Site { cluster: Some(cluster), standalone: None, folder: folder() };
-    let client = &mut site.log_in(&site.add("pages --cache"));
-    let advises =
-        || site.run("cluster status").stdout.contains("`kvclient app set pages --spread --empty`");
-    assert!(!advises());
+    let client = &mut site.log_in(&site.add(&format!("pages --cache {options}")));
+    let advice = || {
+        let status = site.run("cluster status").stdout;
+        let commands = status.split('`').filter_map(|it| it.strip_prefix("kvclient app set pages"));
+        commands.map(|options| format!("app set pages{options}")).collect::<Vec<_>>()
+    };
+    assert!(advice().is_empty());
+    assert_eq!(client.last_of("SET kept 1"), "+OK");
     // Long keys fill the memory quickly.
     let mut numbers = 0..;
-    eventually("the status advises it", || {
+    let commands = eventually_some("the status advises it", || {
         for _ in 0..20 {
             let keys = numbers.by_ref().take(500);
-            let requests: Vec<_> = keys.map(|number| format!("SET {number:0>900} x")).collect();
+            let requests: Vec<_> = keys.map(|it| format!("SET {it:0>900} x EX 9000")).collect();
             client.send_together(&requests);
             requests.iter().for_each(|_| assert_eq!(client.gist(), "+OK"));
         }
-        advises()
+        Some(advice()).filter(|commands| !commands.is_empty())
     });
-    site.refuses("app set pages --spread --yes", "a copy of it would fill its servers");
+    (site, commands)
+}
+
+#[test]
+fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_servers() {
+    let (site, commands) = crowded_cache("--policy allkeys-lru");
+    assert_eq!(commands, ["app set pages --spread --empty"]);
+    site.refuses("app set pages --spread --yes", "would fill its servers; add --empty");
     site.run("app set pages --spread --empty --yes");
     assert_eq!(are_pinned(&site, "pages"), [false]);
+}
+
+#[test]
+fn the_advice_to_spread_a_cache_that_keeps_some_keys_works_and_keeps_them() {
+    let (site, commands) = crowded_cache("--policy volatile-lru");
+    let [shrink, spread] = &commands[..] else { panic!("{commands:?}") };
+    site.refuses("app set pages --spread --yes", "would fill its servers; first lower");
+    site.run(shrink);
+    eventually("it has shrunk, and is spread", || {
+        let ended = run(&mut site.command(&format!("{spread} --yes")));
+        assert!(
+            ended.code() == 0 || ended.stderr.contains("well over its limit"),
+            "{}",
+            ended.stderr
+        );
+        ended.code() == 0
+    });
+    assert_eq!(are_pinned(&site, "pages"), [false]);
+    assert_eq!(site.plain().last_of("APP USE pages,GET kept"), "1");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cluster::coordinator::{ApplicationStatus, ServerStatus, Status};
 use cluster::{ServerId, Standing};
+use eviction::Policy;
 
 use super::ServerFacts;
 
@@ -26,14 +27,27 @@ pub(crate) fn advice_to_spread(status: &Status, room: &BTreeMap<ServerId, u64>) 
             status.pinned.iter().filter(|it| application.databases.contains(&it.database));
         application.evicts_for_room() && own.any(|pinned| is_crowded(&pinned.members))
     };
-    let advice = |ApplicationStatus { name, policy, .. }: &ApplicationStatus| {
-        // Its servers have no room for a copy, and only a policy for all keys lets it begin empty.
-        let empty = if policy.starts_with("allkeys-") { " --empty" } else { "" };
+    let advice = |application: &ApplicationStatus| {
         format!(
-            "application {name} is pinned, and evicts keys for lack of room that other servers have: `kvclient app set {name} --spread{empty}` uses all servers"
+            "application {} is pinned, and evicts keys for lack of room that other servers have: {}",
+            application.name,
+            way_to_spread(application)
         )
     };
     status.applications.iter().filter(needs_spreading).map(advice).collect()
+}
+
+/// Returns the commands that spread a cache whose servers have no room for a copy of it.
+fn way_to_spread(application: &ApplicationStatus) -> String {
+    let set = format!("kvclient app set {}", application.name);
+    if Policy::parse(application.policy.as_bytes()).is_ok_and(Policy::evicts_any_key) {
+        return format!("`{set} --spread --empty` uses all servers");
+    }
+    // It keeps its keys without an expiry time, so it needs a copy. Half of it fits twice.
+    let half_mib = (application.bytes / 2).div_ceil(1 << 20).max(1);
+    format!(
+        "`{set} --maxmemory {half_mib}MiB` evicts half of it, and then `{set} --spread` uses all servers. Raise the limit afterwards"
+    )
 }
 
 /// Returns a warning if a pinned database with records of `len` bytes has half of a member's disk or

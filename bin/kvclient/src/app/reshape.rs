@@ -32,6 +32,10 @@ use crate::cluster::confirmation::confirm;
 const KEY_COUNT_PER_S: u64 = 20_000;
 const LEN_PER_S: u64 = 10 << 20;
 
+/// A busy cache is usually less than a quarter, or 8 MiB, over its limit.
+const SLACK_DIVISOR: u64 = 4;
+const SLACK_LEN_MIN: u64 = 8 << 20;
+
 /// Copies an application into the form that `options` ask for, if it has keys in the other one.
 /// Returns the application as it is then.
 pub(super) fn run_if_needed(
@@ -78,7 +82,8 @@ fn ask(
     copying: Copying,
 ) -> Result<(), Answer> {
     let name = &present.name;
-    if copying.empty && !(present.has_own_rule && present.rule.policy.evicts_any_key()) {
+    let may_begin_empty = present.has_own_rule && present.rule.policy.evicts_any_key();
+    if copying.empty && !may_begin_empty {
         return Err(refused(format!(
             "--empty is for a cache, and the policy of {name} keeps keys"
         )));
@@ -86,11 +91,18 @@ fn ask(
     let mut lines = Vec::from_iter(check_exchangeable(admin.client, present, task)?);
     let counted = listing::gather(admin)?.items.into_iter().find(|it| it.name == *name);
     if !copying.empty && counted.as_ref().is_some_and(ApplicationStatus::evicts_for_room) {
+        let other_way = if may_begin_empty { "add --empty, or " } else { "" };
         return Err(refused(format!(
-            "{name} evicts keys for lack of room, so a copy of it would fill its servers; add --empty, or lower its --maxmemory first"
+            "{name} evicts keys for lack of room, so a copy of it would fill its servers; {other_way}first lower its --maxmemory to half of its data"
         )));
     }
     let (key_count, len) = counted.map_or((0, 0), |it| (it.keys, it.bytes));
+    if !copying.empty && has_yet_to_shrink(present, len) {
+        return Err(refused(format!(
+            "{name} has {}, which is well over its limit; wait until it has evicted the rest, or raise its --maxmemory",
+            size(len)
+        )));
+    }
     let data = format!("{} with {}", show::count(key_count, "key"), size(len));
     let wait = Duration::from_secs(1 + key_count / KEY_COUNT_PER_S + len / LEN_PER_S);
     lines.push(if copying.empty {
@@ -106,6 +118,14 @@ fn ask(
         return Ok(());
     }
     confirm(&lines, &format!("This changes the form of {name}."))
+}
+
+/// Returns whether a cache with `len` bytes is further over its limit than its writes take it. A copy
+/// stops the eviction, so a limit that was just lowered to make room would make none.
+fn has_yet_to_shrink(cache: &Description, len: u64) -> bool {
+    let len_max = cache.rule.len_max;
+    let slack_len = (len_max / SLACK_DIVISOR).max(SLACK_LEN_MIN);
+    cache.rule.policy.evicts() && len_max > 0 && len.saturating_sub(len_max) > slack_len
 }
 
 /// Copies the keys, libraries and indexes of a closed application to its sibling, and compares keys.
