@@ -49,8 +49,8 @@ fn changed_by(place: &TempDir, words: &str) -> Vec<String> {
 }
 
 fn assert_deploys(script: &str) {
-    if !["haproxy", "openssl", "redis-cli"].into_iter().all(has_command) {
-        return skip("a deployment needs `haproxy`, `openssl` and `redis-cli`");
+    if !["age-keygen", "haproxy", "openssl", "rclone", "redis-cli"].into_iter().all(has_command) {
+        return skip("a deployment needs `age`, `haproxy`, `openssl`, `rclone` and `redis-cli`");
     }
     if is_possible() {
         let home = home();

@@ -1,10 +1,21 @@
 # shellcheck shell=bash
 # Deploys by docs/guide/deploy.md and by the commands that `kvclient deploy` prints, into network namespaces that have the package.
 # An application writes through the generated HAProxy while a machine is killed, a fourth is added, and the certificates are renewed.
+# Then it is rewound, and comes back after the loss of all machines.
 net=10.0.0
 # Debug builds take long to move the usual 4,096 slots.
 export RINGCASK_ECS_SLOTS=64
 trap '[ $? = 0 ] || tail -n 15 /run/machines/*/var/log/*.log /tmp/failures' EXIT
+
+# Gives each machine the folders that a new package has.
+empty_machines() {
+    local number
+    for number in 5 6 7 8; do
+        rm -rf "/run/machines/$number"
+        mkdir -p "/run/machines/$number"/{etc,home,var/lib,var/log,run/units}
+        cp -a /etc/ringcask "/run/machines/$number/etc"
+    done
+}
 
 # Gives each machine a network namespace on a bridge. The operator, HAProxy and the application are on the bridge itself.
 build_machines() {
@@ -20,9 +31,8 @@ build_machines() {
         ip -n "$number" address add "$net.$number/24" dev eth0
         ip -n "$number" link set eth0 up
         ip -n "$number" link set lo up
-        mkdir -p "/run/machines/$number"/{etc,home,var/lib,var/log,run/units}
-        cp -a /etc/ringcask "/run/machines/$number/etc"
     done
+    empty_machines
     for number in 5 6 7 8 9; do echo "$net.$number db$number" >>/etc/hosts; done
 }
 
@@ -105,8 +115,22 @@ run 'ssh 10.0.0.6 grep -x FLAGS= /etc/ringcask/ecs.conf'
 run "(cd prod/machines/10.0.0.6 && tar -c *) | ssh 10.0.0.5 'mkdir other && tar -x -C other'"
 run '! ssh -t 10.0.0.5 sudo sh other/install.sh' 'for another machine'
 run 'ssh 10.0.0.6 rm /etc/ringcask/installed.sha256'
+# A copy that is cut off installs nothing.
+run "! ${copying[0]/| ssh/| head -c -20 | ssh}"
+run "! ${copying[1]}" 'ringcask-new/install.sh'
 
+# The renewal also sends the history off the site, and gives the servers a flag.
+run 'age-keygen --output backup.key'
+install -d -o ringcask /tmp/bucket
+printf '[away]\ntype = alias\nremote = /tmp/bucket\n' >prod/rclone.conf
+sed -i -e "s/--keep 7d/& --remote away:history --recipient $(age-keygen -y backup.key)/" \
+    -e 's/"server": ""/"server": "--max-memory 1g"/' prod/deployment.json
 run 'kvclient deploy renew prod'
+mapfile -t copying < <(grep -F 10.0.0.5 /run/said)
+cp /run/said renewal
+run "${copying[0]}"
+run "${copying[1]}" 'systemctl restart ringcask-server@main'
+run 'cat renewal'
 follow_steps
 for place in 5:5152 5:5153 6:5153 7:5153 8:5153; do
     renewed=$(openssl x509 -noout -serial -in prod/machines/*"${place%:*}"/server.pem)
@@ -132,3 +156,20 @@ rewind='kvclient $CLIENT_FLAGS restore --cluster /var/lib/ringcask-history --at 
 run "ssh 10.0.0.7 '. /etc/ringcask/recorder.conf; ${rewind/14:02/$before} --yes'" 'shop is as it was'
 if grep 'warning' /run/said; then fail 'the rewind warns'; fi
 same 'the numbers after the rewind' "$(application scard numbers)" "$count"
+
+# The site is lost. The machines come back from the same folder, and the application from the remote.
+last_write_ms=$(date +%s%3N)
+run "until [ \"\$(kvclient info | sed -n 's/^history_restorable_at_ms *//p')\" -gt $last_write_ms ]; do sleep 0.5; done"
+# shellcheck disable=SC2046 # One word for each process.
+kill -9 $(cat /run/machines/*/run/units/*)
+empty_machines
+sed -i 's/away:history/away:history-2/' prod/deployment.json
+run 'kvclient deploy renew prod'
+run 'kvclient deploy steps prod'
+recorder_step=$(grep -F ringcask-recorder /run/said)
+sed -i /ringcask-recorder/d /run/said
+follow_steps
+run 'kvclient restore --cluster away:history --identity backup.key'
+run "$recorder_step"
+run "until [ \"\$(application scard numbers)\" = $count ]; do sleep 0.2; done"
+run 'until kvclient verify away:history-2 --identity backup.key; do sleep 0.5; done'

@@ -13,8 +13,8 @@ if [ -e "/etc/ringcask/$sums" ] && ! { cmp -s secret /etc/ringcask/secret && cmp
     echo "Nothing was installed: this folder is for another machine, or for another cluster." >&2
     exit 1
 fi
-# A service reads its flags only at its start.
-for pair in ecs:ringcask-ecs server-main:ringcask-server@main recorder:ringcask-recorder; do
+# A service reads its flags only at its start. The steps restart the recorder, which no client notices.
+for pair in ecs:ringcask-ecs server-main:ringcask-server@main; do
     flags=${pair%:*}.conf
     if [ -e "/etc/ringcask/$sums" ] && [ -e "$flags" ] && ! cmp -s "$flags" "/etc/ringcask/$flags"; then
         echo "$flags has changed. When the cluster is healthy, run here: sudo systemctl restart ${pair#*:}"

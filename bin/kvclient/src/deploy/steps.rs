@@ -55,8 +55,13 @@ pub(super) fn after_renew(folder: &Path, plan: &Plan) -> String {
             .to_owned(),
     ];
     lines.extend(plan.hosts().flat_map(|host| copy(folder, host)));
+    // A recorder with its old flags may lack its remote, and nothing would tell.
+    lines.push("Restart the recorder, so that it has its present flags:".to_owned());
+    for verb in ["enable", "restart"] {
+        lines.push(format!("    ssh -t {} sudo systemctl {verb} ringcask-recorder", plan.recorder));
+    }
     lines.push(
-        "Certificates and users need no restart. If flags have changed, install.sh prints the restart that they need; restart one machine at a time."
+        "Certificates and users need no restart. If the flags of servers or nodes have changed, install.sh prints the restart that they need; restart one machine at a time."
             .to_owned(),
     );
     lines.push(format!("If machines or the one address have changed: {}", copy_lists(folder)));
