@@ -9,7 +9,7 @@
 | tools, relay | other clients: kvbench, redis-benchmark, Sidekiq and BullMQ |
 | wide/ | the cases of the wide table, and their client |
 | callgrind | counts instructions |
-| origin, results | the results as data |
+| origin, results, resuming | the results as data |
 | report, page, tables, charts | the results for people |
 """
 
@@ -27,6 +27,7 @@ from pathlib import Path
 import origin
 import page
 import report
+import resuming
 from results import Results
 from row import Row
 from rows import all_rows
@@ -98,6 +99,7 @@ def parser() -> argparse.ArgumentParser:
     add("--history-keys", type=count, metavar="N", help=f"values of 100 bytes in the rows history-* [default: {DEFAULTS.history_keys:,}]")
     add("--sync-delay-ms", type=duration, metavar="MS", help="add this to every sync in the rows of rates [default: what the row says]")
     add("--quick", action="store_true", help="tiny settings, to see that the rows work")
+    add("--resume", action="store_true", help="keep the results file's rows, and measure only those that it lacks or that have failed")
     add("--profiles", type=Path, metavar="FOLDER", help="keep the files of callgrind here, for callgrind_annotate")
     add("--dir", type=Path, default=TOP / "target", metavar="FOLDER", help="where the stores keep their files; a real disk [default: target]")
     add("--results", type=Path, default=RESULTS, metavar="FILE", help=f"the results file [default: {RESULTS.relative_to(TOP)}]")
@@ -107,6 +109,8 @@ def parser() -> argparse.ArgumentParser:
 def settings_of(args: argparse.Namespace) -> Settings:
     given = {name: getattr(args, name) for name in vars(DEFAULTS) if getattr(args, name) is not None}
     given["cases"] = tuple(args.cases or ())
+    if args.resume:
+        given["seed"] = Results.load(args.results).settings.seed
     return replace(QUICK if args.quick else DEFAULTS, **given)
 
 
@@ -127,6 +131,9 @@ def measure(args: argparse.Namespace, settings: Settings, rows: list[Row]) -> bo
     args.dir.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="bench.", dir=args.dir.resolve()) as scratch:
         results = origin.empty_results(rows, settings, commit, programs, older, Path(scratch))
+        if args.resume:
+            results = resuming.joined(Results.load(args.results), results)
+            rows = resuming.rows_left(rows, results)
         if results.was_disturbed():
             print(f"Other programs keep {results.other_load} processors busy, so rates and times will mean little.", file=sys.stderr)
         if any(row.has_cases for row in rows):

@@ -2,7 +2,7 @@
 
 import json
 import re
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from statistics import median
 from typing import Self
@@ -83,4 +83,5 @@ class Results:
     def load(cls, path: Path) -> Self:
         data = json.loads(path.read_text())
         rows = {name: RowResult(**row) for name, row in data["rows"].items()}
-        return cls(**data | {"settings": Settings(**data["settings"]), "rows": rows})
+        settings = Settings(**data["settings"])
+        return cls(**data | {"settings": replace(settings, cases=tuple(settings.cases)), "rows": rows})

@@ -4,9 +4,10 @@
   precedes each turn. A merge that ends in the pause is not counted.
 * A turn of a rate lasts 3 s, after a warm-up of up to a third of that. Imports and backups run
   once, without a warm-up.
-* A rate is measured anew with turns of 6 s, and then of 12 s, while one of Ringcask's rounds is
-  over 10 % from their median. The last try counts, and the page shows its lowest and its highest
-  round. Gets from an empty page cache keep their 3 s, because a longer turn would fill the cache.
+* A rate is measured anew with turns of 6 s if one of Ringcask's rounds is over 10 % from their
+  median. That try counts, and the page shows its lowest and its highest round. Still longer turns
+  gain nothing, because two runs differ by more. Gets from an empty page cache keep their 3 s,
+  because a longer turn would fill the cache.
 * A ratio is the median of the rounds' ratios, so a disturbance of one round affects both sides.
 * Replies are checked, except by redis-benchmark. An error or a wrong reply fails that side of the
   row, and the page refuses such a run.
@@ -28,8 +29,6 @@ from stores import Spec, Store
 
 # A store's merges and write-backs slow down whoever is next.
 PAUSE_SECONDS = 0.15
-# The turns of a rate that is not steady are doubled so many times at most.
-DOUBLING_COUNT_MAX = 2
 FAILURES = (BenchError, OSError, subprocess.SubprocessError)
 
 
@@ -44,14 +43,12 @@ class Runner:
     running: dict[Spec, Store] = field(default_factory=dict)
 
     def measure(self, row: Row) -> RowResult:
-        """Measures a row. A rate that is not steady is measured anew with longer turns, and the last try counts."""
+        """Measures a row. A rate that is not steady is measured anew with turns of twice the length."""
         begun_at = time.monotonic()
         settings = self.settings
         result = self.measure_rounds(row, settings)
         if row.has_timed_turns():
-            for _ in range(DOUBLING_COUNT_MAX):
-                if result.errors or result.is_steady():
-                    break
+            if not result.errors and not result.is_steady():
                 settings = replace(settings, seconds=2 * settings.seconds)
                 result = self.measure_rounds(row, settings)
             result.turn_seconds = settings.seconds

@@ -72,6 +72,7 @@ def names(prefix: str, endings: str) -> tuple[str, ...]:
     return tuple(prefix + ending for ending in endings.split())
 
 
+WITH_UNIT = (Column("Ringcask", lambda row: f"{number(row.median())} {row.unit}"),)
 BESIDE_REDIS = (median_of("Ringcask"), median_of("Redis", "redis"), ratio_to("÷ Redis", "redis"))
 RATE_BESIDE_REDIS = (BESIDE_REDIS[0], spread(), *BESIDE_REDIS[1:])
 BESIDE_VALKEY = (median_of("Ringcask"), median_of("Valkey", "valkey"), ratio_to("÷ Valkey", "valkey"))
@@ -170,11 +171,8 @@ TABLES = {
     ),
     "beside": Table("", ("move-beside-1m",), (median_of("÷ its rate alone"), median_of("the backup's keys a second", figure="backup_keys"))),
     "history_clients": Table("", names("history-", "rate wait"), (median_of("beside the recorder"), median_of("without one", "without"), ratio_to("with ÷ without", "without"))),
-    "history": Table(
-        "",
-        names("history-", "increment age age-rebalance restore"),
-        (Column("Ringcask", lambda row: f"{number(row.median())} {row.unit}"),),
-    ),
+    "history": Table("", names("history-", "increment age age-rebalance restore"), WITH_UNIT),
+    "history_remote": Table("", names("history-", "age-remote restore-remote"), WITH_UNIT),
     "search": Table("", names("search-", "100k 1m build nearest writes"), (median_of("Ringcask"),)),
     "documents": Table("", names("json-", "set get"), (median_of("Ringcask"), median_of("Kvrocks", "kvrocks"), ratio_to("÷ Kvrocks", "kvrocks"))),
     "wide": WideTable("", (), ()),

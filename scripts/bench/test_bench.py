@@ -10,6 +10,7 @@ from unittest.mock import patch
 import callgrind
 import page
 import relay
+import resuming
 from resp import encode
 from results import OURS, Figures, Results, RowResult
 from row import PER_SECOND, Row, Turn
@@ -89,8 +90,8 @@ class MeasuringTest(unittest.TestCase):
             self.assertEqual((result.values(), result.turn_seconds, lengths), ([70, 71, 72], 6, [3] * 3 + [6] * 3))
 
     def test_a_rate_that_never_gets_steady_keeps_its_last_rounds(self) -> None:
-        result, _ = measure_values([1, 2, 3, 4, 5, 6, 7, 8, 9])
-        self.assertEqual((result.values(), result.turn_seconds, result.is_steady()), ([7, 8, 9], 12, False))
+        result, _ = measure_values([1, 2, 3, 4, 5, 6])
+        self.assertEqual((result.values(), result.turn_seconds, result.is_steady()), ([4, 5, 6], 6, False))
 
     def test_a_ratio_is_the_median_of_the_rounds_ratios(self) -> None:
         sides = {OURS: [1.0, 20.0, 30.0], "redis": [2.0, 40.0, 10.0]}
@@ -128,3 +129,22 @@ class MeasuringTest(unittest.TestCase):
         self.assertEqual(relay.complete_len(opened), len(before))
         closed = opened + encode([("EXEC",)])
         self.assertEqual(relay.complete_len(closed), len(closed))
+
+
+class ResumingTest(unittest.TestCase):
+    def test_a_failed_or_missing_row_is_measured_again_with_the_rows_that_share_its_store(self) -> None:
+        results = Results.load(page.RESULTS)
+        rows = [row for row in all_rows(Settings()) if row.name in results.rows]
+        self.assertEqual(resuming.rows_left(rows, results), [])
+        results.rows["history-age"].errors[OURS] = "wrong reply"
+        del results.rows["cache-hits"]
+        histories = [row.name for row in rows if row.name.startswith("history-")]
+        self.assertEqual([row.name for row in resuming.rows_left(rows, results)], ["cache-hits", *histories])
+
+    def test_only_the_same_measurement_is_resumed_and_a_disturbance_is_remembered(self) -> None:
+        earlier = replace(Results.load(page.RESULTS), other_load=0)
+        now = replace(earlier, date="2099-01-01", other_load=1, rows={})
+        self.assertEqual(resuming.joined(earlier, now), replace(earlier, other_load=1))
+        for name, other in ("commit", replace(now, commit="0")), ("machine", replace(now, machine="")), ("settings", replace(now, settings=Settings(rounds=9))):
+            with self.assertRaisesRegex(BenchError, name):
+                resuming.joined(earlier, other)

@@ -284,11 +284,11 @@ def rows(_: Settings) -> list[Row]:
     return [
         Row("history-increment", "an increment of 1,000 changes", "ms of processor", increment_cost, RECORDED, {}, is_new=True),
         Row("history-restore", "a restore from a base and an hour of increments", "× the time from a file", restore_ratio, RECORDED, {}, has_one_round=True, is_new=True),
-        Row("history-restore-remote", "the same from a remote with a week of files", "× the time from a folder", remote_restore_ratio, RECORDED, {}, has_one_round=True, is_new=True),
+        Row("history-restore-remote", "a restore from a remote with a week of files", "× the time from a folder", remote_restore_ratio, RECORDED, {}, has_one_round=True, is_new=True),
         Row("history-rate", "puts a second", PER_SECOND, client_rate, RECORDED, without, is_new=True, has_fixed_turns=True),
         Row("history-wait", "the slowest put, ms", "ms", longest_wait, RECORDED, without, is_new=True),
         Row("history-age", "the greatest age of the newest moment, under load", "s", steady_age, RECORDED, {}, has_one_round=True, is_new=True),
-        Row("history-age-remote", "the same at a remote, with a moment each second", "s", remote_age, RECORDED, {}, has_one_round=True, is_new=True),
+        Row("history-age-remote", "the greatest age of the newest moment at a remote", "s", remote_age, RECORDED, {}, has_one_round=True, is_new=True),
         # It adds a server, so it comes last.
         Row("history-age-rebalance", "the same while a fourth server joins", "s", age_in_rebalance, RECORDED, {}, has_one_round=True, is_new=True),
     ]
