@@ -43,10 +43,11 @@ fn way_to_spread(application: &ApplicationStatus) -> String {
     if Policy::parse(application.policy.as_bytes()).is_ok_and(Policy::evicts_any_key) {
         return format!("`{set} --spread --empty` uses all servers");
     }
-    // It keeps its keys without an expiry time, so it needs a copy. Half of it fits twice.
-    let half_mib = (application.bytes / 2).div_ceil(1 << 20).max(1);
+    // It keeps its keys without an expiry time, so it needs a copy. Evicted keys hold their memory
+    // for a while, so the copy must fit into the 40 % that a cache leaves, with room to spare.
+    let quarter_mib = (application.bytes / 4).div_ceil(1 << 20).max(1);
     format!(
-        "`{set} --maxmemory {half_mib}MiB` evicts half of it, and then `{set} --spread` uses all servers. Raise the limit afterwards"
+        "`{set} --maxmemory {quarter_mib}MiB` evicts three quarters of it, and then `{set} --spread` uses all servers. Raise the limit afterwards"
     )
 }
 

@@ -93,7 +93,7 @@ fn ask(
     if !copying.empty && counted.as_ref().is_some_and(ApplicationStatus::evicts_for_room) {
         let other_way = if may_begin_empty { "add --empty, or " } else { "" };
         return Err(refused(format!(
-            "{name} evicts keys for lack of room, so a copy of it would fill its servers; {other_way}first lower its --maxmemory to half of its data"
+            "{name} evicts keys for lack of room, so a copy of it would fill its servers; {other_way}first lower its --maxmemory to a quarter of its data"
         )));
     }
     let (key_count, len) = counted.map_or((0, 0), |it| (it.keys, it.bytes));
