@@ -2,8 +2,9 @@
 //! may use.
 //!
 //! Requests count nothing, so the thread must look often enough. Keys grow by no more than the log
-//! does. So it takes a reading when the log has grown by a part of the margin, and otherwise four
-//! times a second. The smaller the margin, the more often it looks at the log.
+//! does. So it takes a reading when the log has grown by a part of the margin, or the connections by
+//! a part of those that may come, and otherwise four times a second. The smaller the margin, the
+//! more often it looks at both.
 
 use std::io;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(250);
 /// Bytes by which keys grow in a millisecond, at most.
 const GROWTH_LEN_MAX: u64 = 1 << 20;
 
-/// A reading is due when the log has grown by this part of the margin.
+/// A reading is due when the log, or the connections, have grown by this part of their margin.
 const MARGIN_PART: u64 = 2;
 
 /// Each kind of buffer gets this part of what a request may have.
@@ -70,7 +71,7 @@ impl MemoryWatch {
         let watch = move || {
             let mut last = first;
             while stopped.recv_timeout(last.pause()) == Err(RecvTimeoutError::Timeout) {
-                if last.is_outdated(&watcher.store) {
+                if last.is_outdated(&watcher) {
                     last = watcher.take_reading();
                 }
             }
@@ -93,6 +94,8 @@ struct LastReading {
     /// The length of the log at that time.
     appended_len: u64,
     margin_len: u64,
+    /// With more open connections than this, a burst of them would soon be refused below the limit.
+    open_count_max: u64,
 }
 
 impl LastReading {
@@ -101,9 +104,10 @@ impl LastReading {
         Duration::from_millis(len / GROWTH_LEN_MAX).clamp(PAUSE_MIN, PAUSE_MAX)
     }
 
-    fn is_outdated(&self, store: &Store) -> bool {
+    fn is_outdated(&self, watcher: &Watcher) -> bool {
         self.taken_at.elapsed() >= PAUSE_MAX
-            || store.appended().0 - self.appended_len >= self.margin_len / MARGIN_PART
+            || watcher.store.appended().0 - self.appended_len >= self.margin_len / MARGIN_PART
+            || watcher.open_count() > self.open_count_max
     }
 }
 
@@ -120,9 +124,13 @@ struct Watcher {
 }
 
 impl Watcher {
+    fn open_count(&self) -> u64 {
+        self.listeners.iter().map(|it| it.read().open).sum()
+    }
+
     fn take_reading(&mut self) -> LastReading {
         let appended_len = self.store.appended().0;
-        let open_count: u64 = self.listeners.iter().map(|it| it.read().open).sum();
+        let open_count = self.open_count();
         let reading = Reading {
             connections_len: open_count.saturating_sub(OWN_CONNECTION_COUNT) * CONNECTION_LEN,
             keys_len: self.store.keys_len(),
@@ -142,18 +150,24 @@ impl Watcher {
         };
         self.log_change(figures, reading.process_len);
         self.gauge.set(figures);
-        self.apply(&allowance, open_count);
-        LastReading { taken_at: Instant::now(), appended_len, margin_len: allowance.margin_len }
+        let new_count = self.new_connection_count(&allowance, open_count, CONNECTIONS_PART);
+        let new_count_per_port = new_count / self.listeners.len().max(1);
+        self.apply(&allowance, new_count_per_port);
+        LastReading {
+            taken_at: Instant::now(),
+            appended_len,
+            margin_len: allowance.margin_len,
+            open_count_max: open_count + new_count_per_port as u64 / MARGIN_PART,
+        }
     }
 
-    fn apply(&self, allowance: &Allowance, open_count: u64) {
+    fn apply(&self, allowance: &Allowance, new_count_per_port: usize) {
         self.store.set_memory_pressure(allowance.pressure);
         spare::SPARE.set_len(to_usize(allowance.spare_len));
         redis::memory_limits::limit_requests(to_usize(allowance.request_len_max));
         let buffer_len = to_usize(allowance.request_len_max / BUFFER_PART);
-        let new_count = self.new_connection_count(allowance, open_count, CONNECTIONS_PART);
         for listener in &self.listeners {
-            listener.limit_memory(buffer_len, new_count / self.listeners.len());
+            listener.limit_memory(buffer_len, new_count_per_port);
         }
         self.store.limit_cache(to_usize(allowance.cache_len_max));
     }
