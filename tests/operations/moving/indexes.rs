@@ -43,6 +43,11 @@ fn the_indexes_of_a_redis_are_named_once_and_compare_fails_until_ringcask_has_th
     way.start("compare").ends(0, ": 0 differences");
 }
 
+fn load_seven(client: &mut Resp, library: &str) {
+    let function = "redis.register_function('seven', function() return 7 end)";
+    client.ask(&["FUNCTION", "LOAD", &format!("#!lua name={library}\n{function}")]);
+}
+
 #[test]
 fn a_move_within_one_store_brings_its_indexes_and_an_application_gets_the_functions() {
     for (options, entry) in [(" --map-db 0:1", "SELECT 1"), (" --app shop", "APP USE shop")] {
@@ -50,8 +55,7 @@ fn a_move_within_one_store_brings_its_indexes_and_an_application_gets_the_functi
         let address = server.address();
         run(&mut kvclient(address, "app add shop --store")).succeeded();
         let client = &mut Resp::connect(address);
-        let library = "#!lua name=own\nredis.register_function('seven', function() return 7 end)";
-        client.ask(&["FUNCTION", "LOAD", library]);
+        load_seven(client, "own");
         client.last_of("CONFIG SET notify-keyspace-events EA,FT.CREATE books SCHEMA a TAG");
         assert_eq!(client.last_of("HSET book a x"), ":1");
         let way = Move { nodes: &[address], target: address, options };
@@ -63,20 +67,46 @@ fn a_move_within_one_store_brings_its_indexes_and_an_application_gets_the_functi
 }
 
 #[test]
-fn compare_fails_if_the_source_refuses_to_name_its_indexes_unless_it_counts_none() {
-    let Some(redis) = Redis::start("") else { return };
+fn what_the_source_drops_goes_also_after_starting_over_and_a_library_may_be_renamed() {
+    let [source, server] = [(); 2].map(|()| standalone());
+    let client = &mut Resp::connect(source.address());
+    load_seven(client, "old");
+    client.last_of("CONFIG SET notify-keyspace-events EA,FT.CREATE books SCHEMA a TAG,SET k v");
+    let way = Move { nodes: &[source.address()], target: server.address(), options: "" };
+    drop(way.follow());
+    client.last_of("FT.DROPINDEX books,FUNCTION DELETE old");
+    drop(way.start("import --follow --start-over").says("caught up"));
+    load_seven(client, "new");
+    way.finish();
+    assert_eq!(ask(server.address(), "FT._LIST"), "");
+    assert_eq!(ask(server.address(), "FCALL seven 0"), ":7");
+    assert!(!ask(server.address(), "FUNCTION LIST").contains("old"));
+}
+
+#[test]
+fn compare_fails_if_the_source_refuses_to_name_its_indexes_unless_it_has_none() {
+    let Some(lacking) = Redis::start("") else { return };
+    let Some(mut denying) = Redis::start("--rename-command LASTSAVE FT._LIST") else { return };
+    denying.write("ACL SETUSER default -@admin");
     let server = standalone();
-    for (section, code, said) in [
-        ("module:name=search,ver=8\r\nsearch_number_of_indexes:0", 0, "0 differences"),
-        ("module:name=search,ver=8\r\nsearch_number_of_indexes:2", 1, "search indexes (2)"),
-        ("module:name=search,ver=8\r\n", 1, "search indexes, if there are any"),
+    let none = "module:name=search,ver=8\r\nsearch_number_of_indexes:0";
+    let two = "module:name=search,ver=8\r\nsearch_number_of_indexes:2";
+    let uncounted = "module:name=search,ver=8";
+    for (redis, section, unlisted) in [
+        (&denying, none, None),
+        (&denying, two, Some("search indexes (2)")),
+        (&denying, uncounted, Some("search indexes, if there are any")),
+        (&lacking, two, Some("search indexes (2)")),
+        (&lacking, uncounted, None),
     ] {
         let relay = Relay::renaming(redis.address, "# Modules", section);
         let way = Move { nodes: &[relay.address], target: server.address(), options: "" };
-        way.start("compare").ends(code, said);
-        if code == 1 {
-            way.start("import").ends(0, &format!("not imported: {said}"));
-        }
+        let Some(indexes) = unlisted else {
+            way.start("compare").ends(0, "0 differences");
+            continue;
+        };
+        way.start("compare").ends(1, indexes);
+        way.start("import").ends(0, &format!("not imported: {indexes}"));
     }
 }
 

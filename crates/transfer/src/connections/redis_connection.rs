@@ -143,10 +143,9 @@ impl RedisConnection {
             return Ok(Vec::new());
         }
         // A connection begins in database 0, so only the listing finds that one denied.
-        let has_none =
-            |why: &str| why.contains(DENIED_DATABASE) || why.starts_with("ERR unknown command");
+        let is_denied = |error: &io::Error| error.to_string().contains(DENIED_DATABASE);
         match self.indexes_of(database) {
-            Err(error) if has_none(&error.to_string()) => Ok(Vec::new()),
+            Err(error) if is_denied(&error) || is_unknown_command(&error) => Ok(Vec::new()),
             listed => listed,
         }
     }
@@ -340,6 +339,10 @@ fn names_in(reply: &Reply<'_>) -> Option<Vec<Vec<u8>>> {
         _ => None,
     };
     items.iter().map(name_in).collect()
+}
+
+pub(super) fn is_unknown_command(error: &io::Error) -> bool {
+    error.to_string().starts_with("ERR unknown command")
 }
 
 fn info_in(reply: &Reply<'_>) -> Option<Info> {

@@ -10,7 +10,7 @@ use redis::indexes::SavedIndex;
 use serde::{Deserialize, Serialize};
 use terminal::show;
 
-use super::redis_connection::{RedisConnection, unless_refused};
+use super::redis_connection::{RedisConnection, is_unknown_command, unless_refused};
 use super::redis_databases::DatabaseMap;
 
 /// Identifies an index. It is shown as in `the index books of database 0`.
@@ -77,17 +77,17 @@ impl SourceIndexes {
         databases: impl Iterator<Item = u32>,
         map: &DatabaseMap,
     ) -> io::Result<()> {
-        let mut list = |number| {
-            unless_refused(connection.select(number).and_then(|()| connection.index_names()))
-        };
+        let mut list = |number| connection.select(number).and_then(|()| connection.index_names());
         // Redis has indexes only in database 0, and lists these in every database.
-        let Some(repeated) = list(0)? else {
-            self.unlisted = describe_unlisted(connection)?;
+        let first = list(0);
+        let is_unknown = first.as_ref().is_err_and(is_unknown_command);
+        let Some(repeated) = unless_refused(first)? else {
+            self.unlisted = describe_unlisted(connection, is_unknown)?;
             return Ok(());
         };
         for number in databases {
             let Ok(Some(database)) = map.target_of(number) else { continue };
-            let listed = list(number)?.into_iter().flatten();
+            let listed = unless_refused(list(number))?.into_iter().flatten();
             let own = listed.filter(|name| number == 0 || !repeated.contains(name));
             self.named.extend(own.map(|name| IndexName { database, name }));
         }
@@ -102,12 +102,17 @@ impl SourceIndexes {
 }
 
 /// Describes the indexes of a server that refuses `FT._LIST`, unless it counts none. Every Redis 8
-/// has the module for search, and its `@read` lacks that command.
-fn describe_unlisted(connection: &mut RedisConnection) -> io::Result<Option<String>> {
+/// has the module for search, and its `@read` lacks that command. `is_unknown` says that the server
+/// has no such command: a provider may hide it, and an old Kvrocks has no indexes.
+fn describe_unlisted(
+    connection: &mut RedisConnection,
+    is_unknown: bool,
+) -> io::Result<Option<String>> {
     let modules = unless_refused(connection.info_of(b"MODULES"))?;
     let indexes = match modules.and_then(|info| info.number("search_number_of_indexes")) {
         Some(0) => return Ok(None),
         Some(count) => format!("search indexes ({})", show::number(count)),
+        None if is_unknown => return Ok(None),
         None => "search indexes, if there are any".to_owned(),
     };
     Ok(Some(format!("{indexes}; to name them, the source's user needs +ft._list")))

@@ -2,7 +2,7 @@
 //!
 //! No event tells of either. So they are copied after each scan, and again by the finishing step,
 //! which also deletes those that the source no longer has. The checkpoint has the names of all that
-//! were copied, so that the target's own ones stay.
+//! were copied, so that the target's own ones stay. One of the same name is replaced, as by any import.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::writer::{indexes, libraries};
 /// Stores the source's libraries and indexes.
 pub(super) fn copy(origin: &Origin, target: &mut Target, relation: Relation) -> Result<(), Stop> {
     let sources =
-        if relation == Relation::SameScope { BTreeSet::new() } else { libraries_of(origin)? };
+        if relation == Relation::SameScope { BTreeSet::new() } else { origin.libraries() };
     // The names come first, so that an interrupted copy leaves nothing that is not known.
     update_state(target, |state| {
         state.libraries.extend(sources.iter().copied().map(rdb::library_name));
@@ -32,13 +32,6 @@ pub(super) fn copy(origin: &Origin, target: &mut Target, relation: Relation) -> 
         target.retry(|connection| indexes::create(connection, index, Existing::Replace))?;
     }
     Ok(())
-}
-
-fn libraries_of(origin: &Origin) -> Result<BTreeSet<&[u8]>, Stop> {
-    match origin.primaries.iter().find_map(|it| it.survey.unread_libraries.as_ref()) {
-        Some(why) => Err(format!("cannot copy the {why}").into()),
-        None => Ok(origin.libraries()),
-    }
 }
 
 /// What was copied, and is no longer at the source.

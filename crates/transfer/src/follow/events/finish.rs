@@ -81,8 +81,9 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
     copier::remove_staging(target)?;
     let mended = comparison.mend_all(target)?;
     let deleted_count = if may_delete { delete_extra_keys(&mut comparison, target)? } else { 0 };
-    definitions::copy(comparison.origin, target, relation)?;
+    // A new library may have the functions of a dropped one, so that goes first.
     Dropped::find(comparison.origin, &state_of(target)).delete(target)?;
+    definitions::copy(comparison.origin, target, relation)?;
 
     // Check that nothing has changed meanwhile, with or without an event.
     let evicted = watch.end(comparison.origin)?;

@@ -21,7 +21,7 @@ pub(super) enum Relation {
     SameScope,
 }
 
-/// Refuses a source of which some keys cannot be copied.
+/// Refuses a source of which something cannot be copied.
 pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Result<Relation, Stop> {
     let target_info = target.retry(RedisConnection::info)?;
     let mut is_same_store = false;
@@ -35,16 +35,32 @@ pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Resu
         is_same_store |=
             primary.info.ringcask_id().is_some_and(|id| target_info.ringcask_id() == Some(id));
     }
-    if !is_same_store {
-        return Ok(Relation::Separate);
+    let relation =
+        if is_same_store { check_same_store(redis, target)? } else { Relation::Separate };
+    let unread = origin.primaries.iter().find_map(|it| it.survey.unread_libraries.as_ref());
+    match unread {
+        Some(why) if relation != Relation::SameScope => {
+            Err(format!("cannot copy the {why}").into())
+        }
+        _ => Ok(relation),
     }
+}
+
+/// Refuses a move within one store that would follow its own writes.
+fn check_same_store(redis: &Redis, target: &Target) -> Result<Relation, Stop> {
     let source = scope_of_source(redis, target);
     if let Some(database) = shared_databases(redis, &source).first() {
         return Err(format!(
             "database {database} would be both source and target, because both addresses are of the same Ringcask; --map-db names others, such as 0:1"
         ).into());
     }
-    Ok(if source == *redis.scope() { Relation::SameScope } else { Relation::SameStore })
+    // Only an administrator learns which application a password belongs to.
+    let is_source_known = source.name().is_some() || !redis.has_password_of_application();
+    Ok(if is_source_known && source == *redis.scope() {
+        Relation::SameScope
+    } else {
+        Relation::SameStore
+    })
 }
 
 /// Returns the databases of the target that would also be read, if both sides were one store.

@@ -2,6 +2,7 @@
 
 use terminal::exit_status::complain;
 
+use super::copier::state_of;
 use super::feed::Feed;
 use super::follower::Follower;
 use super::origin::Origin;
@@ -50,7 +51,10 @@ pub(in crate::follow) fn follow(
 
     match continued {
         None => {
-            let events = EventMove { source_ids: origin.ids(), ..EventMove::default() };
+            // Starting over deletes only keys, so the finishing step must know the earlier copy's rest.
+            let EventMove { libraries, indexes, .. } = state_of(target);
+            let events =
+                EventMove { source_ids: origin.ids(), libraries, indexes, ..EventMove::default() };
             let first = Checkpoint {
                 databases: redis.databases.clone(),
                 application: redis.scope().name().map(str::to_owned),
