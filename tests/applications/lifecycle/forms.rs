@@ -128,15 +128,11 @@ fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_serv
 fn the_advice_to_spread_a_cache_that_keeps_some_keys_works_and_keeps_them() {
     let (site, commands) = crowded_cache("--policy volatile-lru");
     let [shrink, spread] = &commands[..] else { panic!("{commands:?}") };
-    site.refuses("app set pages --spread --yes", "would fill its servers; first lower");
+    site.refuses("app set pages --spread --yes", "would fill its servers; first give");
     site.run(shrink);
     eventually("it has shrunk, and is spread", || {
         let ended = run(&mut site.command(&format!("{spread} --yes")));
-        assert!(
-            ended.code() == 0 || ended.stderr.contains("well over its limit"),
-            "{}",
-            ended.stderr
-        );
+        assert!(ended.code() == 0 || ended.stderr.contains("still evicting"), "{}", ended.stderr);
         ended.code() == 0
     });
     assert_eq!(are_pinned(&site, "pages"), [false]);

@@ -47,7 +47,7 @@ fn way_to_spread(application: &ApplicationStatus) -> String {
     // for a while, so the copy must fit into the 40 % that a cache leaves, with room to spare.
     let quarter_mib = (application.bytes / 4).div_ceil(1 << 20).max(1);
     format!(
-        "`{set} --maxmemory {quarter_mib}MiB` evicts three quarters of it, and then `{set} --spread` uses all servers. Raise the limit afterwards"
+        "a copy of it needs room, so give its servers more. Or, if its keys without an expiry time have less than {quarter_mib} MiB, let `{set} --maxmemory {quarter_mib}MiB` evict for that, and raise the limit afterwards. Then `{set} --spread` uses all servers"
     )
 }
 

@@ -93,16 +93,15 @@ fn ask(
     if !copying.empty && counted.as_ref().is_some_and(ApplicationStatus::evicts_for_room) {
         let other_way = if may_begin_empty { "add --empty, or " } else { "" };
         return Err(refused(format!(
-            "{name} evicts keys for lack of room, so a copy of it would fill its servers; {other_way}first lower its --maxmemory to a quarter of its data"
+            "{name} evicts keys for lack of room, so a copy of it would fill its servers; {other_way}first give them more room, or lower its --maxmemory"
+        )));
+    }
+    if !copying.empty && counted.as_ref().is_some_and(is_shrinking) {
+        return Err(refused(format!(
+            "{name} is still evicting keys down to its limit; run this again when it has done that"
         )));
     }
     let (key_count, len) = counted.map_or((0, 0), |it| (it.keys, it.bytes));
-    if !copying.empty && has_yet_to_shrink(present, len) {
-        return Err(refused(format!(
-            "{name} has {}, which is well over its limit; wait until it has evicted the rest, or raise its --maxmemory",
-            size(len)
-        )));
-    }
     let data = format!("{} with {}", show::count(key_count, "key"), size(len));
     let wait = Duration::from_secs(1 + key_count / KEY_COUNT_PER_S + len / LEN_PER_S);
     lines.push(if copying.empty {
@@ -120,12 +119,12 @@ fn ask(
     confirm(&lines, &format!("This changes the form of {name}."))
 }
 
-/// Returns whether a cache with `len` bytes is further over its limit than its writes take it. A copy
+/// Returns whether a cache evicts keys, and is further over its limit than its writes take it. A copy
 /// stops the eviction, so a limit that was just lowered to make room would make none.
-fn has_yet_to_shrink(cache: &Description, len: u64) -> bool {
-    let len_max = cache.rule.len_max;
-    let slack_len = (len_max / SLACK_DIVISOR).max(SLACK_LEN_MIN);
-    cache.rule.policy.evicts() && len_max > 0 && len.saturating_sub(len_max) > slack_len
+fn is_shrinking(cache: &ApplicationStatus) -> bool {
+    let slack_len = (cache.max_bytes / SLACK_DIVISOR).max(SLACK_LEN_MIN);
+    let is_far_over = cache.bytes.saturating_sub(cache.max_bytes) > slack_len;
+    cache.recent.evictions > 0 && cache.max_bytes > 0 && is_far_over
 }
 
 /// Copies the keys, libraries and indexes of a closed application to its sibling, and compares keys.
@@ -152,4 +151,26 @@ fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), An
         return Ok(());
     }
     copies::check(client, &original, &sibling).map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cache_is_shrinking_only_while_it_evicts_and_is_past_its_slack() {
+        const MIB: u64 = 1 << 20;
+        for (max_bytes, bytes, evictions, expected) in [
+            (100 * MIB, 125 * MIB, 1, false),
+            (100 * MIB, 125 * MIB + 1, 1, true),
+            (MIB, 9 * MIB, 1, false),
+            (MIB, 9 * MIB + 1, 1, true),
+            (MIB, 900 * MIB, 0, false),
+            (0, 900 * MIB, 1, false),
+        ] {
+            let mut cache = ApplicationStatus { max_bytes, bytes, ..ApplicationStatus::default() };
+            cache.recent.evictions = evictions;
+            assert_eq!(is_shrinking(&cache), expected, "{max_bytes} {bytes} {evictions}");
+        }
+    }
 }
