@@ -99,7 +99,7 @@ def parser() -> argparse.ArgumentParser:
     add("--history-keys", type=count, metavar="N", help=f"values of 100 bytes in the rows history-* [default: {DEFAULTS.history_keys:,}]")
     add("--sync-delay-ms", type=duration, metavar="MS", help="add this to every sync in the rows of rates [default: what the row says]")
     add("--quick", action="store_true", help="tiny settings, to see that the rows work")
-    add("--resume", action="store_true", help="keep the results file's rows, and measure only those that it lacks or that have failed")
+    add("--resume", action="store_true", help="continue the results file, with its seed: measure the rows that it lacks or that have failed,\nand those that share their stores")
     add("--profiles", type=Path, metavar="FOLDER", help="keep the files of callgrind here, for callgrind_annotate")
     add("--dir", type=Path, default=TOP / "target", metavar="FOLDER", help="where the stores keep their files; a real disk [default: target]")
     add("--results", type=Path, default=RESULTS, metavar="FILE", help=f"the results file [default: {RESULTS.relative_to(TOP)}]")

@@ -10,6 +10,12 @@ from settings import BenchError
 
 def joined(earlier: Results, now: Results) -> Results:
     """Returns the earlier results, to which the run `now` may add. The page describes all rows as one run."""
+    if now.commit == "unknown" or now.commit.endswith("-modified"):
+        raise BenchError("cannot resume: only a commit shows that the programs are the same, so commit them, or give --commit")
+    # A run knows the versions of only those peers that its rows need.
+    versions = earlier.versions | now.versions
+    earlier = replace(earlier, versions=now.versions | earlier.versions)
+    now = replace(now, versions=versions)
     for name in ("commit", "machine", "versions", "settings"):
         if getattr(earlier, name) != getattr(now, name):
             raise BenchError(f"cannot resume: the results have the {name} {getattr(earlier, name)}, and this run has {getattr(now, name)}")

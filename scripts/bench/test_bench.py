@@ -143,8 +143,15 @@ class ResumingTest(unittest.TestCase):
 
     def test_only_the_same_measurement_is_resumed_and_a_disturbance_is_remembered(self) -> None:
         earlier = replace(Results.load(page.RESULTS), other_load=0)
-        now = replace(earlier, date="2099-01-01", other_load=1, rows={})
+        now = replace(earlier, date="2099-01-01", other_load=1, versions={}, rows={})
         self.assertEqual(resuming.joined(earlier, now), replace(earlier, other_load=1))
-        for name, other in ("commit", replace(now, commit="0")), ("machine", replace(now, machine="")), ("settings", replace(now, settings=Settings(rounds=9))):
+        others = {
+            "commit": replace(now, commit="0"),
+            "only a commit": replace(now, commit="unknown"),
+            "machine": replace(now, machine=""),
+            "versions": replace(now, versions={"redis": "0"}),
+            "settings": replace(now, settings=Settings(rounds=9)),
+        }
+        for name, other in others.items():
             with self.assertRaisesRegex(BenchError, name):
                 resuming.joined(earlier, other)
