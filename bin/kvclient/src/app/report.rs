@@ -8,7 +8,7 @@
 //!   `work`.
 //! * `add`, `apply` and `password` have `address`, `sentinels`, and `password` if it is new.
 //! * `list` (an array) and `show` have an application's fields in the ECS's status.
-//! * `show` has `slow_log` (the ten newest of all servers), `largest` and `common_errors`.
+//! * `show` has `slow_log` (of all servers), `largest` and `common_errors`.
 //! * `close` and `open` have `name` and `is_closed`. `swap` has `name`, `other` and
 //!   `was_swapped_before`. A rewind has `name`, `sibling`, `moment` and `moment_ms`.
 
@@ -133,7 +133,7 @@ pub(super) fn fields(application: &Description) -> Value {
         "databases": application.databases,
         "password_count": application.password_count,
         "has_cluster_clients": application.has_cluster_clients,
-    "has_read_only_password": application.has_read_only_password,
+        "has_read_only_password": application.has_read_only_password,
         "denied": application.denied,
         "is_closed": application.is_closed,
         "sibling_of": application.sibling_of,
