@@ -13,7 +13,7 @@
 use std::path::Path;
 
 use heed::types::Bytes;
-use heed::{Database, Env, EnvFlags, EnvOpenOptions};
+use heed::{CommitOrAbort, Database, Env, EnvFlags, EnvOpenOptions};
 
 use super::{Check, Engine, Session};
 use crate::Result;
@@ -24,7 +24,7 @@ const MAP_LEN: usize = 16 << 30;
 
 struct Lmdb {
     env: Env,
-    database: Database<Bytes, Bytes>,
+    database: Database<'static, Bytes, Bytes>,
 }
 
 /// Opens the environment in `folder`, to be written by system calls.
@@ -43,9 +43,10 @@ fn open_with(folder: &Path, more: EnvFlags) -> Result<Box<dyn Engine>> {
     let flags = EnvFlags::NO_SYNC | EnvFlags::NO_META_SYNC | more;
     // SAFETY: the folder was made for this run, nobody else opens it, and nothing here writes outside of its values.
     let env = unsafe { options.flags(flags).open(folder)? };
-    let mut transaction = env.write_txn()?;
-    let database = env.create_database(&mut transaction, None)?;
-    transaction.commit()?;
+    let created = env.create_databases_and_commit(env.write_txn()?, |opener, transaction| {
+        opener.create_database(transaction, None).map(CommitOrAbort::<_, ()>::Commit)
+    });
+    let database = created?.unwrap_commit();
     Ok(Box::new(Lmdb { env, database }))
 }
 
