@@ -75,12 +75,28 @@ fn what_the_source_drops_goes_also_after_starting_over_and_a_library_may_be_rena
     let way = Move { nodes: &[source.address()], target: server.address(), options: "" };
     drop(way.follow());
     client.last_of("FT.DROPINDEX books,FUNCTION DELETE old");
+    load_seven(client, "renamed");
     drop(way.start("import --follow --start-over").says("caught up"));
+    client.last_of("FUNCTION DELETE renamed");
     load_seven(client, "new");
     way.finish();
     assert_eq!(ask(server.address(), "FT._LIST"), "");
     assert_eq!(ask(server.address(), "FCALL seven 0"), ":7");
     assert!(!ask(server.address(), "FUNCTION LIST").contains("old"));
+}
+
+#[test]
+fn a_library_that_the_target_had_before_the_move_is_not_deleted_with_the_sources() {
+    let [source, server] = [(); 2].map(|()| standalone());
+    for address in [source.address(), server.address()] {
+        load_seven(&mut Resp::connect(address), "shared");
+    }
+    ask(source.address(), "CONFIG SET notify-keyspace-events EA");
+    let way = Move { nodes: &[source.address()], target: server.address(), options: "" };
+    drop(way.follow());
+    assert_eq!(ask(source.address(), "FUNCTION FLUSH"), "+OK");
+    way.finish();
+    assert_eq!(ask(server.address(), "FCALL seven 0"), ":7");
 }
 
 #[test]

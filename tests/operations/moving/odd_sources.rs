@@ -2,7 +2,9 @@
 
 use super::events::{HOSTED, Move};
 use super::relay::Relay;
-use super::{Redis, Running, ask, standalone};
+use super::{Redis, Running, ask, kvclient, standalone};
+use harness::applications::add;
+use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::{Server, eventually};
 
@@ -217,4 +219,24 @@ fn a_first_replica_of_the_source_changes_nothing_and_a_failover_shows_in_the_lag
     way.wait_until_equal();
     redis.write("FAILOVER");
     drop(follower.says("lag: not known, because the source is a replica now"));
+}
+
+#[test]
+fn another_login_at_the_same_ringcask_neither_continues_nor_finishes_a_move_r86() {
+    let [source, server] = [(); 2].map(|()| standalone());
+    let password = add(&mut Resp::connect(source.address()), "shop", r#"{"kind":"store"}"#);
+    let events = "CONFIG SET notify-keyspace-events EA";
+    ask(source.address(), events);
+    assert_eq!(ask(source.address(), &format!("AUTH {password},{events},SET order 1")), "+OK");
+    let import = |flag: &str, login: &str| {
+        let words = format!("import {flag} redis://{login}{}", source.address());
+        Running::start(&mut kvclient(server.address(), &words))
+    };
+    let shop = format!("shop:{password}@");
+    drop(import("--follow", &shop).says("caught up"));
+    for flag in ["--finish", "--follow"] {
+        import(flag, "").ends(1, "this move reads its source as shop");
+    }
+    assert_eq!(ask(server.address(), "GET order"), "1");
+    import("--finish", &shop).ends(0, "deleted 0;");
 }

@@ -179,6 +179,14 @@ impl RedisConnection {
         self.call(&[b"INFO"], info_in)
     }
 
+    /// Returns the name of the connection's user or application.
+    pub(crate) fn user(&mut self) -> io::Result<String> {
+        self.call(&[b"ACL", b"WHOAMI"], |reply| match reply {
+            Reply::Bulk(name) => Some(String::from_utf8_lossy(name).into_owned()),
+            _ => None,
+        })
+    }
+
     /// Returns one section of `INFO`.
     pub(crate) fn info_of(&mut self, section: &[u8]) -> io::Result<Info> {
         self.call(&[b"INFO", section], info_in)

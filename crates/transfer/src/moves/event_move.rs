@@ -27,6 +27,9 @@ pub(crate) struct Sighting {
 pub(crate) struct EventMove {
     /// The ids of the source's primaries. Each changes when its data may be lost.
     pub(crate) source_ids: BTreeSet<String>,
+    /// As whom the move has logged in, if the source is a Ringcask. Another login may reach other keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) source_user: Option<String>,
     /// Whether the source has restarted or been replaced, and the user has not vouched for it. A key
     /// that it lacks may then be lost, and one that it has may be old, or new and short.
     pub(crate) is_in_doubt: bool,

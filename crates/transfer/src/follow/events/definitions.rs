@@ -1,14 +1,16 @@
 //! Copies what a source has besides keys: its libraries of functions and its search indexes (R111).
 //!
-//! No event tells of either. So they are copied after each scan, and again by the finishing step,
-//! which also deletes those that the source no longer has. The checkpoint has the names of all that
-//! were copied, so that the target's own ones stay. One of the same name is replaced, as by any import.
+//! No event tells of either. So they are copied after each scan, and again by the finishing step.
+//! Both first delete those that the source no longer has. The checkpoint has the names of all that
+//! the move has brought, so that the target's own ones are never deleted. A source's library
+//! replaces the target's own of the same name, as in any import.
 
 use std::collections::BTreeSet;
 
 use super::copier::update_state;
 use super::origin::Origin;
 use super::sides::Relation;
+use crate::connections::redis_connection::RedisConnection;
 use crate::connections::redis_indexes::IndexName;
 use crate::moves::event_move::EventMove;
 use crate::moves::stop::Stop;
@@ -20,9 +22,13 @@ use crate::writer::{indexes, libraries};
 pub(super) fn copy(origin: &Origin, target: &mut Target, relation: Relation) -> Result<(), Stop> {
     let sources =
         if relation == Relation::SameScope { BTreeSet::new() } else { origin.libraries() };
+    let present =
+        if sources.is_empty() { Vec::new() } else { target.retry(RedisConnection::libraries)? };
+    let present: BTreeSet<String> = present.iter().map(|it| rdb::library_name(it)).collect();
+    let names: BTreeSet<String> = sources.iter().copied().map(rdb::library_name).collect();
     // The names come first, so that an interrupted copy leaves nothing that is not known.
     update_state(target, |state| {
-        state.libraries.extend(sources.iter().copied().map(rdb::library_name));
+        state.libraries.extend(names.difference(&present).cloned());
         state.indexes.extend(origin.indexes().into_iter().map(IndexName::of));
     })?;
     for source in sources {

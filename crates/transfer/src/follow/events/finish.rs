@@ -63,6 +63,7 @@ pub(in crate::follow) fn finish(
 fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<String, Fault> {
     // All that can refuse the step comes first, while the follower still runs.
     let mut origin = Origin::open(redis, target.clock)?;
+    trust::check_login(&origin, &state_of(target), options)?;
     let relation = sides::check(redis, &origin, target)?;
     if relation == Relation::Separate {
         sides::note_other_databases(&origin);

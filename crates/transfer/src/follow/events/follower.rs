@@ -18,7 +18,7 @@ use terminal::show;
 
 use super::backlog::{Backlog, Cause, Round, SourceKey};
 use super::copier::{self, Copied, state_of, update_state};
-use super::definitions;
+use super::definitions::{self, Dropped};
 use super::fault::{Fault, is_passing};
 use super::feed::Feed;
 use super::ledger::{Ledger, Sighting, Silence};
@@ -258,6 +258,11 @@ impl<'a> Follower<'a> {
             return Ok(());
         }
         self.is_catching_up = false;
+        let state = state_of(self.target);
+        // Only a source that is known to be the same one may delete anything (R86).
+        if !state.source_ids.is_empty() && !state.is_in_doubt {
+            Dropped::find(&self.origin, &state).delete(self.target)?;
+        }
         definitions::copy(&self.origin, self.target, self.relation)?;
         if self.target.checkpoint.as_ref().is_some_and(|stored| stored.phase == Phase::Copying) {
             self.target.update(|checkpoint| checkpoint.phase = Phase::Following)?;

@@ -10,7 +10,7 @@ use super::backlog::SourceKey;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_cluster::{Shard, read_shards, shards_of};
-use crate::connections::redis_connection::integer;
+use crate::connections::redis_connection::{integer, unless_refused};
 use crate::connections::redis_databases::Survey;
 use crate::connections::redis_info::Info;
 use crate::moves::checkpoint::KEY;
@@ -23,6 +23,8 @@ pub(super) struct Primary {
     /// What it said when the connection was made.
     pub(super) info: Info,
     pub(super) survey: Survey,
+    /// As whom a Ringcask knows the connection, if it tells.
+    user: Option<String>,
     /// The keys that are no longer read with `DUMP`, because that took too long.
     pub(super) slow_keys: HashSet<Vec<u8>>,
     hash_slots: Vec<RangeInclusive<u16>>,
@@ -33,8 +35,9 @@ impl Primary {
         let mut connection = redis.connect()?;
         let info = connection.info()?;
         let survey = Survey::of(&mut connection, &redis.databases)?;
+        let user = if info.is_ringcask() { unless_refused(connection.user())? } else { None };
         let keys = RedisKeys::of_source(connection, clock)?;
-        Ok(Self { redis, keys, info, survey, slow_keys: HashSet::new(), hash_slots })
+        Ok(Self { redis, keys, info, survey, user, slow_keys: HashSet::new(), hash_slots })
     }
 }
 
@@ -109,6 +112,11 @@ impl Origin {
     pub(super) fn ids(&self) -> BTreeSet<String> {
         let ids = self.primaries.iter().map(|it| it.info.store_id());
         ids.collect::<Option<_>>().unwrap_or_default()
+    }
+
+    /// Returns the user or the application that the address logs in as, if the source is a Ringcask.
+    pub(super) fn user(&self) -> Option<String> {
+        self.primaries.first()?.user.clone()
     }
 
     /// Returns how many keys the followed databases had when the connections were made.

@@ -1,6 +1,5 @@
 //! Checks that a source and a target fit together.
 
-use resp::Reply;
 use terminal::exit_status::complain;
 
 use super::origin::Origin;
@@ -75,13 +74,9 @@ fn shared_databases(redis: &Redis, source: &Scope) -> Vec<u8> {
 /// Returns the scope that the source's login has, if the source is the target's own store.
 fn scope_of_source(redis: &Redis, target: &Target) -> Scope {
     let find = || {
-        let name = redis.connect().ok()?.call(&[b"ACL", b"WHOAMI"], |reply| match reply {
-            Reply::Bulk(name) => Some(name.to_vec()),
-            _ => None,
-        });
-        let name = name.ok()?;
+        let name = redis.connect().ok()?.user().ok()?;
         let mut own = RedisConnection::to(target.link.server(), &target.link.config).ok()?;
-        scope::applications(&mut own).ok()?.into_iter().find(|it| it.name.as_bytes() == name)
+        scope::applications(&mut own).ok()?.into_iter().find(|it| it.name == name)
     };
     if redis.has_password_of_application() {
         find().map_or(Scope::PLAIN, Scope::from)

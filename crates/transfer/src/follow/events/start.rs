@@ -2,13 +2,13 @@
 
 use terminal::exit_status::complain;
 
-use super::copier::state_of;
+use super::copier::{state_of, update_state};
 use super::feed::Feed;
 use super::follower::Follower;
 use super::origin::Origin;
 use super::sides::{self, Relation};
 use super::subscription::SWITCH_ON;
-use super::trust::UNRECOGNIZABLE;
+use super::trust::{self, UNRECOGNIZABLE};
 use crate::connections::redis_address::Redis;
 use crate::follow::options::{BY_FILE, Options};
 use crate::follow::report::say;
@@ -32,6 +32,8 @@ pub(in crate::follow) fn follow(
     let continued = target.checkpoint.clone().filter(is_continued);
     if continued.is_none() {
         beginning::check(redis, target, options)?;
+    } else {
+        trust::check_login(&origin, &state_of(target), options)?;
     }
     let feed = Feed::start(&origin).map_err(|error| {
         format!("{reason}, and its keyspace events cannot be followed: {error}. Or move by file: {BY_FILE}")
@@ -73,6 +75,7 @@ pub(in crate::follow) fn follow(
             }
         })?,
     }
+    update_state(target, |state| state.source_user = origin.user())?;
     Follower::new(redis, target, origin, feed, relation).run(options.trust_source)
 }
 

@@ -6,7 +6,8 @@
 //! * A Redis also changes its `master_replid` when its first replica connects. Only a running
 //!   follower can tell that from a loss.
 //! * A primary of a Redis Cluster that has given away its last slot needs `--trust-source` too.
-//! * A Ringcask source goes by its store's id.
+//! * A Ringcask source goes by its store's id, and by the login, because each application has keys of
+//!   its own.
 //! * A source whose `INFO` has no `run_id` counts as the same one unless it has lost over half of
 //!   its keys, and over 100. Without the flag, finishing fails if it would have to delete a key of
 //!   such a move.
@@ -17,6 +18,7 @@ use std::io;
 use super::copier::state_of;
 use super::origin::{Origin, Primary};
 use crate::connections::redis_address::Redis;
+use crate::follow::options::Options;
 use crate::moves::event_move::{EventMove, Sighting};
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
@@ -30,6 +32,20 @@ pub(super) const UNRECOGNIZABLE: &str = "warning: the source's INFO has no run_i
 
 /// A source may lack so many keys, besides half of all, because a drained queue takes them along.
 const DRAINED_COUNT_MAX: u64 = 100;
+
+/// Refuses another login than the one that the move has used. It would delete what that has copied.
+pub(super) fn check_login(
+    origin: &Origin,
+    state: &EventMove,
+    options: &Options,
+) -> Result<(), Stop> {
+    match &state.source_user {
+        Some(user) if origin.user().as_ref() != Some(user) && !options.trust_source => Err(format!(
+            "this move reads its source as {user}, and this address logs in as another, who may have other keys. Give the same address and password as before, or add --trust-source if both reach the same keys"
+        ).into()),
+        _ => Ok(()),
+    }
+}
 
 /// Returns what the source shows of the primaries that `state` knows.
 pub(super) fn sighting(origin: &mut Origin, state: &EventMove) -> io::Result<Sighting> {
