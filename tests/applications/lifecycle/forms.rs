@@ -5,7 +5,7 @@ use std::fs;
 use std::process::{Command, Stdio};
 
 use harness::tool::Group;
-use harness::{Setup, eventually, eventually_some, folder, has_command, run, skip};
+use harness::{Setup, eventually, eventually_some, folder, has_command, skip};
 use rustix::process::Signal;
 
 use super::{Site, fill, load_library, push_during, pushed, write};
@@ -100,7 +100,6 @@ fn crowded_cache(options: &str) -> (Site, Vec<String>) {
         commands.map(|options| format!("app set pages{options}")).collect::<Vec<_>>()
     };
     assert!(advice().is_empty());
-    assert_eq!(client.last_of("SET kept 1"), "+OK");
     // Long keys fill the memory quickly.
     let mut numbers = 0..;
     let commands = eventually_some("the status advises it", || {
@@ -125,18 +124,11 @@ fn the_status_advises_to_spread_a_pinned_cache_that_lacks_the_room_of_other_serv
 }
 
 #[test]
-fn the_advice_to_spread_a_cache_that_keeps_some_keys_works_and_keeps_them() {
+fn a_crowded_cache_that_keeps_some_keys_is_not_advised_to_begin_empty() {
     let (site, commands) = crowded_cache("--policy volatile-lru");
-    let [shrink, spread] = &commands[..] else { panic!("{commands:?}") };
-    site.refuses("app set pages --spread --yes", "would fill its servers; first give");
-    site.run(shrink);
-    eventually("it has shrunk, and is spread", || {
-        let ended = run(&mut site.command(&format!("{spread} --yes")));
-        assert!(ended.code() == 0 || ended.stderr.contains("still evicting"), "{}", ended.stderr);
-        ended.code() == 0
-    });
-    assert_eq!(are_pinned(&site, "pages"), [false]);
-    assert_eq!(site.plain().last_of("APP USE pages,GET kept"), "1");
+    assert_eq!(commands, ["app set pages --spread"]);
+    assert!(site.run("cluster status").stdout.contains("give its servers room for a copy"));
+    site.refuses("app set pages --spread --yes", "would fill its servers; first give them more");
 }
 
 #[test]

@@ -43,12 +43,9 @@ fn way_to_spread(application: &ApplicationStatus) -> String {
     if Policy::parse(application.policy.as_bytes()).is_ok_and(Policy::evicts_any_key) {
         return format!("`{set} --spread --empty` uses all servers");
     }
-    // It keeps its keys without an expiry time, so it needs a copy. Evicted keys hold their memory
-    // for a while, so the copy must fit into the 40 % that a cache leaves, with room to spare.
-    let quarter_mib = (application.bytes / 4).div_ceil(1 << 20).max(1);
-    format!(
-        "a copy of it needs room, so give its servers more. Or, if its keys without an expiry time have less than {quarter_mib} MiB, let `{set} --maxmemory {quarter_mib}MiB` evict for that, and raise the limit afterwards. Then `{set} --spread` uses all servers"
-    )
+    // It keeps its keys without an expiry time, so it needs a copy. A lower limit is no safe way to
+    // make room: evicted keys hold their memory for a while, and the other keys may be over it.
+    format!("give its servers room for a copy of it, and then `{set} --spread` uses all servers")
 }
 
 /// Returns a warning if a pinned database with records of `len` bytes has half of a member's disk or

@@ -93,7 +93,7 @@ fn ask(
     if !copying.empty && counted.as_ref().is_some_and(ApplicationStatus::evicts_for_room) {
         let other_way = if may_begin_empty { "add --empty, or " } else { "" };
         return Err(refused(format!(
-            "{name} evicts keys for lack of room, so a copy of it would fill its servers; {other_way}first give them more room, or lower its --maxmemory"
+            "{name} evicts keys for lack of room, so a copy of it would fill its servers; {other_way}first give them more memory or disk"
         )));
     }
     if !copying.empty && counted.as_ref().is_some_and(is_shrinking) {
