@@ -153,9 +153,11 @@ before=$(date +%T.%3N)
 same 'the flush' "$(application flushall)" OK
 # shellcheck disable=SC2016 # The machine's shell expands it.
 rewind='kvclient $CLIENT_FLAGS restore --cluster /var/lib/ringcask-history --at 14:02 --app shop --rewind'
-run "ssh 10.0.0.7 '. /etc/ringcask/recorder.conf; ${rewind/14:02/$before} --yes'" 'shop is as it was'
+run "ssh 10.0.0.7 'set -a; . /etc/ringcask/recorder.conf; ${rewind/14:02/$before} --yes'" 'shop is as it was'
 if grep 'warning' /run/said; then fail 'the rewind warns'; fi
 same 'the numbers after the rewind' "$(application scard numbers)" "$count"
+# That shell reaches the remote too.
+run "ssh 10.0.0.7 'set -a; . /etc/ringcask/recorder.conf; kvclient verify away:history --identity /tmp/backup.key'"
 
 # The site is lost. The machines come back from the same folder, and the application from the remote.
 last_write_ms=$(date +%s%3N)

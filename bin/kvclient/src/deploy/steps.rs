@@ -19,7 +19,7 @@ pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
         let node = if plan.nodes.contains(host) { "ringcask-ecs " } else { "" };
         lines.push(start(host, &format!("--no-block {node}ringcask-server@main")));
     }
-    lines.push("3. Wait for the cluster, and start the recorder of its history. After a loss, first run `kvclient restore --cluster`:".to_owned());
+    lines.push("3. Wait for the cluster, and start the recorder of its history. If the whole site was lost, restore its old history before the last command:".to_owned());
     lines.push(format!("    . {}", quoted(&Path::new(".").join(folder).join("operator.env"))));
     lines.push("    kvclient cluster health --wait 60".to_owned());
     lines.push(start(&plan.recorder, "ringcask-recorder"));
