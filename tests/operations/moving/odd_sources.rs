@@ -228,15 +228,16 @@ fn another_login_at_the_same_ringcask_neither_continues_nor_finishes_a_move_r86(
     let events = "CONFIG SET notify-keyspace-events EA";
     ask(source.address(), events);
     assert_eq!(ask(source.address(), &format!("AUTH {password},{events},SET order 1")), "+OK");
-    let import = |flag: &str, login: &str| {
-        let words = format!("import {flag} redis://{login}{}", source.address());
+    let import = |flags: &str, login: &str| {
+        let words = format!("import{flags} redis://{login}{}", source.address());
         Running::start(&mut kvclient(server.address(), &words))
     };
+    import("", "").ends(0, "not imported: the application shop");
     let shop = format!("shop:{password}@");
-    drop(import("--follow", &shop).says("caught up"));
-    for flag in ["--finish", "--follow"] {
+    drop(import(" --follow", &shop).says("caught up"));
+    for flag in [" --finish", " --follow"] {
         import(flag, "").ends(1, "this move reads its source as shop");
     }
     assert_eq!(ask(server.address(), "GET order"), "1");
-    import("--finish", &shop).ends(0, "deleted 0;");
+    import(" --finish", &shop).ends(0, "deleted 0;");
 }

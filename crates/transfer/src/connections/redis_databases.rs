@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use terminal::show;
 
-use super::redis_connection::RedisConnection;
+use super::redis_connection::{RedisConnection, unless_refused};
 use super::redis_indexes::SourceIndexes;
-use super::scope::Scope;
+use super::scope::{self, Scope};
 
 /// The error of a survey at such a node.
 pub(crate) const CLUSTER_REPLICA: &str = "this is a replica in a Redis Cluster; name its primary";
@@ -141,7 +141,7 @@ pub(crate) struct Survey {
     pub(crate) lacking: BTreeSet<u32>,
     /// What is wanted and cannot be read, one line each.
     pub(crate) left_out: Vec<String>,
-    /// The keys in databases that are not wanted, one line each.
+    /// The keys in databases that are not wanted, and the applications of a Ringcask, one line each.
     pub(crate) unchosen: Vec<String>,
     /// The sources of its libraries of functions, or why they cannot be read.
     pub(crate) libraries: Vec<Vec<u8>>,
@@ -193,6 +193,9 @@ impl Survey {
                 survey.note_unreadable(number, key_count, map);
             }
         }
+        if info.is_ringcask() {
+            survey.unchosen.extend(other_applications(connection)?);
+        }
         survey.is_cluster_node = info.is_redis_cluster();
         if survey.is_cluster_node && info.is_replica() {
             return Err(io::Error::other(CLUSTER_REPLICA));
@@ -233,6 +236,17 @@ impl Survey {
             )),
         }
     }
+}
+
+/// Names the applications of a Ringcask that have databases of their own, if the login may list
+/// them. That is a plain one, so it reads none of their keys.
+fn other_applications(connection: &mut RedisConnection) -> io::Result<Vec<String>> {
+    let mut all = unless_refused(scope::applications(connection))?.unwrap_or_default();
+    all.retain(|it| it.adopted().len() < it.databases.len());
+    Ok(all
+        .iter()
+        .map(|it| format!("the application {}, which has an address of its own", it.name))
+        .collect())
 }
 
 fn keys_in(database: u32, key_count: u64) -> String {
