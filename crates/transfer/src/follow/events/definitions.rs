@@ -2,8 +2,8 @@
 //!
 //! No event tells of either. So they are copied after each scan, and again by the finishing step.
 //! Both first delete those that the source no longer has. The checkpoint has the names of all that
-//! the move has brought, so that the target's own ones are never deleted. A source's library
-//! replaces the target's own of the same name, as in any import.
+//! the move has brought, and only those are deleted. A source's library or index replaces the
+//! target's own of the same name, as in any import. Such an index then counts as the move's.
 
 use std::collections::BTreeSet;
 

@@ -260,7 +260,8 @@ impl<'a> Follower<'a> {
         self.is_catching_up = false;
         let state = state_of(self.target);
         // Only a source that is known to be the same one may delete anything (R86).
-        if !state.source_ids.is_empty() && !state.is_in_doubt {
+        let is_trusted = !state.source_ids.is_empty() && !state.is_in_doubt;
+        if is_trusted && self.origin.was_read_whole() {
             Dropped::find(&self.origin, &state).delete(self.target)?;
         }
         definitions::copy(&self.origin, self.target, self.relation)?;

@@ -158,6 +158,12 @@ impl Origin {
         self.primaries.iter().flat_map(|it| &it.survey.libraries).map(Vec::as_slice).collect()
     }
 
+    /// Returns whether all its libraries and indexes could be read. If not, a missing one may exist.
+    pub(super) fn was_read_whole(&self) -> bool {
+        let mut surveys = self.primaries.iter().map(|it| &it.survey);
+        surveys.all(|survey| survey.unread_libraries.is_none() && survey.left_out.is_empty())
+    }
+
     /// Returns the definitions of its search indexes, if it is a Ringcask.
     pub(super) fn indexes(&self) -> Vec<&SavedIndex> {
         self.primaries.iter().flat_map(|it| &it.survey.indexes.defined).collect()
