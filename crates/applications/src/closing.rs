@@ -13,10 +13,13 @@
 //! The first wait finds a silent server before any client is disturbed. After any failure the host
 //! stores [`Undo`](ClosingChange::Undo).
 //!
-//! Limits: a silent server that holds no slot keeps its connections until it reads the settings.
-//! Only primaries that have read them refuse its requests, and none does if it becomes a member
-//! first. A write whose sender has died or given up may be committed after a swap, and counts as
-//! earlier.
+//! A silent server is waited for even if it holds no slot. It may return with its old connections,
+//! and only forwarded requests are checked for their revision: not the steps of a transaction, nor
+//! what it executes itself once it is a member again.
+//!
+//! Limits: a server that has left the map is not asked, and neither is one whose port a firewall
+//! answers with refusals. A write whose sender has died or given up may be committed after a swap,
+//! and counts as earlier.
 
 use settings::{Application, Milestone, Settings, Task};
 
@@ -82,7 +85,7 @@ impl Closing {
     pub fn steps(&self) -> Vec<ClosingStep> {
         use ClosingChange::{Check, Close, Exchange, Fence, FindEmpty};
         let is_hasty = self.is_swap && mutant!("a swap before all servers have confirmed");
-        let needed = if is_hasty { None } else { Some(Needed::Members) };
+        let needed = if is_hasty { None } else { Some(Needed::Running) };
         let mut steps = [Check, Close, Fence].map(|change| ClosingStep { change, needed }).to_vec();
         steps.push(match self.is_swap {
             true => ClosingStep { change: Exchange, needed: Some(Needed::Serving) },

@@ -32,13 +32,15 @@ pub struct Grant {
 }
 
 /// The servers that must confirm a change of the settings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Needed {
     /// Those that answer or lead a slot. That is enough for a change that takes nothing away.
     Serving,
-    /// The members of slots besides. Any other server can only forward requests, which a new id of
-    /// the entry fences (R157).
+    /// The members of slots besides. That is enough for a change to an entry that has no clients.
     Members,
+    /// Besides, every server that may be running. Only one whose process is known to have ended
+    /// has no connections, and reads the settings before its next login (R157).
+    Running,
     /// Every server that has not left. One that seems to be down may still have connections.
     All,
 }

@@ -19,7 +19,6 @@ use eviction::{Databases, Report};
 use names::token_of;
 use node::{Node, engine_slot};
 use redis::cache::HotKey;
-use redis::host::Unconfirmed;
 use resp::{Arg, Protocol, Reply, Writer, read_reply};
 
 use super::holdings;
@@ -105,12 +104,13 @@ fn confirmation(context: &ServerContext, node: &Node) -> Vec<u8> {
     [&node.identity().0.0.to_be_bytes()[..], &revision.to_be_bytes()].concat()
 }
 
-/// Returns the servers of the cluster that do not confirm a revision of the settings.
+/// Returns the addresses of the needed servers that do not confirm a revision of the settings.
 pub(crate) fn unconfirmed(
     context: &ServerContext,
     node: &Arc<Node>,
     revision: u64,
-) -> Vec<Unconfirmed> {
+    needed: Needed,
+) -> Vec<String> {
     let mut answers = ask(node, &[CONFIRMED]);
     answers.push(confirmation(context, node));
     let parse = |answer: &Vec<u8>| {
@@ -122,17 +122,16 @@ pub(crate) fn unconfirmed(
     let map = node.map();
     let behind = map.servers().filter(|(id, _)| confirmed.get(id).is_none_or(|it| *it < revision));
     let has_slots = |id| map.slots().any(|(_, slot)| slot.is_member(id));
-    let describe = behind.map(|(id, server)| Unconfirmed {
-        address: server.address.to_string(),
-        needed_from: if confirmed.contains_key(&id) || primaries.contains_key(&id) {
-            Needed::Serving
-        } else if has_slots(id) {
-            Needed::Members
-        } else {
-            Needed::All
-        },
-    });
-    describe.collect()
+    let is_needed = |id| {
+        let is_serving = confirmed.contains_key(&id) || primaries.contains_key(&id);
+        match needed {
+            Needed::Serving => is_serving,
+            Needed::Members => is_serving || has_slots(id),
+            Needed::Running => is_serving || has_slots(id) || !node.has_ended(id),
+            Needed::All => true,
+        }
+    };
+    behind.filter(|(id, _)| is_needed(*id)).map(|(_, server)| server.address.clone()).collect()
 }
 
 /// Has all servers evict nothing from these databases before `until_ms`.

@@ -6,7 +6,7 @@ use cluster::feed::Classes;
 use names::{Pinned, token_of};
 use node::request_counts::Kind;
 use redis::cache::HotKey;
-use redis::host::{Caches, MemoryUsage, Servers, Status, Unconfirmed};
+use redis::host::{Caches, MemoryUsage, Servers, Status};
 use redis::{Exchange, Facts, Failure, KeyPage, KeySearch, Request};
 
 use super::handle::ServerHandle;
@@ -171,8 +171,8 @@ impl Caches for ServerHandle {
         cache::questions::wake_all(&self.context, &self.node);
     }
 
-    fn unconfirmed(&self, revision: u64) -> Vec<Unconfirmed> {
-        cache::questions::unconfirmed(&self.context, &self.node, revision)
+    fn unconfirmed(&self, revision: u64, needed: applications::Needed) -> Vec<String> {
+        cache::questions::unconfirmed(&self.context, &self.node, revision, needed)
     }
 
     fn announce_pause(&self, databases: eviction::Databases, until_ms: u64) {

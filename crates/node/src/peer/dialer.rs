@@ -2,6 +2,7 @@
 //! handshake with the secret, and log a failure. The caller decides when to try again.
 
 use std::io;
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -90,6 +91,19 @@ impl Purpose {
 }
 
 impl Node {
+    /// Returns whether a server's process has ended: its port refuses a connection now. Silence
+    /// proves nothing. This waits for up to [`CONNECT_TIMEOUT`].
+    #[must_use]
+    pub fn has_ended(&self, server: ServerId) -> bool {
+        let map = self.map();
+        let Some(listed) = map.known_servers().get(&server) else { return false };
+        let Ok(address) = self.peers.moved.address_of(server, &listed.address).parse() else {
+            return false;
+        };
+        let connected = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
+        connected.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+    }
+
     /// Opens a connection on a new thread, and calls `connected` or `failed`. `connected` creates
     /// the session; whatever it sends follows the handshake.
     pub(super) fn dial<S: net::Session>(

@@ -103,15 +103,6 @@ pub struct MemoryUsage {
     pub system_len: Option<u64>,
 }
 
-/// A server in the map that has not confirmed a change of the settings (R117).
-#[derive(Clone, Debug)]
-pub struct Unconfirmed {
-    /// Its address.
-    pub address: String,
-    /// The narrowest choice of servers that includes it.
-    pub needed_from: applications::Needed,
-}
-
 /// What an operator asks all servers about applications (R124).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Report<'a> {

@@ -33,7 +33,7 @@ use crate::waiters::clients::Alarm;
 
 pub use facts::{
     AwaitedKey, CURSOR_END, ConnectionRoom, Facts, KeyPage, KeySearch, MemoryUsage, ProcessorTimes,
-    Report, ServerSettings, Traffic, Unconfirmed,
+    Report, ServerSettings, Traffic,
 };
 
 pub use indexes::{IndexQuestion, Indexes};
@@ -233,8 +233,9 @@ pub trait Caches {
     /// Makes all servers read the settings of eviction now.
     fn wake_evictors(&self);
 
-    /// Asks all servers once, and returns those that do not confirm this revision of the settings.
-    fn unconfirmed(&self, _revision: u64) -> Vec<Unconfirmed> {
+    /// Asks all servers once, and returns the addresses of the needed ones that do not confirm
+    /// this revision of the settings (R117).
+    fn unconfirmed(&self, _revision: u64, _needed: applications::Needed) -> Vec<String> {
         Vec::new()
     }
 

@@ -39,14 +39,12 @@ pub(super) fn lacking_servers(
     let begun_at = cx.connection.now();
     let mut pause = PAUSE_MIN;
     loop {
-        let mut lacking = cx.servers().caches().unconfirmed(revision);
-        lacking.retain(|server| server.needed_from <= needed);
+        let lacking = cx.servers().caches().unconfirmed(revision, needed);
         if lacking.is_empty() {
             return None;
         }
         if cx.connection.now() - begun_at >= WAIT_MAX {
-            let addresses: Vec<_> = lacking.into_iter().map(|server| server.address).collect();
-            return Some(addresses.join(", "));
+            return Some(lacking.join(", "));
         }
         cx.connection.wait(&mut || thread::sleep(pause));
         pause = PAUSE_MAX.min(2 * pause);

@@ -34,9 +34,13 @@ impl World {
                     >= Some(revision);
             }
             let id = self.servers[other].id;
+            let has_no_slots = || map.slots().all(|(_, slot)| !slot.is_member(id));
+            // Any host without a process counts as one whose port refuses, which covers more cases.
+            let has_ended = self.servers[other].machine.is_none() && !self.net.is_cut(node, other);
             match needed {
                 Needed::Serving => map.slots().all(|(_, slot)| slot.primary_id() != Some(id)),
-                Needed::Members => map.slots().all(|(_, slot)| !slot.is_member(id)),
+                Needed::Members => has_no_slots(),
+                Needed::Running => has_no_slots() && has_ended,
                 Needed::All => false,
             }
         });
