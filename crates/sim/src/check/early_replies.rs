@@ -10,7 +10,7 @@
 //! | R143 | the promises that a member has not synced are from two stretches of 0.1 s | a record is promised |
 //! | R141 | its primary's permit does not cover its keys, and no keys are listed | while it is promised |
 //! | R137 | its write was marked | a put is answered |
-//! | R140 | a power cut or damage has taken it from each member, and nothing behind it was kept | it is lost |
+//! | R140 | a power cut or damage has taken it from each member, and nothing behind it was kept, unless it has rotted | it is lost |
 //!
 //! Only the reply point is taken from the state machine. A reply that goes beyond it meets the usual
 //! checks, and so does every read: a promised record counts as committed for them. Before the checks
@@ -43,6 +43,8 @@ pub struct Promises {
     settled_upto: Lsn,
     /// The written records that each server has lost with its power, with a failed sync, or to damage.
     wiped: BTreeSet<(usize, Lsn)>,
+    /// The records that rot has destroyed on a disk, which keeps those behind them.
+    rotten: BTreeSet<Lsn>,
     /// A list of the slot's keys that waits.
     listing: Option<Listing>,
     /// Who was answered by a record that was only promised then.
@@ -210,6 +212,10 @@ impl World {
         let mut nodes = members.iter().map(|id| self.node_of(*id));
         if let Some(node) = nodes.find(|node| !self.has_lost(*node, slot, lsn)) {
             return Some(format!("although no power cut took it from s{}", node + 1));
+        }
+        // A power cut takes the end of a log, but rot takes any record, and may hit its last copy.
+        if self.promises(slot).rotten.contains(&lsn) {
+            return None;
         }
         let later = self.truth[at(slot)].committed_above(lsn).next()?;
         Some(format!("although the later {} is kept", later.lsn))
@@ -384,6 +390,12 @@ impl World {
     /// keeps it.
     pub fn note_destroyed(&mut self, node: usize, slot: SlotId, lsn: Lsn) {
         self.promises[at(slot)].wiped.insert((node, lsn));
+    }
+
+    /// Notes that rot has taken one record out of the middle of a server's log.
+    pub fn note_rotten(&mut self, node: usize, slot: SlotId, lsn: Lsn) {
+        self.note_destroyed(node, slot, lsn);
+        self.promises[at(slot)].rotten.insert(lsn);
     }
 
     /// Notes whom a server answers by a record that is only promised.

@@ -91,7 +91,7 @@ impl World {
                 let host = &mut self.servers[node];
                 if let Some(disk) = host.disk.model_mut().filter(|_| host.rng.bool()) {
                     disk.hide(slot, &record);
-                    self.note_destroyed(node, slot, record.lsn);
+                    self.note_rotten(node, slot, record.lsn);
                     let record = crate::words::record(&record);
                     self.note(format!("s{} misses {record} of slot {}", node + 1, slot.index()));
                 }

@@ -106,3 +106,11 @@ fn a_learner_sets_nothing_aside_for_a_pending_record_of_an_unfinished_primary_r1
     let report = run_told(&Plan::with_relaxed(223_342_946_760_977_858));
     assert!(report.violation.is_none(), "{:?}", report.violation);
 }
+
+#[test]
+fn a_write_whose_last_copy_rots_after_a_power_cut_is_lost_alone_r140() {
+    let plan = Plan::with_relaxed(1_846_859_387_294_104_658);
+    let report = run_told(&Plan { has_comparisons: true, ..plan });
+    assert!(report.violation.is_none(), "{:?}", report.violation);
+    assert!(report.lost_promises > 0);
+}
