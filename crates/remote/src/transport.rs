@@ -10,6 +10,7 @@
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
+use std::panic::resume_unwind;
 use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, OnceLock};
@@ -22,6 +23,10 @@ use crate::call::Call;
 
 /// How many files one call transfers at a time. Most are small, so they wait for round trips.
 const PARALLEL: [&str; 2] = ["--transfers=32", "--checkers=32"];
+
+/// How many calls rename files at a time. Each is a process and a login, and OpenSSH refuses some
+/// from ten unfinished logins on.
+const MOVER_COUNT: usize = 4;
 
 /// The option that makes a call read the names of its files from its input.
 const NAMED_FILES: &str = "--files-from-raw=-";
@@ -177,12 +182,12 @@ impl Remote {
 
     /// Stores all files of a local folder, several at a time. After an error, some may be there.
     pub(crate) fn store_all(&self, local: &Path, names: &[String]) -> io::Result<()> {
-        let store = |verb, from: &dyn AsRef<OsStr>, to: &String| {
-            let words = [&[verb, "--no-check-dest", "--no-traverse"][..], &PARALLEL].concat();
-            self.call(&words, &[from, to]).map(drop)
+        let copy_to = |folder: &String| {
+            let words = [&["copy", "--no-check-dest", "--no-traverse"][..], &PARALLEL].concat();
+            self.call(&words, &[&local, folder]).map(drop)
         };
         if !self.can_rename()? {
-            return store("copy", &local, &self.folder);
+            return copy_to(&self.folder);
         }
         if let [name] = names {
             let part = self.part_of(name);
@@ -190,11 +195,26 @@ impl Remote {
             return self.call(&["moveto"], &[&part, &self.path_of(name)]).map(drop);
         }
         let parts = self.path_of(&format!("{}{:x}/", self.own_parts_prefix(), fastrand::u32(..)));
-        let stored =
-            store("copy", &local, &parts).and_then(|()| store("move", &parts, &self.folder));
+        let stored = copy_to(&parts).and_then(|()| self.move_all(&parts, names));
         // What stays is deleted with the parts of runs that were killed.
         drop(self.call(&["purge"], &[&parts]));
         stored
+    }
+
+    /// Moves files out of a folder of parts. Each takes a call of its own, because `rclone move`
+    /// refuses a source that lies inside its target.
+    fn move_all(&self, parts: &str, names: &[String]) -> io::Result<()> {
+        let move_one = |name: &String| {
+            self.call(&["moveto"], &[&format!("{parts}{name}"), &self.path_of(name)]).map(drop)
+        };
+        let share_len = names.len().div_ceil(MOVER_COUNT).max(1);
+        thread::scope(|scope| {
+            let movers: Vec<_> = names
+                .chunks(share_len)
+                .map(|share| scope.spawn(move || share.iter().try_for_each(move_one)))
+                .collect();
+            movers.into_iter().try_for_each(|it| it.join().unwrap_or_else(|why| resume_unwind(why)))
+        })
     }
 
     fn part_of(&self, name: &str) -> String {

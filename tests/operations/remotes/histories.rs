@@ -209,6 +209,18 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
+fn a_long_backlog_reaches_a_remote_that_renames_files_r166() {
+    let Some(machine) = Machine::new() else { return };
+    let server = start_server();
+    machine.invent_history(1, 100);
+    machine.run(&server, &SHIP.replace("s3:bucket/history", "./away")).succeeded();
+    assert_eq!(machine.times_in("away").len(), 100);
+    let entries = fs::read_dir(machine.path("away")).unwrap();
+    assert!(entries.flatten().all(|entry| entry.path().is_file()), "a folder of parts is left");
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
 fn a_new_folder_sends_its_own_store_unasked_and_another_only_by_its_id_r167() {
     let Some(machine) = Machine::new() else { return };
     let server = start_server();
