@@ -165,7 +165,7 @@ fn json_lines_hold_everything_also_if_imported_twice_and_other_formats_say_what_
     let (old, new, home) = (Server::start(&FLAGS), Server::start(&FLAGS), folder());
     load(old.address());
     let file = home.path().join("all.jsonl");
-    let exported = kvclient(&old, &["export", "--with-ttl", text(&file)]).succeeded();
+    let exported = kvclient(&old, &["export", text(&file)]).succeeded();
     assert!(exported.stderr.starts_with(&format!("exported {} ", 2 * KEY_COUNT)), "{exported:?}");
     let lines = fs::read_to_string(&file).expect("it was written");
     assert!(lines.starts_with(r#"{"key":"text","value":"a","expires_at":"2"#));

@@ -176,7 +176,7 @@ fn an_export_with_ends_and_versions_gives_each_value_its_own() {
     for name in ["all.csv", "all.jsonl"] {
         let path = home.path().join(name);
         let file = path.to_str().expect("the path is UTF-8");
-        kvclient(&old, &["export", "--with-ttl", "--with-version", file]).succeeded();
+        kvclient(&old, &["export", "--with-version", file]).succeeded();
         let text = fs::read_to_string(file).expect("it was written");
         let version =
             library(&old).read(b"ends").expect("it is read").expect("it is there").version;

@@ -23,7 +23,7 @@ const SCRIPT: &[(&str, &str)] = &[
     ("keyrange_read", "127.0.0.1"),
     ("info", "certificate_expires_at_s"),
     ("export plain.txt --format put", "exported 3 records"),
-    ("export all.csv --with-ttl --with-version --prefix a:", "exported 2 records"),
+    ("export all.csv --with-version --prefix a:", "exported 2 records"),
     ("backup HOME/one", "copied to"),
     ("backup --cluster HOME/all", "all slots were copied"),
     ("verify all", "every slot is in a whole copy"),
@@ -105,7 +105,7 @@ fn every_command_of_kvclient_works_with_tls_and_users() {
     let cluster = Setup::steady(3).with_all(flags).with_clients(secrets.config()).start();
     let kvclient = |words: &str| kvclient(&secrets, &cluster, words);
 
-    let typed = b"ping\nput p:1 a b --ttl 100s\nput p:2 c\nkeys p:\nttl p:2\nexport p.jsonl --prefix p:1 --with-ttl\ndelete p:1\ndelete p:2\n";
+    let typed = b"ping\nput p:1 a b --ttl 100s\nput p:2 c\nkeys p:\nttl p:2\nexport p.jsonl --prefix p:1\ndelete p:1\ndelete p:2\n";
     let piped = run_fed(&mut kvclient(""), typed).succeeded();
     assert!(
         piped.stdout.contains("\np:1 p:2\nnever expires\nexported 1 record to p.jsonl\n"),
@@ -168,7 +168,7 @@ fn a_user_with_a_prefix_lists_and_exports_its_keys_and_a_file_keeps_its_mode() {
     );
     let file = secrets.path("plain");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
-    kvclient("shop", "export plain --format csv --with-ttl").succeeded();
+    kvclient("shop", "export plain --format csv").succeeded();
     assert_eq!(fs::read_to_string(&file).unwrap().lines().count(), 2);
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o640);
 

@@ -45,7 +45,7 @@ fn objects_types_databases_and_an_early_expiry_are_read_as_meant() {
 
     let fields = r#"{"key":"h","hash":[["a","1",4000000000000],["b","2"]]}"#;
     import(&server, &[], &[fields]).succeeded();
-    let export = ["export", "-", "--format", "jsonl", "--with-ttl", "--prefix", "h"];
+    let export = ["export", "-", "--format", "jsonl", "--prefix", "h"];
     assert_eq!(kvclient(&server, &export).succeeded().stdout, format!("{fields}\n"));
 
     let home = folder();

@@ -288,10 +288,7 @@ fn exports_and_backups_hold_a_string_in_pages_as_one_value_r91() {
     let paths = ["out.jsonl", "file.backup", "copies"].map(|it| home.path().join(it));
     let [lines, file, copies] = paths.each_ref().map(|path| path.to_str().unwrap());
     for (save, load) in [
-        (
-            &["export", lines, "--format", "jsonl", "--with-ttl"][..],
-            &["import", lines, "--format", "jsonl"][..],
-        ),
+        (&["export", lines, "--format", "jsonl"][..], &["import", lines, "--format", "jsonl"][..]),
         (&["backup", "--to", file], &["restore", "--cluster", file]),
         (&["backup", "--cluster", copies], &["restore", "--cluster", copies]),
     ] {

@@ -52,7 +52,7 @@ fn deadlines_of_fields_survive_an_import_a_backup_and_an_export() {
         ["monday", "all.jsonl"].map(|it| home.path().join(it).display().to_string());
     kvclient(first, &["backup", "--cluster", &backup]).succeeded();
     kvclient(first, &["verify", &backup]).succeeded();
-    kvclient(first, &["export", "--with-ttl", &file]).succeeded();
+    kvclient(first, &["export", &file]).succeeded();
     for command in [&["restore", "--cluster", &backup][..], &["import", &file]] {
         let server = Server::start(&FLAGS);
         kvclient(&server, command).succeeded();

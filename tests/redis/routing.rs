@@ -46,28 +46,26 @@ fn no_update_under_a_lock_is_lost_when_the_pipeline_releases_the_lock_r30() {
 }
 
 /// Returns a cluster of three with one copy of each key, and a key of each server.
-fn unreplicated(flags: &[&str]) -> (Cluster, Vec<String>) {
-    let cluster = Setup::of(3).with_ecs(&["--replicas", "1"]).with_servers(flags).start();
+fn unreplicated() -> (Cluster, Vec<String>) {
+    let cluster = Setup::of(3).with_ecs(&["--replicas", "1"]).start();
     let keys = cluster.keys();
     (cluster, keys)
 }
 
 #[test]
-fn a_pointer_is_not_stored_without_its_data_and_the_flag_for_that_changes_nothing_r30() {
-    for flags in [&[][..], &["--ordered-pipelines"]] {
-        let (mut cluster, keys) = unreplicated(flags);
-        let (data, pointer) = (&keys[1], &keys[2]);
-        cluster.servers[1].kill();
-        let mut connection = Resp::connect(cluster.servers[0].address());
-        let replies = together(&mut connection, [data, pointer].map(|key| format!("SET {key} 1")));
-        assert!(replies[0].starts_with('-'), "{replies:?}");
-        assert_eq!(counter(&mut connection, pointer), 0, "{flags:?}: {replies:?}");
-    }
+fn a_pointer_is_not_stored_without_its_data_r30() {
+    let (mut cluster, keys) = unreplicated();
+    let (data, pointer) = (&keys[1], &keys[2]);
+    cluster.servers[1].kill();
+    let mut connection = Resp::connect(cluster.servers[0].address());
+    let replies = together(&mut connection, [data, pointer].map(|key| format!("SET {key} 1")));
+    assert!(replies[0].starts_with('-'), "{replies:?}");
+    assert_eq!(counter(&mut connection, pointer), 0, "{replies:?}");
 }
 
 #[test]
 fn tryagain_means_that_nothing_was_done_and_no_reply_leaves_a_dead_server_out_r31() {
-    let (mut cluster, keys) = unreplicated(&[]);
+    let (mut cluster, keys) = unreplicated();
     let (live, dead) = (&keys[0], &keys[1]);
     let address = cluster.servers[0].address();
     let mut connection = Resp::connect(address);
@@ -157,7 +155,7 @@ fn watch_notices_a_key_that_came_and_went_at_every_server() {
 #[test]
 fn a_link_refuses_the_rest_of_a_round_that_arrives_after_a_refusal_r30() {
     const AGAIN: &str = "-!AGAIN\r\n";
-    let (cluster, keys) = unreplicated(&[]);
+    let (cluster, keys) = unreplicated();
     let (server, own, foreign) = (&cluster.servers[0], &keys[0], &keys[1]);
     let [to, from] = [0, 1].map(|index| {
         let info = cluster.servers[index].ask("info");

@@ -80,7 +80,7 @@ pub struct Serve {
     #[arg(long, value_name = "NAME")]
     pub zone: Option<cluster::Zone>,
 
-    /// Hold the cluster at this format level, so that an upgrade can be taken back, until `kvclient cluster raise-level`. A level below 8 counts as 8
+    /// Hold the cluster at this format level, so that an upgrade can be taken back, until `kvclient cluster raise-level`. A level below 9 counts as 9
     #[arg(long, value_name = "LEVEL", value_parser = clap::value_parser!(u8).range(..=i64::from(cluster::Level::OWN.0)))]
     pub max_format_level: Option<u8>,
 

@@ -66,10 +66,6 @@ pub struct Args {
     #[arg(long, requires_all = ["sentinel_port", "users"])]
     pub sentinel_login: bool,
 
-    /// Has no effect: the commands of a Redis client's pipeline always take effect in order
-    #[arg(long)]
-    pub ordered_pipelines: bool,
-
     /// Most processor time of a Lua script, in milliseconds. Beyond 10 ms it holds up only the writes to its own keys
     #[arg(long, value_name = "MS", default_value = "15000", value_parser = parse_script_time)]
     pub max_script_ms: Duration,

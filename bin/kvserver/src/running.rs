@@ -515,8 +515,6 @@ fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
     args.budget.choose();
     let key_len_max = args.redis_key_len_max();
     let mut cx = redis::CallContext::new(Limits { key_len_max, ..limits });
-    // The map says whether its format level allows them.
-    cx.has_short_cursors = false;
     cx.may_run_long = args.max_script_ms > redis::SHORT_RUN_MAX;
     cx
 }

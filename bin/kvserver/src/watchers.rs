@@ -6,13 +6,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use cluster::Feature;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use execution::{ServerContext, exchange_of, report_key_counts};
 use node::Node;
 use node::wall_clock::now_ms;
 use redis::Exchange;
-use redis::host::{ClusterFacts, SentinelAddresses};
+use redis::host::SentinelAddresses;
 
 use crate::monitoring::{knows_applications, why_not_ready};
 
@@ -105,10 +104,6 @@ fn check(context: &ServerContext, node: &Node, exchange: &Exchange) -> Duration 
     if is_ready && !context.has_caught_up.load(Relaxed) && node.awaited_copy_count() == 0 {
         context.has_caught_up.store(true, Relaxed);
     }
-    let map = node.map();
-    let has_listeners = exchange.watch_masters(ClusterFacts {
-        server_count: map.servers().count(),
-        shares_choices: map.allows(Feature::SharedMasters),
-    });
+    let has_listeners = exchange.watch_masters(node.map().servers().count());
     if is_ready && !has_listeners { CHECK_EVERY } else { QUICK_CHECK_EVERY }
 }

@@ -30,9 +30,8 @@ pub struct Description {
     pub has_cluster_clients: bool,
     /// When its writes are answered.
     pub durability: Durability,
-    /// Its entry's id, for `APP USE`. `None` below format level 9.
-    #[serde(default)]
-    pub id: Option<u64>,
+    /// Its entry's id, for `APP USE`.
+    pub id: u64,
     /// Whether its databases are to be pinned, if its kind says otherwise.
     #[serde(default)]
     pub pinning: Option<bool>,
@@ -69,7 +68,7 @@ impl Description {
             event_letters: entry.event_letters.clone(),
             has_cluster_clients: entry.has_cluster_clients,
             durability: entry.durability,
-            id: Some(entry.id),
+            id: entry.id,
             pinning: entry.pinning,
             has_read_only_password: entry.read_only_password.is_some(),
             denied: entry.denied.clone(),

@@ -119,9 +119,4 @@ pub enum Error {
     /// The application of a restore has got keys before it was closed.
     #[error("the application {0} has data")]
     NotEmpty(String),
-    /// Servers of the last release may still run.
-    #[error(
-        "this needs format level 9; upgrade all servers, and run `kvclient cluster raise-level`"
-    )]
-    LevelTooLow,
 }

@@ -304,8 +304,6 @@ pub enum Event {
     Vitals(Vitals),
     /// A message arrived. The first one on an [`Link::In`] is a [`Message::Hello`].
     Received(Link, Message),
-    /// The ECS's leader knows the format levels up to this one. It comes before `EcsConnected`.
-    EcsLevel(crate::Level),
     /// The connection to the ECS is open.
     EcsConnected,
     /// The connection to the coordinator ended.

@@ -141,7 +141,7 @@ impl World {
                 self.pause_max_ms = take.pause_max_ms;
                 Reply::Moment(self.take(take.id))
             }
-            Request::StoredFor(store, stored) => {
+            Request::Stored(store, stored) => {
                 assert_eq!(store, self.store);
                 self.reported_ms = stored.restorable_at_ms.or(self.reported_ms);
                 Reply::Done

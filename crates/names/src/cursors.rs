@@ -8,7 +8,7 @@
 //!
 //! Any other number stands for the start of its slot (R108).
 //!
-//! From format level 9 on, clients get the *short form*. It is below 10^14, so Lua's `tostring` keeps
+//! Clients get the *short form*. It is below 10^14, so Lua's `tostring` keeps
 //! all its digits (R152). No other cursor ends in its two bits. Servers use only the long forms.
 
 use bitcask::ScanHash;

@@ -46,18 +46,12 @@ pub struct CallContext {
     pub pinned: Pinned,
     /// Most bytes of a collection's leaves. Tests use less, to get many levels.
     pub leaf_len_max: usize,
-    /// Whether all servers know the cursors that have at most 14 digits (R152).
-    pub has_short_cursors: bool,
-    /// Whether all servers know JSON documents (R51).
-    pub has_documents: bool,
     /// The order in which the keys of a slot are scanned (R108).
     pub scan_order: ScanOrder,
     /// The bytes of a chunk of a string that moves into pages. Tests use less (R91).
     pub chunk_len: u16,
     /// An edited string of up to so many bytes stays one record. Tests use less (R91).
     pub plain_len_max: u16,
-    /// Whether a new expiry may move a string into a single page (R91).
-    pub has_single_pages: bool,
     /// A string of up to so many bytes stays one record when it gets a new expiry. Tests use less.
     pub renewed_len_max: u16,
     /// A removal of so many whole pages leaves them to the sweep (R64).
@@ -97,12 +91,9 @@ impl CallContext {
             pinned: Pinned::NONE,
 
             leaf_len_max: LEAF_LEN_MAX,
-            has_short_cursors: true,
-            has_documents: true,
             scan_order: ScanOrder::FULL_RING,
             chunk_len: CHUNK_LEN,
             plain_len_max: PLAIN_LEN_MAX,
-            has_single_pages: true,
             renewed_len_max: RENEWED_LEN_MAX,
             cut_count_min: CUT_COUNT_MIN,
             own_channels: OwnChannels::NONE,
@@ -117,13 +108,6 @@ impl CallContext {
             value_len_max,
             table,
         }
-    }
-
-    /// Returns whether it allows all that any format level does.
-    #[must_use]
-    #[inline]
-    pub fn is_at_newest_level(&self) -> bool {
-        self.has_short_cursors
     }
 
     /// Returns it for another protocol.
@@ -186,7 +170,7 @@ impl CallContext {
         let value = current.filter(|current| current.expires_at_ms.is_some())?.value;
         let is_long =
             value.len() > self.renewed_len_max.into() && value.len() <= single_page::LEN_MAX;
-        if !is_long || !self.has_single_pages || names::is_head(value) {
+        if !is_long || names::is_head(value) {
             return None;
         }
         Some(PresentValue { value, expires_at_ms: change.as_expiry_of(value)? })

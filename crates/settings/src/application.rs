@@ -185,14 +185,6 @@ impl Application {
         self.databases.iter().any(|database| Databases::PLAIN.has(*database))
     }
 
-    pub(crate) fn needs_newest_level(&self) -> bool {
-        self.is_closed
-            || self.work.is_some()
-            || self.pinning.is_some()
-            || self.read_only_password.is_some()
-            || !self.denied.is_empty()
-    }
-
     /// Returns the numbering of its connections; `None` if the entry is damaged.
     #[must_use]
     pub fn numbering(&self) -> Option<Numbering> {

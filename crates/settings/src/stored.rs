@@ -94,12 +94,6 @@ impl Settings {
         self.work_with(name).is_some_and(|(owner, work)| owner != name && work.discards(entry))
     }
 
-    /// Returns whether an entry has anything that a server of version 0.1.15 would drop (R48).
-    #[must_use]
-    pub fn needs_newest_level(&self) -> bool {
-        self.applications.values().any(Application::needs_newest_level)
-    }
-
     /// Returns the databases that have their own channels.
     #[must_use]
     pub fn with_own_channels(&self) -> Databases {

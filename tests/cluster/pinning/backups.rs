@@ -116,7 +116,7 @@ fn a_standalone_server_on_a_copy_reads_and_exports_all_keys_whatever_the_ring_r1
         for dir in [copy, made] {
             let mut server = standalone_on(&dir, &[]);
             assert_filled(&server);
-            let exported = kvclient_succeeds(&server, &["export", &file, "--with-ttl"]);
+            let exported = kvclient_succeeds(&server, &["export", &file]);
             assert!(exported.stderr.contains("exported 610 records"), "{exported:?}");
             let client = &mut client_of(&server, 0);
             assert_eq!(client.last_of("MSET key1 new more 2,MOVE list 2"), ":1");

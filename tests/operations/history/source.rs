@@ -116,12 +116,13 @@ impl Follower {
 
     fn store(&mut self, address: SocketAddr, moment: &Moment) {
         self.positions = moment.slots.iter().map(|point| point.position()).collect();
-        let stored = Request::Stored(Stored {
+        let report = Stored {
             recorder: RECORDER,
             positions: self.positions.clone(),
             restorable_at_ms: Some(moment.at_ms),
             chain_ended_at_ms: None,
-        });
+        };
+        let stored = Request::Stored(moment.source.store, report);
         for (_, server) in Self::servers(address, moment) {
             assert_eq!(ask(server, &stored), Reply::Done);
         }
@@ -192,7 +193,7 @@ fn a_standalone_server_serves_one_recorder_whose_chain_ends_with_a_restart_r132_
     let refused = Reply::Refused(Refusal::OtherRecorder);
     // The server may notice the end of an earlier connection only now.
     eventually("a second recorder is refused", || {
-        link.ask(&Request::Stored(report.clone()).to_line());
+        link.ask(&Request::Stored(moment.source.store, report.clone()).to_line());
         ask(server.address(), &take(RecorderId(8))) == refused
     });
     drop(link);

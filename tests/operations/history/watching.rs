@@ -7,7 +7,7 @@ use cluster::history::{MomentId, PAUSE_USUAL, RecorderId, Reply, Request, Stored
 use harness::binaries::binary;
 use harness::cluster::free_address;
 use harness::tool::Group;
-use harness::{Launch, Server, Setup, eventually, figure, folder, kvclient};
+use harness::{Launch, Server, Setup, eventually, eventually_some, figure, folder, kvclient};
 
 pub(crate) fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis().try_into().unwrap()
@@ -19,12 +19,20 @@ fn ask(server: &Server, request: &Request) -> Option<Reply> {
 
 /// Tells a server these times, as a recorder does.
 pub(crate) fn report_history(server: &Server, moment_ms: u64, chain_ended_at_ms: Option<u64>) {
-    let stored = Request::Stored(Stored {
+    let store = eventually_some("a moment names the store", || {
+        let take = Take { id: MomentId(fastrand::u64(..)), recorder: None, pause_max_ms: 50 };
+        match ask(server, &Request::Take(take)) {
+            Some(Reply::Moment(moment)) => Some(moment.source.store),
+            _ => None,
+        }
+    });
+    let report = Stored {
         recorder: RecorderId(7),
         positions: Vec::new(),
         restorable_at_ms: Some(moment_ms),
         chain_ended_at_ms,
-    });
+    };
+    let stored = Request::Stored(store, report);
     eventually("the server takes the report", || ask(server, &stored) == Some(Reply::Done));
 }
 

@@ -137,8 +137,7 @@ fn the_clock_of_the_server_decides_whether_a_key_of_a_file_has_expired() {
     let writes = format!("SET text 1 EX {TTL_S},RPUSH jobs a,EXPIRE jobs {TTL_S}");
     ask(source.server.address(), &writes);
     let home = folder();
-    for (server, words) in [(&source, "export all.jsonl --with-ttl"), (&target, "import all.jsonl")]
-    {
+    for (server, words) in [(&source, "export all.jsonl"), (&target, "import all.jsonl")] {
         run(kvclient(server.server.address(), words).current_dir(&home)).succeeded();
     }
     assert_time_left(target.server.address(), &["TTL text", "TTL jobs"], "a text");

@@ -134,7 +134,7 @@ fn exports_of_an_unfinished_move_have_the_real_times_and_backups_say_that_they_h
     let _follower = redis.follow(server.address());
     let home = folder();
     let in_home = |target, words: &str| run(kvclient(target, words).current_dir(&home));
-    for (export, file) in [("export --with-ttl", "all.jsonl"), ("export", "dump.rdb")] {
+    for (export, file) in [("export", "all.jsonl"), ("export", "dump.rdb")] {
         let said = in_home(server.address(), &format!("{export} {file}")).succeeded().stderr;
         assert!(said.contains("is not finished") && said.contains("exported 3 records"), "{said}");
         let other = standalone();

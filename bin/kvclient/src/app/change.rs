@@ -5,7 +5,7 @@ use applications::{Description, Options};
 use super::admin::{Admin, Unconfirmed};
 use super::args::Copying;
 use super::report::{Report, joined, size};
-use super::{forms, listing, refused, reshape};
+use super::{forms, listing, reshape};
 use crate::answer::Answer;
 use crate::cluster::confirmation::confirm;
 use terminal::show;
@@ -30,13 +30,6 @@ pub(super) fn apply(
     options: &Options,
     copying: Copying,
 ) -> Result<Unconfirmed, Answer> {
-    // The server would refuse these only after the ECS has changed a form.
-    let kind = options.kind.unwrap_or(present.kind);
-    let needs_newest_level = options.is_pinned.is_some_and(|it| it != kind.is_pinned())
-        || options.denied.as_ref().is_some_and(|names| !names.is_empty());
-    if needs_newest_level && present.id.is_none() {
-        return Err(refused(applications::Error::LevelTooLow.to_string()));
-    }
     let present = &reshape::run_if_needed(admin, present, options, copying)?;
     forms::prepare(admin, &present.name, options, Some(present))?;
     let failure = admin.change(&["SET", &present.name, &forms::to_json(options)])?;

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use applications::{Description, Kind, LEN_MAX_DEFAULT, Options, Stage};
 use client::{Client, Coordinator};
-use cluster::{Feature, coordinator};
+use cluster::coordinator;
 use names::DATABASE_COUNT;
 
 use super::admin::Admin;
@@ -39,13 +39,8 @@ pub(super) fn with_first_form(
         return Ok(options);
     }
     // An earlier try with a lower limit may have stored the other form.
-    if !(1..=PINNED_CACHE_LEN_MAX).contains(&len_max) || !is_cluster(admin.client)? {
-        return Ok(Options { is_pinned: Some(false), ..options });
-    }
-    // Below this level an entry cannot have another form than its kind's.
-    let status: coordinator::Status = request_json(&mut ecs_of(admin.client)?, "status")?;
-    let may_pin = status.level.is_some_and(|level| level.allows(Feature::CompleteSettings));
-    Ok(Options { is_pinned: may_pin.then_some(true), ..options })
+    let is_pinned = (1..=PINNED_CACHE_LEN_MAX).contains(&len_max) && is_cluster(admin.client)?;
+    Ok(Options { is_pinned: Some(is_pinned), ..options })
 }
 
 /// Reserves the databases that `options` ask for, and gives them their form. `present` is the

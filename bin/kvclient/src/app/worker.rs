@@ -198,9 +198,6 @@ pub(crate) fn check_exchangeable(
     task: &Task,
 ) -> Result<Option<String>, Answer> {
     let name = &present.name;
-    if present.id.is_none() {
-        return Err(refused(applications::Error::LevelTooLow.to_string()));
-    }
     let is_same = present.work.as_ref().is_some_and(|(_, work)| work.task.is_same(task));
     if let Some(why) = present.busy().filter(|_| !is_same) {
         return Err(refused(why.to_string()));

@@ -63,9 +63,6 @@ pub(crate) struct ExportArgs {
     /// Leave these parts out. An export that would lack any other is refused.
     #[arg(long, value_enum, value_name = "PART[,PART...]", value_delimiter = ',')]
     without: Vec<Omittable>,
-    /// Has no effect, because expiry times are written anyway. Not in the format put.
-    #[arg(long, hide = true)]
-    with_ttl: bool,
     /// Also write the version of each value. Not in the format put.
     #[arg(long)]
     with_version: bool,
@@ -183,11 +180,8 @@ fn misuse(args: &ExportArgs, form: Form<'_>) -> Option<&'static str> {
         _ if args.format.is_none() && Format::is_foreign(&args.file) => Some(
             "the file's name promises a format that `export` does not write; name it .jsonl, .csv, .tsv or .rdb. To compress it, pipe `export --format jsonl -` into a program",
         ),
-        Format::Put if args.with_ttl || args.with_version => Some(
-            "`put` lines have no place for expiry times and versions; choose --format csv, tsv or jsonl",
-        ),
-        _ if args.with_ttl && !form.wants(Omittable::Expiry) => {
-            Some("--with-ttl contradicts --without expiry")
+        Format::Put if args.with_version => {
+            Some("`put` lines have no place for versions; choose --format csv, tsv or jsonl")
         }
         _ if args.with_version && form.scope.name().is_some() => {
             Some("the keys of an application show no versions; leave out --with-version")

@@ -38,7 +38,7 @@ pub(super) fn provide(
     client: &mut Client,
     wanted: &Wanted,
     free: &[u8],
-    moment: Option<&Moment>,
+    moment: &Moment,
 ) -> Result<Description, String> {
     let Wanted { saved, name, present } = wanted;
     let adopted_before = adopted_first(&saved.databases);
@@ -52,13 +52,7 @@ pub(super) fn provide(
     // Under another name it is a new application, with no password and no past of the old one.
     let is_same = *name == saved.name;
     let later = saved.later.clone();
-    if moment.is_none() && (later.is_closed || later.read_only_digest.is_some()) && is_same {
-        return Err(format!(
-            "cannot add the application {name}: {}",
-            applications::Error::LevelTooLow
-        ));
-    }
-    let restored = moment.map(|moment| Restored {
+    let restored = Some(Restored {
         moment: moment.clone(),
         stays_closed: later.is_closed && is_same,
         sibling_of: later.sibling_of.filter(|_| is_same),

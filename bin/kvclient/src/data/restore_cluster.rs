@@ -116,13 +116,7 @@ impl Restore<'_> {
         let is_into_empty_store =
             plan.is_whole && (is_continued || !has_plain_keys(client, must_be_empty)?);
         let empty = restore_closing::find_empty(client, &plan, must_be_empty)?;
-        // Below format level 9 a restore closes nothing.
-        let may_close = server_info::has_complete_settings(client).map_err(nothing)?;
-        let moment = may_close.then_some(moment);
-        let to_close = match moment {
-            Some(_) => self.with_saved_keys(client, &mut backup, &plan, empty)?,
-            None => Vec::new(),
-        };
+        let to_close = self.with_saved_keys(client, &mut backup, &plan, empty)?;
 
         // Data that has overshot its limit comes back under the same limit. An application that is
         // added gets that limit too.
@@ -131,9 +125,7 @@ impl Restore<'_> {
         let forecast = admission.decide(selection.accept_risks)?;
         let source = (backup.read)(Pass::Storing).map_err(|error| request.unreadable(&error))?;
 
-        if let Some(moment) = &moment {
-            self.closed.close(client, &mut plan, &to_close, moment, must_be_empty)?;
-        }
+        self.closed.close(client, &mut plan, &to_close, &moment, must_be_empty)?;
 
         let saved = backup.contents.plain_settings.clone();
         let mut plain = PlainRestore::default();
@@ -141,7 +133,7 @@ impl Restore<'_> {
             plain = PlainRestore::new(saved, &present, is_into_empty_store);
         }
         plain.begin(client, selection.accept_risks).map_err(nothing)?;
-        let libraries = self.provide_applications(client, &mut plan, &present, moment.as_ref())?;
+        let libraries = self.provide_applications(client, &mut plan, &present, &moment)?;
         plan.notes.iter().for_each(|note| complain(note));
 
         let rules = Rules {
@@ -226,14 +218,14 @@ impl Restore<'_> {
         Ok(admission)
     }
 
-    /// Adds the wanted applications that are missing, closed for `moment` if there is one, and gives
+    /// Adds the wanted applications that are missing, closed for `moment`, and gives
     /// each its routes. Returns their libraries.
     fn provide_applications(
         &mut self,
         client: &mut Client,
         plan: &mut Plan,
         present: &[Description],
-        moment: Option<&Moment>,
+        moment: &Moment,
     ) -> Result<Vec<Libraries>, String> {
         let selection = &self.request.selection;
         let no_key = |why| format!("no key was restored: {why}");
@@ -248,7 +240,7 @@ impl Restore<'_> {
             let mut application =
                 restore_applications::provide(client, &wanted, &free, moment).map_err(no_key)?;
             let is_new = wanted.present.as_ref().is_none_or(|it| it.stage != Stage::Ready);
-            if let Some(moment) = moment.filter(|_| is_new) {
+            if is_new {
                 application = self.closed.take(client, &wanted.name, moment).map_err(no_key)?;
             }
             let scope = Scope::from(application);

@@ -320,8 +320,8 @@ fn data_is_moved_neither_to_nor_from_a_server_before_the_last_release() {
     fs::write(&records, "put a 1\n").unwrap();
     assert_eq!(on_real(&real, &["backup", "--to", &backup]).code, 0);
 
-    let old = FakeServer::in_front_of(&real, "0.1.14");
-    let refusal = format!("{} runs version 0.1.14, and this needs 0.1.15 or later", old.address);
+    let old = FakeServer::in_front_of(&real, "0.1.15");
+    let refusal = format!("{} runs version 0.1.15, and this needs 0.1.16 or later", old.address);
     for args in [
         &["import", &records][..],
         &["export", "-"],
@@ -338,7 +338,7 @@ fn data_is_moved_neither_to_nor_from_a_server_before_the_last_release() {
     assert_eq!((old.count(), real.count()), (0, 0));
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2, "nothing is left behind");
 
-    for version in ["0.1.15", "0.1.100", "0.2.0"] {
+    for version in ["0.1.16", "0.1.100", "0.2.0"] {
         let server = FakeServer::in_front_of(&real, version);
         assert_eq!(on(&server, &["import", &records]).stdout, "stored 1 record\n", "{version}");
     }

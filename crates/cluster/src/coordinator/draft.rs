@@ -69,10 +69,6 @@ impl<'a> Draft<'a> {
         self.ring.as_ref().unwrap_or_else(|| self.map.ring())
     }
 
-    pub(super) fn level(&self) -> Level {
-        self.level
-    }
-
     pub(super) fn set_server(&mut self, id: ServerId, server: Server) {
         if self.map.known_servers().get(&id) != Some(&server) {
             self.servers.insert(id, server);

@@ -66,11 +66,10 @@ wire!(enum Request {
     0 => Take(take),
     1 => Read(read),
     2 => Settle(settle),
-    3 => Stored(stored),
     4 => Pause(take),
     5 => Release(id),
     6 => HoldReplies(id),
-    7 => StoredFor(store, stored),
+    7 => Stored(store, stored),
 });
 wire!(enum Reply {
     0 => Done,

@@ -18,9 +18,8 @@ pub enum Request {
     /// Reads the changes of committed votes. The answer is [`Reply::Settled`].
     Settle(Settle),
     /// Tells a server what the recorder has on disk. The answer is [`Reply::Done`].
-    Stored(Stored),
-    /// The same, for the servers of this store only. Another store may have taken an address.
-    StoredFor(u128, Stored),
+    /// The number names the recorder's store, because another store may have taken an address.
+    Stored(u128, Stored),
     /// From the server that takes a moment: stop committing. The answer is [`Reply::Done`].
     Pause(Take),
     /// From the same server: go on. The answer is [`Reply::Released`].
@@ -35,7 +34,7 @@ impl Request {
     #[must_use]
     pub fn report(&self) -> Option<&Stored> {
         match self {
-            Self::Stored(stored) | Self::StoredFor(_, stored) => Some(stored),
+            Self::Stored(_, stored) => Some(stored),
             _ => None,
         }
     }

@@ -9,8 +9,7 @@
 //! <running>, <slowest>    nanoseconds of the sync that runs, and of the slowest in the last minute
 //! ```
 //!
-//! Capabilities are ignored. The only one is `groups`, without which 0.1.15 sends no atomic batch to
-//! a learner.
+//! Capabilities are ignored, and this version states none.
 
 use std::time::Duration;
 
@@ -25,7 +24,6 @@ pub(super) fn write_terms(out: &mut Vec<u8>, terms: &Terms) {
     text::number(out, terms.life);
     write_duration(out, terms.lease);
     write_duration(out, terms.read_lease);
-    out.extend_from_slice(b" groups");
 }
 
 /// Parses the terms that this version knows.

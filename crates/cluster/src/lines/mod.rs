@@ -40,7 +40,7 @@
 //! | `committed <slot> <epoch> <lsn>` | | |
 //! | `ack <upto>` | | `Ack` |
 //! | `ask_written` | | `AskWritten` |
-//! | `ask_written_only` | | the same, and the sync may be delayed; from level 9 on |
+//! | `ask_written_only` | | the same, and the sync may be delayed |
 //! | `written <upto>` | | `Written` |
 //!
 //! | record | meaning |

@@ -76,7 +76,7 @@ pub struct Delta {
     /// The format level of the resulting version.
     #[serde(default, skip_serializing_if = "Level::is_base")]
     pub level: Level,
-    /// Whether a write needs two copies in the resulting version, from format level 9 on.
+    /// Whether a write needs two copies in the resulting version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_two_copies: bool,
 }

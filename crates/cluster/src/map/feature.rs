@@ -13,39 +13,24 @@ use super::level::Level;
 /// Something that servers may use only when all of them know it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// Clients get cursors below 10^14, which older servers would misread (R152).
-    ShortCursors,
-    /// Keys may hold JSON documents (R51).
-    Documents,
-    /// Servers tell each other which masters they name to Sentinel clients (R125).
-    SharedMasters,
-    /// Primaries tell how many copies their slots have, for `WAIT` (R145).
-    CopyCounts,
-    /// Primaries allow their secondaries to delay the sync of relaxed records (R170).
-    DelayedSyncs,
-    /// Replicas and the folders of a backup can be read at a moment, and servers check such folders
-    /// (R154).
-    CopiesAtMoments,
-    /// The map says whether a write needs two copies (R150).
-    TwoCopies,
-    /// The ECS lets a server leave at its own request only if enough others remain (R149).
-    GuardedLeaves,
-    /// A frame of events can say which databases and classes a gap concerns (R164).
-    NarrowGaps,
-    /// The settings have the pins and the events of plain databases, and applications can be closed
-    /// (R156, R157).
-    CompleteSettings,
-    /// Servers ask each other for the databases that have keys and no owner (R165).
-    UnownedDatabases,
-    /// The ids of a cache's pages have a mark (R131).
-    CachePages,
-    /// A recorder's report names its store (R133).
-    ReportsForStores,
-    /// A new expiry moves a long string into a single page, whose head then stands for the reply to
-    /// a `GETEX` (R47, R91).
-    SinglePages,
-    /// All primaries can be asked for their keys at once, and one for a random key (R98).
-    KeysOfAllPrimaries,
+    /// Locks, reads, votes and messages carry their sender's revision of the settings.
+    Fence,
+    /// A request that lists keys and may write locks its pattern.
+    ListingLocks,
+    /// Placeholder of the helper `images`.
+    TailsSetAside,
+    /// Placeholder of the helper `router`.
+    RouterNews,
+    /// Placeholder of the helper `apps`.
+    SpareDatabases,
+    /// Servers compact their files on request.
+    Compaction,
+    /// Placeholder of the helper `ops`.
+    OpsNews,
+    /// Programs state their versions, and those that are too old for a store are refused.
+    StatedVersions,
+    /// Placeholder of the helper `answers`.
+    SearchAnswers,
 }
 
 impl Level {
@@ -61,21 +46,15 @@ impl Level {
     #[inline]
     pub fn needed_for(feature: Feature) -> Self {
         match feature {
-            Feature::ShortCursors
-            | Feature::Documents
-            | Feature::SharedMasters
-            | Feature::CopyCounts
-            | Feature::DelayedSyncs
-            | Feature::CopiesAtMoments
-            | Feature::TwoCopies
-            | Feature::GuardedLeaves
-            | Feature::NarrowGaps
-            | Feature::UnownedDatabases
-            | Feature::CachePages
-            | Feature::ReportsForStores
-            | Feature::SinglePages
-            | Feature::KeysOfAllPrimaries
-            | Feature::CompleteSettings => Self::SAFE_DEFAULTS,
+            Feature::Fence
+            | Feature::ListingLocks
+            | Feature::TailsSetAside
+            | Feature::RouterNews
+            | Feature::SpareDatabases
+            | Feature::Compaction
+            | Feature::OpsNews
+            | Feature::StatedVersions
+            | Feature::SearchAnswers => Self::FENCES,
         }
     }
 }

@@ -33,15 +33,17 @@ impl Level {
     pub const VERDICTS: Self = Self(8);
     /// Two copies for every write, short cursors, shared masters, and copies at moments.
     pub const SAFE_DEFAULTS: Self = Self(9);
+    /// Requests that carry their revision of the settings, and locks on listings.
+    pub const FENCES: Self = Self(10);
     /// The lowest at which a cluster serves: that of the last release.
-    pub const OLDEST: Self = Self::VERDICTS;
+    pub const OLDEST: Self = Self::SAFE_DEFAULTS;
     /// The highest that this version knows.
-    pub const OWN: Self = Self::SAFE_DEFAULTS;
+    pub const OWN: Self = Self::FENCES;
 
     /// The ways to upgrade a cluster whose level is below [`OLDEST`](Self::OLDEST).
-    pub const UPGRADE_STEPS: &str = "upgrade the cluster to 0.1.15 and run `kvclient cluster raise-level` first, or stop all its servers and \
-                                     nodes and then start the new programs. If the cluster has reached level 8 while this process was down, start it once \
-                                     with 0.1.15";
+    pub const UPGRADE_STEPS: &str = "upgrade the cluster to 0.1.16 and run `kvclient cluster raise-level` first, or stop all its servers and \
+                                     nodes and then start the new programs. If the cluster has reached level 9 while this process was down, start it once \
+                                     with 0.1.16";
 
     pub(crate) fn is_base(&self) -> bool {
         *self == Self::BASE
@@ -54,6 +56,7 @@ impl fmt::Display for Level {
         match *self {
             Self::VERDICTS => f.write_str(", which needs Ringcask 0.1.15 or later"),
             Self::SAFE_DEFAULTS => f.write_str(", which needs Ringcask 0.1.16 or later"),
+            Self::FENCES => f.write_str(", which needs Ringcask 0.1.17 or later"),
             _ => Ok(()),
         }
     }
@@ -129,8 +132,8 @@ mod tests {
         }
         // Versions before 0.1.5 parse it like this.
         let error = serde_json::from_str::<Delta>(&written(Level::OWN)).unwrap_err();
-        assert!(error.to_string().contains("needs Ringcask 0.1.16 or later"), "{error}");
-        let error = serde_json::from_str::<Guarded>(&written(Level(10))).unwrap_err();
-        assert!(error.to_string().starts_with("it has format level 10"), "{error}");
+        assert!(error.to_string().contains("needs Ringcask 0.1.17 or later"), "{error}");
+        let error = serde_json::from_str::<Guarded>(&written(Level(11))).unwrap_err();
+        assert!(error.to_string().starts_with("it has format level 11"), "{error}");
     }
 }

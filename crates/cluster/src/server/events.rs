@@ -16,7 +16,6 @@ use bitcask::reserved::is_clearing;
 use super::replication::Phase;
 use super::server_machine::Server;
 use crate::feed::{Announcement, Classes, Collected, Event, Events, Setting, Source};
-use crate::map::feature::Feature;
 use crate::map::slot_set::SlotSet;
 use crate::storage::Storage;
 use crate::types::{Epoch, Lsn, SlotId, Version};
@@ -301,9 +300,6 @@ impl Server {
     /// [sent](Self::note_events_sent).
     pub fn take_events(&mut self) -> Collected {
         let source = (self.me(), self.incarnation());
-        if !self.events.committed.gaps.is_empty() && !self.map.level().allows(Feature::NarrowGaps) {
-            self.events.committed.lose();
-        }
         let log = &mut self.events;
         let map_version = log.map_version;
         let primaries = log.primaries.iter().map(|(source, version)| (*source, *version)).collect();

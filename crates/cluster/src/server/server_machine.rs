@@ -250,7 +250,6 @@ impl Server {
             Event::Vitals(vitals) => self.handle_vitals(vitals, cx),
             Event::Received(link, message) => self.handle_message(link, message, cx),
             // The ECS and the map.
-            Event::EcsLevel(level) => self.membership.note_ecs_level(level),
             Event::EcsConnected => self.handle_ecs_connected(cx),
             Event::EcsClosed => self.handle_ecs_closed(),
             Event::FromEcs(message) => self.take_ecs_message(message, cx),

@@ -1,7 +1,7 @@
 //! Servers leave by themselves only if all copies remain (R149), and a write needs two copies (R150).
 
 use cluster::coordinator::{Answer, Command, Settings, SurvivingCopies};
-use cluster::{Change, Level, Planted, Standing, Version};
+use cluster::{Change, Planted, Standing, Version};
 
 use crate::play::{Play, id, ms, small};
 
@@ -125,15 +125,6 @@ fn a_write_needs_two_copies_once_all_slots_have_had_three_r150() {
     assert!(play.map().needs_two_copies());
     assert!(cluster_with(Settings { replica_count: 5, ..small() }, 3).map().needs_two_copies());
     assert!(!cluster_with(Settings { replica_count: 2, ..small() }, 4).map().needs_two_copies());
-}
-
-#[test]
-fn the_need_for_two_copies_waits_for_its_format_level_r150() {
-    let mut play = cluster_with(Settings { level_max: Some(Level::VERDICTS), ..small() }, 3);
-    assert!(play.log.iter().all(|entry| !entry.to_line().contains("two")));
-    assert_eq!(play.command(Command::RaiseLevel), Answer::Done);
-    play.wait(ms(100));
-    assert!(play.map().needs_two_copies());
 }
 
 #[test]

@@ -112,14 +112,14 @@ fn an_entry_is_one_line_of_known_text() {
     let mut play = Play::new(settings);
     play.start(id(0xab));
     let expected = concat!(
-        r#"{"delta":["format level 9, which needs Ringcask 0.1.16 or later","#,
+        r#"{"delta":["format level 10, which needs Ringcask 0.1.17 or later","#,
         r#"{"from":0,"to":1,"servers":{"000000000000000000000000000000ab":"#,
         r#"{"address":"127.0.0.1:171","incarnation":1,"life":1,"standing":"serving","changed":1}},"#,
         r#""ring":{"changed":1,"slots":1,"tokens":[[0,"000000000000000000000000000000ab"]],"#,
         r#""zones":{"copies":3,"names":{"000000000000000000000000000000ab":"127.0.0.1"}}},"#,
         r#""slots":[[0,{"epoch":1,"term":1,"changed":1,"#,
         r#""primary":["000000000000000000000000000000ab",1],"backups":[],"learner":null}]],"level":9}],"#,
-        r#""why":"000000000000000000000000000000ab registered, complete, as life 1: begun 1, format level 9"}"#
+        r#""why":"000000000000000000000000000000ab registered, complete, as life 1: begun 1, format level 10"}"#
     );
     assert_eq!(play.log[0].to_line(), expected);
     assert!(Entry::from_line(&expected[1..]).is_err());

@@ -53,7 +53,7 @@ fn the_level_rises_with_the_last_server_and_then_an_old_one_is_refused_r48() {
     }
     let connection = play.connect(id(3));
     let why = play.machine.level_objection(connection).unwrap().to_string();
-    assert!(why.contains("0.1.16 or later: upgrade this server"), "{why}");
+    assert!(why.contains("0.1.17 or later: upgrade this server"), "{why}");
 }
 
 #[test]

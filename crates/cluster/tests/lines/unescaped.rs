@@ -79,11 +79,10 @@ fn a_value_without_its_record_and_a_record_without_its_value_are_errors() {
 }
 
 #[test]
-fn terms_state_groups_and_those_of_a_later_version_may_say_more() {
+fn terms_of_another_version_may_say_more() {
     let (lease, read_lease) =
         (std::time::Duration::from_nanos(2), std::time::Duration::from_nanos(3));
     let terms = Message::Terms(Terms { life: 1, lease, read_lease });
-    // Version 0.1.15 sends atomic batches to a learner only if it has stated `groups`.
-    assert_eq!(crate::written(&terms), "terms 1 2 3 groups\n");
+    assert_eq!(crate::written(&terms), "terms 1 2 3\n");
     assert_eq!(read(b"terms 1 2 3 transactions groups\n", || 100), Ok((vec![terms], 0)));
 }

@@ -164,10 +164,10 @@ fn an_old_node_holds_the_format_level_back_and_may_not_join_once_it_is_raised_r4
     bench.start(3);
     bench.start(4);
     bench.wait(SECOND);
-    assert!(matches!(&bench.machine(3).stop, Some(Stop::Refused(why)) if why.contains("0.1.16")));
+    assert!(matches!(&bench.machine(3).stop, Some(Stop::Refused(why)) if why.contains("0.1.17")));
     // Node 4 has it from a snapshot, and the others from their logs.
     for at in [0, 1, 2, 4] {
-        assert!(format!("{:?}", bench.machine(at).folder).contains("needs Ringcask 0.1.16"));
+        assert!(format!("{:?}", bench.machine(at).folder).contains("needs Ringcask 0.1.17"));
         bench.start(at);
     }
     bench.wait(2 * SECOND);

@@ -5,16 +5,16 @@
 //! | `application-stats` | JSON: the server's address, and its part of each application |
 //! | `application-slowlog <name>` | JSON: its address, and its slow commands of that application |
 //! | `application-largest <name>` | JSON: its address, and that application's largest collections there |
-//! | `unowned-databases` | JSON: its address, and its keys in databases without an owner. From format level 9 on |
+//! | `unowned-databases` | JSON: its address, and its keys in databases without an owner |
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use cluster::Standing;
 use cluster::coordinator::{
     ApplicationStats, ApplicationStatus, Gathered, LargeCollection, SlowCommand, UnownedDatabase,
 };
-use cluster::{Feature, Standing};
 use node::{LARGEST_COUNT_MAX, Node};
 use redis::SLOW_COUNT_MAX;
 use redis::host::Report;
@@ -78,9 +78,6 @@ fn gather<T: DeserializeOwned>(
 
 /// Returns the databases of the whole cluster that have keys and no owner.
 fn unowned_databases(context: &ServerContext, node: &Arc<Node>) -> Vec<UnownedDatabase> {
-    if !node.map().allows(Feature::UnownedDatabases) {
-        return Vec::new();
-    }
     let shares = gather(context, node, &[UNOWNED], own_unowned_keys(context, node));
     UnownedDatabase::add_up(&shares.items)
 }

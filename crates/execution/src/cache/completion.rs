@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use cluster::Feature;
 use eviction::Databases;
 use names::{SYSTEM_DATABASE, token_of};
 use node::Node;
@@ -28,7 +27,7 @@ pub(super) fn complete(
     let map = node.map();
     let slot = node.slot_of(token_of(&names::of_key(SYSTEM_DATABASE, EVICTION_KEY)));
     let is_primary = map.slot(slot).primary_id() == Some(node.identity().0);
-    if !is_primary || !map.allows(Feature::CompleteSettings) {
+    if !is_primary {
         return;
     }
     let mut complete = settings.clone();

@@ -16,7 +16,7 @@ use resp::{Arg, Limits, RequestReader};
 use super::connection::ClientConnection;
 use super::window::Window;
 use crate::context::server_context::ServerContext;
-use crate::request::level::{can_serve_by, set_level};
+use crate::request::level::{can_serve_by, scan_order_of};
 use crate::wire::errors::error;
 
 /// Most arguments of a request.
@@ -59,6 +59,8 @@ pub struct RespSession {
     text: Vec<u8>,
     /// How often databases had changed their forms when the session last looked.
     form_change_count: u32,
+    /// Whether its first request has found a map, and has waited for the settings.
+    is_set_up: bool,
 }
 
 impl RespSession {
@@ -96,6 +98,7 @@ impl RespSession {
             session,
             text: Vec::new(),
             form_change_count: 0,
+            is_set_up: false,
         }
     }
 
@@ -231,17 +234,17 @@ fn accept<'a>(
 impl net::Session for RespSession {
     /// Answers all whole requests in `input`.
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
-        // The format level never falls, so the map is only asked until it allows everything.
-        if !self.session.cx.is_at_newest_level() {
+        if !self.is_set_up {
             if !await_map(&self.connection.server.node) {
                 // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
                 replies.buffer().extend(error(NO_MAP));
                 return Next::Close;
             }
             let server = &self.connection.server;
-            set_level(&mut self.session.cx, &server.node.map());
+            self.session.cx.scan_order = scan_order_of(&server.node.map());
             server.context.redis.applications.await_first_read();
             self.reader.allow_payloads(redis::REPLY_LEN_MAX.min(lone_request_len_max()));
+            self.is_set_up = true;
         }
         self.session.follow_directory();
         self.follow_forms();

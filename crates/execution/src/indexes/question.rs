@@ -1,4 +1,4 @@
-//! The bytes of a question about an index, and of its answer. They are used from format level 9 on.
+//! The bytes of a question about an index, and of its answer.
 //!
 //! ```text
 //! question: `search` head [argument of FT.SEARCH …]

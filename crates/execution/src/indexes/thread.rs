@@ -15,7 +15,7 @@ use search::Progress;
 
 use super::copies::IndexedCopies;
 use crate::context::server_context::ServerContext;
-use crate::request::level::present_context;
+use crate::request::level::{can_serve_by, present_context};
 use crate::servers::handle::ServerHandle;
 
 /// The pause when all indexes are up to date. A search takes in at most this much of the writes.
@@ -127,7 +127,7 @@ impl Work {
     fn read_definitions(&self) -> bool {
         let ServerHandle { context, node, .. } = &self.server;
         let cx = present_context(context.call_context, node);
-        if node.is_ending() || !cx.is_at_newest_level() {
+        if node.is_ending() || !can_serve_by(&node.map()) {
             return false;
         }
         let was_read = context.redis.indexes.read(&self.server, cx).is_ok();

@@ -1,6 +1,6 @@
-//! Tells Redis's commands what the cluster's format level allows (R48).
+//! Tells Redis's commands what follows from the cluster's map.
 
-use cluster::{Feature, Level, Map};
+use cluster::{Level, Map};
 use names::cursors::ScanOrder;
 use node::{Node, wall_clock};
 use redis::CallContext;
@@ -11,18 +11,15 @@ pub(crate) fn can_serve_by(map: &Map) -> bool {
     map.level() >= Level::OLDEST
 }
 
-/// Sets the features of `cx` by the map.
-pub(crate) fn set_level(cx: &mut CallContext, map: &Map) {
-    cx.has_short_cursors = map.allows(Feature::ShortCursors);
-    cx.has_documents = map.allows(Feature::Documents);
-    cx.has_single_pages = map.allows(Feature::SinglePages);
-    cx.scan_order = ScanOrder { slot_bits: map.slot_count().ilog2().try_into().unwrap_or(u8::MAX) };
+/// Returns the order in which a cluster with this map scans the keys of a slot.
+pub(crate) fn scan_order_of(map: &Map) -> ScanOrder {
+    ScanOrder { slot_bits: map.slot_count().ilog2().try_into().unwrap_or(u8::MAX) }
 }
 
 /// Returns the context for a request that arrives now and belongs to no client of this server.
 pub(crate) fn present_context(mut cx: CallContext, node: &Node) -> CallContext {
     cx.now_ms = wall_clock::now_ms();
     cx.pinned = node.forms().pinned;
-    set_level(&mut cx, &node.map());
+    cx.scan_order = scan_order_of(&node.map());
     cx
 }

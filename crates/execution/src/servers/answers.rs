@@ -2,15 +2,14 @@
 //!
 //! | question | answer |
 //! |---|---|
-//! | `keysfrom <needle> <cursor> <end> <count> [database]` | from format level 9 on: the [keys](super::listed_keys) of its slots between the cursors |
+//! | `keysfrom <needle> <cursor> <end> <count> [database]` | the [keys](super::listed_keys) of its slots between the cursors |
 //! | `scan <cursor> <count> [database]` | an array: the next cursor, and keys of one arc |
-//! | `anykey [database]` | from format level 9 on: a random key of a pinned database, or a null |
+//! | `anykey [database]` | a random key of a pinned database, or a null |
 //! | `slotsizes [database]` | the [counts](super::exact_count) of single slots |
-//! | `emptyslots [database]` | the slots that a scan may skip; only release 0.1.15 asks |
 //! | `syncedterms <ms>` | the [digest](super::relaxed_writes) of its terms, once its early replies are committed |
-//! | `replicacount` | from format level 9 on: the [fewest replicas](super::copy_counts) of any slot |
-//! | `search <head> [argument …]` | from format level 9 on: what [its indexes](crate::indexes) have |
-//! | `readindexes` | from format level 9 on: `OK`, and it reads the definitions of indexes |
+//! | `replicacount` | the [fewest replicas](super::copy_counts) of any slot |
+//! | `search <head> [argument …]` | what [its indexes](crate::indexes) have |
+//! | `readindexes` | `OK`, and it reads the definitions of indexes |
 //! | `script\|load <source> [application]` | `OK` |
 //!
 //! Database 0 is not named.
@@ -50,9 +49,6 @@ pub(crate) fn answer_question(
     match (&**words.first()?, words) {
         (b"slotsizes", [_, rest @ ..]) => {
             out.bulk(encode_counts(node.slot_key_counts(database_in(rest)?)));
-        }
-        (b"emptyslots", [_, rest @ ..]) => {
-            out.bulk(node.empty_slots(database_in(rest)?).to_bytes())
         }
         (b"syncedterms", [_, wait_ms]) => out.bulk(relaxed_writes::answer(node, number(wait_ms)?)),
         (b"replicacount", [_]) => out.bulk((node.other_copy_count() as u64).to_bytes()),

@@ -3,8 +3,6 @@
 //! All members of a slot have its acknowledged writes. A primary may have dropped a member, and have
 //! acknowledged a write without it, before this server has heard of that. So the primaries are asked.
 
-use cluster::Feature;
-
 use super::handle::ServerHandle;
 use super::questions::{about, ask, read_binary};
 
@@ -14,7 +12,7 @@ pub(super) fn replica_count(server: &ServerHandle) -> usize {
     let mut others = node.live_primaries();
     others.remove(&node.identity().0);
     let mut fewest = usize::MAX;
-    if node.map().allows(Feature::CopyCounts) && !others.is_empty() {
+    if !others.is_empty() {
         for answer in ask(server, others.into_values(), &about(0, b"replicacount", &[])) {
             // Nothing is known of the copies of a primary that does not answer.
             let count = answer.and_then(|answer| read_binary::<u64>(&answer)).unwrap_or(0);

@@ -8,7 +8,7 @@
 //! A slot that no answer covers is changing its primary. Then the next question is for one *arc*,
 //! the successive slots of one primary, which the router repeats until a primary answers.
 
-use cluster::{Feature, SlotId};
+use cluster::SlotId;
 use names::cursors::scan_hash_in;
 use node::Node;
 use redis::{KeyPage, KeySearch};
@@ -27,11 +27,10 @@ const EXCESS_MAX: usize = 4;
 /// Returns about as many keys as a search asks for, unless they end or a large slot's page does.
 pub(crate) fn page(server: &ServerHandle, mut search: KeySearch<'_>) -> redis::Outcome<KeyPage> {
     let node = &server.node;
-    let may_ask_all = node.map().allows(Feature::KeysOfAllPrimaries);
     let mut key_count = node.estimate_key_count(search.database);
     let mut page = KeyPage::default();
     while let Some(slot) = node.slot_at(search.cursor) {
-        let joined = if may_ask_all { ask_all(server, search, slot, key_count)? } else { None };
+        let joined = ask_all(server, search, slot, key_count)?;
         let mut part = joined.map_or_else(|| ask_for_arc(server, search, slot), Ok)?;
         search.count = search.count.saturating_sub(part.keys.len() + part.skipped_count);
         search.cursor = part.next;
@@ -99,7 +98,7 @@ fn ask_for_arc(
 /// Returns a random key of a pinned database, if its primary finds one quickly.
 pub(crate) fn sample_key(server: &ServerHandle, database: u8) -> redis::Outcome<Option<Vec<u8>>> {
     let node = &server.node;
-    if !node.forms().pinned.has(database) || !node.map().allows(Feature::KeysOfAllPrimaries) {
+    if !node.forms().pinned.has(database) {
         return Ok(None);
     }
     let answer = ask(server, [pinned_slot(node, database)], &about(database, b"anykey", &[])).pop();

@@ -16,7 +16,7 @@ use resp::{Arg, Protocol, Writer, push_decimal};
 /// More than the longest tag that this version writes.
 const TAG_LEN_MAX: usize = 80;
 
-/// The sender reads the codes of refusals and of exits. Version 0.1.15 needs to be told that.
+/// The value of a field that receivers ignore.
 const CAPABILITIES: u64 = 0b11;
 
 /// What a server says about a request that it forwards.

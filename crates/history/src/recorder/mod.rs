@@ -35,7 +35,7 @@ use cluster::history::{
     ChainEnd, Moment, MomentId, PAUSE_USUAL, Read, RecorderId, Refusal, Reply, Request, SourceId,
     Stored, Take,
 };
-use cluster::{Feature, ServerId, SlotId, Time};
+use cluster::{ServerId, SlotId, Time};
 
 use crate::files::{Draft, FileName, FileWriter, Flaw, Folder, Head, Kind, source_name, store_of};
 use crate::reading::{Catalog, Fault};
@@ -461,11 +461,7 @@ impl Recorder {
             restorable_at_ms: self.safe_at_ms(),
             chain_ended_at_ms: is_successor.then_some(began_at_ms),
         };
-        let report = if chain.head.level.allows(Feature::ReportsForStores) {
-            Request::StoredFor(self.source.store, stored)
-        } else {
-            Request::Stored(stored)
-        };
+        let report = Request::Stored(self.source.store, stored);
         // A server that is down must not hold up the next round for long.
         let timeout = self.config.timeout.min(self.config.retry_after * 4);
         for server in self.requests.addresses.values().cloned().collect::<Vec<_>>() {

@@ -8,7 +8,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use cluster::{Epoch, Feature, SlotId};
+use cluster::{Epoch, SlotId};
 use eviction::Databases;
 
 use crate::clock;
@@ -31,10 +31,7 @@ impl Node {
 
     /// Sets the databases that a history leaves out, so that their new pages are marked (R131).
     pub fn set_disposable_databases(&self, databases: Databases) {
-        // An older server would move marked pages into another database.
-        if self.map().allows(Feature::CachePages) {
-            self.cache.disposable.store(databases.0, Relaxed);
-        }
+        self.cache.disposable.store(databases.0, Relaxed);
     }
 
     #[inline]

@@ -211,7 +211,6 @@ impl Core {
                         link.sender.queue(|line| links.write_facts(line));
                     }
                     self.ecs.leader = link.map(|link| link.sender.clone());
-                    self.step(Event::EcsLevel(link.and_then(|it| it.level).unwrap_or_default()));
                     self.step(Event::EcsConnected);
                 }
                 Action::Unfollow => {

@@ -221,17 +221,6 @@ impl Node {
 }
 
 impl Node {
-    /// Returns slots of this primary that are known to have no keys of a database.
-    pub fn empty_slots(&self, database: u8) -> SlotSet {
-        let occupied = || ring_slots(self.store.slots_with_keys(database));
-        let Listed { mut slots, found } =
-            self.list_quiet_slots(|_| occupied().map(|slot| (slot, ())).collect());
-        for (slot, ()) in found {
-            slots.remove(slot);
-        }
-        slots
-    }
-
     /// Returns the first cursor at or after `cursor` that lies in none of the skipped slots.
     pub fn skip_slots(&self, cursor: u64, skipped: &SlotSet) -> u64 {
         let Some(slot) = self.slot_at(cursor) else { return cursor };

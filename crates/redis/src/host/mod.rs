@@ -40,7 +40,6 @@ pub use indexes::{IndexQuestion, Indexes};
 
 pub use crate::sentinel::address::HostPort;
 pub use crate::sentinel::address::SentinelAddresses;
-pub use crate::sentinel::choices::ClusterFacts;
 
 /// How long a refused request is tried again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

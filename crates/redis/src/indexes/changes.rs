@@ -49,11 +49,8 @@ pub(crate) fn change(
     Ok(())
 }
 
-/// Drops all indexes of some stored databases. Below format level 9 there are none.
+/// Drops all indexes of some stored databases.
 pub(crate) fn drop_all(databases: u64, call_cx: CallContext, cx: &mut Context<'_>) -> Outcome<()> {
-    if !call_cx.is_at_newest_level() {
-        return Ok(());
-    }
     let catalog = cx.session.shared.indexes.read(cx.servers(), call_cx)?;
     for database in names::databases_in(databases & databases_of(catalog.version.as_deref())?) {
         change(database, call_cx, cx, |definitions| {

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ use crate::pubsub::subscriptions::{Kind, Message, Registry};
 use crate::sentinel::address::{HostPort, SentinelAddresses};
 use crate::sentinel::application_master::{Homes, Interest};
 use crate::sentinel::channels::{CHANNELS, is_for_sentinels};
-use crate::sentinel::choices::{Choices, ClusterFacts, LookUp, MasterName, Switch};
+use crate::sentinel::choices::{Choices, LookUp, MasterName, Switch};
 use crate::sentinel::master::{Candidate, Readiness, choose};
 use crate::sentinel::shard::Shard;
 use crate::shared::Shared;
@@ -48,7 +48,7 @@ pub struct Sentinel {
     /// `None` until the server takes clients.
     own: Mutex<Option<Own>>,
     choices: Mutex<Choices>,
-    cluster: Mutex<ClusterFacts>,
+    server_count: AtomicUsize,
     interest: Mutex<Interest>,
     /// Whether any server has looked the master up. Until then `PSUBSCRIBE *` hears of no change.
     is_used: AtomicBool,
@@ -177,17 +177,15 @@ impl Exchange {
 
     /// Looks the masters up if the cluster has Sentinel clients, so that this server knows the
     /// others' choices. Returns whether a client of this server listens for a change.
-    pub fn watch_masters(&self, cluster: ClusterFacts) -> bool {
+    /// `server_count` counts the servers that have not left, running or not.
+    pub fn watch_masters(&self, server_count: usize) -> bool {
         let sentinel = &self.shared.sentinel;
-        *lock(&sentinel.cluster) = cluster;
+        sentinel.server_count.store(server_count, Relaxed);
         if !sentinel.is_used() {
             return false;
         }
-        let has_listeners = self.shared.has_sentinel_listeners();
-        if has_listeners || cluster.shares_choices {
-            self.look_up_masters(&[]);
-        }
-        has_listeners
+        self.look_up_masters(&[]);
+        self.shared.has_sentinel_listeners()
     }
 }
 
@@ -209,9 +207,7 @@ impl Shared {
             }
         }
         let interest = *lock(&self.sentinel.interest);
-        let shares_choices = lock(&self.sentinel.cluster).shares_choices;
-        let choices =
-            if shares_choices { lock(&self.sentinel.choices).confirmed() } else { Vec::new() };
+        let choices = lock(&self.sentinel.choices).confirmed();
         lock(&self.sentinel.own).as_ref().map(|own| Candidate {
             choices,
             homes: Homes { led: (own.led_databases)(), crowded, interest },
@@ -288,9 +284,9 @@ impl Shared {
             *interest
         };
         let names = &self.master_names(None);
-        let cluster = *lock(&self.sentinel.cluster);
+        let server_count = self.sentinel.server_count.load(Relaxed);
         let has_listeners = self.has_sentinel_listeners();
-        let look_up = LookUp { begun_at, answers, cluster, names, asked, has_listeners };
+        let look_up = LookUp { begun_at, answers, server_count, names, asked, has_listeners };
 
         // The lock keeps announcements in order. Their delivery never waits.
         let choices = &mut *lock(&self.sentinel.choices);

@@ -7,7 +7,7 @@ use names::cursors::{to_long, to_short};
 use resp::{Writer, parse_integer};
 
 use crate::base::failure::{Failure, Outcome};
-use crate::call::{Call, CallContext};
+use crate::call::Call;
 use crate::host::{CURSOR_END, KeyPage, KeySearch};
 use crate::queries::Inquiry;
 use crate::run_state::request::Request;
@@ -32,11 +32,8 @@ pub(crate) struct ScanOptions<'a> {
 impl<'a> ScanOptions<'a> {
     pub(crate) fn parse(call: &'a Call<'_>) -> Outcome<Self> {
         let cursor = parse_cursor(call.arg(1)).ok_or(Failure::from("ERR invalid cursor"))?;
-        let mut cursor = to_long(cursor);
-        if call.cx.has_short_cursors {
-            // A scan that went on in the order of the ring would need cursors without a short form.
-            cursor = call.cx.scan_order.adopt(cursor);
-        }
+        // A scan that went on in the order of the ring would need cursors without a short form.
+        let cursor = call.cx.scan_order.adopt(to_long(cursor));
         let mut parsed = Self { cursor, count: COUNT_DEFAULT, pattern: None, kind: None };
         let mut options = call.args_from(2).iter();
         while let Some(option) = options.next() {
@@ -57,9 +54,8 @@ impl<'a> ScanOptions<'a> {
 }
 
 /// Writes the cursor with which a client continues a `SCAN`.
-pub(crate) fn write_cursor(cursor: u64, cx: &CallContext, out: &mut Writer<'_>) {
-    let shown = if cx.has_short_cursors { to_short(cursor) } else { cursor };
-    out.bulk(shown.to_string());
+pub(crate) fn write_cursor(cursor: u64, out: &mut Writer<'_>) {
+    out.bulk(to_short(cursor).to_string());
 }
 
 /// Parses a cursor as C's `strtoul` does: no digits are 0, and a minus sign leads past the end.

@@ -129,7 +129,7 @@ impl<'a> RunView<'a> {
         let cursor = filter.order.adopt(cursor);
         let (found, end) = self.step(&filter, cursor, count, call, keyspace)?;
         out.array(2);
-        write_cursor(if end < CURSOR_END { end } else { 0 }, &call.cx, out);
+        write_cursor(if end < CURSOR_END { end } else { 0 }, out);
         write_keys(&found.iter().collect::<Vec<_>>(), out);
         Ok(())
     }

@@ -121,7 +121,7 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         keep_type(&mut found, kind, call, |reads| cx.connection.execute(reads, Retries::Usual))?;
     }
     out.array(2);
-    write_cursor(next, &call.cx, out);
+    write_cursor(next, out);
     write_keys(&found, out);
     Ok(())
 }

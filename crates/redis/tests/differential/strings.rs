@@ -102,15 +102,12 @@ fn a_new_deadline_moves_a_long_string_into_a_single_page_r91() {
         (8 << 20, "EXPIRE k 100", true),
         ((8 << 20) + 1, "EXPIRE k 100", false),
     ] {
-        for has_single_pages in [false, true] {
-            let mut local = Local::new(1024);
-            local.cx.has_single_pages = has_single_pages;
-            local.say(&[b"SET", b"k", &vec![b'a'; len], b"EX", b"1000"]);
-            assert!(!local.raw(command).starts_with('-'), "{command}");
-            let page = SinglePage::in_head(&local.records[&b"k"[..]].0);
-            assert_eq!(page.is_some(), is_moved && has_single_pages, "{command} of {len} bytes");
-            assert_eq!(local.check_pages(), Ok(()));
-        }
+        let mut local = Local::new(1024);
+        local.say(&[b"SET", b"k", &vec![b'a'; len], b"EX", b"1000"]);
+        assert!(!local.raw(command).starts_with('-'), "{command}");
+        let page = SinglePage::in_head(&local.records[&b"k"[..]].0);
+        assert_eq!(page.is_some(), is_moved, "{command} of {len} bytes");
+        assert_eq!(local.check_pages(), Ok(()));
     }
 }
 
@@ -153,7 +150,9 @@ fn commands_reply_the_same_for_a_single_page_and_never_change_that_page_r91() {
         ] {
             let [plain, paged] = [false, true].map(|has_single_pages| {
                 let mut local = Local { is_clock_stopped: true, ..Local::new(1024) };
-                local.cx.has_single_pages = has_single_pages;
+                if !has_single_pages {
+                    local.cx.renewed_len_max = u16::MAX;
+                }
                 // A tree leaves out the zeros at the end of a chunk, and a single page does not.
                 local.say(&[b"SET", b"k", &[vec![b'a'; len], vec![0; 3]].concat()]);
                 local.raw("EXPIRE k 200");

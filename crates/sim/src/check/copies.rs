@@ -7,7 +7,7 @@
 //! | an acknowledged write is on as many copies as it must be (R10, R150) | a write is answered |
 
 use cluster::coordinator::Entry;
-use cluster::{Level, Reply, SlotId, Standing};
+use cluster::{Reply, SlotId, Standing};
 
 use crate::words;
 use crate::world::World;
@@ -26,7 +26,6 @@ impl World {
         } else {
             server_count >= 3
                 && map.replica_count() >= 3
-                && map.level() >= Level::SAFE_DEFAULTS
                 && map.slots().all(|(_, slot)| slot.members().count() >= 3)
         };
         if map.needs_two_copies() != must_need_two {

@@ -103,9 +103,8 @@ impl Scope {
     /// With the entry's id, a command that connects again never goes on in other data (R158).
     fn enter(&self, mut connection: RedisConnection) -> io::Result<RedisConnection> {
         if let Some(Description { name, id, .. }) = self.application() {
-            let id = id.map(|id| id.to_string());
-            let words = ["APP", "USE", name].into_iter().chain(id.as_deref());
-            connection.call(&words.map(str::as_bytes).collect::<Vec<_>>(), |_| Some(()))?;
+            let words = ["APP", "USE", name, &id.to_string()];
+            connection.call(&words.map(str::as_bytes), |_| Some(()))?;
         }
         Ok(connection)
     }

@@ -3,7 +3,6 @@
 use std::str::FromStr;
 
 use client::{Client, Error, Limits};
-use cluster::{Feature, Level};
 use terminal::advice::explain;
 
 /// The longest key and value that any server allows.
@@ -13,7 +12,7 @@ pub const CEILINGS: Limits = Limits {
 };
 
 /// The last release. Its servers are the oldest that this program works with.
-const OLDEST_VERSION: [u32; 3] = [0, 1, 15];
+const OLDEST_VERSION: [u32; 3] = [0, 1, 16];
 
 /// Returns the `info` of the client's server.
 ///
@@ -30,7 +29,7 @@ fn check_version(info: &[(String, String)], client: &Client) -> Result<(), Strin
         return Ok(());
     }
     Err(format!(
-        "{} runs version {}, and this needs 0.1.15 or later: use the kvclient of that server",
+        "{} runs version {}, and this needs 0.1.16 or later: use the kvclient of that server",
         client.server().unwrap_or("the server"),
         version.escape_debug()
     ))
@@ -39,21 +38,6 @@ fn check_version(info: &[(String, String)], client: &Client) -> Result<(), Strin
 /// Returns a figure of a server's `info`.
 pub fn figure<T: FromStr>(info: &[(String, String)], name: &str) -> Option<T> {
     info.iter().find(|(found, _)| found == name)?.1.parse().ok()
-}
-
-/// Returns whether the client's store closes applications, and has all settings of plain databases
-/// (R156, R157). A standalone server has no format level, and goes by its version. For a user with
-/// `deny=info` the answer is yes, so that nothing is left out silently.
-///
-/// # Errors
-/// The server cannot be asked.
-pub fn has_complete_settings(client: &mut Client) -> Result<bool, String> {
-    let info = ask_limits(client).map_err(|error| explain(&error))?;
-    let version = figure::<String>(&info, "version");
-    Ok(match figure(&info, "format_level") {
-        Some(level) => Level(level).allows(Feature::CompleteSettings),
-        None => version.is_none_or(|it| numbers_in(&it).gt(OLDEST_VERSION)),
-    })
 }
 
 fn numbers_in(version: &str) -> impl Iterator<Item = u32> {

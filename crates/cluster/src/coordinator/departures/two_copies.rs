@@ -14,15 +14,13 @@
 
 use crate::coordinator::draft::Draft;
 use crate::map::Map;
-use crate::map::feature::Feature;
 
 /// The fewest servers with which two copies are required: one of them may fail, and writes go on.
 const SERVER_COUNT_MIN: usize = 3;
 
 /// Returns whether a decision about `map` begins the need for two copies.
 pub(in crate::coordinator) fn begins(map: &Map, draft: &Draft<'_>) -> bool {
-    draft.level().allows(Feature::TwoCopies)
-        && map.replica_count() >= SERVER_COUNT_MIN
+    map.replica_count() >= SERVER_COUNT_MIN
         && map.slots().all(|(id, _)| draft.slot(id).members().count() >= SERVER_COUNT_MIN)
         && has_enough_servers(draft)
         && !mutant!("two copies never required")

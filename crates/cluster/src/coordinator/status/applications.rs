@@ -12,8 +12,8 @@
 //!
 //! After a minute, the status names a closed application that has a password. It gets no other
 //! warning, so a sibling raises no alert for its limit. A database from 16 on has *no owner* if
-//! every server that reports it has read the settings, and finds no entry that has or reserves it.
-//! Below format level 9 only the status names those, and `app list` does not (R165).
+//! every server that reports it has read the settings, and finds no entry that has or reserves it
+//! (R165).
 
 use std::collections::BTreeMap;
 
@@ -251,7 +251,6 @@ impl ApplicationStatus {
         if recent.errors < WARNING_ERROR_COUNT || !recent.has_mostly_failed() {
             return None;
         }
-        // A server of version 0.1.15 names no errors, and counts probes among them.
         let commonest = self.common_errors.first().filter(|it| !it.is_probe && it.recent > 0)?;
         Some(format!(
             "most requests of application {name} fail ({} in {} s), most often with {commonest}: `kvclient app show {name}` lists the errors",

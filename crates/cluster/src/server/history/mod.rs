@@ -120,10 +120,10 @@ impl Server {
             }
             Request::Read(read) => self.admit_read(now, source, read).map(Answer::Later),
             Request::Settle(settle) => Ok(Answer::Later(Job::Settle(settle))),
-            Request::StoredFor(store, _) if store != source.store => {
+            Request::Stored(store, _) if store != source.store => {
                 Err(Refusal::ChainEnded(ChainEnd::OtherSource))
             }
-            Request::Stored(stored) | Request::StoredFor(_, stored) => {
+            Request::Stored(_, stored) => {
                 self.note_stored(now, &stored, storage).map(Answer::Later)
             }
         });

@@ -6,7 +6,6 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::load_report::Loads;
 use super::wait_report::ReportedWaits;
-use crate::map::level::Level;
 use crate::types::{Incarnation, Number, ServerId, Time, Version};
 
 /// What this server knows about the ECS.
@@ -36,8 +35,6 @@ pub(super) struct Ecs {
     pub(super) was_full: bool,
     /// The ECS's `--min-copies`, as it last said.
     pub(super) min_copies: Option<usize>,
-    /// The highest format level that the leader knows. `None` if the host runs the ECS itself.
-    pub(super) level: Option<Level>,
     /// The servers that every peer suspects, as gossip reports.
     pub(super) unanimous_suspects: BTreeSet<ServerId>,
 }

@@ -7,15 +7,11 @@
 //!
 //! The ECS decides, because only it knows of all requests and of which servers are seen. This server
 //! does not ask if its own map shows the answer already.
-//!
-//! A server never asks a leader that knows only format level 8, because that leader would let all
-//! servers but one leave.
 
 use std::fmt;
 use std::time::Duration;
 
 use crate::event::{Action, StopReason};
-use crate::map::feature::Feature;
 use crate::map::listed::Standing;
 use crate::rules::membership;
 use crate::server::server_machine::{Context, Server};
@@ -30,8 +26,6 @@ const OBSTACLE_MAX: Duration = Duration::from_secs(5);
 pub enum LeaveObstacle {
     /// There is no connection to the ECS.
     NoEcs,
-    /// The ECS's leader would let any server leave.
-    OldEcs,
     /// The map has too few other servers that are on the ring and are not stopping.
     TooFewServers,
     /// The ECS has not granted the leave, because it sees too few of those servers, or too few
@@ -43,7 +37,6 @@ impl fmt::Display for LeaveObstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NoEcs => "the ECS cannot be reached",
-            Self::OldEcs => "the ECS is not upgraded yet",
             Self::TooFewServers => "fewer servers than --replicas would remain",
             Self::Refused => {
                 "the ECS sees fewer other servers than --replicas, or a slot lacks copies"
@@ -106,8 +99,6 @@ impl Server {
             Some(LeaveObstacle::NoEcs)
         } else if self.is_taken_off_ring() && !self.is_idle_standby() {
             None
-        } else if self.membership.ecs.level.is_some_and(|it| !it.allows(Feature::GuardedLeaves)) {
-            Some(LeaveObstacle::OldEcs)
         } else {
             Some(LeaveObstacle::Refused)
         }

@@ -7,7 +7,6 @@ use super::ecs_link::Ecs;
 use super::leaving::Leaving;
 use super::stopping::Stopping;
 use crate::map::Delta;
-use crate::map::level::Level;
 use crate::map::slot_set::SlotSet;
 use crate::message::Change;
 use crate::types::{Incarnation, Number, SlotId, Time};
@@ -138,10 +137,5 @@ impl Membership {
     /// Suspends all moves until they are next due.
     pub(crate) fn pause_moves(&mut self) {
         self.is_moving = false;
-    }
-
-    /// Records the highest format level that the ECS's leader knows.
-    pub(crate) fn note_ecs_level(&mut self, level: Level) {
-        self.ecs.level = Some(level);
     }
 }

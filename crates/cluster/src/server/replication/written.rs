@@ -11,7 +11,6 @@
 
 use super::session_state::Milestone;
 use crate::event::{Action, Link};
-use crate::map::feature::Feature;
 use crate::message::Message;
 use crate::rules::old_messages;
 use crate::server::server_machine::{Context, Server};
@@ -63,13 +62,12 @@ impl Server {
     }
 
     fn send_written_questions(&mut self, cx: &mut Context<'_>) {
-        let are_delays_known = self.map.allows(Feature::DelayedSyncs);
         for (id, peer) in &mut self.peers {
             if let Some(outward) = &mut peer.sessions.outward
                 && std::mem::take(&mut outward.must_ask_written)
                 && outward.is_connected
             {
-                let may_delay_sync = are_delays_known && !outward.is_urgent();
+                let may_delay_sync = !outward.is_urgent();
                 outward.delayed_upto = if may_delay_sync { outward.slot_sent } else { 0 };
                 outward.sent += 1;
                 let question = Message::AskWritten { may_delay_sync };

@@ -45,7 +45,8 @@ fn release(host: &mut Host) -> SlotPoint {
 fn stored(recorder: u64, lsn: Lsn) -> Request {
     let positions = vec![Position { epoch: Epoch(1), lsn }];
     let recorder = RecorderId(recorder);
-    Request::Stored(Stored { recorder, positions, restorable_at_ms: None, chain_ended_at_ms: None })
+    let report = Stored { recorder, positions, restorable_at_ms: None, chain_ended_at_ms: None };
+    Request::Stored(CLUSTER, report)
 }
 
 #[test]

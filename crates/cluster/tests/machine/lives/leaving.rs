@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{Action, Change, Config, Event, LeaveObstacle, Level, ServerInfo, Standing, ToEcs};
+use cluster::{Action, Change, Config, Event, LeaveObstacle, ServerInfo, Standing, ToEcs};
 
 use crate::host::{B, C, Host, ME, held, info, slot};
 
@@ -41,13 +41,13 @@ fn wait_answered(host: &mut Host, ms: u64) {
 
 #[test]
 fn a_server_stays_at_once_if_it_knows_that_it_must() {
-    for (replica_count, event, expected) in [
-        (3, Event::EcsLevel(Level::OWN), LeaveObstacle::TooFewServers),
-        (2, Event::EcsLevel(Level::VERDICTS), LeaveObstacle::OldEcs),
-        (2, Event::EcsClosed, LeaveObstacle::NoEcs),
-    ] {
+    for (replica_count, event, expected) in
+        [(3, None, LeaveObstacle::TooFewServers), (2, Some(Event::EcsClosed), LeaveObstacle::NoEcs)]
+    {
         let mut host = one_of_three(replica_count);
-        host.step(event);
+        if let Some(event) = event {
+            host.step(event);
+        }
         host.step(Event::Leave);
         assert_eq!(obstacle(&host), Some(expected));
         assert!(host.machine.is_stopping());

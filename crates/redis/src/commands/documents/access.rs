@@ -19,9 +19,6 @@ use crate::script::check_time;
 /// The error of most commands for a key without a value.
 pub(super) const NO_KEY: &str = "ERR could not perform this operation on a key that doesn't exist";
 
-const OLD_LEVEL: &str =
-    "ERR JSON documents need format level 9: finish the upgrade of all servers first";
-
 /// A step takes about as long as so many bytes of pages, in which allowances are counted.
 const STEP_WORK_LEN: usize = 8;
 
@@ -106,9 +103,6 @@ impl<'d, 'k> Documents<'d, 'k> {
         text_len: usize,
         expires_at_ms: Option<u64>,
     ) -> Outcome<Document> {
-        if !self.call.cx.has_documents {
-            return Err(OLD_LEVEL.into());
-        }
         let ceiling = bitcask::Config::VALUE_LEN_CEILING - document::HEAD_LEN;
         let len_max = self.call.cx.value_len_max.min(ceiling);
         let mut stored = document::head(text_len);

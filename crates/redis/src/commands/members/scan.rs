@@ -3,14 +3,14 @@
 //! The cursor is the order of the next member. Members with equal orders are in one reply, so a member
 //! that stays is returned exactly once. A compact collection is returned whole.
 //!
-//! An order has 48 bits, and so up to 15 digits. From format level 9 on a cursor is *short* (R152):
+//! An order has 48 bits, and so up to 15 digits. A cursor has only its first 26 bits, so that Lua's
+//! `tostring` keeps all digits (R152):
 //!
 //! ```text
 //! | the first 26 bits of the order | a mark of 20 bits |
 //! ```
 //!
-//! Members that share those 26 bits are then in one reply. The mark tells a short cursor from the long
-//! one of a scan that began before the level rose, except for one long cursor in four million.
+//! Members that share those 26 bits are in one reply. The mark keeps a cursor from being zero.
 
 use std::ops::ControlFlow;
 
@@ -28,40 +28,24 @@ use crate::queries::keys::parse_cursor;
 
 const COUNT_DEFAULT: usize = 10;
 
-/// The last bits of an order, which a short cursor leaves out. A collection of 67 million members
+/// The last bits of an order, which a cursor leaves out. A collection of 67 million members
 /// has one member for each cursor that remains.
 const DROPPED_BITS: u32 = 22;
 
-/// The last bits of a short cursor. Their value is arbitrary.
+/// The last bits of a cursor. Their value is arbitrary.
 const MARK: u64 = 0x9_e377;
 const MARK_BITS: u32 = 20;
 
-/// The form of the cursors that a client gets.
-#[derive(Clone, Copy)]
-enum CursorForm {
-    Long,
-    Short,
+/// Returns the cursor at which the members of an order are returned.
+fn cursor_of(order: &[u8]) -> u64 {
+    number_in(order) >> DROPPED_BITS << MARK_BITS | MARK
 }
 
-impl CursorForm {
-    /// Returns the cursor at which the members of an order are returned.
-    fn cursor_of(self, order: &[u8]) -> u64 {
-        match self {
-            Self::Long => number_in(order),
-            Self::Short => number_in(order) >> DROPPED_BITS << MARK_BITS | MARK,
-        }
-    }
-}
-
-/// Returns the order at which a cursor of either form continues, unless it lies past the end.
+/// Returns the order at which a cursor continues, unless it lies past the end.
 fn order_at(cursor: u64) -> Option<[u8; ORDER_LEN]> {
-    let fits = |number| number_in(&order_of(number)) == number;
-    if !fits(cursor) {
-        return None;
-    }
-    let expanded = cursor >> MARK_BITS << DROPPED_BITS;
-    let is_short = cursor % (1 << MARK_BITS) == MARK && fits(expanded);
-    Some(order_of(if is_short { expanded } else { cursor }))
+    let number = (cursor >> MARK_BITS).checked_mul(1 << DROPPED_BITS)?;
+    let order = order_of(number);
+    (number_in(&order) == number).then_some(order)
 }
 
 pub(crate) fn scan(
@@ -81,8 +65,7 @@ pub(crate) fn scan(
         |score| digits::format_digits(score, 17)
     };
     let mut found = Vec::new();
-    let form = if call.cx.has_short_cursors { CursorForm::Short } else { CursorForm::Long };
-    let next = walk(&collection, cursor, count, form, |member, value| {
+    let next = walk(&collection, cursor, count, |member, value| {
         if pattern.is_none_or(|pattern| glob::matches(pattern, member)) {
             collection.collect(member.len() + if has_values { value.len() } else { 0 });
             collection.hold_item(0);
@@ -135,7 +118,6 @@ fn walk(
     collection: &Collection<'_>,
     cursor: u64,
     count: usize,
-    form: CursorForm,
     mut visit: impl FnMut(&[u8], &[u8]),
 ) -> u64 {
     let (mut seen_count, mut last, mut next) = (0, 0, 0);
@@ -146,11 +128,11 @@ fn walk(
         let start = by_rank.unwrap_or_else(|| collection.map().find(&first).0);
         collection.map().scan(start..usize::MAX, Order::Ascending, |key, value| {
             let (order, member) = parts(key, ORDER_LEN);
-            if seen_count >= count && form.cursor_of(order) != last {
-                next = by_rank.map_or(form.cursor_of(order), |rank| (rank + seen_count) as u64);
+            if seen_count >= count && cursor_of(order) != last {
+                next = by_rank.map_or(cursor_of(order), |rank| (rank + seen_count) as u64);
                 return ControlFlow::Break(());
             }
-            (seen_count, last) = (seen_count + 1, form.cursor_of(order));
+            (seen_count, last) = (seen_count + 1, cursor_of(order));
             if !collection.has_expired(member) {
                 visit(member, value);
             }

@@ -16,8 +16,7 @@
 //! A server that hears no majority may be the one that is cut off. Its new choice has generation 0, so
 //! it takes no clients from the others' master when it is back.
 //!
-//! From format level 9 on, each server looks up twice a second once the cluster has had a Sentinel
-//! client. Below that level each server keeps its own choices.
+//! Each server looks up twice a second once the cluster has had a Sentinel client.
 //!
 //! Limits: a choice that is made before a failover has ended costs writes one more hop until that
 //! master stops. A choice is forgotten if its server dies within half a second, before another has
@@ -103,22 +102,14 @@ impl Choice {
     }
 }
 
-/// What a server knows of its cluster without asking.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct ClusterFacts {
-    /// The servers that have not left, running or not.
-    pub server_count: usize,
-    /// Whether the format level lets servers tell their choices.
-    pub shares_choices: bool,
-}
-
 /// A look-up that has ended.
 #[derive(Debug)]
 pub(crate) struct LookUp<'a> {
     pub(crate) begun_at: Instant,
     /// The servers that have answered, with this one.
     pub(crate) answers: &'a [Candidate],
-    pub(crate) cluster: ClusterFacts,
+    /// The servers that have not left, running or not.
+    pub(crate) server_count: usize,
     /// All names that exist.
     pub(crate) names: &'a [MasterName],
     /// The names for which a client waits.
@@ -221,7 +212,7 @@ impl Choices {
         };
         let newest = known.map(|choice| choice.generation).max().unwrap_or(0);
         let mut generation = best.map_or(0, |best| best.generation);
-        let has_majority = 2 * answers.len() > look_up.cluster.server_count;
+        let has_majority = 2 * answers.len() > look_up.server_count;
         if has_majority && (generation == 0 || generation < newest) {
             generation = newest.saturating_add(1);
         }
@@ -235,8 +226,7 @@ impl Choices {
     /// Returns whether a client needs a master now. A later choice is better, because a pinned
     /// database may have its next primary by then.
     fn is_needed(&self, key: &str, look_up: &LookUp<'_>) -> bool {
-        // A server that is told no choices cannot know which names are in use.
-        let is_in_use = self.held.contains_key(key) || !look_up.cluster.shares_choices;
+        let is_in_use = self.held.contains_key(key);
         look_up.asked.iter().any(|name| name.key() == key) || look_up.has_listeners && is_in_use
     }
 }

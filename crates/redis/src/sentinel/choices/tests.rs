@@ -83,7 +83,7 @@ impl Site {
         let look_up = LookUp {
             begun_at: self.start + Duration::from_millis(begun_ms),
             answers,
-            cluster: ClusterFacts { server_count: self.servers.len(), shares_choices: true },
+            server_count: self.servers.len(),
             names: &names,
             asked: if client == Client::Asks { &names } else { &[] },
             has_listeners: client == Client::Listens,

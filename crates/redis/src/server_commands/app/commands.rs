@@ -95,7 +95,6 @@ pub(super) fn change(
     cx: &mut Context<'_>,
     mut change: impl FnMut(&mut Settings, &mut Facts<'_>) -> Result<(), Error>,
 ) -> Outcome<Settings> {
-    let is_at_newest_level = cx.session.cx.is_at_newest_level();
     cache::stored::try_change(cx, |settings, servers| {
         let plain_letters = letters::all().filter(|it| servers.caches().has_event_letter(*it));
         let event_letters: String = plain_letters.map(char::from).collect();
@@ -114,10 +113,7 @@ pub(super) fn change(
             event_letters: &event_letters,
             is_empty,
         };
-        let mut changed = change(settings, facts);
-        if changed.is_ok() && !is_at_newest_level && settings.needs_newest_level() {
-            changed = Err(Error::LevelTooLow);
-        }
+        let changed = change(settings, facts);
         uncounted.map_or(changed.map_err(refused), Err)
     })
 }
@@ -140,12 +136,7 @@ pub(super) fn write_json(json: serde_json::Result<Vec<u8>>, out: &mut Writer<'_>
 /// `APP LIST`.
 fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let settings = cache::stored::read(cx.connection, call.cx)?;
-    let mut all = Description::all(&settings);
-    if !call.cx.is_at_newest_level() {
-        // The next `APP USE` may go to a server that takes no id (R48).
-        all.iter_mut().for_each(|description| description.id = None);
-    }
-    write_json(serde_json::to_vec(&all), out);
+    write_json(serde_json::to_vec(&Description::all(&settings)), out);
     Ok(())
 }
 

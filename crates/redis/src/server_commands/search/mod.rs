@@ -87,9 +87,6 @@ fn list(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> 
 fn create(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let args = args_of(call);
     let schema = Schema::parse(&args).map_err(|error| failure_of(&error))?;
-    if !call.cx.is_at_newest_level() {
-        return Err("ERR indexes need format level 9; upgrade all servers first".into());
-    }
     let new = Arc::new(Definition {
         id: fastrand::u64(..),
         database: call.cx.database,

@@ -119,7 +119,7 @@ fn closing(closing: Closing) -> Vec<Step> {
 
 /// `APP USE` with an id.
 fn entering(application: &Description) -> Vec<Step> {
-    let grant = Grant { name: application.name.clone(), id: application.id.unwrap(), digest: None };
+    let grant = Grant { name: application.name.clone(), id: application.id, digest: None };
     vec![Step::Change(Change::Use(grant.clone())), Step::Enter(grant)]
 }
 

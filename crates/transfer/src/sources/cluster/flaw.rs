@@ -2,18 +2,14 @@
 
 use std::fmt;
 
-use cluster::Level;
 use terminal::show;
 
 use crate::formats::backup_manifest::{Slots, are_all, missing};
 
-/// Why the servers make a cut instead of a moment.
+/// All tries to take a moment have failed, so the servers make a cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NoMoment {
-    /// The backup needs this format level for a moment.
-    LowLevel(Level),
-    /// So many tries have failed.
-    TriesFailed(usize),
+pub struct NoMoment {
+    pub(super) try_count: usize,
 }
 
 /// What a lesser backup lacks.
@@ -73,14 +69,10 @@ impl fmt::Display for Flaw {
 
 impl fmt::Display for NoMoment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::LowLevel(level) => {
-                write!(f, "the cluster is below format level {}: complete its upgrade", level.0)
-            }
-            Self::TriesFailed(count) => write!(
-                f,
-                "some primary was slow, changing or out of reach in {count} tries: try again when `kvclient cluster health` exits with 0"
-            ),
-        }
+        write!(
+            f,
+            "some primary was slow, changing or out of reach in {} tries: try again when `kvclient cluster health` exits with 0",
+            self.try_count
+        )
     }
 }

@@ -62,11 +62,10 @@ impl LinkedCopies {
     }
 
     fn link(sealed: Sealed, path_of: impl Fn(&str) -> String) -> Self {
-        let are_checked = sealed.has_copies_at_moments();
         let Sealed { mut parts, infos, mut problems, no_moment } = sealed;
         let lens = at_once(&mut parts, |part| part.ask::<u64>("link"));
         // All servers are asked in each round, so that no connection ends as idle.
-        let mut is_done = !are_checked;
+        let mut is_done = false;
         while !is_done {
             is_done = !at_once(&mut parts, |part| part.ask("verify")).contains(&Some(false));
         }

@@ -22,8 +22,7 @@
 //!
 //! A restore of a cut's folders keeps the order of writes only from an undamaged copy with all
 //! slots. Of copies that were made server by server, it warns of partial ones, and leaves out any
-//! with an undecided transaction. At format level 8 no replica stands in for a primary, and a
-//! cluster's servers do not check their folders.
+//! with an undecided transaction.
 //!
 //! **Owns** the connections of a cut, or the folder that is being read.
 //!

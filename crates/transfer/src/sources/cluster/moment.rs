@@ -6,7 +6,7 @@
 //!                       ▲─ a longer pause ─┘
 //! ```
 //!
-//! For folders below format level 9, and if no try succeeds, the servers make a [`cut`] instead (R49). A cut is
+//! If no try succeeds, the servers make a [`cut`] instead (R49). A cut is
 //! of one moment only if a single copy has all slots.
 //!
 //! These requests stand in place of the steps from `cut pause` to `cut check`, and may be repeated:
@@ -14,7 +14,7 @@
 //! * `cut at <moment>` seals the server's files, and returns the slots that it has led at that
 //!   moment. The argument is the whole reply that gave the moment, and may exceed the limit of
 //!   lines by 16 MiB.
-//! * `cut copies <moment>` also returns the slots of which it has had a replica, from level 9 on.
+//! * `cut copies <moment>` also returns the slots of which it has had a replica.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,7 +22,6 @@ use std::{iter, thread};
 
 use client::{Client, Error};
 use cluster::history::{MomentId, PAUSE_MAX, PAUSE_USUAL, Reply, Request, Take};
-use cluster::{Feature, Level};
 use terminal::advice::explain;
 
 use super::cut::{self, Part};
@@ -87,16 +86,14 @@ pub(super) fn seal(client: &mut Client, purpose: Purpose<'_>) -> Result<Sealed, 
     sealing.add_new(client).map_err(|error| explain(&error))?;
     let no_moment = sealing.seal_at_moment(client).err();
     let mut sealed = Sealed { no_moment, ..sealing.servers };
-    if let Some(NoMoment::TriesFailed(_)) = no_moment {
+    if no_moment.is_some() {
         // A server that has sealed for a moment takes no step of a cut.
         at_once(&mut sealed.parts, |part| part.ask::<()>("end"));
         cut::begin(&mut sealed.parts);
-    }
-    if no_moment.is_some()
-        && let Err(why) = cut::seal(&mut sealed.parts)
-    {
-        sealed.problems.push(why);
-        return Err(sealed.problems.join("\n"));
+        if let Err(why) = cut::seal(&mut sealed.parts) {
+            sealed.problems.push(why);
+            return Err(sealed.problems.join("\n"));
+        }
     }
     Ok(sealed)
 }
@@ -115,14 +112,6 @@ pub(super) fn hold(client: &mut Client) -> Result<Held, String> {
         .zip(times)
         .filter_map(|(part, time)| Some(Holder { part, cut_at: time? }));
     Ok(Held { holders: holders.collect(), problems, flaw })
-}
-
-impl Sealed {
-    /// Returns whether the format level allows the steps `copies` and `verify`.
-    pub(super) fn has_copies_at_moments(&self) -> bool {
-        let mut levels = self.infos.iter().filter_map(|it| server_info::figure(it, "format_level"));
-        levels.any(|level| Level(level).allows(Feature::CopiesAtMoments))
-    }
 }
 
 impl Sealing<'_> {
@@ -171,9 +160,6 @@ impl Sealing<'_> {
 
     /// Takes moments until the servers have sealed all slots of one.
     fn seal_at_moment(&mut self, client: &mut Client) -> Result<(), NoMoment> {
-        if self.purpose != Purpose::Pull && !self.servers.has_copies_at_moments() {
-            return Err(NoMoment::LowLevel(Level::needed_for(Feature::CopiesAtMoments)));
-        }
         for (try_index, pause) in pauses().enumerate() {
             let step = self.moment_step();
             let parts = &mut self.servers.parts;
@@ -197,7 +183,7 @@ impl Sealing<'_> {
                 self.add_new(client).unwrap_or_default();
             }
         }
-        Err(NoMoment::TriesFailed(TRY_COUNT))
+        Err(NoMoment { try_count: TRY_COUNT })
     }
 
     /// Returns the step that names a moment. A pull reads only primaries while all take part,
@@ -206,7 +192,7 @@ impl Sealing<'_> {
         let Sealed { parts, problems, .. } = &self.servers;
         let has_all = problems.is_empty() && parts.iter().all(|part| part.slots.is_ok());
         let needs_replicas = self.purpose != Purpose::Pull || !has_all;
-        if needs_replicas && self.servers.has_copies_at_moments() { "copies" } else { "at" }
+        if needs_replicas { "copies" } else { "at" }
     }
 }
 

@@ -31,7 +31,6 @@ use std::time::Duration;
 
 use client::{Client, Limits};
 use indicatif::ProgressBar;
-use settings::PlainSettings;
 
 use crate::connections::server_info;
 use crate::formats::backup_contents::Contents;
@@ -126,19 +125,12 @@ impl PulledCopy {
         let Held { mut holders, problems, flaw } = held;
         let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
         let shares = share_out(&whole).ok_or_else(|| problems.join("\n"))?;
-        let mut contents = read_contents(&mut holders, &shares, extent)?;
-        if contents.has_later_settings() && !server_info::has_complete_settings(client)? {
-            // The last release must be able to read the backup (R48).
-            contents.plain_settings = PlainSettings::default();
-        }
+        let contents = read_contents(&mut holders, &shares, extent)?;
         let mut libraries = Vec::new();
         if prefix.is_empty() && !matches!(extent, Extent::Application(_)) {
             libraries = read_libraries(&mut holders, &shares)
                 .map_err(|why| format!("cannot read the libraries of functions: {why}"))?;
-            // Older servers have no indexes, and refuse these keys to some users.
-            if server_info::has_complete_settings(client)? {
-                libraries.extend(read_indexes(&mut holders, &shares, &contents.plain)?);
-            }
+            libraries.extend(read_indexes(&mut holders, &shares, &contents.plain)?);
         }
         let mut copy = Self {
             unread: VecDeque::new(),
