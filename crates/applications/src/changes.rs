@@ -31,6 +31,30 @@ pub struct Facts<'f> {
     pub event_letters: &'f str,
     /// Returns whether a stored database is known to have no keys.
     pub is_empty: &'f mut dyn FnMut(u8) -> bool,
+    /// Returns whether a stored database may have search indexes.
+    pub has_indexes: &'f dyn Fn(u8) -> bool,
+    /// Whether all servers can swap an application with a sibling that has fewer databases (R185).
+    pub allows_short_siblings: bool,
+}
+
+impl Facts<'_> {
+    /// Returns whether a stored database is known to have neither keys nor indexes. Both belong to
+    /// the stored database, so its next owner would get them.
+    pub(crate) fn is_unused(&mut self, database: u8) -> bool {
+        (self.is_empty)(database) && !(self.has_indexes)(database)
+    }
+
+    /// Checks that the application `name` can give up the stored `database`, which it calls `number`.
+    fn check_unused(&mut self, name: &str, number: usize, database: u8) -> Result<(), Error> {
+        let name = name.to_owned();
+        if !(self.is_empty)(database) {
+            return Err(Error::HasKeys { name, number });
+        }
+        if (self.has_indexes)(database) {
+            return Err(Error::HasIndexes { name, number });
+        }
+        Ok(())
+    }
 }
 
 /// Returns the id of an entry that a change of these settings adds or marks: the revision that will
@@ -183,7 +207,7 @@ fn adopting_entry(
         }
         let is_repeated = adopted.iter().filter(|it| **it == database).count() > 1;
         let is_there = database < DATABASE_COUNT
-            || database < STORED_DATABASE_COUNT && !(facts.is_empty)(database);
+            || database < STORED_DATABASE_COUNT && !facts.is_unused(database);
         if is_repeated || !is_there {
             return Err(Error::NotAdoptable(database));
         }
@@ -220,8 +244,8 @@ fn holder_of(settings: &Settings, database: u8) -> Option<&str> {
     settings.applications.iter().find(|(_, entry)| holds(entry)).map(|(name, _)| name.as_str())
 }
 
-/// Returns databases that nobody holds and that have no keys. They are given in turn, so a number
-/// rests for as long as possible before it gets its next owner.
+/// Returns databases that nobody holds and that have neither keys nor indexes. They are given in
+/// turn, so a number rests for as long as possible before it gets its next owner.
 pub(crate) fn take_free_databases(
     settings: &mut Settings,
     needed_count: usize,
@@ -229,9 +253,13 @@ pub(crate) fn take_free_databases(
 ) -> Result<Vec<u8>, Error> {
     let next = settings.next_database.clamp(DATABASE_COUNT, STORED_DATABASE_COUNT);
     let in_turn = (next..STORED_DATABASE_COUNT).chain(DATABASE_COUNT..next);
-    let free = in_turn.filter(|it| holder_of(settings, *it).is_none() && (facts.is_empty)(*it));
+    let free = in_turn.filter(|it| holder_of(settings, *it).is_none() && facts.is_unused(*it));
     let taken: Vec<u8> = free.take(needed_count).collect();
     if taken.len() < needed_count {
+        let mut others = (DATABASE_COUNT..STORED_DATABASE_COUNT).filter(|it| !taken.contains(it));
+        if let Some(database) = others.find(|it| holder_of(settings, *it).is_none()) {
+            return Err(Error::Ownerless(database));
+        }
         return Err(Error::NoFreeDatabases { free_count: taken.len(), needed_count });
     }
     if let Some(last) = taken.last() {
@@ -300,9 +328,8 @@ fn set_database_count(
     count: usize,
     facts: &mut Facts<'_>,
 ) -> Result<(), Error> {
-    let mut given_up = entry.databases.iter().enumerate().skip(count);
-    if let Some((number, _)) = given_up.find(|(_, database)| !(facts.is_empty)(**database)) {
-        return Err(Error::HasKeys { name: name.to_owned(), number });
+    for (number, database) in entry.databases.iter().enumerate().skip(count) {
+        facts.check_unused(name, number, *database)?;
     }
     entry.databases.append(&mut entry.reserved);
     if entry.databases.len() < count {
@@ -316,7 +343,7 @@ fn set_database_count(
 /// that could use them, so that an empty one stays empty.
 ///
 /// # Errors
-/// One has got keys meanwhile. All then stay reserved, and come back with a higher count.
+/// One has got keys or indexes meanwhile. All then stay reserved, and come back with a higher count.
 pub fn release_reserved(
     settings: &mut Settings,
     name: &str,
@@ -324,10 +351,10 @@ pub fn release_reserved(
     facts: &mut Facts<'_>,
 ) -> Result<(), Error> {
     let entry = entry_mut(settings, name)?;
-    let has_keys = |database: &u8| given_up.contains(database) && !(facts.is_empty)(*database);
-    if let Some(index) = entry.reserved.iter().position(has_keys) {
-        let number = entry.databases.len() + index;
-        return Err(Error::HasKeys { name: name.to_owned(), number });
+    for (number, database) in (entry.databases.len()..).zip(&entry.reserved) {
+        if given_up.contains(database) {
+            facts.check_unused(name, number, *database)?;
+        }
     }
     entry.reserved.retain(|database| !given_up.contains(database));
     Ok(())

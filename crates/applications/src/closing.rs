@@ -26,6 +26,7 @@ use settings::{Application, Milestone, Settings, Task};
 use crate::changes::{Facts, entry_mut};
 use crate::error::Error;
 use crate::logins::Needed;
+use crate::siblings::exchange_databases;
 use crate::work::{check_is_free, end, fence, members, reopen, work_mut};
 
 /// A change of the stored settings.
@@ -166,7 +167,7 @@ fn apply_for_work(
             Ok(())
         }
         ClosingChange::Exchange => {
-            exchange(settings, name, work_id)?;
+            exchange(settings, name, work_id, facts)?;
             fence(settings, name, facts.new_id)?;
             reopen(settings, name)
         }
@@ -188,10 +189,17 @@ fn close(settings: &mut Settings, name: &str, work_id: u64) -> Result<(), Error>
 }
 
 /// Exchanges the databases and libraries of an application and its partner, with their forms.
-fn exchange(settings: &mut Settings, name: &str, work_id: u64) -> Result<(), Error> {
+fn exchange(
+    settings: &mut Settings,
+    name: &str,
+    work_id: u64,
+    facts: &mut Facts<'_>,
+) -> Result<(), Error> {
     let work = work_mut(settings, name, work_id)?;
     work.milestone = Milestone::Swapped;
     let partner_name = work.partner.clone().ok_or(Error::SameApplication)?;
+    let task = work.task.clone();
+    exchange_databases(settings, name, &partner_name, &task, facts)?;
     let own = entry_mut(settings, name)?.clone();
     let partner = entry_mut(settings, &partner_name)?.clone();
     take_data(entry_mut(settings, name)?, &partner, &partner_name);
@@ -200,7 +208,6 @@ fn exchange(settings: &mut Settings, name: &str, work_id: u64) -> Result<(), Err
 }
 
 fn take_data(entry: &mut Application, other: &Application, other_name: &str) {
-    entry.databases.clone_from(&other.databases);
     entry.reserved.clone_from(&other.reserved);
     entry.libraries = Some(other.libraries_name(other_name).to_owned());
     entry.set_kind_and_form(entry.kind, other.is_pinned());

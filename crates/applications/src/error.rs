@@ -41,10 +41,16 @@ pub enum Error {
         /// How many the change needs.
         needed_count: usize,
     },
-    /// A database to adopt is named twice, or is no plain one and has no keys.
+    /// Too few databases are free, and this one would be if it were empty.
+    #[error(
+        "too few of the databases for applications are free and empty. Database {0} has keys or \
+         indexes, and no owner; `kvclient app add NAME --adopt {0}` gives it one, which can be removed"
+    )]
+    Ownerless(u8),
+    /// A database to adopt is named twice, or is no plain one and has neither keys nor indexes.
     #[error(
         "cannot adopt database {0}: expected different numbers from 0 to 15, or those of databases \
-         that have keys and no owner"
+         that have keys or indexes and no owner"
     )]
     NotAdoptable(u8),
     /// A database to adopt has an owner.
@@ -59,6 +65,14 @@ pub enum Error {
     /// A database that is to be given up has keys.
     #[error("database {number} of {name} has keys; flush it first")]
     HasKeys {
+        /// The application.
+        name: String,
+        /// What its clients call the database.
+        number: usize,
+    },
+    /// A database that is to be given up has search indexes.
+    #[error("database {number} of {name} has indexes; drop them first, or flush it")]
+    HasIndexes {
         /// The application.
         name: String,
         /// What its clients call the database.

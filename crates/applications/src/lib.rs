@@ -16,6 +16,7 @@
 //! | `removal` | the steps of a removal |
 //! | `closing` | the steps by which a server closes and swaps applications |
 //! | `work` | the steps of a swap, a rewind, a change of form and a restore, which outlast a crash |
+//! | `siblings` | how many databases a sibling gets, and which of them a swap exchanges |
 //! | `shares` | how much of a server one application may hold |
 
 #[macro_use]
@@ -29,6 +30,7 @@ mod logins;
 mod options;
 mod removal;
 mod shares;
+pub mod siblings;
 pub mod work;
 
 pub use closing::{Closing, ClosingChange, ClosingStep};
@@ -38,7 +40,7 @@ pub use logins::{ConnectionId, Grant, Logins, Needed};
 pub use options::{LEN_MAX_DEFAULT, NAME_LEN_MAX, Options, Restored, check_name};
 pub use removal::{Removal, RemovalStep};
 pub use settings::{Application, Kind, Milestone, Moment, Stage, Task, Work};
-pub use shares::{KeyShares, KeySpaces, Share, Shares, SpaceShare};
+pub use shares::{DISK_FOR_COPY, KeyShares, KeySpaces, MEMORY_FOR_COPY, Share, Shares, SpaceShare};
 
 /// The first word of the error for a change that is stored, but that not all servers have confirmed.
 pub const UNCONFIRMED: &str = "UNCONFIRMED";

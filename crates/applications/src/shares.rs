@@ -9,16 +9,28 @@
 //! are divided only among two or more applications, or a quarter of the server would be kept for
 //! nobody.
 //!
+//! A sibling that is being filled gets less, so that its copy costs no neighbour a write (R186).
+//!
 //! Two long scripts run at a server at once, if they are of different applications; plain clients
 //! count as one. A script waits about a millisecond for each that has just arrived. A third
 //! application waits until one of the two long scripts ends, and then goes first. While both are
 //! endless, that takes `--max-script-ms`.
 
 use eviction::{Amount, Databases, Holdings, Pool, Space, millionths};
-use settings::{Application, Settings};
+use settings::{Application, Milestone, Settings};
 
 /// No application gets the last so many connections of a server. They are the operator's.
 const RESERVED_CONNECTION_COUNT: u64 = 16;
+
+/// A copy leaves this part of its room free, for the neighbours' writes and for what it stores
+/// between two rounds.
+const COPY_MARGIN_PART: u64 = 8;
+
+/// The names under which a server reports whether a change of form would fit into the sibling's
+/// shares. What is *held* is then the expected size of the whole copy.
+pub const MEMORY_FOR_COPY: &str = "memory for the whole copy";
+/// Likewise for the disk.
+pub const DISK_FOR_COPY: &str = "disk for the whole copy";
 
 /// What an application holds of something, and how much of it the application may hold now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -147,6 +159,16 @@ struct Data {
     evictable: Amount,
 }
 
+/// Returns the bytes that an amount takes of the disk, or of the memory.
+type LenOf = fn(Amount) -> u64;
+
+impl Data {
+    /// Returns the bytes that cannot be evicted.
+    fn kept_len(self, len_of: LenOf) -> u64 {
+        len_of(self.live).saturating_sub(len_of(self.evictable))
+    }
+}
+
 impl<'h> KeySpaces<'h> {
     /// Returns the spaces of a server that has measured `holdings` by these settings.
     #[must_use]
@@ -176,6 +198,12 @@ impl<'h> KeySpaces<'h> {
     /// (R159).
     #[must_use]
     pub fn shares_of(&self, settings: &Settings, name: &str) -> Option<KeyShares> {
+        if let Some((original, work)) = settings.work_with(name)
+            && settings.is_temporary(name)
+            && work.milestone == Milestone::Begun
+        {
+            return self.shares_of_copy(settings, name, original);
+        }
         let is_sibling = |entry: &&Application| entry.sibling_of.as_deref() == Some(name);
         let siblings: Vec<_> = settings.applications.values().filter(is_sibling).collect();
         if settings.applications.len() <= 1 + siblings.len() {
@@ -189,8 +217,8 @@ impl<'h> KeySpaces<'h> {
     fn divide(&self, databases: Databases, spared: Databases) -> KeyShares {
         let own = self.data_of(databases);
         let spared = self.data_of(spared);
-        let divide = |space: Space, len_of: fn(Amount) -> u64| {
-            let kept_len = |data: Data| len_of(data.live).saturating_sub(len_of(data.evictable));
+        self.for_each_space(|space, len_of| {
+            let kept_len = |data: Data| data.kept_len(len_of);
             let all_kept_len = kept_len(self.all).saturating_sub(kept_len(spared));
             let caches_len =
                 space.caches_len_max(len_of(self.all.live), len_of(self.all.evictable));
@@ -200,7 +228,38 @@ impl<'h> KeySpaces<'h> {
                     .caches
                     .map(|all| Share::of(caches_len, len_of(all), len_of(own.evictable))),
             }
-        };
+        })
+    }
+
+    /// Returns the shares of the sibling `name`, which gets a copy of `original` or of its past.
+    fn shares_of_copy(&self, settings: &Settings, name: &str, original: &str) -> Option<KeyShares> {
+        let own = self.data_of(settings.applications.get(name)?.mask());
+        let originals = self.data_of(settings.applications.get(original)?.mask());
+        let neighbours = settings.applications.iter();
+        let neighbours =
+            neighbours.filter(|(it, entry)| *it != original && entry.sibling_of.is_none());
+        let neighbours: Vec<_> = neighbours.map(|(_, it)| self.data_of(it.mask())).collect();
+        Some(self.for_each_space(|space, len_of| {
+            let held = len_of(own.live);
+            // Nothing is evicted from the original's data once that is closed.
+            let others_len =
+                self.all.kept_len(len_of).saturating_sub(held) + len_of(originals.evictable);
+            let room_len = space.len_max.saturating_sub(others_len);
+
+            // A neighbour is within its share while a third of what it holds stays free. One that
+            // is over its share already must not prevent every rewind.
+            let needs = neighbours.iter().map(|data| data.kept_len(len_of).div_ceil(3));
+            let needed_len = needs.filter(|len| *len <= room_len).max().unwrap_or(0);
+            let share_len = spare::share_limit(room_len, needed_len);
+
+            // Caches and deleted keys yield their space only later, and a full server refuses all.
+            let used_len_max = space.len_max - room_len / COPY_MARGIN_PART;
+            let free_len = used_len_max.saturating_add(held).saturating_sub(space.used_len);
+            SpaceShare { kept: Share { held, limit: share_len.min(free_len) }, evictable: None }
+        }))
+    }
+
+    fn for_each_space(&self, divide: impl Fn(Space, LenOf) -> SpaceShare) -> KeyShares {
         KeyShares {
             disk: self.holdings.disk.map(|space| divide(space, |amount| amount.len)),
             memory: self.holdings.memory.map(|space| divide(space, |amount| amount.memory_len)),
@@ -254,6 +313,45 @@ mod tests {
         assert_eq!((limit(&settings, "shop"), limit(&settings, "shop-before")), (None, Some(4500)));
         settings.applications.insert("mail".into(), entry(18));
         assert_eq!((limit(&settings, "shop"), limit(&settings, "mail")), (Some(7500), Some(3000)));
+    }
+
+    #[test]
+    fn a_copy_leaves_each_neighbour_its_share_and_fills_no_server_r186() {
+        let entry = |database| Application::new(1, Kind::Store, vec![database]);
+        let work = settings::Work {
+            id: 1,
+            task: settings::Task::Reshape { is_pinned: true },
+            milestone: Milestone::Begun,
+            partner: Some("shop-before".into()),
+            closed: Vec::new(),
+        };
+        let applications = [
+            ("shop".into(), Application { work: Some(work), ..entry(16) }),
+            ("shop-before".into(), Application { sibling_of: Some("shop".into()), ..entry(17) }),
+            ("jobs".into(), entry(18)),
+        ];
+        let settings = Settings { applications: applications.into(), ..Settings::default() };
+        for (shop_len, jobs_len, dead_len, expected) in [
+            (4000, 0, 0, 4500),
+            (4000, 3000, 0, 1500),
+            (4000, 0, 3000, 2250),
+            (4000, 0, 6000, 0),
+            (100, 7900, 0, 1500),
+        ] {
+            for copy_len in [0, expected] {
+                let used_len = shop_len + copy_len + jobs_len + dead_len;
+                let disk = Some(Space { len_max: 10_000, used_len });
+                let mut holdings = Holdings { disk, ..Holdings::default() };
+                for (database, len) in [(16, shop_len), (17, copy_len), (18, jobs_len)] {
+                    holdings.held.0[database] = [1, 0, len, 0].into();
+                }
+                let spaces = KeySpaces::new(&settings, &holdings);
+                let shares = |name| spaces.shares_of(&settings, name).unwrap();
+                let share = shares("shop-before").disk.unwrap().kept;
+                assert_eq!(share, Share { held: copy_len, limit: expected }, "{used_len}");
+                assert_eq!(shares("jobs").is_over(), jobs_len == 7900);
+            }
+        }
     }
 
     #[test]

@@ -27,6 +27,7 @@ use crate::description::Description;
 use crate::error::Error;
 use crate::options::NAME_LEN_MAX;
 use crate::removal::Removal;
+use crate::siblings;
 
 /// What an operator's command does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -174,12 +175,12 @@ pub fn begin(
             check_may_begin(settings, other, task).map(|()| Some(other.clone()))?
         }
         Task::Rewind { database_count, .. } => {
-            // Clients may select all databases that the application has now.
-            let count = entry.databases.len().max(*database_count);
+            let count = siblings::database_count(settings, &entry, *database_count, facts);
             Some(add_sibling(settings, name, count, entry.is_pinned(), facts)?)
         }
         Task::Reshape { is_pinned } => {
-            Some(add_sibling(settings, name, entry.databases.len(), *is_pinned, facts)?)
+            let count = siblings::database_count(settings, &entry, 1, facts);
+            Some(add_sibling(settings, name, count, *is_pinned, facts)?)
         }
     };
     entry_mut(settings, name)?.work = Some(Work {

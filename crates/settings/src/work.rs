@@ -28,7 +28,7 @@ pub enum Task {
     Rewind {
         /// The moment.
         moment: Moment,
-        /// How many databases the application had then.
+        /// How many databases its sibling needs at least.
         database_count: usize,
     },
     /// Copy the application's data into the other form (R159).

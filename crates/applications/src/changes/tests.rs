@@ -4,11 +4,12 @@ use eviction::Policy;
 
 use super::*;
 
-/// A cluster's settings, and the databases that have keys.
+/// A cluster's settings, and the databases that have keys or indexes.
 #[derive(Default)]
 struct Site {
     settings: Settings,
     filled: Vec<u8>,
+    indexed: Vec<u8>,
 }
 
 type Change = fn(&mut Settings, &str, &Options, &mut Facts<'_>) -> Result<(), Error>;
@@ -18,7 +19,14 @@ impl Site {
     fn change(&mut self, change: Change, name: &str, options: Options) -> Result<(), Error> {
         let is_empty = &mut |database| !self.filled.contains(&database);
         let pinned = Pinned::from_iter([5]);
-        let facts = &mut Facts { new_id: 1, pinned, event_letters: "xE", is_empty };
+        let facts = &mut Facts {
+            new_id: 1,
+            pinned,
+            event_letters: "xE",
+            is_empty,
+            has_indexes: &|database| self.indexed.contains(&database),
+            allows_short_siblings: true,
+        };
         let mut changed = self.settings.clone();
         change(&mut changed, name, &options, facts)?;
         self.settings = changed;
@@ -52,10 +60,12 @@ fn databases_are_given_in_turn_and_only_while_empty_r126() {
     site.settings.applications.clear();
     assert_eq!(site.add("b", with_count(16)).unwrap().home(), 19);
     site.add("c", with_count(16)).unwrap();
-    let refusal = Error::NoFreeDatabases { free_count: 15, needed_count: 16 };
-    assert_eq!(site.add("d", with_count(16)), Err(refusal));
+    assert_eq!(site.add("d", with_count(16)), Err(Error::Ownerless(17)));
     assert!(site.add("d", with_count(15)).unwrap().databases.ends_with(&[63, 16, 18]));
     assert_eq!(site.add("e", with_count(17)), Err(Error::DatabaseCount));
+    site.filled.clear();
+    let refusal = Error::NoFreeDatabases { free_count: 1, needed_count: 2 };
+    assert_eq!(site.add("e", with_count(2)), Err(refusal));
 }
 
 #[test]
@@ -173,4 +183,21 @@ fn only_a_cache_is_relaxed_unless_an_operator_says_otherwise_r137() {
     site.change(set, "careful", of_kind(Kind::Cache)).unwrap();
     site.settings.applications.remove("relaxed");
     assert_eq!(relaxed(&site), [6]);
+}
+
+#[test]
+fn a_database_with_indexes_is_neither_given_up_nor_given_to_another_r126() {
+    let mut site = Site { indexed: vec![16, 18], ..Site::default() };
+    let has_indexes = Err(Error::HasIndexes { name: "a".into(), number: 1 });
+    assert_eq!(site.add("a", with_count(2)).unwrap().databases, [17, 19]);
+    assert_eq!(site.add("b", adopting(&[18])).unwrap().databases, [18]);
+    site.indexed = vec![19];
+    assert_eq!(site.change(set, "a", with_count(1)), has_indexes);
+
+    // A connection creates one before its server has ended it.
+    site.indexed.clear();
+    site.change(set, "a", with_count(1)).unwrap();
+    site.indexed = vec![19];
+    let release: Change = |settings, name, _, it| release_reserved(settings, name, &[19], it);
+    assert_eq!(site.change(release, "a", Options::default()), has_indexes);
 }

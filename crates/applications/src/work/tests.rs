@@ -27,7 +27,20 @@ impl Site {
     }
 
     fn add(&mut self, name: &str, kind: Kind) {
-        let options = Options { kind: Some(kind), ..Options::default() };
+        self.add_with(name, kind, 1);
+    }
+
+    /// Returns a cluster that has `wide` in databases 18 to 33, and 14 free databases from 50 on.
+    fn crowded() -> Self {
+        let mut site = Self::new();
+        site.add_with("wide", Kind::Store, 16);
+        site.add_with("other", Kind::Store, 16);
+        site
+    }
+
+    fn add_with(&mut self, name: &str, kind: Kind, count: u8) {
+        let options =
+            Options { kind: Some(kind), database_count: Some(count), ..Options::default() };
         self.change(|it, facts| changes::reserve(it, name, &options, facts)).unwrap();
         self.change(|it, facts| changes::add_password(it, name, &format!("{:064x}", facts.new_id)))
             .unwrap();
@@ -43,7 +56,14 @@ impl Site {
         let mut changed = self.settings.clone();
         change(
             &mut changed,
-            &mut Facts { new_id, pinned: Pinned::NONE, event_letters: "", is_empty },
+            &mut Facts {
+                new_id,
+                pinned: Pinned::NONE,
+                event_letters: "",
+                is_empty,
+                has_indexes: &|_| false,
+                allows_short_siblings: true,
+            },
         )?;
         self.settings = Settings { revision: new_id, ..changed };
         Ok(())
@@ -194,4 +214,48 @@ fn a_closing_that_fails_opens_the_application_unless_another_has_succeeded_r157(
         }
         assert_eq!(site.entry("shop").is_closed, other_at.is_some(), "{changes:?} {other_at:?}");
     }
+}
+
+#[test]
+fn a_sibling_is_short_only_while_databases_are_scarce_r185() {
+    for (neighbour_count, sibling_count) in [(14, 8), (15, 2)] {
+        let mut site = Site::new();
+        site.add_with("wide", Kind::Store, 8);
+        site.add_with("other", Kind::Store, neighbour_count);
+        site.filled = vec![19];
+        site.begin("wide", &rewind(5)).unwrap();
+        assert_eq!(site.entry("wide-before").databases.len(), sibling_count);
+    }
+}
+
+#[test]
+fn an_application_keeps_its_further_databases_through_a_rewind_and_the_swap_back_r185() {
+    let mut site = Site::crowded();
+    let before = site.entry("wide").databases.clone();
+    site.swap("wide", &rewind(5));
+    assert_eq!(site.entry("wide").databases, [&[50], &before[1..]].concat());
+    assert_eq!(site.entry("wide-before").databases, [18]);
+    site.swap("wide-before", &Task::Swap("wide".into()));
+    assert_eq!(site.entry("wide").databases, before);
+}
+
+#[test]
+fn keys_that_arrive_in_a_further_database_go_with_a_rewind_and_stay_in_a_change_of_form_r185() {
+    for (task, first, set_aside) in [
+        (rewind(5), [50, 51, 52, 21], &[18, 19, 20][..]),
+        (Task::Reshape { is_pinned: true }, [50, 19, 20, 21], &[18]),
+    ] {
+        let mut site = Site::crowded();
+        let work = site.begin("wide", &task).unwrap();
+        site.filled = vec![20];
+        site.run(Closing::swap("wide", work.id)).unwrap();
+        assert_eq!(site.entry("wide").databases[..4], first);
+        assert_eq!(site.entry("wide-before").databases, set_aside);
+    }
+
+    let mut site = Site::crowded();
+    let work = site.begin("wide", &rewind(5)).unwrap();
+    site.filled = vec![33];
+    let refusal = Error::NoFreeDatabases { free_count: 13, needed_count: 15 };
+    assert_eq!(site.run(Closing::swap("wide", work.id)), Err(refusal));
 }

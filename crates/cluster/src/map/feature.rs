@@ -21,7 +21,7 @@ pub enum Feature {
     TailsSetAside,
     /// Placeholder of the helper `router`.
     RouterNews,
-    /// Placeholder of the helper `apps`.
+    /// A sibling may have fewer databases than its application, which keeps the others in a swap.
     SpareDatabases,
     /// Servers compact their files on request.
     Compaction,

@@ -9,6 +9,7 @@ use eviction::{Amount, Amounts, Rule};
 use node::Node;
 use redis::{KindCount, LocalApplication};
 
+use super::copy_forecast::shares_with_copy;
 use super::databases::database_activities;
 use super::line::write_line;
 use crate::cache::holdings;
@@ -80,12 +81,14 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
         let amount = amounts.of(entry.mask());
         let largest = entry.databases.iter().flat_map(|it| node.own_largest_keys(*it));
         let shares = context.redis.shares_of(application);
-        let shares = shares.iter().map(|(of, share)| ShareStatus {
-            of: of.to_owned(),
-            server: server.clone(),
-            used: share.held,
-            max: share.limit,
-        });
+        let forecast = shares_with_copy(context, node, &application.name, &entry, &shares);
+        let shares =
+            shares.iter().chain(forecast.unwrap_or_default()).map(|(of, share)| ShareStatus {
+                of: of.to_owned(),
+                server: server.clone(),
+                used: share.held,
+                max: share.limit,
+            });
         let has_password = entry.digests().next().is_some();
         let closed_for = application.closed_for().filter(|_| has_password);
         let mut part = ApplicationStatus {

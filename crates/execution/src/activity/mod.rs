@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `databases` | this server's share of each database, for the ECS and the metrics |
 //! | `applications` | its part of each application, with slow commands and largest collections |
+//! | `copy_forecast` | what a change of form will store at this server |
 //! | `gathering` | asks all servers for those, for `APP STATS`, `SLOWLOG` and `LARGEST` |
 //! | `line` | the form of these answers in the line protocol |
 //!
@@ -12,6 +13,7 @@
 //! **May call** `cache/` to measure the data, and `context/`.
 
 mod applications;
+mod copy_forecast;
 mod databases;
 pub(crate) mod gathering;
 mod line;

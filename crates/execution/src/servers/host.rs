@@ -34,6 +34,14 @@ impl Servers for ServerHandle {
         self.node.cluster().is_some()
     }
 
+    fn allows_short_siblings(&self) -> bool {
+        self.node.map().level().allows(cluster::Feature::SpareDatabases)
+    }
+
+    fn knows_of_full_server(&self) -> bool {
+        self.node.knows_of_full_disk()
+    }
+
     fn pinned(&self) -> Pinned {
         self.node.forms().pinned
     }

@@ -88,6 +88,11 @@ impl EvictionStats {
         Some(self.lock().totals.as_ref()?.of(databases).len)
     }
 
+    /// Returns the data of each database in the whole cluster, while servers make rounds.
+    pub fn totals(&self) -> Option<Amounts> {
+        self.lock().totals
+    }
+
     /// Waits a moment until a complete round has gone by this revision of the settings.
     pub(crate) fn await_revision(&self, revision: u64) {
         let is_old =

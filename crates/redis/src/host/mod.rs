@@ -116,6 +116,16 @@ pub trait Servers {
     /// Returns whether this server belongs to a cluster, or is standalone.
     fn is_cluster(&self) -> bool;
 
+    /// Returns whether the format level allows a sibling with fewer databases than its application.
+    fn allows_short_siblings(&self) -> bool {
+        false
+    }
+
+    /// Returns whether this server, or one that shares slots with it, is out of memory or disk.
+    fn knows_of_full_server(&self) -> bool {
+        false
+    }
+
     /// Returns the databases that are pinned now.
     fn pinned(&self) -> names::Pinned {
         names::Pinned::NONE

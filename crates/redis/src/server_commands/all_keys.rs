@@ -204,6 +204,17 @@ pub(crate) fn delete_all_keys(
     call_cx: CallContext,
     cx: &mut Context<'_>,
 ) -> Outcome<()> {
+    delete_or_clear(databases, usize::MAX, call_cx, cx)
+}
+
+/// Does the same, and clears the slots of any database with over `deleted_count_max` keys. That
+/// frees their memory at once, while a deleted key keeps its memory until a merge.
+pub(crate) fn delete_or_clear(
+    databases: Databases,
+    deleted_count_max: usize,
+    call_cx: CallContext,
+    cx: &mut Context<'_>,
+) -> Outcome<()> {
     // As in Redis, the indexes go too. They go first, so that they need not follow the deletes.
     indexes::changes::drop_all(databases.0, call_cx, cx)?;
     cx.invalidate_all(databases);
@@ -215,7 +226,7 @@ pub(crate) fn delete_all_keys(
         let count_max = if database == 0 { DELETED_COUNT_MAX } else { DELETED_ELSEWHERE_COUNT_MAX };
         match (database, cx.servers().key_count(database)?) {
             (1.., 0) => Ok(()),
-            (_, key_count) if key_count > count_max => {
+            (_, key_count) if key_count > count_max.min(deleted_count_max) => {
                 check_replies(&clear_slots(cleared, cx), &mut has_deleted)
             }
             _ => delete_keys(cleared, cx, &mut has_deleted),

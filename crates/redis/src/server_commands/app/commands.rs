@@ -5,6 +5,9 @@
 //!
 //! `APP` needs `admin` without any `db=`. `MONITOR` and the slow log leave it out.
 
+use std::cell::OnceCell;
+use std::sync::Arc;
+
 use applications::changes::{self, Age, Facts};
 use applications::{Description, Error, Grant, Needed, Options, Stage, check_name};
 use resp::{Arg, Writer};
@@ -95,6 +98,8 @@ pub(super) fn change(
     cx: &mut Context<'_>,
     mut change: impl FnMut(&mut Settings, &mut Facts<'_>) -> Result<(), Error>,
 ) -> Outcome<Settings> {
+    let shared = Arc::clone(&cx.session.shared);
+    let call_cx = cx.session.cx;
     cache::stored::try_change(cx, |settings, servers| {
         let plain_letters = letters::all().filter(|it| servers.caches().has_event_letter(*it));
         let event_letters: String = plain_letters.map(char::from).collect();
@@ -106,15 +111,24 @@ pub(super) fn change(
                 && servers.key_count(database).inspect_err(|it| uncounted = Some(it.clone()))
                     == Ok(0)
         };
+        // Most changes need no indexes, and must work while those cannot be read.
+        let catalog = OnceCell::new();
+        let has_indexes = &|database| {
+            let catalog = catalog.get_or_init(|| shared.indexes.read(servers, call_cx));
+            !catalog.as_ref().is_ok_and(|it| it.of_database(database).next().is_none())
+        };
         let pinned = servers.pinned();
         let facts = &mut Facts {
             new_id: changes::next_id(settings),
             pinned,
             event_letters: &event_letters,
             is_empty,
+            has_indexes,
+            allows_short_siblings: servers.allows_short_siblings(),
         };
         let changed = change(settings, facts);
-        uncounted.map_or(changed.map_err(refused), Err)
+        let unread = catalog.into_inner().and_then(Result::err);
+        uncounted.or(unread).map_or(changed.map_err(refused), Err)
     })
 }
 

@@ -1,5 +1,8 @@
 //! `APP REMOVE`: takes the steps of a [`Removal`] on the operator's connection (R126).
 
+use std::thread;
+use std::time::Duration;
+
 use applications::{Needed, Removal, RemovalStep};
 use eviction::Databases;
 use names::Numbering;
@@ -12,9 +15,20 @@ use crate::base::failure::{Failure, Outcome};
 use crate::call::{Call, CallContext};
 use crate::connection::session::Context;
 use crate::functions;
-use crate::server_commands::all_keys::delete_all_keys;
+use crate::server_commands::all_keys::delete_or_clear;
 
 const TAKEN_OVER: &str = "ERR another APP REMOVE has taken over";
+
+/// The slots of a database with more keys are cleared, so that no tombstones keep their memory. A
+/// clearing is a lasting record in each slot, which takes about as much as so many tombstones.
+const DELETED_COUNT_MAX: usize = 1000;
+
+/// How long a removal waits for full servers, which may be full of other data. They forget a
+/// tombstone within about 10 s.
+const SPACE_WAIT_MAX: Duration = Duration::from_secs(15);
+
+/// The pause between two looks at that. Servers measure their memory at least so often.
+const SPACE_PAUSE: Duration = Duration::from_millis(250);
 
 /// `APP REMOVE name`.
 pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
@@ -28,6 +42,7 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
     log_change(name, "is being removed", cx);
 
     let mut membership = None;
+    let mut has_freed_space = false;
     for step in removal.steps() {
         match step {
             RemovalStep::AwaitServers(needed) => await_servers(marked.revision, needed, cx)?,
@@ -44,7 +59,8 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
                     settings_revision: marked.revision,
                     ..call.cx
                 };
-                delete_all_keys(Databases(1 << database), call_cx, cx)?;
+                has_freed_space |= cx.servers().key_count(database)? > 0;
+                delete_or_clear(Databases(1 << database), DELETED_COUNT_MAX, call_cx, cx)?;
             }
             RemovalStep::DeleteLibraries(stored_name) => functions::delete(&stored_name, cx)?,
             RemovalStep::Finish => {
@@ -56,6 +72,18 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
             }
         }
     }
+    if has_freed_space {
+        await_space(cx);
+    }
     out.simple("OK");
     Ok(())
+}
+
+/// Waits while any server is full. Operators remove an application to make room for another, and
+/// the servers win back pages, and the space on their disks, only in the background.
+fn await_space(cx: &mut Context<'_>) {
+    let begun_at = cx.connection.now();
+    while cx.servers().knows_of_full_server() && cx.connection.now() - begun_at < SPACE_WAIT_MAX {
+        cx.connection.wait(&mut || thread::sleep(SPACE_PAUSE));
+    }
 }

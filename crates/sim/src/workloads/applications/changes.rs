@@ -41,7 +41,14 @@ impl World {
                 && self.is_empty(database)
         };
         let pinned = self.ecs.map.forms().pinned;
-        let facts = &mut Facts { new_id, pinned, event_letters: "", is_empty };
+        let facts = &mut Facts {
+            new_id,
+            pinned,
+            event_letters: "",
+            is_empty,
+            has_indexes: &|_| false,
+            allows_short_siblings: false,
+        };
         settings.give_own_rules();
         match change {
             Change::Reserve(options) => changes::reserve(settings, name, options, facts),

@@ -1,0 +1,48 @@
+//! Foresees what a change of form will store at this server (R186). `kvclient` compares that with
+//! the sibling's shares before it closes the application.
+//!
+//! Limit: spread keys count as if they lay evenly in all slots, which one large collection does not.
+
+use applications::{Application, DISK_FOR_COPY, MEMORY_FOR_COPY, Milestone, Share, Shares, Task};
+use eviction::Databases;
+use names::pinned_slot;
+use node::Node;
+
+use crate::context::server_context::ServerContext;
+
+/// Returns a sibling's `shares` of memory and disk as they will be with the whole copy, each with
+/// its name. Returns none unless a change of form is about to fill the sibling.
+pub(super) fn shares_with_copy(
+    context: &ServerContext,
+    node: &Node,
+    name: &str,
+    sibling: &Application,
+    shares: &Shares,
+) -> Option<Vec<(&'static str, Share)>> {
+    let original = context.redis.applications.by_name(sibling.sibling_of.as_deref()?)?.entry();
+    let work = original.work.as_ref().filter(|work| work.partner.as_deref() == Some(name))?;
+    let (Task::Reshape { is_pinned }, Milestone::Begun) = (&work.task, work.milestone) else {
+        return None;
+    };
+    let totals = context.redis.cache.totals()?;
+    let map = node.map();
+    let (id, _) = node.identity();
+    let slot_count = u64::from(map.slot_count());
+    let held_count = map.slots().filter(|(_, slot)| slot.is_member(id)).count() as u64;
+
+    let mut memory_len = 0;
+    let mut disk_len = 0;
+    for (from, to) in original.databases.iter().zip(&sibling.databases) {
+        let amount = totals.of(Databases::from_iter([*from]));
+        if !is_pinned {
+            memory_len += amount.memory_len / slot_count * held_count;
+            disk_len += amount.len / slot_count * held_count;
+        } else if map.slot(node.slot_of(pinned_slot(*to).first_token())).is_member(id) {
+            memory_len += amount.memory_len;
+            disk_len += amount.len;
+        }
+    }
+    let memory = shares.key_memory.map(|it| (MEMORY_FOR_COPY, Share { held: memory_len, ..it }));
+    let disk = shares.disk.map(|it| (DISK_FOR_COPY, Share { held: disk_len, ..it }));
+    Some(memory.into_iter().chain(disk).collect())
+}
