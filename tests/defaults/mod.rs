@@ -2,6 +2,7 @@
 
 mod access;
 mod backups;
+mod listings;
 mod logins;
 mod members;
 mod order;

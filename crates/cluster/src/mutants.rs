@@ -130,6 +130,18 @@ pub const MUTANTS: &[(&str, &str)] = &[
     ("merges follow a jump of the only clock", "R29"),
 ];
 
+/// Every defect of the locks of listings that can be planted, with the rule that it breaks.
+pub const LISTING_MUTANTS: &[(&str, &str)] = &[
+    ("a write passes a listing", "R193"),
+    ("a key locked under a listing", "R193"),
+    ("a listing that passes the locks of keys", "R193"),
+    ("a locked listing passes pending records", "R193"),
+    ("a listing locked across a new term", "R193"),
+    ("a commit without a check of its listings", "R193"),
+    ("listings checked before the home votes", "R193"),
+    ("a home's vote commits after a no", "R193"),
+];
+
 /// Every defect of transactions that can be planted, with the rule that it breaks.
 pub const TRANSACTION_MUTANTS: &[(&str, &str)] = &[
     ("no probe while a lock is held", "R16"),
@@ -584,6 +596,7 @@ impl Planted {
         let lists = [
             MUTANTS,
             TRANSACTION_MUTANTS,
+            LISTING_MUTANTS,
             COLLECTION_MUTANTS,
             GOSSIP_MUTANTS,
             REPAIR_MUTANTS,

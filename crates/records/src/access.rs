@@ -141,6 +141,16 @@ pub trait Records {
         false
     }
 
+    /// Locks the keys of a database that contain `needle`, also those that do not exist, before they
+    /// are listed or counted (R193). Returns the number of the attempt that holds the lock, or `None`
+    /// if the run takes none. What was listed under another number may be outdated.
+    ///
+    /// # Errors
+    /// Why the run cannot go on.
+    fn lock_listing(&mut self, _database: u8, _needle: &[u8]) -> Result<Option<u64>, Refusal> {
+        Ok(None)
+    }
+
     /// Calls `ask`, which waits for other servers, if the run may wait. Otherwise it leaves (R88).
     ///
     /// # Errors

@@ -180,6 +180,8 @@ pub struct Plan {
     pub drill: Option<Drill>,
     /// Whether those requests may form groups, and come from more connections at fewer servers.
     pub has_crowds: bool,
+    /// Whether some of those requests list their database first.
+    pub has_listings: bool,
     /// Whether bits flip in several copies at once.
     pub has_rot: bool,
     /// Whether disks are restored from old images.
@@ -274,6 +276,7 @@ impl Plan {
             has_reserves: false,
             drill: None,
             has_crowds: false,
+            has_listings: false,
             has_rot: false,
             has_images: false,
             has_comparisons: false,

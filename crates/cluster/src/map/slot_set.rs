@@ -27,6 +27,14 @@ impl Default for SlotSet {
     }
 }
 
+impl PartialEq for SlotSet {
+    fn eq(&self, other: &Self) -> bool {
+        self.words == other.words
+    }
+}
+
+impl Eq for SlotSet {}
+
 impl SlotSet {
     /// Appends a bit for each possible slot. Slot 0 is the lowest bit of the first byte.
     pub(crate) fn put_bits(&self, out: &mut Vec<u8>) {

@@ -142,6 +142,7 @@ impl Transaction {
             }
             share.weight.len = len_of(&share.edits);
         }
+        self.plan_listing_checks();
         self.attempt.has_votes =
             self.setting != Setting::Standalone || fits_votes && self.is_large_commit();
         self.plan_parts(cx);
@@ -219,6 +220,7 @@ impl Transaction {
     /// of the reply shares its batch.
     fn is_one_record(&self) -> bool {
         self.attempt.keys.used().nth(1).is_none()
+            && !self.attempt.must_check_listings
             && self.attempt.shares.values().all(|share| share.edits.len() <= 1)
             && self.plan.reply_until_ms.is_none()
     }
@@ -243,7 +245,8 @@ impl Transaction {
             }
             let changed = share.edits.iter().filter(|edit| keys.get(&edit.key).is_some());
             let changed_len: usize = changed.map(|edit| READ_KEY_HEAD_LEN + edit.key.len()).sum();
-            let read_len = if shares.len() > 1 { locked_len - changed_len } else { 0 };
+            let has_vote = shares.len() > 1 || self.attempt.must_check_listings;
+            let read_len = if has_vote { locked_len - changed_len } else { 0 };
             share.weight.len + read_len > len_max
         };
         shares.iter().filter(is_beyond).map(|(slot, _)| *slot).collect()
@@ -297,7 +300,7 @@ impl Transaction {
         map.slots().min_by_key(demerit).map(|(slot, _)| slot)
     }
 
-    /// Has all slots but the home vote.
+    /// Has all slots but the home vote. The home votes too if listings are checked before the commit.
     pub(super) fn ask_for_votes(&mut self, cx: &mut TxnContext<'_>) {
         let name = self.name();
         let home = self.attempt.locked_home.or_else(|| self.choose_home(HomeChoice::Largest, cx));
@@ -305,6 +308,8 @@ impl Transaction {
 
         // Ask for each slot's vote, in parts if it is large. Other edits go with the commit.
         let mut read = self.only_read_in_parts();
+        let may_home_vote =
+            self.attempt.must_check_listings && !mutant!("listings checked before the home votes");
         let TxnAttempt { shares, has_votes, purpose, shown_us, .. } = &mut self.attempt;
         let mut others = Vec::new();
         let mut edits = Vec::new();
@@ -312,7 +317,8 @@ impl Transaction {
             if share.edits.is_empty() && mutant!("no vote for what was read") {
                 continue;
             }
-            if slot != home {
+            let is_voter = slot != home || may_home_vote && !share.edits.is_empty();
+            if is_voter {
                 others.push(slot);
             }
             let votes: SmallVec<_, 1> = if share.has_parts {
@@ -322,7 +328,7 @@ impl Transaction {
             } else {
                 let mut own = std::mem::take(&mut share.edits);
                 own.extend(share.announcement.take().as_ref().map(feed::edit_of));
-                if slot == home || !*has_votes {
+                if !is_voter || !*has_votes {
                     edits.extend(own.into_iter().map(|edit| (slot, edit)));
                     continue;
                 }
@@ -435,9 +441,9 @@ impl Transaction {
             unreachable!("it was sent")
         };
         let has_votes = !others.is_empty() && self.attempt.has_votes;
-        self.attempt.slots.remove(&home);
         let mut slots = others;
         slots.retain(|slot| self.attempt.slots.remove(slot));
+        self.attempt.slots.remove(&home);
         if has_votes {
             cx.actions.push(TxnAction::Settle(if slots.is_empty() {
                 Settlement::Forget(name, home)

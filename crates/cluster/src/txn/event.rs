@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::gathering::Gathered;
+use super::listings::Pattern;
 use super::run::Ran;
 use crate::event::Reply;
 use crate::map::Map;
@@ -104,6 +105,8 @@ pub enum Need {
         /// The bytes of memory that the run holds while it waits.
         held_len: usize,
     },
+    /// The lock on keys that it is about to list or count (R193).
+    Listing(Pattern),
     /// This many bytes in all.
     Memory(usize),
     /// Its locks for longer, because it has much to do.
@@ -115,6 +118,8 @@ pub enum Need {
 pub struct Supply {
     pub(super) found: Vec<(Bytes, Found)>,
     pub(super) claimed_len: usize,
+    /// The number of the attempt, if it has locked a listing.
+    pub(super) listing_attempt: Option<u64>,
 }
 
 /// An event for a transaction.

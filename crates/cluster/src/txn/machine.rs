@@ -14,10 +14,11 @@ use super::committing::Share;
 use super::event::{Plan, StepId, TxnAction, TxnEvent, TxnView};
 use super::keys::{KeyNeed, Keys};
 use super::limits::Setting;
+use super::listings::LockedListings;
 use super::round::{Piece, Round, RoundTask, Sent};
 use super::run::{Ran, Results};
 use super::settlement::Settlement;
-use super::steps::{Answer, Commit, Found, Grant, LONG_AGE, Lock, Name, Step};
+use super::steps::{Answer, Commit, Found, Grant, LONG_AGE, Name, Step};
 use crate::event::{Refusal, Reply};
 use crate::router::{Router, TryOutcome};
 use crate::types::{Bytes, SlotId, Time};
@@ -83,6 +84,9 @@ pub(super) struct TxnAttempt {
     pub(super) keys: Keys,
     /// How many of them, the first ones, the request names.
     declared_count: usize,
+    pub(super) listings: Option<Box<LockedListings>>,
+    /// Whether the listings are checked in a round of their own, and not by the commit (R193).
+    pub(super) must_check_listings: bool,
     /// Whether it has been told the keys of its group's members.
     pub(super) has_members: bool,
     pub(super) run_count: u32,
@@ -129,6 +133,8 @@ pub(super) enum Phase {
     Checking,
     Staging,
     Voting,
+    /// It makes sure that its listings are still locked, after its votes if it has any (R193).
+    CheckingListings,
     /// `lost_at` is when a try of the commit first got no answer.
     Committing {
         lost_at: Option<Time>,
@@ -244,6 +250,7 @@ impl Transaction {
             Phase::Confirming | Phase::Checking | Phase::Staging => {
                 assert!(!self.is_running && commit.is_none(), "the run that counts has ended")
             }
+            Phase::CheckingListings => assert!(name.is_some(), "only locks are checked"),
             Phase::Voting | Phase::Committing { .. } | Phase::Resolving => {
                 assert!(name.is_some() && commit.is_some(), "votes and commits need locks")
             }
@@ -374,7 +381,7 @@ impl Transaction {
                 RoundTask::Read(piece) => (self.read_step(slot, &piece, step_count, cx), piece),
                 RoundTask::Step(step, _) => (step, Piece::default()),
             };
-            let is_first_lock = matches!(step, Step::Lock(Lock { is_first: true, .. }));
+            let is_first_lock = step.as_lock().is_some_and(|lock| lock.is_first);
             self.round.open.insert(slot, Sent { to, piece, is_first_lock });
             cx.actions.push(TxnAction::Send(StepId { slot, round: self.round.wave }, to, step));
         }
@@ -504,9 +511,10 @@ impl Transaction {
         match self.phase {
             Phase::Reading => self.end_reading(cx),
             Phase::Staging => self.ask_for_votes(cx),
-            Phase::Confirming => self.check_locks(cx),
+            Phase::Confirming | Phase::Voting => self.check_listings(cx),
+            Phase::CheckingListings if self.attempt.commit.is_some() => self.send_commit(cx),
+            Phase::CheckingListings => self.check_locks(cx),
             Phase::Checking => self.end_with_run(cx),
-            Phase::Voting => self.send_commit(cx),
             Phase::Committing { .. } => self.resolve_votes(cx),
             Phase::Resolving => self.end_committed(cx),
             Phase::New | Phase::Claiming | Phase::Gathering | Phase::Running | Phase::Ended => {}

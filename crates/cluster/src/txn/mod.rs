@@ -25,6 +25,7 @@
 //! | `gathering` | the beginning of a group's attempt |
 //! | `run`, `page_cache` | runs the update, which waits for what it lacks |
 //! | `keys` | what an attempt knows of its keys |
+//! | `listings` | locks the keys that a run lists or counts |
 //! | `round`, `staging`, `vote_parts`, `limits` | cut large work into pieces |
 //! | `steps` | what a coordinator asks of a primary, and the answers |
 //! | `settlement` | resolves the votes after the client is answered |
@@ -46,6 +47,7 @@ mod gathering;
 mod keys;
 pub(crate) mod ledger;
 mod limits;
+mod listings;
 mod machine;
 mod page_cache;
 mod reading;
@@ -62,12 +64,13 @@ pub use codec::Wire;
 pub use event::{Names, Need, Plan, StepId, Supply, TxnAction, TxnEvent, TxnView};
 pub use gathering::Gathered;
 pub use ledger::FIRST_VOTE;
+pub use listings::Pattern;
 pub use machine::Transaction;
 pub use run::{CopyCheck, HeadLock, Ran, RunHost, Runner};
 pub use settlement::Settlement;
 pub use steps::{
-    Answer, CHANGES_LEN_MAX, Commit, Edit, Found, Grant, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX,
-    Read, Step, VotePart, WaitReport,
+    Answer, CHANGES_LEN_MAX, Commit, Edit, Found, Grant, KEY_COUNT_MAX, ListingLock, Lock, Name,
+    READ_LEN_MAX, Read, Step, VotePart, WaitReport,
 };
 pub use stored_votes::committed_edits;
 pub use sync_pace::{SyncPace, Urgency};

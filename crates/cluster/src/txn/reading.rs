@@ -187,6 +187,11 @@ impl Transaction {
                 let piece = Piece { keys, wants_values: true, has_outline, known_len: 0 };
                 self.round.push_read(slot, piece, usize::MAX);
             }
+            Need::Listing(pattern) => {
+                if let Err(refusal) = self.lock_listing(pattern, cx) {
+                    return self.refuse(refusal, cx);
+                }
+            }
             Need::Memory(len) => self.attempt.held_len = len,
             Need::Time => self.become_long(cx),
         }
@@ -197,9 +202,12 @@ impl Transaction {
     pub(super) fn end_reading(&mut self, cx: &mut TxnContext<'_>) {
         if self.is_running {
             self.phase = Phase::Running;
-            let found = std::mem::take(&mut self.attempt.supplied);
-            cx.actions
-                .push(TxnAction::Resume(Some(Supply { found, claimed_len: self.claimed_len })));
+            let supply = Supply {
+                found: std::mem::take(&mut self.attempt.supplied),
+                claimed_len: self.claimed_len,
+                listing_attempt: self.listing_attempt(),
+            };
+            cx.actions.push(TxnAction::Resume(Some(supply)));
             return;
         }
         if self.is_group && !self.attempt.has_members {

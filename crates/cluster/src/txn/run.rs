@@ -24,6 +24,7 @@ use names::{PagesId, cached_token_of};
 use super::event::{Need, Supply};
 use super::keys::{KeyNeed, Keys, Origin};
 use super::limits::Setting;
+use super::listings::Pattern;
 use super::page_cache::PageCache;
 use super::steps::{Answer, Edit, Found, Read};
 use super::vote_parts;
@@ -201,13 +202,13 @@ impl TxnRun<'_> {
         work(self).inspect_err(|refusal| self.results.refusal = Some(*refusal))
     }
 
-    fn wait(&mut self, need: Need) -> Result<Vec<(Bytes, Found)>, Refusal> {
+    fn wait(&mut self, need: Need) -> Result<Supply, Refusal> {
         let Some(supply) = self.host.wait(need.clone()) else {
             self.results.unmet = Some(need);
             return Err(Refusal::Stopped);
         };
         self.runner.claimed_len = supply.claimed_len;
-        Ok(supply.found)
+        Ok(supply)
     }
 
     fn memory_len(&self) -> usize {
@@ -295,7 +296,7 @@ impl TxnRun<'_> {
         let is_outlined = key.used == KeyNeed::Outline && pages.is_empty();
         let extent = if is_outlined { Extent::Outline } else { Extent::Whole };
         let need = Need::Records { slot, key: key.name.clone(), extent, pages, held_len };
-        let mut found = self.wait(need)?.into_iter();
+        let mut found = self.wait(need)?.found.into_iter();
         self.read_count += WAIT_READ_COUNT;
         if let Some((name, found)) = found.next() {
             self.runner.keys.keep(slot, &name, found);
@@ -490,6 +491,11 @@ impl Records for TxnRun<'_> {
             | Exit::Subscribers
             | Exit::Listing => false,
         }
+    }
+
+    fn lock_listing(&mut self, database: u8, needle: &[u8]) -> Result<Option<u64>, Refusal> {
+        let need = Need::Listing(Pattern { database, needle: needle.into() });
+        self.unless_failed(|run| Ok(run.wait(need)?.listing_attempt))
     }
 
     fn ask_servers(&mut self, _: Exit, ask: &mut dyn FnMut()) -> Result<(), Refusal> {

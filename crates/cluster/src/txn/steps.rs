@@ -3,13 +3,15 @@
 //! [`txn`](crate::txn) has the protocol. No step is sent twice, except `Commit`, `Resolve`, `Decide`
 //! and `Forget`, which may be repeated.
 //!
-//! `Timed` (R89), `Wait` and `EndWait` (R90), `VotePart` (R110), `RelaxedCommit` (R138) and the
-//! answer `Granted` are never stored. A `Look` or a `Lock` that allows 0 bytes of values gets short
-//! values, and the outlines of long strings (R91).
+//! `Timed` (R89), `Wait` and `EndWait` (R90), `VotePart` (R110), `RelaxedCommit` (R138), the steps
+//! of listings (R193) and the answer `Granted` are never stored. A `Look` or a `Lock` that allows 0
+//! bytes of values gets short values, and the outlines of long strings (R91).
 
 use std::time::Duration;
 
+use crate::map::slot_set::SlotSet;
 use crate::txn::codec::{Wire, wire};
+use crate::txn::listings::Pattern;
 use crate::types::{Bytes, Lsn, SlotId};
 use crate::update::{Extent, Purpose};
 
@@ -91,6 +93,15 @@ pub struct Lock {
     pub read: Read,
 }
 
+/// The keys that a listing locks at one primary (R193).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListingLock {
+    /// The keys, whether they exist or not.
+    pub pattern: Pattern,
+    /// The slots of that primary in which they can lie.
+    pub slots: SlotSet,
+}
+
 /// A part of a large vote.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VotePart {
@@ -107,7 +118,7 @@ pub struct Commit {
     pub name: Name,
     /// The client's id and number (R24).
     pub request: Option<(u64, u64)>,
-    /// The other slots that take part.
+    /// The other slots that take part, and the home slot if it has voted (R193).
     pub others: Vec<SlotId>,
     /// The changes of the home slot. If the others have not voted, as is usual on a standalone
     /// server, those of all slots in their order.
@@ -174,6 +185,10 @@ pub enum Step {
     /// A commit without votes whose requests all use this relaxed database (R138). It has what
     /// [`Timed`](Self::Timed) adds.
     RelaxedCommit(u8, Option<u64>, Purpose, Commit),
+    /// Locks the keys of a listing in many slots, as a part of the attempt's locks in this one.
+    LockListing(Lock, Box<ListingLock>),
+    /// Asks whether all listings that an attempt has locked through this slot are still locked.
+    CheckListings(Name),
 }
 
 /// The answer to a step.
@@ -200,6 +215,7 @@ wire!(struct Read { keys, len_max, now_ms });
 wire!(struct Found { version, is_live, value, expires_at_ms });
 wire!(struct Edit { key, value, expires_at_ms });
 wire!(struct Lock { name, age, lifetime_ms, is_first, read });
+wire!(struct ListingLock { pattern, slots });
 wire!(struct VotePart { read, edits });
 wire!(struct Commit { name, request, others, edits, reply });
 wire!(struct WaitReport { run, key, condition });
@@ -211,6 +227,7 @@ wire!(enum Step {
     8 => Prolong(name), 9 => Stage(name, owner, pages), 10 => Drain(step),
     11 => Timed(shown_us, purpose, step), 12 => Wait(report), 13 => EndWait(report),
     14 => VotePart(name, home, part), 15 => RelaxedCommit(database, shown_us, purpose, commit),
+    20 => LockListing(lock, listing), 21 => CheckListings(name),
 });
 wire!(enum Answer {
     0 => Found(found, age), 1 => Large(len), 2 => Yes, 3 => No, 4 => Undecided, 5 => Repeated(reply),
@@ -230,6 +247,16 @@ impl Wire for Box<Step> {
         } else {
             None
         }
+    }
+}
+
+impl Wire for Box<ListingLock> {
+    fn put(&self, out: &mut Vec<u8>) {
+        ListingLock::put(self, out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        ListingLock::take(input).map(Self::new)
     }
 }
 
@@ -282,6 +309,15 @@ impl VotePart {
 }
 
 impl Step {
+    /// Returns the request for locks, if the step is one.
+    #[must_use]
+    pub fn as_lock(&self) -> Option<&Lock> {
+        match self {
+            Self::Lock(lock) | Self::LockListing(lock, _) => Some(lock),
+            _ => None,
+        }
+    }
+
     /// Returns a step that writes, with the mark of its purpose.
     pub(super) fn with(self, purpose: Purpose) -> Self {
         match purpose {

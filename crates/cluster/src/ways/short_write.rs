@@ -72,6 +72,8 @@ struct ShortWriteRun<'a> {
     ran: RunResult,
     announcements: BTreeMap<SlotId, Announcement>,
     refusal: Option<Refusal>,
+    /// What the run's writes count as. Only upkeep peeks, or asks whether it may expire or evict.
+    write_intent: Intent,
     /// The keys whose values count against [`READ_LEN_MAX`], and the bytes of these.
     counted: BTreeSet<Bytes>,
     counted_len: usize,
@@ -134,6 +136,12 @@ impl ShortWriteRun<'_> {
             return self.refuse(Refusal::Locked);
         }
         Ok(())
+    }
+
+    /// Notes that the run is upkeep, and returns whether it must leave a key alone.
+    fn is_locked_for_upkeep(&mut self, slot: SlotId, key: &[u8]) -> bool {
+        self.write_intent = Intent::Upkeep;
+        self.server.is_locked(slot, key, Intent::Upkeep)
     }
 
     /// Checks that a client may use a key (R106). Sweeps only peek and delete, so they never come
@@ -337,7 +345,7 @@ impl Records for ShortWriteRun<'_> {
         if matches!(state, NewState::Value { .. }) && self.check_form(key).is_err() {
             return;
         }
-        if state != NewState::Same && self.check(slot, key, Intent::Write).is_ok() {
+        if state != NewState::Same && self.check(slot, key, self.write_intent).is_ok() {
             let is_own = slot == self.own_slot && key == self.own_key;
             let key = if is_own { None } else { Some(Name::from(key)) };
             if self.ran.changes.len() == 1 {
@@ -352,7 +360,7 @@ impl Records for ShortWriteRun<'_> {
     }
 
     fn peek(&mut self, slot: SlotId, key: &[u8]) -> Result<Option<Record>, Refusal> {
-        if self.server.is_locked(slot, key, Intent::Write) && !mutant!("a sweep passes locks") {
+        if self.is_locked_for_upkeep(slot, key) && !mutant!("a sweep passes locks") {
             return Err(Refusal::Locked);
         }
         self.ran.needs_commit = true;
@@ -372,7 +380,7 @@ impl Records for ShortWriteRun<'_> {
     }
 
     fn may_expire(&mut self, slot: SlotId, key: &[u8], now_ms: u64) -> bool {
-        !self.server.is_locked(slot, key, Intent::Write)
+        !self.is_locked_for_upkeep(slot, key)
             && (self.server.has_expired(slot, key, now_ms, self.storage)
                 || mutant!("a value expired without a second look"))
     }
@@ -380,7 +388,7 @@ impl Records for ShortWriteRun<'_> {
     fn may_evict(&mut self, slot: SlotId, key: &[u8], version: Lsn, until_ms: u64) -> bool {
         let is_dirty = self.server.local_slot(slot).is_none_or(|it| it.pending.is_dirty(key));
         let is_chosen = self.storage.newest(slot, key).is_some_and(|entry| entry.lsn == version);
-        !self.server.is_locked(slot, key, Intent::Write)
+        !self.is_locked_for_upkeep(slot, key)
             && (is_chosen && !is_dirty || mutant!("a key evicted without a second look"))
             && (self.storage.now_ms() < until_ms || mutant!("an eviction after its lease"))
     }
@@ -443,6 +451,7 @@ impl Server {
             ran: RunResult::default(),
             announcements: BTreeMap::new(),
             refusal: None,
+            write_intent: Intent::Write,
             counted: BTreeSet::new(),
             counted_len: 0,
             allowance,

@@ -5,8 +5,8 @@
 //! primaries (`steps.rs`), waits for their replies, and runs the requests. When a run needs a
 //! record that it lacks, the same thread drives the state machine from within the run.
 //!
-//! A run may wait for a listing. A listing waits for votes, which wait for no lock, so two such
-//! runs cannot deadlock (R88).
+//! A run may wait for a listing. A listing waits for votes and pending records, which wait for no
+//! lock, so two such runs cannot deadlock (R88).
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -211,7 +211,7 @@ impl<H: RequestHost, R: BatchRequest> RunHost for Coordinator<'_, H, R> {
     fn ask_servers(&mut self, ask: &mut dyn FnMut()) {
         outside_the_run::<R, _>(|| {
             self.kept_locks.set_long_from(clock::now() + LONG_WAIT);
-            ask();
+            self.host.ask_servers(ask);
             self.kept_locks.cancel_long();
         });
     }

@@ -8,7 +8,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use cluster::txn::{Lock, Step, Transaction, TxnAction};
+use cluster::txn::{Step, Transaction, TxnAction};
 use cluster::{SlotId, Time};
 
 use crate::clock;
@@ -82,7 +82,7 @@ impl KeptLocks {
         locks.long_renewal = transaction.long_renewal();
         for action in actions {
             match action {
-                TxnAction::Send(id, _, Step::Lock(Lock { is_first: true, .. })) => {
+                TxnAction::Send(id, _, step) if step.as_lock().is_some_and(|it| it.is_first) => {
                     locks.slots.push(id.slot);
                 }
                 TxnAction::Tell(..) => locks.renewed_at = now,

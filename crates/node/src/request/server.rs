@@ -84,6 +84,11 @@ pub trait RequestHost: ServerView {
     /// answer.
     fn read_copy(self: &Arc<Self>, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer>;
 
+    /// Calls `ask`, in which a run waits for the answers of other servers (R88).
+    fn ask_servers(&self, ask: &mut dyn FnMut()) {
+        ask();
+    }
+
     /// Returns how many more bytes may be written before the disk counts as full.
     fn free_len(&self) -> u64 {
         0

@@ -12,7 +12,6 @@ use resp::{Protocol, Writer};
 use super::inquiry::{Describe, Inquiry};
 use super::listing::{Filter, Listing};
 use crate::base::failure::Outcome;
-use crate::base::glob;
 use crate::base::memory_limits::check_request;
 use crate::call::Call;
 use crate::host::KeySearch;
@@ -95,10 +94,27 @@ pub(super) struct Answers {
     pub(super) replies: BTreeMap<Wording, Outcome<Vec<u8>>>,
     /// The seed of `RANDOMKEY`, from the first run on.
     pub(super) seed: Option<u64>,
+    /// The attempt under whose locks the keys and counts were fetched.
+    attempt: Option<u64>,
     footprint: AnswerCost,
 }
 
 impl Answers {
+    /// Locks the keys of a database that contain `needle`, if the request may write. Forgets the
+    /// keys and counts of an earlier attempt, whose locks have ended (R193).
+    pub(super) fn lock(
+        &mut self,
+        database: u8,
+        needle: &[u8],
+        keyspace: &mut Keyspace<'_>,
+    ) -> Outcome<()> {
+        let attempt = keyspace.lock_listing(database, needle)?;
+        if attempt != self.attempt {
+            *self = Self { attempt, seed: self.seed, ..Self::default() };
+        }
+        Ok(())
+    }
+
     /// Has the run wait while `fetch` asks the servers. It does so even for a known answer, because a
     /// run that may not wait may not list either.
     pub(super) fn ask(
@@ -183,7 +199,7 @@ impl Answers {
         self.footprint.take_question(call)?;
         let mut found = Vec::new();
         let mut taken = Ok(());
-        let needle = glob::needle_of(filter.pattern.as_deref().unwrap_or_default());
+        let needle = filter.needle();
         let search = KeySearch { database: filter.database, cursor: 0, count: PAGE_COUNT, needle };
         walk(cx, search, |mut page| {
             page.keys.retain(|key| filter.matches(key));

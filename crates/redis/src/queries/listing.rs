@@ -43,6 +43,11 @@ impl Filter {
         Self { database, pinned, order, pattern: None, kind: None }
     }
 
+    /// Returns bytes that all keys contain which pass the filter.
+    pub(super) fn needle(&self) -> &[u8] {
+        glob::needle_of(self.pattern.as_deref().unwrap_or_default())
+    }
+
     pub(super) fn matches(&self, key: &[u8]) -> bool {
         self.pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, key))
     }

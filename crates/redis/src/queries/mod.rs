@@ -2,7 +2,8 @@
 //!
 //! A run asks the servers when it meets such a command, and waits for the answer with its locks.
 //! Only the run of a batch of one may wait, so any other leaves its way. The answers are
-//! cached for the request's later runs.
+//! cached for the request's later runs. A request that may write first locks the keys that it lists,
+//! and lists them anew in each attempt (R193).
 //!
 //! | file | what it does |
 //! |---|---|

@@ -87,10 +87,11 @@ impl<'a> RunView<'a> {
         out: &mut Writer<'_>,
     ) -> Outcome<()> {
         let database = call.cx.database;
+        self.answers.lock(database, b"", keyspace)?;
         self.answers.ask(keyspace, |answers, cx| answers.fetch_key_count(database, cx))?;
         let stored_count = self.answers.key_counts.get(&database).copied();
         let own = self.databases.entry(database).or_default();
-        // The run may have deleted keys that are newer than the count.
+        // Without a lock, the run may have deleted keys that are newer than the count.
         out.integer((count(stored_count.unwrap_or(0)) + own.added_count).max(0));
         Ok(())
     }
@@ -104,6 +105,7 @@ impl<'a> RunView<'a> {
     ) -> Outcome<()> {
         let database = call.cx.database;
         let filter = Filter { pattern: Some(call.arg(1).to_vec()), ..Filter::all(call.cx) };
+        self.answers.lock(database, filter.needle(), keyspace)?;
         self.answers.ask(keyspace, |answers, cx| answers.fetch_keys(&filter, call, cx))?;
         let Some(stored) = self.answers.keys.get(&filter) else { unreachable!("it was fetched") };
         let own = self.databases.entry(database).or_default();
@@ -173,6 +175,7 @@ impl<'a> RunView<'a> {
         call: &Call<'_>,
         keyspace: &mut Keyspace<'_>,
     ) -> Outcome<(Vec<Vec<u8>>, u64)> {
+        self.answers.lock(filter.database, filter.needle(), keyspace)?;
         self.answers
             .ask(keyspace, |answers, cx| answers.fetch_step(filter, cursor, count, call, cx))?;
         let listing = self.answers.listings.get(filter);
@@ -198,6 +201,17 @@ impl<'a> RunView<'a> {
         let stored = listing.keys.range(until(end)).map(|placed| &placed.key);
         found.extend(stored.filter(|key| !own.written.contains_key(*key)));
         Ok((found.into_iter().cloned().collect(), end))
+    }
+
+    /// Locks the keys of the call's database that contain `needle`, before another kind of query
+    /// looks for them.
+    pub(crate) fn lock(
+        &mut self,
+        needle: &[u8],
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+    ) -> Outcome<()> {
+        self.answers.lock(call.cx.database, needle, keyspace)
     }
 
     /// Returns the keys of a database that the run has written, in order.

@@ -471,6 +471,13 @@ impl Keyspace<'_> {
         ran
     }
 
+    /// Locks keys before they are listed, and returns the attempt that holds the lock (R193). A
+    /// failure refuses the whole request.
+    pub(crate) fn lock_listing(&mut self, database: u8, needle: &[u8]) -> Outcome<Option<u64>> {
+        let locked = self.source.records.lock_listing(database, needle);
+        self.or_refuse(locked)
+    }
+
     /// Waits while `ask` fetches such answers. A failure refuses the whole request.
     pub(crate) fn inquire(&mut self, ask: AskServers<'_>) -> Outcome<()> {
         let login = self.asker.and_then(|asker| asker.login);

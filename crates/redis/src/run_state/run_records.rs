@@ -184,6 +184,11 @@ impl RunRecords<'_> {
         self.notes.announcer.give_up();
     }
 
+    /// Locks the keys of a database that contain `needle`. See [`Records::lock_listing`].
+    pub(crate) fn lock_listing(&mut self, database: u8, needle: &[u8]) -> Outcome<Option<u64>> {
+        self.stored.lock_listing(database, needle).map_err(failure)
+    }
+
     /// Gives the servers to `ask`, which may wait for them (R88). Fails if this run may not wait.
     pub(crate) fn ask_servers(
         &mut self,

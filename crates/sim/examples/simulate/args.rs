@@ -84,6 +84,10 @@ pub struct Args {
     #[arg(long = "crowds", global = true, conflicts_with = "has_clearings")]
     pub has_crowds: bool,
 
+    /// Have requests that list keys before they write, in short seeds with dense faults
+    #[arg(long = "listings", global = true, conflicts_with_all = ["is_standalone", "has_lists"])]
+    pub has_listings: bool,
+
     /// Switch keyspace notifications on, in short seeds with dense faults
     #[arg(long = "events", global = true, conflicts_with = "is_standalone")]
     pub has_events: bool,

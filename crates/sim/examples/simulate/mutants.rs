@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use cluster::{
     APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
-    FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS, MUTANTS,
-    Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS,
+    LISTING_MUTANTS, MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS,
+    TRANSACTION_MUTANTS,
 };
 
 use crate::args::Args;
@@ -36,6 +37,7 @@ enum End {
 pub fn run(args: &Args, words: &[String], seeds_max: u64) -> Outcome {
     let is_asked = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(&**word));
     let known = match (args.has_group, args.has_transactions) {
+        _ if args.has_listings => LISTING_MUTANTS,
         _ if args.has_relaxed => RELAXED_MUTANTS,
         _ if args.has_recorder => HISTORY_MUTANTS,
         _ if args.has_caches => CACHE_MUTANTS,

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
-    FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS, MUTANTS,
-    Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS,
+    LISTING_MUTANTS, MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS,
+    TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -105,6 +106,7 @@ fn plan_of_mode(seed: u64, args: &Args) -> Plan {
     let plan = match (args.is_elastic, args.has_group) {
         (true, _) => Plan::elastic(seed),
         (_, true) => Plan::with_group(seed),
+        _ if args.has_listings => return Plan { storage, ..Plan::with_listings(seed) },
         _ if args.has_caches => return Plan { storage, ..Plan::with_caches(seed) },
         _ if args.has_events => return Plan { storage, ..Plan::with_events(seed) },
         _ if args.has_close_deadlines => {
@@ -139,6 +141,7 @@ fn known_mutant(name: &str) -> Result<&'static str, String> {
         MUTANTS,
         GROUP_MUTANTS,
         TRANSACTION_MUTANTS,
+        LISTING_MUTANTS,
         COLLECTION_MUTANTS,
         STANDALONE_MUTANTS,
         GROUP_COMMIT_MUTANTS,
@@ -223,6 +226,7 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let applications = if args.has_applications { " --applications" } else { "" };
     let transactions = if args.has_transactions { " --transactions" } else { "" };
     let lists = if args.has_lists { " --lists" } else { "" };
+    let listings = if args.has_listings { " --listings" } else { "" };
     let crowds = if args.has_crowds { " --crowds" } else { "" };
     let caches = if args.has_caches { " --caches" } else { "" };
     let events = if args.has_events { " --events" } else { "" };
@@ -236,7 +240,7 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let standalone = if args.is_standalone { " --standalone" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p sim --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{caches}{deadlines}{rot}{images}{history}{restarts}{ecs}{elastic}{clearings}{pinned}{applications}{relaxed}{standalone} --trace\n"
+        "again: cargo run --release -p sim --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{listings}{crowds}{events}{caches}{deadlines}{rot}{images}{history}{restarts}{ecs}{elastic}{clearings}{pinned}{applications}{relaxed}{standalone} --trace\n"
     ));
 }
 

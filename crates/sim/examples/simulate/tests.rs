@@ -6,12 +6,13 @@ use crate::args::{Args, Storage};
 use crate::seeds;
 
 /// The flags of each mode, and its number of new seeds in the long test.
-const MODES: [(&str, u64); 23] = [
+const MODES: [(&str, u64); 24] = [
     ("--storage model --file past.txt", 1000),
     ("--storage bitcask --file past.txt", 100),
     ("--elastic", 200),
     ("--pairs", 100),
     ("--crowds", 300),
+    ("--listings", 200),
     ("--events", 200),
     ("--caches", 200),
     ("--crowds --standalone", 30),

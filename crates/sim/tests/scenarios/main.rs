@@ -22,6 +22,8 @@
 //! * **Moves from a Redis:** `tests/operations/moving/mutants.rs`, which plants them in `kvclient`
 //!   by the variable `RINGCASK_MUTANT`.
 //! * **Transactions and lists:** the seeds in `sim/tests/scenarios/transactions.rs`.
+//! * **Listings:** the seeds in `sim/tests/scenarios/listings.rs`, and
+//!   `cluster/tests/machine/commits/listings.rs`.
 //! * **Pinned databases:** the seeds in `sim/tests/scenarios/forms.rs`; no transaction meets a
 //!   change of form there, so also `cluster/tests/machine/votes.rs`; two that few seeds meet are in
 //!   `sweeps.rs` and `large_transactions.rs` beside it.
@@ -71,6 +73,7 @@ mod expiry;
 mod forms;
 mod history;
 mod images;
+mod listings;
 mod memory;
 mod outages;
 mod planted;

@@ -63,12 +63,18 @@ impl Requests {
         slot: SlotId,
         since: Time,
     ) -> impl Iterator<Item = &Bytes> {
+        self.places_awaiting_turn(since).filter(move |(of, _)| *of == slot).map(|(_, key)| key)
+    }
+
+    /// Returns those keys for all slots, each with its slot.
+    pub(crate) fn places_awaiting_turn(
+        &self,
+        since: Time,
+    ) -> impl Iterator<Item = (SlotId, &Bytes)> {
         let count = if self.wants_turn { PASSED_COUNT_MAX } else { 0 };
         let first = (0..count).map_while(|index| self.credit_queue.get(index));
         let scripts = first.filter(move |waiting| waiting.may_run_long && waiting.since <= since);
-        let places = scripts
-            .map(|it| it.awaited.as_ref().map_or((it.slot, &it.operation.key), Awaited::place));
-        places.filter(move |(of, _)| *of == slot).map(|(_, key)| key)
+        scripts.map(|it| it.awaited.as_ref().map_or((it.slot, &it.operation.key), Awaited::place))
     }
 }
 

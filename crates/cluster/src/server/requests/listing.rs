@@ -11,6 +11,9 @@
 //! lack a key whose value has expired while a write that renews it is pending (R76). The list
 //! judges expiry by the time of the mark, because no later write renews what had expired by then.
 //!
+//! A listing that is locked also waits for the pending writes of its keys. They have been executed,
+//! so they come before its transaction although nobody has been told (R193).
+//!
 //! A slot with a stuck vote (R42) is refused, and never listed without that vote.
 
 use super::misses::has_just_expired;
@@ -31,6 +34,8 @@ pub struct ListMark {
     role_number: RoleNumber,
     /// The last pending record that may renew an expired value.
     renewal: Option<Lsn>,
+    /// The last pending record of a key whose listing is locked.
+    listed: Option<Lsn>,
     /// The last record that may have been answered before its commit.
     reply_point: Lsn,
 }
@@ -54,6 +59,7 @@ impl Server {
         let local = self.listable(slot, now)?;
         let now_ms = storage.now_ms();
         let mut pending = local.pending.iter().rev().map(|item| &item.info);
+        let listed = pending.clone().find(|info| self.is_listed(slot, &info.key)).map(|it| it.lsn);
         let has_expired_record =
             pending.clone().any(|info| expiry::has_expired(info.expires_at_ms, now_ms));
         let renewal = if has_expired_record {
@@ -66,7 +72,7 @@ impl Server {
         let renewal = renewal.map(|info| info.lsn);
         let role_number = local.role_number();
         let reply_point = local.reply_point();
-        Some(ListMark { slot, now_ms, at: now, role_number, renewal, reply_point })
+        Some(ListMark { slot, now_ms, at: now, role_number, renewal, listed, reply_point })
     }
 
     /// Returns whether the keys may be listed. Ask again after listing them, like after any read.
@@ -80,10 +86,12 @@ impl Server {
         }
         let vote = self.votes_from_before(mark.slot, mark.at).min();
         let is_renewing = mark.renewal > Some(local.commit_point());
+        let lacks_listed = mark.listed > Some(local.commit_point());
         let lacks_answered = mark.reply_point > local.commit_point();
         let waits_since = match vote {
             Some(heard_at) if !mutant!("keys listed over a vote") => heard_at,
             _ if is_renewing && !mutant!("keys listed before a pending renewal") => mark.at,
+            _ if lacks_listed && !mutant!("a locked listing passes pending records") => mark.at,
             _ if lacks_answered && !mutant!("a count that ignores the reply point") => mark.at,
             _ => return ListState::Ready,
         };

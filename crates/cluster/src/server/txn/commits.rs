@@ -37,12 +37,7 @@ impl Server {
             return Ok(Outcome::Reports(Answer::Yes));
         }
         if let Some(answer) = self.why_not_commit(slot, &commit, cx.storage)? {
-            // A correct coordinator never commits in a slot where the attempt has voted. If a peer
-            // does so anyway, the vote still binds the slot, so its locks stay.
-            if self.transactions.tables.get(&slot).is_none_or(|table| table.vote_of(name).is_none())
-            {
-                self.release_locks(slot, name);
-            }
+            self.release_unvoted_locks(slot, name);
             return Ok(Outcome::Reports(answer));
         }
 
@@ -67,9 +62,17 @@ impl Server {
             Err(Refusal::Failed) if self.config.is_standalone => Outcome::Immediate(Reply::Unknown),
             written => written?,
         };
-        self.release_locks(slot, name);
+        self.release_unvoted_locks(slot, name);
         self.transactions.counts.commit_count += 1;
         Ok(outcome)
+    }
+
+    /// Ends an attempt's locks in its home slot. If it has voted there (R193), the vote keeps them
+    /// until it is resolved like any other.
+    fn release_unvoted_locks(&mut self, home: SlotId, name: Name) {
+        if self.transactions.tables.get(&home).is_none_or(|table| table.vote_of(name).is_none()) {
+            self.release_locks(home, name);
+        }
     }
 
     /// Returns whether the other slots of a commit have voted, which in a cluster is taken for
@@ -123,6 +126,12 @@ impl Server {
             if is_repeated && !mutant!("a repeated request committed again") {
                 return Ok(Some(Answer::Repeated(kept)));
             }
+        }
+        let home_vote = self.transactions.tables.get(&home).and_then(|it| it.vote_of(commit.name));
+        if let Some(open) = home_vote {
+            let has_right =
+                open.commit_right.is_some() || mutant!("a home's vote commits after a no");
+            return Ok(if has_right && commit.edits.is_empty() { None } else { Some(Answer::No) });
         }
         let holds =
             |slot: &SlotId| self.still_holds(*slot, commit.name, edits_in(commit, *slot), storage);
@@ -188,13 +197,20 @@ impl Server {
     /// the attempt may still commit. Before answering `No`, the home slot ends the attempt's locks,
     /// so that no late commit can follow (R41).
     pub(super) fn decide(&mut self, slot: SlotId, name: Name, cx: &Context<'_>) -> Outcome {
-        let Some(table) = self.transactions.tables.get(&slot) else {
+        let Some(table) = self.transactions.tables.get_mut(&slot) else {
             return Outcome::Reports(Answer::No);
         };
         if table.has_committed(name) {
             return Outcome::Reports(Answer::Yes);
         }
         if mutant!("a no that leaves the locks standing") {
+            return Outcome::Reports(Answer::No);
+        }
+        if let Some(open) = table.vote_of_mut(name) {
+            if open.commit_right > Some(cx.now) {
+                return Outcome::Immediate(reply_without_record(Answer::Undecided));
+            }
+            open.commit_right = None;
             return Outcome::Reports(Answer::No);
         }
         // On a standalone server the coordinator is in this process, so expired locks do not mean

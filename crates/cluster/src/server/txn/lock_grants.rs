@@ -6,21 +6,30 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::listing_locks::{HolderId, ListingRequest};
 use super::lock_table::{Candidate, Holder, Rank};
 use super::steps::reply_without_record;
 use crate::event::{OpId, Refusal, Reply};
 use crate::server::requests::WAIT_MAX;
 use crate::server::server_machine::{Context, Server};
-use crate::txn::steps::{Answer, LONG_AGE, Lock, Name};
+use crate::txn::steps::{Answer, LONG_AGE, ListingLock, Lock, Name};
 use crate::types::{Bytes, SlotId, Time};
 
 impl Server {
     /// Queues a request for locks. `grant_locks` answers it, at the end of this step at the
     /// earliest.
-    pub(super) fn ask_for_locks(&mut self, slot: SlotId, op: OpId, lock: Lock, now: Time) {
+    pub(super) fn ask_for_locks(
+        &mut self,
+        slot: SlotId,
+        op: OpId,
+        lock: Lock,
+        listing: Option<Box<ListingLock>>,
+        now: Time,
+    ) {
         self.transactions.age_max = self.transactions.age_max.max(lock.age);
         let rank = Rank::of(&lock);
-        let candidate = Candidate { op, lock, since: now, renewed_at: now };
+        let listing = listing.map(|lock| ListingRequest::Asked { lock, yielding_since: None });
+        let candidate = Candidate { op, lock, listing, since: now, renewed_at: now };
         self.transactions.tables.get_or_add(slot).candidates.insert(rank, candidate);
         self.transactions.grants_due.insert(slot);
     }
@@ -42,6 +51,10 @@ impl Server {
                 if let Some(reply) = self.try_candidate(slot, candidate, &reserved, cx) {
                     cx.reply(candidate.op, reply);
                     return false;
+                }
+                // A listing waits for other slots, whose changes do not wake this one.
+                if candidate.listing.is_some() {
+                    due_again.push(slot);
                 }
                 // A younger attempt must not take what an older one waits for.
                 reserved.extend(candidate.lock.read.keys.iter().cloned());
@@ -76,19 +89,19 @@ impl Server {
     fn try_candidate(
         &mut self,
         slot: SlotId,
-        candidate: &Candidate,
+        candidate: &mut Candidate,
         reserved: &BTreeSet<Bytes>,
         cx: &mut Context<'_>,
     ) -> Option<Reply> {
-        let lock = &candidate.lock;
         // Refuse a request whose coordinator has gone silent. Otherwise each request of a dead
         // server would get the locks in turn, and hold them until they expire.
-        let is_gone = cx.now.since(candidate.renewed_at) >= Duration::from_millis(lock.lifetime_ms);
+        let lifetime = Duration::from_millis(candidate.lock.lifetime_ms);
+        let is_gone = cx.now.since(candidate.renewed_at) >= lifetime;
         if is_gone && !mutant!("locks granted to a coordinator that is gone") {
             return Some(Reply::Refused(Refusal::Locked));
         }
-        if !lock.read.keys.iter().any(|key| reserved.contains(key)) {
-            match self.try_lock(slot, lock, cx) {
+        if !candidate.lock.read.keys.iter().any(|key| reserved.contains(key)) {
+            match self.try_lock(slot, candidate, cx) {
                 Ok(Some(answer)) => return Some(reply_without_record(answer)),
                 Ok(None) => {}
                 Err(refusal) => return Some(Reply::Refused(self.note_refusal(slot, refusal, cx))),
@@ -97,7 +110,8 @@ impl Server {
         let is_late = cx.now.since(candidate.since) >= WAIT_MAX;
         // A short attempt does not wait for a long one. It would keep its other keys locked all
         // that time, and the clients of those keys would hold up shared links (R61).
-        if (is_late || lock.age != LONG_AGE) && self.meets_long_attempt(slot, lock, cx.now) {
+        let may_give_up = is_late || candidate.lock.age != LONG_AGE;
+        if may_give_up && self.meets_long_attempt(slot, candidate, cx.now) {
             return Some(Reply::Refused(Refusal::Occupied));
         }
         if is_late {
@@ -106,10 +120,26 @@ impl Server {
         None
     }
 
-    fn meets_long_attempt(&self, slot: SlotId, lock: &Lock, now: Time) -> bool {
-        let Some(table) = self.transactions.tables.get(&slot) else { return false };
-        let mut owners = lock.read.keys.iter().filter_map(|key| table.owner(key));
-        owners.any(|(name, holder)| name != lock.name && self.is_occupying(holder, now))
+    fn meets_long_attempt(&self, slot: SlotId, candidate: &Candidate, now: Time) -> bool {
+        let rivals = match &candidate.listing {
+            Some(request) => self.rivals_of_listing(request),
+            None => self.rivals_for_keys(slot, &candidate.lock),
+        };
+        let others = rivals.into_iter().filter(|id| id.name != candidate.lock.name);
+        others.filter_map(|id| self.holder(id)).any(|holder| self.is_occupying(holder, now))
+    }
+
+    /// Returns the other attempts that have locked a key of the request, or a listing with one.
+    fn rivals_for_keys(&self, slot: SlotId, lock: &Lock) -> Vec<HolderId> {
+        let table = self.transactions.tables.get(&slot);
+        let mut rivals = Vec::new();
+        for key in &lock.read.keys {
+            let owner = table.and_then(|it| it.owner(key)).map(|(name, _)| HolderId { slot, name });
+            let listers = self.listers_of(slot, key).map(|(id, _)| id);
+            let listers = listers.filter(|_| !mutant!("a key locked under a listing"));
+            rivals.extend(owner.into_iter().chain(listers).filter(|id| id.name != lock.name));
+        }
+        rivals
     }
 
     /// Grants a request all its locks, or none if it must wait.
@@ -120,7 +150,7 @@ impl Server {
     fn try_lock(
         &mut self,
         slot: SlotId,
-        lock: &Lock,
+        candidate: &mut Candidate,
         cx: &mut Context<'_>,
     ) -> Result<Option<Answer>, Refusal> {
         self.may_take_steps(slot)?;
@@ -128,26 +158,16 @@ impl Server {
 
         // An attempt that has lost its earlier locks must restart, because what it has read may
         // have changed (R40).
+        let lock = &candidate.lock;
         let has_lost = !lock.is_first && table.unvoted(lock.name).is_none();
         if has_lost && !mutant!("lost locks granted anew") {
             return Ok(Some(Answer::No));
         }
-
-        // Wound-wait: revoke the locks of younger and expired attempts, but only if no other holder
-        // is in the way.
-        let owners = lock.read.keys.iter().filter_map(|key| table.owner(key));
-        let mut wounded = Vec::new();
-        for (name, holder) in owners.filter(|(name, _)| *name != lock.name) {
-            if self.is_stuck(holder, cx.now) {
-                return Err(Refusal::Locked);
-            }
-            if !must_yield(name, holder, lock, cx.now) {
-                return Ok(None);
-            }
-            wounded.push(name);
+        if candidate.listing.is_some() {
+            return self.try_listing(slot, candidate, cx.now);
         }
-        for name in wounded {
-            self.revoke_locks(slot, name);
+        if !self.wound(&self.rivals_for_keys(slot, lock), lock, cx.now)? {
+            return Ok(None);
         }
 
         // Read the keys, and lock them.
@@ -160,17 +180,42 @@ impl Server {
         Ok(Some(self.complete_grant(answer, slot, &lock.read.keys, cx.storage)))
     }
 
+    /// Wound-wait: revokes the locks of the rivals if all of them are younger or have expired.
+    /// Returns `false` if the request must wait for one.
+    pub(super) fn wound(
+        &mut self,
+        rivals: &[HolderId],
+        lock: &Lock,
+        now: Time,
+    ) -> Result<bool, Refusal> {
+        let others = rivals.iter().filter(|id| id.name != lock.name);
+        for id in others.clone() {
+            let Some(holder) = self.holder(*id) else { continue };
+            if self.is_stuck(holder, now) {
+                return Err(Refusal::Locked);
+            }
+            if !must_yield(id.name, holder, lock, now) {
+                return Ok(false);
+            }
+        }
+        for id in others {
+            self.revoke_locks(id.slot, id.name);
+        }
+        Ok(true)
+    }
+
     /// Schedules a check of everything that waits for a key of the slot, for when this step ends.
     pub(super) fn wake_lock_waiters(&mut self, slot: SlotId) {
         self.requests.wake_waiting();
         self.transactions.grants_due.insert(slot);
+        self.forget_ended_listings();
     }
 
     /// Ends the locks of an attempt that has no open vote in the slot. Returns whether it had any.
     pub(super) fn release_locks(&mut self, slot: SlotId, name: Name) -> bool {
+        let had_locks = self.transactions.tables.get_mut(&slot).is_some_and(|it| it.release(name));
         self.wake_lock_waiters(slot);
-        let Some(table) = self.transactions.tables.get_mut(&slot) else { return false };
-        table.release(name)
+        had_locks
     }
 
     /// Takes an attempt's locks away. The attempt learns of that when it next locks, votes or
@@ -184,6 +229,7 @@ impl Server {
 
     /// Forgets a slot's locks, because this server's term as its primary has ended.
     pub(crate) fn drop_locks(&mut self, slot: SlotId, cx: &mut Context<'_>) {
+        self.drop_listings_of(slot);
         let Some(table) = self.transactions.tables.remove(&slot) else { return };
         for candidate in table.candidates.values() {
             cx.refuse(candidate.op, Refusal::Stopped);
@@ -199,7 +245,7 @@ impl Server {
 }
 
 /// Returns whether the attempt `name` loses its locks to a request for one of its keys.
-fn must_yield(name: Name, holder: &Holder, request: &Lock, now: Time) -> bool {
+pub(super) fn must_yield(name: Name, holder: &Holder, request: &Lock, now: Time) -> bool {
     if holder.open_vote.is_some() {
         return mutant!("a lock taken from a vote");
     }

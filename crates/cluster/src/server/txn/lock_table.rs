@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
+use super::listing_locks::ListingRequest;
 use super::places::Places;
 use super::small_map::SmallMap;
 use crate::event::OpId;
@@ -68,6 +69,9 @@ pub(super) struct OpenVote {
     pub(super) prolonged_at: Option<Time>,
     /// When the home slot is asked next.
     pub(super) due_at: Time,
+    /// For a vote in the home slot itself (R193): when the right to commit expires unless it is
+    /// renewed. It stands in for the home's locks, so it is not stored, and `None` once it is lost.
+    pub(super) commit_right: Option<Time>,
 }
 
 /// A commit that this slot, its home, must remember.
@@ -86,6 +90,8 @@ pub(super) struct Committed {
 pub(super) struct Candidate {
     pub(super) op: OpId,
     pub(super) lock: Lock,
+    /// The listing that it asks to lock in place of keys.
+    pub(super) listing: Option<ListingRequest>,
     pub(super) since: Time,
     /// When the attempt's coordinator was last heard. The request is refused if the coordinator
     /// then stays silent for the lifetime of its locks.
@@ -134,7 +140,8 @@ impl Rank {
 
 impl OpenVote {
     pub(super) fn new(vote: Vote, place: usize, since: Time, due_at: Time) -> Self {
-        Self { vote, place, later_parts: VecDeque::new(), since, prolonged_at: None, due_at }
+        let later_parts = VecDeque::new();
+        Self { vote, place, later_parts, since, prolonged_at: None, due_at, commit_right: None }
     }
 
     pub(super) fn part_count(&self) -> usize {
@@ -214,6 +221,10 @@ impl LockTable {
         self.holders.get(&name)?.open_vote.as_ref()
     }
 
+    pub(super) fn vote_of_mut(&mut self, name: Name) -> Option<&mut OpenVote> {
+        self.holders.get_mut(&name)?.open_vote.as_mut()
+    }
+
     /// Returns the attempt that has a key's lock.
     pub(super) fn owner(&self, key: &[u8]) -> Option<(Name, &Holder)> {
         let name = self.owners.get(key)?;
@@ -257,6 +268,9 @@ impl LockTable {
     pub(super) fn renew(&mut self, name: Name, now: Time) {
         if let Some(holder) = self.holders.get_mut(&name) {
             holder.expires_at = now + holder.lifetime;
+            if let Some(OpenVote { commit_right: Some(expires_at), .. }) = &mut holder.open_vote {
+                *expires_at = now + LOCK_LIFETIME;
+            }
         }
         for candidate in self.candidates.values_mut() {
             if candidate.lock.name == name {

@@ -9,6 +9,8 @@
 //! | a younger attempt | waits | waits | waits |
 //! | an older attempt | takes the lock | waits | waits |
 //!
+//! A key that matches a locked listing counts as locked, except for upkeep (R193).
+//!
 //! Reads and writes wait in the credit queue (`requests/credit.rs`), which keeps their order. At
 //! the end of a step that queue is served before new locks are granted. So waiting reads and writes
 //! run between two holders of a lock, and do not starve (R44).
@@ -21,6 +23,7 @@
 
 use std::time::Duration;
 
+use super::listing_locks::HolderId;
 use super::lock_table::Holder;
 use crate::event::Refusal;
 use crate::rules::clearings;
@@ -39,6 +42,9 @@ const STUCK_AFTER: Duration = Duration::from_secs(2);
 pub(crate) enum Intent {
     Read,
     Write,
+    /// A write by expiry, eviction or the sweep. These do not wait, so listings that follow each
+    /// other would starve them.
+    Upkeep,
 }
 
 /// A key that an operation waits for.
@@ -80,13 +86,23 @@ impl Awaited {
 
 impl Server {
     /// Returns the attempt for which a read or a write of a key must wait.
-    fn holder_of(&self, slot: SlotId, key: &[u8], intent: Intent) -> Option<(Name, &Holder)> {
+    fn holder_of(&self, slot: SlotId, key: &[u8], intent: Intent) -> Option<(HolderId, &Holder)> {
+        if let Some((name, holder)) = self.holder_of_key(slot, key, intent) {
+            return Some((HolderId { slot, name }, holder));
+        }
+        if intent != Intent::Write || mutant!("a write passes a listing") {
+            return None;
+        }
+        self.listers_of(slot, key).next()
+    }
+
+    fn holder_of_key(&self, slot: SlotId, key: &[u8], intent: Intent) -> Option<(Name, &Holder)> {
         let table = self.transactions.tables.get(&slot)?;
         if clearings::needs_all_locks(key) {
             return table.holders().next();
         }
         let (name, holder) = table.owner(key)?;
-        let is_write = intent == Intent::Write;
+        let is_write = intent != Intent::Read;
         let must_wait = match &holder.open_vote {
             Some(open) if open.writes(key) && !is_write => !mutant!("a read passes a vote"),
             Some(open) if open.writes(key) => !mutant!("a write passes a vote"),
@@ -153,8 +169,8 @@ impl Server {
         }
         match self.holder_of(awaited.slot, &awaited.key, awaited.intent) {
             None => KeyState::Free,
-            Some((name, holder)) if holder.has_expired(now) => {
-                self.revoke_locks(awaited.slot, name);
+            Some((id, holder)) if holder.has_expired(now) => {
+                self.revoke_locks(id.slot, id.name);
                 KeyState::Free
             }
             Some(_) => {

@@ -8,6 +8,7 @@
 //! | `step_writes` | appends its records |
 //! | `key_reads` | reads the keys of an attempt |
 //! | `lock_grants` | grants and ends locks, by wound-wait |
+//! | `listing_locks` | locks the keys that match a pattern |
 //! | `grant_notes` | the latest time and the blocked clients, which are sent with a grant |
 //! | `lock_waits` | which reads and writes wait for a lock or a vote |
 //! | `staged_pages` | writes the pages of a large result before its vote |
@@ -29,6 +30,7 @@ mod commits;
 mod grant_notes;
 mod key_reads;
 mod ledger_records;
+mod listing_locks;
 mod lock_grants;
 mod lock_table;
 mod lock_tables;

@@ -57,6 +57,7 @@ impl Server {
         for slot in untidy {
             self.delete_forgotten_commits(slot, cx);
         }
+        self.forget_ended_listings();
         self.transactions.tables.remove_empty();
     }
 

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::listing_locks::LockedListing;
 use super::lock_table::OpenVote;
 use super::lock_tables::LockTables;
 use crate::map::slot_set::SlotSet;
@@ -14,6 +15,8 @@ use crate::ways::KnownWaits;
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
     pub(super) tables: LockTables,
+    /// The locks of listings, each of which covers many slots (R193).
+    pub(super) listings: Vec<LockedListing>,
     /// Slots whose requests for locks are checked when this step ends.
     pub(super) grants_due: SlotSet,
     /// When all tables were last checked for what is overdue.

@@ -12,6 +12,7 @@
 //! records of the slot are committed, and needs the leases (R13). Answers that promise nothing
 //! durable, such as a grant of locks or a refused vote, wait for neither.
 
+use super::listing_locks::HolderId;
 use super::vote_resolution::Decision;
 use crate::event::{Ask, OpId, Refusal, Reply};
 use crate::server::requests::{Begun, ClientOperation};
@@ -91,9 +92,14 @@ impl Server {
             // Reads and locks.
             Step::Look(read) => self.read_without_locks(slot, op, read, cx),
             Step::Lock(lock) => {
-                self.ask_for_locks(slot, op, lock, cx.now);
+                self.ask_for_locks(slot, op, lock, None, cx.now);
                 Ok(Outcome::Waits)
             }
+            Step::LockListing(lock, listing) => {
+                self.ask_for_locks(slot, op, lock, Some(listing), cx.now);
+                Ok(Outcome::Waits)
+            }
+            Step::CheckListings(name) => self.check_listings(HolderId { slot, name }, cx.now),
             Step::Renew(name) => {
                 if let Some(table) = self.transactions.tables.get_mut(&slot) {
                     table.renew(name, cx.now);

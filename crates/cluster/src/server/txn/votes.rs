@@ -12,7 +12,7 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::txn::codec::Wire as _;
 use crate::txn::ledger::{Vote, vote_key};
-use crate::txn::steps::{Answer, Edit, Name};
+use crate::txn::steps::{Answer, Edit, LOCK_LIFETIME, Name};
 use crate::types::{Bytes, Lsn, SlotId, Time};
 use crate::update::Purpose;
 
@@ -40,7 +40,10 @@ impl Server {
         if let Some(holder) = holder {
             vote.read = holder.keys.keys().filter(|key| !vote.writes(key)).cloned().collect();
         }
-        let (open, lsn) = self.append_vote(slot, vote, purpose, cx)?;
+        let (mut open, lsn) = self.append_vote(slot, vote, purpose, cx)?;
+        if home == slot {
+            open.commit_right = Some(cx.now + LOCK_LIFETIME);
+        }
         self.transactions.tables.get_or_add(slot).open(open);
         Ok(Outcome::Written(lsn))
     }

@@ -205,6 +205,16 @@ impl MemberRecords<'_, '_> {
         is_undeclared
     }
 
+    /// Notes that the request waits for other servers, and makes it leave if it may not do so in a
+    /// group.
+    fn exit_unless_alone(&mut self, why: Exit) {
+        self.note_exit(why);
+        // A listing would miss the uncommitted writes of the requests before it (R88).
+        if why.needs_own_batch() && !mutant!("a listing in a shared batch") {
+            self.exit(why);
+        }
+    }
+
     /// Uses the stored records, and notes their failure.
     fn use_stored<T>(
         &mut self,
@@ -343,12 +353,14 @@ impl Records for MemberRecords<'_, '_> {
         true
     }
 
+    fn lock_listing(&mut self, database: u8, needle: &[u8]) -> Result<Option<u64>, Refusal> {
+        // A request that leaves its group must lock nothing for it.
+        self.exit_unless_alone(Exit::Listing);
+        self.use_stored(|stored| stored.lock_listing(database, needle))
+    }
+
     fn ask_servers(&mut self, why: Exit, ask: &mut dyn FnMut()) -> Result<(), Refusal> {
-        self.note_exit(why);
-        // A listing would miss the uncommitted writes of the requests before it (R88).
-        if why.needs_own_batch() && !mutant!("a listing in a shared batch") {
-            self.exit(why);
-        }
+        self.exit_unless_alone(why);
         self.use_stored(|stored| stored.ask_servers(why, ask))
     }
 

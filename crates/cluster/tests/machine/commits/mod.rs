@@ -2,6 +2,7 @@
 
 mod delayed_syncs;
 mod early_replies;
+mod listings;
 mod moments;
 
 use std::time::Duration;

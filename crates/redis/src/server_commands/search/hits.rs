@@ -42,6 +42,9 @@ pub(super) fn search_in_run(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let search = view.ask(call, keyspace, |cx| parse(call, cx))?;
+    for prefix in &search.definition.schema.prefixes {
+        view.lock(prefix, call, keyspace)?;
+    }
     let written = view.written_keys(call.cx.database);
     let written = written.iter().map(Vec::as_slice);
     let own = search.own_changes(written, |key| view.may_read(key), call, keyspace)?;

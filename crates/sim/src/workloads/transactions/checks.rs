@@ -163,7 +163,7 @@ impl Facts<'_> {
     /// Adds the reads and writes of a run that has taken effect.
     fn add_run(&self, number: usize, to: &mut Transaction) -> Result<(), String> {
         let run = &self.runs[number];
-        for seen in &run.reads {
+        for seen in run.reads.iter().chain(&run.listed) {
             let found = self.number_of(seen, to.ret.unwrap_or(Nanos::MAX));
             let found =
                 found.ok_or_else(|| format!("R40, R76: no committed record has {seen:?}"))?;

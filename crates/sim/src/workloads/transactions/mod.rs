@@ -9,6 +9,7 @@
 //! | `server`, `steps` | the server as that thread sees it; its tries and steps in the network |
 //! | `checks` | what must hold at the end |
 //! | `lists`, `list_checks` | commands for lists as the requests; what must hold of them |
+//! | `listings` | requests that list their database first |
 //! | `strings` | strings that get new deadlines, in place of lists |
 //! | `deadlines` | requests whose values expire while others renew and read them |
 //! | `drills` | given commands in place of drawn ones, with a given fault |
@@ -36,6 +37,7 @@ mod environment;
 mod event_checks;
 mod group_checks;
 mod list_checks;
+mod listings;
 mod lists;
 mod lost_writes;
 pub mod outages;
@@ -234,6 +236,7 @@ impl Transactions {
         if has_expiry && self.rng.u8(..8) == 0 {
             request.expires_at_ms = Some(now / MS + self.rng.u64(1..300));
         }
+        request.has_listing = plan.has_listings && request.kind.may_list() && self.rng.bool();
         if has_expiry && plan.has_close_deadlines {
             deadlines::aim(&mut request, now, plan, &mut self.rng);
         }

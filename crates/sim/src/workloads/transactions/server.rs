@@ -1,6 +1,7 @@
 //! A simulated server as the shipped path of requests sees it, from a connection's thread.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::panic::resume_unwind;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,10 +24,11 @@ use node::{Attempt, Client, Program as _};
 
 use super::commands::{Drawn, context_of};
 use super::environment::ThreadNotes;
+use super::listings::Listed;
 use super::steps::{SentTry, TryWork};
 use super::threads::{Turn, Yielded};
 use super::watcher::decode;
-use super::workload::Workload;
+use super::workload::{Seen, Workload};
 use crate::hosts::node::Host;
 use crate::queue::{MS, Nanos};
 use crate::world::World;
@@ -130,6 +132,30 @@ impl<'t> ModelServer<'t> {
         let place = Rc::clone(&result);
         self.suspend(Yielded::Call(Box::new(move |world| place.set(Some(call(world, index))))));
         result.take().unwrap()
+    }
+
+    /// Lists the workload's keys slot by slot. `None`: a slot has refused.
+    fn list_keys(&self) -> Option<Vec<Seen>> {
+        let slots: BTreeSet<_> = self.workload.keys.iter().map(|(slot, _)| *slot).collect();
+        let mut all = Vec::new();
+        for slot in slots {
+            self.pause(self.draw_delay());
+            let listing = self.call(move |world, index| world.begin_listing(index, slot))?;
+            loop {
+                match self.call(move |world, _| world.continue_listing(listing)) {
+                    Listed::Keys(keys) => break all.extend(keys),
+                    Listed::Waits => self.pause(MS),
+                    Listed::Refused => return None,
+                }
+            }
+        }
+        Some(all)
+    }
+
+    /// Returns a time of up to 8 ms, which is mostly far shorter.
+    fn draw_delay(&self) -> Nanos {
+        let mut rng = self.state.rng.borrow_mut().fork();
+        rng.u64(..8 * MS) >> rng.u8(..12)
     }
 
     /// Returns the job that a server makes of a forwarded try.
@@ -243,6 +269,12 @@ impl RequestHost for ModelServer<'_> {
         self.call(|world, index| world.settle_unless_vanished(index, settlement));
     }
 
+    fn ask_servers(&self, ask: &mut dyn FnMut()) {
+        let listed = self.list_keys();
+        *self.workload.listed.lock().unwrap() = listed;
+        ask();
+    }
+
     fn ask_permits(self: &Arc<Self>, slots: Vec<SlotId>) {
         self.call(|world, index| {
             for slot in slots {
@@ -252,8 +284,7 @@ impl RequestHost for ModelServer<'_> {
     }
 
     fn read_copy(self: &Arc<Self>, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer> {
-        let mut rng = self.state.rng.borrow_mut().fork();
-        self.pause(rng.u64(..8 * MS) >> rng.u8(..12));
+        self.pause(self.draw_delay());
         let read = read.clone();
         self.call(move |world, index| world.read_copy(index, slot, &read, check))
     }

@@ -377,8 +377,7 @@ impl World {
     /// Now and then cuts a primary off or ends it just when a step or a command for lists arrives that
     /// writes. Drawn faults seldom meet the millisecond in which its record is pending.
     pub fn strike_at_step(&mut self, attempt: usize) {
-        if matches!(&self.attempts[attempt].ask, Ask::Step(step) if matches!(**step, Step::Lock(_)))
-        {
+        if matches!(&self.attempts[attempt].ask, Ask::Step(step) if step.as_lock().is_some()) {
             // A fault may hold a request up until after the healing. Its lock's time begins now.
             self.transactions.whole_at = None;
         }

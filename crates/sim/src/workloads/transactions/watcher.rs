@@ -17,6 +17,7 @@ use node::wall_clock;
 use records::{Current, Entry, Look};
 use redis::{Notices, RESULT_GONE, Tally};
 
+use super::listings::NEEDLE;
 use super::workload::{Kind, MARK_LEN, Request, Run, Seen, Workload, run_in};
 
 /// This is added to a run's number in its reply. The replies that follow from a change are smaller.
@@ -80,6 +81,9 @@ impl Workload {
             has_failed: false,
             panic: None,
         };
+        if request.has_listing {
+            watched.list(self.key_of(request.keys[0]).0);
+        }
         let reply = run(&mut watched);
         if request.is_slow && !watched.has_failed && !watched.exit(Exit::Time) {
             simulation::delay(Delay::LongRun);
@@ -123,6 +127,26 @@ impl Watched<'_> {
         match self.run.reads.iter_mut().find(|known| known.key == seen.key) {
             Some(known) => known.value = known.value.or(seen.value),
             None => self.run.reads.push(seen),
+        }
+    }
+
+    /// Locks and lists the keys of a database, as `KEYS` does.
+    fn list(&mut self, database: u8) {
+        let workload = self.workload;
+        let mut listed = None;
+        let asked = self.guarded(|records| {
+            records.lock_listing(database, NEEDLE)?;
+            records
+                .ask_servers(Exit::Listing, &mut || listed = workload.listed.lock().unwrap().take())
+        });
+        match listed {
+            Some(mut listed) => {
+                listed.retain(|seen| workload.key_of(seen.key).0 == database);
+                self.run.listed = listed;
+            }
+            // The router tries again, as after the error of a real listing.
+            None if asked.is_ok() => _ = self.exit(Exit::Held),
+            None => {}
         }
     }
 

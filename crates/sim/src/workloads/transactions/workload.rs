@@ -76,6 +76,8 @@ pub struct Request {
     pub is_abandoned: bool,
     /// Whether it is the pop of a client that waits for a job (R57).
     pub is_blocked: bool,
+    /// Whether each of its runs begins with a listing of its first key's database (R193).
+    pub has_listing: bool,
 }
 
 /// What a run has found under a key.
@@ -100,6 +102,8 @@ impl Seen {
 pub struct Run {
     pub request: usize,
     pub reads: Vec<Seen>,
+    /// The keys that its listing has found or missed.
+    pub listed: Vec<Seen>,
     pub puts: Vec<usize>,
     /// The key that it deletes, which it has read.
     pub delete: Option<usize>,
@@ -133,6 +137,8 @@ pub struct Workload {
     pub unannounced: Option<usize>,
     pub relaxed: eviction::Databases,
     pub evictions: Mutex<Vec<Evicted>>,
+    /// The listing that a server has just made for a run; `None` if a slot has refused.
+    pub listed: Mutex<Option<Vec<Seen>>>,
 }
 
 /// Each try would tell the whole log.
@@ -262,6 +268,11 @@ impl Workload {
 }
 
 impl Kind {
+    /// Returns whether it is a script or a transaction that may write.
+    pub(super) fn may_list(self) -> bool {
+        matches!(self, Self::Transfer | Self::Copy | Self::Maybe | Self::Move | Self::Follow)
+    }
+
     fn is_simple(self) -> bool {
         matches!(self, Self::Get | Self::Put | Self::Change | Self::Delete)
     }
@@ -279,6 +290,7 @@ impl Request {
             is_apart: false,
             is_abandoned: false,
             is_blocked: false,
+            has_listing: false,
         }
     }
 

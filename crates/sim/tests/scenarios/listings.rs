@@ -1,0 +1,40 @@
+//! Requests that list keys and write are strictly serializable, unless a defect is planted (R193).
+
+use cluster::{LISTING_MUTANTS, Planted};
+use sim::plan::Plan;
+use sim::run;
+
+/// Defects that whole clusters find, each with its seed from `simulate --listings mutants`.
+const FOUND_BY: &[(&str, u64)] = &[];
+
+/// The tests of one state machine, which find the others.
+const BY_HAND: &str = include_str!("../../../cluster/tests/machine/commits/listings.rs");
+
+/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+const SEED_COUNT: u64 = 100;
+
+#[test]
+fn requests_that_list_keys_are_strictly_serializable_whatever_fails_r193() {
+    let mut count = 0;
+    for seed in 1..=20 {
+        let report = run::run_told(&Plan::with_listings(seed));
+        assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
+        count += report.transactions;
+    }
+    assert!(count > 300, "{count} transactions");
+}
+
+#[test]
+fn every_planted_defect_of_listings_is_found_r193() {
+    let fails = |seed: &u64| run::run(&Plan::with_listings(*seed)).violation.is_some();
+    for (name, _) in LISTING_MUTANTS {
+        let Some(&(_, first)) = FOUND_BY.iter().find(|(found, _)| found == name) else {
+            assert!(BY_HAND.contains(name), "no test plants {name:?}");
+            continue;
+        };
+        let planted = Planted::new(name);
+        let seed = (first..first + SEED_COUNT).find(fails);
+        drop(planted);
+        assert!(seed.is_some_and(|seed| !fails(&seed)), "{name:?}: seed {seed:?}");
+    }
+}
