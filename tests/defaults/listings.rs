@@ -117,10 +117,13 @@ fn a_script_deletes_all_keys_of_a_pattern_beside_busy_writers_r193() {
                     }
                 });
             }
-            let mut cleaner = place.connect(0);
-            let replies: Vec<_> = (0..20).map(|_| eval(&mut cleaner, clean_up, &[])).collect();
+            let cleaner = scope.spawn(|| {
+                let mut client = place.connect(0);
+                (0..20).map(|_| eval(&mut client, clean_up, &[])).collect::<Vec<_>>()
+            });
+            let replies = cleaner.join();
             is_over.store(true, Ordering::Relaxed);
-            assert_eq!(replies, [":0"; 20], "database {}", place.database);
+            assert_eq!(replies.unwrap(), [":0"; 20], "database {}", place.database);
         });
     }
 }

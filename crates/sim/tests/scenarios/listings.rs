@@ -5,7 +5,12 @@ use sim::plan::Plan;
 use sim::run;
 
 /// Defects that whole clusters find, each with its seed from `simulate --listings mutants`.
-const FOUND_BY: &[(&str, u64)] = &[];
+const FOUND_BY: &[(&str, u64)] = &[
+    ("a write passes a listing", 1),
+    ("a key locked under a listing", 1),
+    ("a listing that passes the locks of keys", 1),
+    ("a locked listing passes pending records", 1),
+];
 
 /// The tests of one state machine, which find the others.
 const BY_HAND: &str = include_str!("../../../cluster/tests/machine/commits/listings.rs");
