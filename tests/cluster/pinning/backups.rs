@@ -213,3 +213,15 @@ fn keys_that_a_recovery_brings_back_from_before_a_pin_are_in_no_backup_r106() {
         both.terminate();
     }
 }
+
+#[test]
+fn keys_that_a_recovery_brings_back_from_before_a_pin_are_not_listed_and_a_flush_removes_them_r106()
+{
+    let cluster = recovered_from_before_a_pin();
+    let mut client = client_of(&cluster.servers[2], 1);
+    assert_eq!(client.last_of("DEL k10"), ":1");
+    assert_eq!(client.last_of("KEYS k10"), client.last_of("KEYS none"));
+    assert_eq!(client.last_of("KEYS k11"), "k11");
+    assert_eq!(client.last_of("FLUSHDB"), "+OK");
+    assert_eq!(client.last_of("DBSIZE"), ":0");
+}

@@ -117,6 +117,10 @@ impl<'a> IndexedCopies<'a> {
         buf: &mut Vec<u8>,
     ) -> DocumentRead {
         let Some(slot) = SlotId::new(place.slot) else { return Ok(None) };
+        // No request can read a key of its database's former form (R106).
+        if self.node.forms().is_left_over(&place.name) {
+            return Ok(None);
+        }
         let found = match self.with_store(|| self.store.get(slot, &place.name, buf)) {
             Ok(Some(found)) => found,
             Ok(None) | Err(bitcask::Error::NoSlot { .. }) => return Ok(None),

@@ -265,6 +265,10 @@ fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut boo
     let mut search = KeySearch { database: cleared.database, cursor: 0, count, needle: b"" };
     while search.cursor < CURSOR_END {
         let page = cx.servers().keys_from(search)?;
+        // Only keys of the database's former form are skipped, and no `DEL` can name those (R106).
+        if page.skipped_count > 0 {
+            return check_replies(&clear_slots(cleared, cx), has_deleted);
+        }
         search.cursor = if page.next == 0 { CURSOR_END } else { page.next };
         let parts =
             by_slot(&page.keys, cleared, cx.servers()).flat_map(|keys| keys.chunks(KEY_COUNT_MAX));
