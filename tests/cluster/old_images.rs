@@ -2,7 +2,7 @@
 //! Its copies do not win. `differing_copies` has the case in which they take writes.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,10 +10,15 @@ use std::time::{Duration, Instant};
 use bitcask::{Config, Lsn, SlotId, Store};
 use cluster::coordinator::ServerStatus;
 use harness::cluster::SLOT_COUNT;
-use harness::{Cluster, Launch, Server, Setup, eventually, figure, folder, records, run};
+use harness::resp::Resp;
+use harness::{
+    Cluster, Launch, Server, Setup, copies, eventually, eventually_some, figure, folder, kvclient,
+    records, run,
+};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
+use super::damage::slot_of;
 use super::known_data::{Data, Round};
 
 /// The index of the server that is restored.
@@ -223,6 +228,96 @@ fn an_old_image_that_has_served_alone_without_a_write_is_replaced_r101() {
     imaged.start_others();
     imaged.new.assert_in_all_copies(&mut imaged.cluster);
     imaged.assert_image_is_aside();
+}
+
+/// Returns the values of `balance` that a stopped server's folder has: the one that is known as
+/// committed, and the newest.
+fn balances_in(dir: &Path) -> [String; 2] {
+    let copy = folder();
+    records::copy_files(dir, copy.path()).unwrap();
+    let store = records::open(copy.path()).unwrap();
+    let slot = SlotId::new(slot_of("balance")).unwrap();
+    let committed = store.record(slot, b"balance").unwrap().unwrap().value;
+    let (_, newest) = records::read(&store, slot).unwrap().remove(&b"balance"[..]).unwrap();
+    [committed.unwrap(), newest].map(|value| String::from_utf8(value).unwrap())
+}
+
+fn set_balance(server: &Server, value: &str) {
+    let request = format!("SET balance {value}");
+    eventually(&request, || Resp::connect(server.address()).last_of(&request) == "+OK");
+}
+
+fn wait_for_balance(server: &Server, value: &str) {
+    eventually(&format!("the balance is {value}"), || {
+        Resp::connect(server.address()).last_of("GET balance") == value
+    });
+}
+
+/// Returns a cluster whose first server serves alone, on an image with the balance `100`. The
+/// others have ended, and have the acknowledged balance `spent` only as a pending record.
+fn serving_image_without_last_write(ecs_flags: &[&str]) -> Cluster {
+    // Servers store their commit points once a second, so a kill may come too late.
+    let (mut cluster, image) = eventually_some("no commit point shows the last write", || {
+        let mut cluster = Setup::of(3).with_ecs(&SHORT_GRACE).with_ecs(ecs_flags).start();
+        cluster.wait_until_settled();
+        set_balance(&cluster.servers[RESTORED], "100");
+        cluster.wait_until_level();
+        cluster.servers.iter().for_each(store_commit_points);
+        let image = take_image(&cluster.servers[RESTORED]);
+        set_balance(&cluster.servers[RESTORED], "spent");
+        cluster.servers.iter().for_each(|server| server.signal(Signal::STOP));
+        cluster.servers.iter_mut().for_each(Server::kill);
+
+        // A loaded machine may also have made the cluster remove the paused server.
+        let has_all_copies = cluster.status().slots.complete == usize::from(SLOT_COUNT);
+        let is_pending = |server: &Server| balances_in(server.dir()) == ["100", "spent"];
+        (has_all_copies && cluster.servers[1..].iter().all(is_pending)).then_some((cluster, image))
+    });
+    start_on_image(&mut cluster.servers[RESTORED], &image);
+    eventually("the image is the only member", || {
+        cluster.status().slots.without_backup == usize::from(SLOT_COUNT)
+    });
+    wait_for_balance(&cluster.servers[RESTORED], "100");
+    cluster
+}
+
+/// Starts the other servers. Asserts that each sets the last write aside, and that health names
+/// their folders.
+fn assert_last_write_is_set_aside(cluster: &mut Cluster) {
+    cluster.servers[1..].iter_mut().for_each(Server::start_again);
+    let health = || {
+        let args = ["cluster", "health", "--settled", "--wait", "150"];
+        kvclient(&cluster.servers[RESTORED], &args).succeeded().stdout
+    };
+    health();
+    for server in &cluster.servers[1..] {
+        let folder = folders_aside(server).into_iter().min().expect("the files are set aside");
+        assert_eq!(balances_in(&folder)[1], "spent");
+        let name = folder.file_name().unwrap().display();
+        let clause = format!("but {} keeps writes in {name}", server.address());
+        eventually("health names the folder", || health().contains(&clause));
+    }
+}
+
+#[test]
+fn the_last_write_that_an_image_lacks_is_served_again_when_the_others_return_r181() {
+    let mut cluster = serving_image_without_last_write(&[]);
+    assert_last_write_is_set_aside(&mut cluster);
+    for server in &cluster.servers {
+        wait_for_balance(server, "spent");
+    }
+    copies::assert_equal(&mut cluster);
+}
+
+#[test]
+fn the_last_write_that_an_image_lacks_is_set_aside_if_the_slot_has_a_later_write_r180() {
+    let mut cluster = serving_image_without_last_write(&ONE_COPY);
+    set_balance(&cluster.servers[RESTORED], "later");
+    assert_last_write_is_set_aside(&mut cluster);
+    for server in &cluster.servers {
+        wait_for_balance(server, "later");
+    }
+    copies::assert_equal(&mut cluster);
 }
 
 /// Restarts the first two servers together with a flag.

@@ -548,6 +548,11 @@ pub enum CopyReport {
     Ahead,
     /// The copy has such records, but may lack others.
     AheadWithHoles,
+    /// The copy has all of that log, and a *tail* of pending records that begins in this epoch. It
+    /// is set aside, and can take the slot over (R181).
+    Tail(Epoch),
+    /// From the primary: its copy stays, so the copies that offer their tails catch up with it.
+    DeclinesTails,
     /// The replica differs from its primary.
     Differs,
     /// The replica no longer differs from its primary.

@@ -95,6 +95,13 @@ fn verdict(found: &coordinator::Status) -> String {
     for server in found.servers.iter().filter(|it| it.usage.is_some_and(|it| it.is_refusing)) {
         line += &format!("; but {} is at its limit of connections", printable(&server.address));
     }
+    for server in &found.servers {
+        let address = printable(&server.address);
+        for folder in &server.aside {
+            let name = printable(&folder.name);
+            line += &format!("; but {address} keeps writes in {name} that the cluster may lack");
+        }
+    }
     for application in found.applications.iter().filter(|it| !it.warnings.is_empty()) {
         let name = printable(&application.name);
         line += &format!("; but application {name} needs care, as `cluster status` says");

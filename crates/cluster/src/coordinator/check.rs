@@ -65,7 +65,7 @@ fn broken_by_slot(map: &Map, id: SlotId, slot: &Slot) -> Option<&'static str> {
     }
     let was_member =
         |id| before.is_member(id) || before.former.contains(&id) || before.epoch == Epoch(0);
-    let was_other_side = |id| before.marks.of(id).is_some_and(Mark::is_dispute);
+    let was_other_side = |id| before.marks.of(id).is_some_and(Mark::may_take_over);
     if !slot.primary_id().is_none_or(|id| was_member(id) || was_other_side(id)) && !is_recovered {
         return Some("a primary was a member before (R17)");
     }

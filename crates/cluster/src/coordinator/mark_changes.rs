@@ -7,8 +7,9 @@
 //! | `note_loss` | every new term | the epoch is noted if committed records may be lost (R133) |
 //! | `forget_absent` | a serving primary, also by a change of members | a slot with all its copies no longer needs the absent ones |
 //! | `ask_for_checks` | a restarted primary | absent copies are to be checked against the end of its log (R101) |
-//! | `doubt_report` | a server, by a restart | its word that it is ahead counts only when it repeats it |
+//! | `doubt_report` | a server, by a restart | its word that it is ahead, or has a tail, counts only when it repeats it |
 //! | `report` | a server, about its own copy | the result of a check, of a comparison, or of dropping a wrong copy |
+//! | `decline_tails` | a primary whose copy stays | the copies that offer their tails are only absent again (R181) |
 //! | `give_way` | a primary whose history is old or wrong | a server with the other history becomes primary |
 //! | `condemn` | an operator | a copy is marked wrong (R103) |
 //!
@@ -55,6 +56,13 @@ pub(super) fn follow(before: &Slot, next: &mut Slot) {
         }
     });
     forget_oldest(next);
+
+    // Only an unchecked copy offers a tail. In a dispute it is checked again, and may be ahead.
+    for mark in &mut next.marks.copies {
+        if is_disputed || mark.state != CopyState::Unchecked {
+            mark.tail_in = Epoch(0);
+        }
+    }
 
     if next.learner_id().is_some_and(|learner| !next.marks.allows_learner(learner)) {
         next.learner = None;
@@ -144,27 +152,42 @@ pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: LogEnd) -> Optio
         }
         mark.is_log_unproven |= log_end.is_unproven;
         mark.checked_in = slot.term;
+        mark.tail_in = Epoch(0);
         // This primary has sent no learner anything yet.
         if mark.learned_in == slot.term {
             mark.learned_in = Epoch(0);
         }
     }
-    // No member is left that could show up an old image (R133).
-    if slot.backups.is_empty() && !mutant!("a chain that goes on with an unconfirmed only member") {
+    // The slot goes on without a copy that it had, and all its members may be old images (R133).
+    if !mutant!("a chain that goes on with an unconfirmed only member") {
         next.marks.lost_in = next.epoch;
     }
     Some(next)
 }
 
-/// A server that has said that its copy is ahead has restarted.
+/// A server that has said that its copy is ahead, or has a tail, has restarted.
 pub(super) fn doubt_report(slot: &Slot, server: ServerId) -> Option<Slot> {
     let mark = slot.marks.of(server)?;
-    if mark.state != CopyState::Ahead || !mark.is_whole() || mark.is_report_old {
+    let is_rival = mark.state == CopyState::Ahead && mark.is_whole() && !mark.is_report_old;
+    if !is_rival && !mark.offers_tail() {
         return None;
     }
     let mut next = raised(slot);
     let mark = next.marks.copies.iter_mut().find(|mark| mark.server == server)?;
-    mark.is_report_old = !mutant!("a copy is still ahead after a restart");
+    mark.is_report_old = is_rival && !mutant!("a copy is still ahead after a restart");
+    mark.tail_in = Epoch(0);
+    Some(next)
+}
+
+/// The primary keeps the slot, so the copies that offer their tails may catch up with it.
+pub(super) fn decline_tails(slot: &Slot, asker: ServerId) -> Option<Slot> {
+    if slot.primary_id() != Some(asker) || !slot.marks.copies.iter().any(Mark::offers_tail) {
+        return None;
+    }
+    let mut next = raised(slot);
+    for mark in next.marks.copies.iter_mut().filter(|mark| mark.offers_tail()) {
+        mark.state = CopyState::Absent;
+    }
     Some(next)
 }
 
@@ -175,6 +198,11 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
     let marks = &mut next.marks;
     match (slot.marks.state_of(server), report) {
         (Some(CopyState::Unchecked), CopyReport::Behind) => marks.set(server, CopyState::Absent),
+        (Some(CopyState::Unchecked), CopyReport::Tail(epoch)) if epoch <= slot.epoch => {
+            let mark = marks.copies.iter_mut().find(|it| it.server == server && it.is_whole())?;
+            mark.tail_in = epoch;
+        }
+        (_, CopyReport::DeclinesTails) => return decline_tails(slot, server),
         // A copy that is no longer ahead has lost writes that nobody else has. An operator must know.
         (_, CopyReport::Ahead | CopyReport::AheadWithHoles | CopyReport::Behind) => {
             let mark =
@@ -209,7 +237,8 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
 }
 
 /// Returns the servers that may take a slot over from its primary, the best first. Unless an
-/// operator has marked the primary wrong, only whole copies that are ahead of the earliest point may.
+/// operator has marked the primary wrong, only whole copies that are ahead of the earliest point may,
+/// or those that offer their tails.
 pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
     let is_wrong =
         slot.primary_id().and_then(|id| slot.marks.state_of(id)) == Some(CopyState::Wrong);
@@ -223,7 +252,8 @@ pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
     let is_fit = |mark: &&Mark| match mark.state {
         CopyState::Ahead => is_wrong || mark.is_whole() && !mark.is_report_old && is_first(mark),
         CopyState::Differs => is_wrong,
-        CopyState::Absent | CopyState::Unchecked | CopyState::Wrong => false,
+        CopyState::Unchecked => mark.offers_tail(),
+        CopyState::Absent | CopyState::Wrong => false,
     };
     let mut fit: Vec<&Mark> = slot.marks.copies.iter().filter(is_fit).collect();
     fit.sort_by_key(|mark| (Reverse((slot.is_member(mark.server), mark.is_whole())), mark.log_end));
@@ -238,9 +268,11 @@ pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot
     }
     let mut next = with_primary(Slot { learner: None, ..raised(slot) }, successor);
     next.marks.replaced_in = next.epoch;
+    next.marks.was_replaced_by_tail = slot.marks.of(successor.0).is_some_and(Mark::offers_tail);
     next.marks.remove(successor.0);
     next.marks.copies.retain(|mark| mark.state != CopyState::Absent);
-    if let Some(ahead) = slot.marks.of(successor.0).filter(|it| it.state == CopyState::Ahead) {
+    let has_more = |mark: &&Mark| mark.state == CopyState::Ahead || mark.offers_tail();
+    if let Some(ahead) = slot.marks.of(successor.0).filter(has_more) {
         // Replicas that differ belong to the replaced history too. So do members that it has lost
         // after its first write, which could otherwise bring it back.
         next.marks.copies.retain(|mark| match mark.state {

@@ -209,6 +209,8 @@ impl Coordinator {
             Change::Report { report, .. } => {
                 let kind = match report {
                     CopyReport::Behind => "copies checked",
+                    CopyReport::Tail(_) => "tails offered",
+                    CopyReport::DeclinesTails => "tails declined",
                     CopyReport::Ahead | CopyReport::AheadWithHoles => "copies ahead",
                     CopyReport::Differs => "copies differ",
                     CopyReport::Equal => "copies equal again",
@@ -217,7 +219,10 @@ impl Coordinator {
                 Some((kind, mark_changes::report(slot, asker.0, report)?))
             }
             Change::GiveWay { .. } => {
-                let successor = self.successor(now, slot)?;
+                let Some(successor) = self.successor(now, slot) else {
+                    // A primary does not wait for a server that has only a tail (R181).
+                    return Some(("tails declined", mark_changes::decline_tails(slot, asker.0)?));
+                };
                 Some(("given to the other copy", mark_changes::give_way(slot, asker, successor)?))
             }
             _ => None,

@@ -13,11 +13,12 @@ use crate::map::marks::LogEnd;
 use crate::message::{Change, CopyReport, FromEcs, ToEcs, Wait, WaitReport};
 use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, Version, millis};
 
-/// The word of each finding about a copy.
-const REPORTS: [(CopyReport, &[u8]); 6] = [
+/// The word of each finding about a copy, except for a tail, which has an epoch too.
+const REPORTS: [(CopyReport, &[u8]); 7] = [
     (CopyReport::Behind, b"behind"),
     (CopyReport::Ahead, b"ahead"),
     (CopyReport::AheadWithHoles, b"ahead_with_holes"),
+    (CopyReport::DeclinesTails, b"declines"),
     (CopyReport::Differs, b"differs"),
     (CopyReport::Equal, b"equal"),
     (CopyReport::Dropped, b"dropped"),
@@ -148,6 +149,10 @@ fn write_change(out: &mut Vec<u8>, change: Change) {
             text::digits(out, log_end.lsn.epoch().into());
             out.push(b'.');
             text::digits(out, log_end.lsn.counter());
+        }
+        Change::Report { report: CopyReport::Tail(epoch), .. } => {
+            out.extend_from_slice(b":tail:");
+            text::digits(out, epoch.0.into());
         }
         Change::Report { report, .. } => {
             out.push(b':');
@@ -292,6 +297,10 @@ fn read_change(words: &mut Words<'_>) -> Result<Change, LineError> {
 fn read_report(words: &mut Words<'_>) -> Result<CopyReport, LineError> {
     let before = *words;
     let name = words.name();
+    if name == b"tail" {
+        words.mark(b':', "epoch")?;
+        return Ok(CopyReport::Tail(words.epoch()?));
+    }
     let found = REPORTS.iter().find(|(_, word)| *word == name);
     found.map(|(report, _)| *report).ok_or_else(|| before.error(Fault::Unknown, "finding"))
 }

@@ -73,7 +73,7 @@
 //! A change is `depose:<slot>:<epoch>`, `remove:<slot>:<epoch>:<server>`, `promote:<slot>:<epoch>:<server>:<incarnation>`,
 //! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `check:<slot>:<epoch>:<lsn>` or `check_cut:…`, `give_way:<slot>:<epoch>`,
 //! `exclude:<slot>:<epoch>:<server>`, `report:<slot>:<epoch>:<finding>`, `fail`, `leave` or `stop`. A finding is `behind`, `ahead`,
-//! `ahead_with_holes`, `differs`, `equal` or `dropped`. A load is `<slot>:<bytes>:<operations>`. A wait is
+//! `ahead_with_holes`, `tail:<epoch>`, `declines`, `differs`, `equal` or `dropped`. A load is `<slot>:<bytes>:<operations>`. A wait is
 //! `<slot>:<term>:<reason>`, with `rejoin_grace`, `whole_copy`, `better_copy` or `set_aside`.
 //!
 //! | from the coordinator | [`FromEcs`](crate::FromEcs) |

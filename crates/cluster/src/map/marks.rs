@@ -7,7 +7,8 @@
 //!                              └──equal again          └──files set aside, copy dropped
 //! ```
 //!
-//! A slot is *disputed* while a copy is ahead or differs.
+//! A slot is *disputed* while a copy is ahead or differs. An unchecked copy may also *offer its
+//! tail* (R181). It stays unchecked until it takes over, or until the primary declines.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +26,10 @@ pub struct Marks {
     /// before it may belong to the replaced history, and is not continued.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub replaced_in: Epoch,
+    /// Whether a copy took over then only because of its tail (R181), so that no disk is known to
+    /// be old.
+    #[serde(rename = "by_tail", default, skip_serializing_if = "is_zero")]
+    pub was_replaced_by_tail: bool,
     /// The last epoch at whose beginning the slot may have lost committed records, from format
     /// level 8 on. A recorder cannot go on from an older position (R133).
     #[serde(rename = "lost", default, skip_serializing_if = "is_zero")]
@@ -60,6 +65,9 @@ pub struct Mark {
     /// learner gets new records before old ones, so its copy may have holes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub learned_in: Epoch,
+    /// If the copy offers its tail: the epoch of the tail's first record (R181). Otherwise zero.
+    #[serde(rename = "tail", default, skip_serializing_if = "is_zero")]
+    pub tail_in: Epoch,
 }
 
 /// Where the log of a restarted primary ends.
@@ -105,6 +113,7 @@ impl Mark {
             is_log_unproven: false,
             is_report_old: false,
             learned_in: Epoch(0),
+            tail_in: Epoch(0),
         }
     }
 
@@ -121,7 +130,21 @@ impl Mark {
 
     /// Returns whether the server has to say what its copy has beyond the primary's log.
     pub(crate) fn awaits_report(&self) -> bool {
-        self.state == CopyState::Unchecked || self.state == CopyState::Ahead && self.is_report_old
+        self.state == CopyState::Unchecked && !self.offers_tail()
+            || self.state == CopyState::Ahead && self.is_report_old
+    }
+
+    /// Returns whether the copy has pending records beyond the primary's log, and waits for the
+    /// primary to give way or to decline (R181).
+    #[must_use]
+    pub fn offers_tail(&self) -> bool {
+        self.tail_in > Epoch(0)
+    }
+
+    /// Returns whether the copy may become the primary's although its server is no member (R17).
+    #[must_use]
+    pub fn may_take_over(&self) -> bool {
+        self.is_dispute() || self.offers_tail()
     }
 
     /// Returns whether the copy must be checked against a log that ends at `log_end`, for the
@@ -142,7 +165,12 @@ impl Mark {
 
 impl Marks {
     /// No marks.
-    pub const NONE: Self = Self { copies: Vec::new(), replaced_in: Epoch(0), lost_in: Epoch(0) };
+    pub const NONE: Self = Self {
+        copies: Vec::new(),
+        replaced_in: Epoch(0),
+        was_replaced_by_tail: false,
+        lost_in: Epoch(0),
+    };
 
     pub(crate) fn is_none(&self) -> bool {
         *self == Self::NONE

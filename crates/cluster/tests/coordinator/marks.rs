@@ -2,7 +2,7 @@
 //! a defect says whether the rule held, and must say no with it.
 
 use cluster::coordinator::{Answer, Command};
-use cluster::{Change, CopyReport, CopyState, LogEnd, Lsn, Planted, ServerId, Slot};
+use cluster::{Change, CopyReport, CopyState, Epoch, LogEnd, Lsn, Planted, ServerId, Slot};
 
 use crate::play::{Play, id, ms, slot, small};
 
@@ -357,6 +357,72 @@ fn a_copy_that_has_reported_holes_keeps_them_when_it_is_checked_again_r101() {
         give_way(&mut play, a);
         first(&play).primary_id() == Some(a)
     });
+}
+
+/// Returns a cluster whose restarted primary is alone, and whose second server offers a tail.
+fn offered_tail() -> (Play, [ServerId; 3]) {
+    let (mut play, [a, b, c]) = restarted_alone();
+    play.start(b);
+    report(&mut play, b, CopyReport::Tail(Epoch(1)));
+    play.wait(ms(200));
+    assert_eq!(first(&play).learner, None, "the copy stays as it is");
+    assert_eq!(play.machine.status(play.now, 0).differences, [], "a tail is no dispute");
+    (play, [a, b, c])
+}
+
+#[test]
+fn a_copy_that_offers_its_tail_takes_over_and_has_the_others_checked_r181() {
+    let (mut play, [a, b, c]) = offered_tail();
+    give_way(&mut play, a);
+    assert_eq!(first(&play).members().collect::<Vec<_>>(), [b]);
+    assert!(first(&play).marks.was_replaced_by_tail);
+    ask_for_checks(&mut play, b);
+    assert_eq!([a, c].map(|it| state_of(&play, it)), [Some(CopyState::Unchecked); 2]);
+}
+
+#[test]
+fn a_copy_whose_tail_the_primary_declines_catches_up_r181() {
+    let (mut play, [a, b, _]) = offered_tail();
+    report(&mut play, b, CopyReport::DeclinesTails);
+    assert_eq!(first(&play).learner, None, "only the primary declines");
+    report(&mut play, a, CopyReport::DeclinesTails);
+    assert_eq!(first(&play).learner_id(), Some(b));
+}
+
+#[test]
+fn a_tail_takes_nothing_over_after_its_server_has_gone_or_restarted_r181() {
+    let (mut play, [a, b, _]) = offered_tail();
+    play.start(b);
+    give_way(&mut play, a);
+    assert_eq!(first(&play).primary_id(), Some(a));
+    assert_eq!(state_of(&play, b), Some(CopyState::Unchecked));
+
+    let (mut play, [a, b, _]) = offered_tail();
+    play.cut(b);
+    give_way(&mut play, a);
+    assert_eq!(first(&play).primary_id(), Some(a));
+    assert_eq!(state_of(&play, b), Some(CopyState::Absent), "the primary does not wait for it");
+}
+
+#[test]
+fn a_copy_that_is_ahead_goes_before_a_tail_r181() {
+    let (mut play, [a, _, c]) = offered_tail();
+    play.start(c);
+    report(&mut play, c, CopyReport::Ahead);
+    give_way(&mut play, a);
+    assert_eq!(first(&play).primary_id(), Some(c));
+    assert!(!first(&play).marks.was_replaced_by_tail);
+}
+
+#[test]
+fn two_restarted_members_that_go_on_without_the_third_are_noted_as_a_loss_r133() {
+    let (mut play, [a, b, c]) = cluster();
+    // The ECS sees another member at each restart.
+    play.start(b);
+    play.start(a);
+    lose(&mut play, c);
+    ask_for_checks(&mut play, a);
+    assert_eq!(first(&play).marks.lost_in, first(&play).epoch);
 }
 
 #[test]

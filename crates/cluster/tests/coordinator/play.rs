@@ -608,7 +608,9 @@ fn check_slot(before: &Map, after: &Map, id: SlotId, is_forced: bool) {
         );
     }
     if let Some(primary) = new.primary_id() {
-        let was_ahead = old.marks.state_of(primary) == Some(cluster::CopyState::Ahead);
+        let is_ahead =
+            |it: &cluster::Mark| it.state == cluster::CopyState::Ahead || it.offers_tail();
+        let was_ahead = old.marks.of(primary).is_some_and(is_ahead);
         let is_allowed = old.is_member(primary) || was_ahead || old.epoch == Epoch(0) || is_forced;
         assert!(is_allowed, "R17: {old:?} -> {new:?}");
         assert_eq!(new.primary.unwrap().1, after.known_servers()[&primary].incarnation);

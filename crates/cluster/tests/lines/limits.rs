@@ -268,12 +268,14 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
             is_log_unproven: true,
             is_report_old: true,
             learned_in: epoch,
+            tail_in: epoch,
             ..mark
         };
         6
     ];
-    let marked =
-        Slot { marks: cluster::Marks { copies, replaced_in: epoch, lost_in: epoch }, ..members };
+    let marks =
+        cluster::Marks { copies, replaced_in: epoch, was_replaced_by_tail: true, lost_in: epoch };
+    let marked = Slot { marks, ..members };
     let slots = (0..4096).map(|index| (slot(index), marked.clone())).collect();
     let push = FromEcs::Push(Delta { slots, ..delta });
     out.clear();

@@ -218,8 +218,12 @@ impl Maker {
             7 if self.0.bool() => Change::ForgetCopies { slot, epoch },
             7 => Change::GiveWay { slot, epoch },
             8 => {
-                use cluster::CopyReport::{Ahead, AheadWithHoles, Behind, Differs, Dropped, Equal};
-                let reports = [Behind, Ahead, AheadWithHoles, Differs, Equal, Dropped];
+                use cluster::CopyReport::{
+                    Ahead, AheadWithHoles, Behind, DeclinesTails, Differs, Dropped, Equal, Tail,
+                };
+                let tail = Tail(epoch);
+                let reports =
+                    [Behind, Ahead, AheadWithHoles, tail, DeclinesTails, Differs, Equal, Dropped];
                 Change::Report { slot, epoch, report: reports[self.0.usize(..reports.len())] }
             }
             _ if self.0.bool() => Change::Stop,

@@ -23,7 +23,7 @@ impl Node {
                 "this server has acknowledged writes in {count} slots that their primaries lack, and keeps its copies"
             ),
             Notice::Leftovers(count) => log::warn!(
-                "this server drops its last writes in {count} slots, which their restarted primaries lack. No client was told that they were done, unless those servers were restored from images"
+                "this server has set aside its last writes in {count} slots, which their restarted primaries lack. No client was told that they were done, unless those servers were restored from images"
             ),
             Notice::GivingWay(count) => {
                 log::warn!("this server gives {count} slots to a server with a better copy");

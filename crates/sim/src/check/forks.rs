@@ -17,6 +17,7 @@
 //!
 //! One loss is excused at the end: no good copy had stored a commit point for any of the records
 //! that the old one lacks and the good one still has, so they could not be told from leftovers.
+//! [`losses`](super::losses) checks that they are set aside.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -145,7 +146,10 @@ impl World {
             if let Change::Remove { slot, epoch, member } = *change {
                 self.forks.removals.insert(slot, (epoch, member));
             }
-            if let Change::Report { slot, report: CopyReport::Behind, .. } = *change {
+            if let Change::Report { slot, epoch, report } = *change
+                && matches!(report, CopyReport::Behind | CopyReport::Tail(_))
+            {
+                self.check_tail_is_aside(node, slot, epoch);
                 self.note_leftovers(node, slot);
                 let disk = &self.servers[node].disk;
                 let mut commit = disk.commit_point(slot);

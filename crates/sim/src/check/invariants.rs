@@ -538,8 +538,8 @@ impl World {
             let Some(primary) = new.primary_id() else { continue };
             let was_member = old.is_member(primary) || old.former.contains(&primary);
             let is_recovered = entry.why.starts_with("operator: recover");
-            // `check_marks` says when the other side of a dispute may take over.
-            let is_other_side = old.marks.of(primary).is_some_and(Mark::is_dispute);
+            // `check_marks` says when the other side of a dispute, or a tail, may take over.
+            let is_other_side = old.marks.of(primary).is_some_and(Mark::may_take_over);
             if old.epoch > Epoch(0) && !was_member && !is_recovered && !is_other_side {
                 wrong = Some(format!(
                     "R17: slot {} gets primary {}, which was no member",

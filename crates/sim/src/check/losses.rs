@@ -7,15 +7,16 @@
 //! |---|---|
 //! | some disk or folder aside has the value, whatever health says | a forked slot is looked at |
 //! | a member or a folder aside has it | the end, when the cluster is healthy |
-//! | no server sets files aside unless a disk has lost records, or copies have differed | it does |
+//! | a folder aside has each committed record of a copy's tail (R180) | the copy reports on itself |
+//! | no server sets files aside unless a disk has lost records, copies have differed, or one has had a tail | it does |
 //!
-//! Two losses are exempt. One is the last second's limit: a copy had the value only as a pending record
-//! when it was checked. The other is confirmed by an operator: a recovery, or a good copy's server that
+//! Two losses are exempt. One is a value that a checked copy had only as a pending record before
+//! the end of the primary's log. The other is confirmed by an operator: a recovery, or a good copy's server that
 //! was told to leave. The key that a forgery removes is not followed, because the fault has deleted it.
 
 use std::collections::BTreeMap;
 
-use cluster::{Bytes, Record, SlotId, Standing};
+use cluster::{Bytes, Epoch, Lsn, Record, SlotId, Standing};
 
 use crate::hosts::disk::{Disk as _, SimStorage};
 use crate::hosts::node::Host;
@@ -81,19 +82,56 @@ impl World {
         }
     }
 
-    /// Exempts the pending records of a copy that has reported nothing beyond its primary's log.
+    /// Exempts the pending records of a checked copy, except those of its tail.
     pub(super) fn note_leftovers(&mut self, node: usize, slot: SlotId) {
+        let tail = self.tail_of(node, slot);
         for pending in self.servers[node].disk.pending(slot) {
+            let is_in_tail = tail.contains(&pending.lsn);
             if let Some(written) = self.losses.written_mut(slot, &pending.key) {
-                written.is_exempt |= written.record.lsn == pending.lsn;
+                written.is_exempt |= written.record.lsn == pending.lsn && !is_in_tail;
             }
+        }
+    }
+
+    /// Returns the lsns of a marked copy's pending records between the end of a restarted primary's
+    /// log and the term of that primary.
+    fn tail_of(&self, node: usize, slot: SlotId) -> Vec<Lsn> {
+        let host = &self.servers[node];
+        let mark = host.machine.as_ref().and_then(|it| it.map().slot(slot).marks.of(host.id));
+        let Some(mark) = mark else { return Vec::new() };
+        let lsns = host.disk.pending(slot).into_iter().map(|pending| pending.lsn);
+        lsns.filter(|lsn| *lsn > mark.log_end && *lsn <= mark.checked_in.lsn(0)).collect()
+    }
+
+    /// Checks that a folder aside has the committed records of a tail whose server reports in
+    /// `epoch`. After the report, the primary may overwrite them.
+    pub(super) fn check_tail_is_aside(&mut self, node: usize, slot: SlotId, epoch: Epoch) {
+        let host = &self.servers[node];
+        let is_current = host.machine.as_ref().is_some_and(|it| it.map().slot(slot).epoch == epoch);
+        if !is_current || host.disk.model().is_none() {
+            return;
+        }
+        let truth = &self.truth[usize::from(slot.index())];
+        let tail = self.tail_of(node, slot);
+        let is_unsaved = |record: &&Record| {
+            tail.contains(&record.lsn)
+                && truth.is_committed(record)
+                && !self.losses.folders_aside.iter().any(|disk| disk.holds(slot, record, false))
+        };
+        let mut records = host.disk.records(slot, Lsn(0), Lsn(u64::MAX)).into_iter();
+        if let Some(record) = records.find(is_unsaved).map(words::record) {
+            self.fail(format!("R180: s{} gives up {record}, and no folder has it", node + 1));
         }
     }
 
     /// Keeps a server's files in a folder aside, and checks that it had a reason.
     pub(super) fn keep_folder_aside(&mut self, node: usize) {
         self.tally.folders_aside += 1;
-        if !self.forks.has_lost_records && !self.losses.has_had_dispute && !self.ecs.has_recovered {
+        let has_tail = self.ecs.map.slots().any(|(slot, listed)| {
+            listed.marks.was_replaced_by_tail || !self.tail_of(node, slot).is_empty()
+        });
+        let has_lost = self.forks.has_lost_records || self.ecs.has_recovered;
+        if !has_lost && !self.losses.has_had_dispute && !has_tail {
             self.fail(format!("R103: s{} sets its files aside after ordinary faults", node + 1));
         }
         if !cluster::is_planted("a folder aside without the files") {

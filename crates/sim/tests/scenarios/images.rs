@@ -1,6 +1,8 @@
 //! An old image, a cut file or a forged copy wins nowhere unnoticed, unless a defect is planted
 //! (R99 to R103).
 
+mod tails;
+
 use cluster::{LINEAGE_MUTANTS, Planted};
 use sim::plan::Plan;
 use sim::report::Report;
@@ -77,6 +79,8 @@ fn every_planted_defect_of_old_images_and_differing_copies_is_found() {
         include_str!("../../../cluster/tests/machine/lineage/aside.rs"),
         include_str!("../../../cluster/tests/machine/lineage/mod.rs"),
         include_str!("../../../cluster/tests/machine/lineage/standings.rs"),
+        include_str!("../../../cluster/tests/machine/lineage/tails.rs"),
+        include_str!("images/tails.rs"),
     );
     for (name, _) in LINEAGE_MUTANTS {
         let Some(&(_, first)) = FOUND_BY.iter().find(|(found, _)| found == name) else {

@@ -12,8 +12,8 @@
 //!
 //! **Owns** `History`, which is only in memory.
 //!
-//! **May call** `replication/` for commit points, `requests/` for leases, and `txn/` for the
-//! committed attempts.
+//! **May call** `replication/` for commit points, `requests/` for leases, `txn/` for the
+//! committed attempts, and `lineage/` for the lsns that a restart has skipped.
 
 mod moves;
 mod pauses;
@@ -146,8 +146,8 @@ impl Server {
             return Err(Refusal::ChainEnded(ChainEnd::OtherSource));
         }
         let mut unreadable = Box::<SlotSet>::default();
-        for &Range { slot, epoch, upto, .. } in &read.ranges {
-            if is_lost(epoch, self.map.slot(slot).marks.lost_in) {
+        for &Range { slot, epoch, above, upto } in &read.ranges {
+            if is_lost(epoch, self.map.slot(slot).marks.lost_in) || self.has_skipped(slot, above) {
                 return Err(Refusal::ChainEnded(ChainEnd::LostRecords(slot)));
             }
             // A former primary still has the records that it has kept for a moment. But a base,

@@ -5,16 +5,18 @@
 //! ```text
 //! marked wrong by an operator ─▶ leaves the slot ─▶ set aside ─▶ dropped ─▶ the ECS is told
 //! not a member, with writes that the slot has given up ─▶ set aside ─▶ copied anew, or dropped
+//! unchecked, with a tail of pending records (R180) ─▶ set aside ─▶ the ECS is told
 //! ```
 //!
-//! The map shows both causes until the copy is gone, so a crash at any step only repeats steps.
+//! The map shows each cause until the last step, so a crash only repeats steps.
 //!
 //! One failure can cost a server many copies in a row. A folder has all of the server's files, so
 //! it is reused for slots that have taken no write since, for ten minutes or until a restart. A
 //! copy that is marked wrong always gets a new folder.
 //!
-//! Crashes, catch-ups and moves set nothing aside. A wrong copy other than the primary's no longer
-//! counts as a dispute, so its server may be absent, and drops the copy when it returns.
+//! Failovers, catch-ups and moves set nothing aside. A crash does only if the slot then goes on with
+//! restarted members alone. A wrong copy other than the primary's no longer counts as a dispute, so
+//! its server may be absent, and drops the copy when it returns.
 
 use std::time::Duration;
 

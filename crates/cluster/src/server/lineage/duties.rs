@@ -55,6 +55,10 @@ impl Server {
                 Verdict::Outdated | Verdict::Resign => Change::Resign { slot, epoch },
                 Verdict::GiveWay => Change::GiveWay { slot, epoch },
                 Verdict::Report(report) => Change::Report { slot, epoch, report },
+                Verdict::OfferTail => {
+                    let Some(tail_in) = self.tail_to_offer(slot) else { continue };
+                    Change::Report { slot, epoch, report: CopyReport::Tail(tail_in) }
+                }
                 Verdict::SetAside => {
                     to_set_aside.push(slot);
                     continue;
@@ -163,7 +167,10 @@ impl Server {
         let CopyStanding::Unconfirmed(member) = &mut local.standing else { return true };
         member.is_reconciled = true;
         match self.verdict_of_copy(slot, cx) {
-            Verdict::Serve => return true,
+            Verdict::Serve => {
+                self.note_gap(slot, cx.storage);
+                return true;
+            }
             Verdict::AskForChecks => {
                 let Some(local) = self.local_slot(slot) else { return false };
                 let lsn = self.log_end_for_checks(local, cx.storage);
@@ -191,7 +198,7 @@ impl Findings {
                 self.ahead_count += 1
             }
             Verdict::Report(CopyReport::Differs) => self.differing_count += 1,
-            Verdict::Report(CopyReport::Behind) if has_pending_beyond_log => {
+            Verdict::OfferTail | Verdict::Report(CopyReport::Behind) if has_pending_beyond_log => {
                 self.leftover_count += 1
             }
             _ => {}

@@ -99,7 +99,7 @@ impl Server {
         let Some(mark) = self.map.slot(slot).marks.of(self.me()) else { return Marked::No };
         match mark.state {
             CopyState::Absent => Marked::No,
-            CopyState::Ahead if !mark.awaits_report() => Marked::Ahead,
+            CopyState::Unchecked | CopyState::Ahead if !mark.awaits_report() => Marked::Ahead,
             CopyState::Unchecked | CopyState::Ahead => Marked::ToCheck,
             CopyState::Differs => Marked::Differs,
             CopyState::Wrong => Marked::Wrong,
@@ -132,6 +132,7 @@ impl Server {
             awaits_unchecked_copy: awaits(CopyState::Unchecked),
             awaits_copy_ahead: awaits(CopyState::Ahead),
             against_rival,
+            tails: self.offered_tails(local, storage),
             was_refused: self.lineage.has_asked_in(slot, listed.epoch) && is_answered,
         }
     }
@@ -157,8 +158,9 @@ impl Server {
             Contents::Committed
         };
         // A primary that has taken the slot over as a rival was itself removed once, so its log may
-        // lack later writes too.
+        // lack later writes too. One that had only a tail does not show that any disk is old.
         let is_successors_log = mark.is_some_and(|mark| mark.log_end < marks.replaced_in.lsn(0))
+            && !marks.was_replaced_by_tail
             && !mutant!("a successor's log makes pending records leftovers");
         let is_disk_old =
             other_slots == OtherSlots::ShowOldDisk && is_former_member && !is_unverified;
@@ -170,6 +172,7 @@ impl Server {
             is_unverified,
             position: self.position_outside(local, storage),
             has_pending_beyond: self.has_pending_beyond_log(slot),
+            may_offer_tail: self.tail_to_offer(slot).is_some(),
             is_log_old: marks.has_two_histories() || is_successors_log || is_disk_old,
             is_log_unproven: mark.is_some_and(|mark| mark.is_log_unproven),
             is_replaced: commit > Lsn(0)
@@ -229,7 +232,7 @@ impl LocalSlot {
 
     /// Returns the boundary between this primary's old and new writes: a record with a higher lsn
     /// was written after the rival's history diverged from this one.
-    fn last_old_write(&self, rival: &Mark) -> Lsn {
+    pub(super) fn last_old_write(&self, rival: &Mark) -> Lsn {
         if rival.log_term > Epoch(0) {
             // A new write belongs to the term whose primary reported `log_end`, or to a later one.
             rival.log_term.lsn(0).max(rival.log_end)

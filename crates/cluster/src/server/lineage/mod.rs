@@ -1,4 +1,5 @@
-//! Keeps a copy with an old or a wrong history from replacing a good one (R100 to R103).
+//! Keeps a copy with an old or a wrong history from replacing a good one (R100 to R103, R180,
+//! R181).
 //!
 //! A disk that was restored from an image looks intact, so its server cannot know by itself that it
 //! lacks acknowledged writes. Only another copy can show that.
@@ -14,6 +15,8 @@
 //! | `verdict` | the one function that decides what becomes of a copy |
 //! | `duties` | executes the verdicts |
 //! | `committed` | finds the newest committed record, and the end of a primary's log |
+//! | `tails` | finds out whether a copy's last pending records may still take effect |
+//! | `gaps` | remembers which lsns a restarted primary has skipped, for recorders |
 //! | `aside` | has the files set aside before a copy is dropped |
 //! | `comparisons` | remembers which replicas differ from their primaries |
 //! | `waits` | lists the copies that wait, for the status and the log |
@@ -30,9 +33,11 @@ mod committed;
 mod comparisons;
 mod duties;
 mod facts;
+mod gaps;
 mod notice;
 mod standing;
 mod state;
+mod tails;
 mod verdict;
 #[cfg(test)]
 mod verdict_tests;

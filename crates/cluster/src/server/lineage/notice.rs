@@ -20,8 +20,7 @@ pub enum Notice {
     /// In so many slots this server has committed records that the primary lacks (R101).
     Ahead(usize),
     /// In so many slots this server has pending records that a restarted primary lacks. They are
-    /// overwritten as unacknowledged writes, which they are unless that primary's disk is an old
-    /// image (R101).
+    /// set aside, because they were acknowledged if that primary's disk is an old image (R180).
     Leftovers(usize),
     /// This server gives so many slots to a server with a better history (R101, R103).
     GivingWay(usize),

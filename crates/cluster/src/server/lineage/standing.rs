@@ -147,6 +147,7 @@ impl CopyStanding {
 impl Server {
     /// Gives each copy its first standing, from the map in the folder and the recovered storage.
     pub(crate) fn note_folder(&mut self, storage: &dyn Storage) {
+        self.note_terms_in_folder();
         for slot in self.all_slots() {
             let Some(local) = self.local_slot(slot) else { continue };
             let extent = self.extent_in_folder(local, self.map.slot(slot), storage);
@@ -235,6 +236,7 @@ impl Server {
         if let CopyStanding::Unconfirmed(_) = local.standing {
             self.watch_waits(now);
         }
+        self.note_if_writable(slot);
     }
 
     /// Notes that a reconciliation with another member begins.
@@ -269,6 +271,7 @@ impl Server {
             return;
         }
         self.lineage.waits.remove(&slot);
+        self.note_if_writable(slot);
         // A primary may serve although it should give way. It must keep asking to give way.
         if !self.map.slot(slot).marks.copies.is_empty() {
             self.lineage.due.insert(slot);

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use super::aside::Aside;
 use super::comparisons::Comparisons;
+use super::gaps::Gap;
+use super::tails::Unwritten;
 use crate::map::slot_set::SlotSet;
 use crate::message::{Change, Wait};
 use crate::server::server_machine::Server;
@@ -28,6 +30,8 @@ pub(crate) struct Lineage {
     asked: BTreeMap<SlotId, (Epoch, Time)>,
     pub(super) aside: Aside,
     pub(super) comparisons: Comparisons,
+    pub(super) unwritten: Unwritten,
+    pub(super) gaps: BTreeMap<SlotId, Gap>,
     /// The copies that wait, and when that list is rebuilt.
     pub(super) waits: BTreeMap<SlotId, Wait>,
     pub(super) list_waits_at: Option<Time>,

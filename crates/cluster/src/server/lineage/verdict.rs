@@ -1,4 +1,5 @@
-//! Decides what becomes of a copy, from facts about it and about its slot (R100 to R103).
+//! Decides what becomes of a copy, from facts about it and about its slot (R100 to R103, R180,
+//! R181).
 //!
 //! All facts are booleans and small enums, so `verdict_tests` can go through every combination.
 //! `docs/internals/lineage.md` has the rules as a table, in the order of this file.
@@ -37,6 +38,7 @@ pub(super) enum Marked {
     No,
     /// The ECS waits for a report: the copy is unchecked, or was ahead before a restart.
     ToCheck,
+    /// The copy is ahead, or offers its tail.
     Ahead,
     Differs,
     Wrong,
@@ -61,6 +63,16 @@ pub(super) enum Compared {
     NotLately,
     Equal,
     Differs,
+}
+
+/// The tails that other copies offer to a primary (R181).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tails {
+    None,
+    /// The slot has refused all writes since each of them.
+    Last,
+    /// The slot has a later write, or may have told a client that one of their writes has failed.
+    Overtaken,
 }
 
 /// The facts about a copy, by its server's role.
@@ -104,6 +116,7 @@ pub(super) struct Primary {
     /// If a copy without holes is ahead: the primary's newest write, compared with the point at
     /// which the two histories diverged.
     pub(super) against_rival: Option<Position>,
+    pub(super) tails: Tails,
     /// Whether the ECS has answered a request in this epoch, and has changed nothing.
     pub(super) was_refused: bool,
 }
@@ -118,8 +131,10 @@ pub(super) struct Outsider {
     pub(super) is_unverified: bool,
     /// The end of the copy's committed records, compared with the end of a restarted primary's log.
     pub(super) position: Position,
-    /// Whether the copy has pending records beyond that log.
+    /// Whether the copy has a *tail*: pending records beyond that log.
     pub(super) has_pending_beyond: bool,
+    /// Whether the tail has no vote or decision, and the slot is not disputed.
+    pub(super) may_offer_tail: bool,
     /// Whether the primary's log is known to be old. For a former member's verified copy, it is
     /// enough that another slot has shown an old disk.
     pub(super) is_log_old: bool,
@@ -159,6 +174,8 @@ pub(super) enum Verdict {
     GiveWay,
     /// The server sends this report to the ECS, and keeps the copy as it is.
     Report(CopyReport),
+    /// The server offers the copy's tail, and keeps the copy as it is.
+    OfferTail,
     /// The server sets its files aside, and keeps the copy as it is until then.
     SetAside,
     /// The server drops the copy now.
@@ -259,13 +276,16 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
         return Verdict::GiveWay;
     }
     if member.is_confirmed {
-        return Verdict::Serve;
+        return on_tails(member, primary.tails).unwrap_or(Verdict::Serve);
     }
     if !primary.is_reconciled {
         return member.wait_for_members().map_or(Verdict::Keep, Verdict::Wait);
     }
     if primary.has_copies_to_check && !mutant!("absent copies not checked") {
         return Verdict::AskForChecks;
+    }
+    if let Some(verdict) = on_tails(member, primary.tails) {
+        return verdict;
     }
     // An unverified primary can give way only after its comparison, which begins with its term. So
     // it must not wait for a copy that is ahead.
@@ -277,6 +297,19 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
         return Verdict::Wait(Wait::RejoinGrace);
     }
     Verdict::Serve
+}
+
+/// Returns a primary's answer to the copies that offer their tails, if any do.
+///
+/// The successor begins as the only member. Most tails are from ordinary crashes, so a slot that
+/// has other members does not give them up for one.
+fn on_tails(member: Member, tails: Tails) -> Option<Verdict> {
+    let knows_its_log = !member.is_unfinished && !member.is_unverified;
+    match tails {
+        Tails::None => None,
+        Tails::Last if member.others == Others::None && knows_its_log => Some(Verdict::GiveWay),
+        Tails::Last | Tails::Overtaken => Some(Verdict::Report(CopyReport::DeclinesTails)),
+    }
 }
 
 /// Returns whether an operator has marked a primary wrong, or a copy without holes has all its
@@ -297,7 +330,10 @@ fn of_outsider(copy: Outsider) -> Verdict {
     let has_lost = copy.position == Position::Beyond
         || copy.is_replaced && !mutant!("a replaced copy dropped before it is set aside");
     match copy.mark {
-        Marked::ToCheck => Verdict::Report(report_on(copy)),
+        Marked::ToCheck => match report_on(copy) {
+            CopyReport::Behind if copy.has_pending_beyond => of_copy_with_tail(copy),
+            report => Verdict::Report(report),
+        },
         Marked::Ahead | Marked::Differs => Verdict::Keep,
         Marked::Wrong if copy.contents == Contents::Nothing => Verdict::Report(CopyReport::Dropped),
         Marked::Wrong if copy.is_set_aside => Verdict::Drop,
@@ -307,6 +343,20 @@ fn of_outsider(copy: Outsider) -> Verdict {
             Verdict::SetAside
         }
         Marked::No => Verdict::Release,
+    }
+}
+
+/// Returns what becomes of a copy that has only pending records beyond the primary's log. They
+/// were acknowledged if the primary's disk is an old image, and no disk shows whether it is.
+fn of_copy_with_tail(copy: Outsider) -> Verdict {
+    if !copy.is_set_aside && !mutant!("a tail overwritten before it is set aside") {
+        return Verdict::SetAside;
+    }
+    let is_whole = !copy.has_holes && !copy.is_unverified;
+    if is_whole && copy.may_offer_tail && !mutant!("a tail that never takes over") {
+        Verdict::OfferTail
+    } else {
+        Verdict::Report(CopyReport::Behind)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Goes through every combination of facts, and checks what no verdict may ever do.
 
 use super::verdict::{
-    Compared, Contents, Facts, Marked, Member, Others, Outsider, Position, Primary, Verdict,
+    Compared, Contents, Facts, Marked, Member, Others, Outsider, Position, Primary, Tails, Verdict,
     verdict,
 };
 use crate::message::{CopyReport, Wait};
@@ -56,6 +56,7 @@ fn primary(digits: &mut Digits) -> (Member, Primary) {
         awaits_unchecked_copy: digits.flag(),
         awaits_copy_ahead: digits.flag(),
         against_rival: digits.one_of([None, before, equal, beyond]),
+        tails: digits.one_of([Tails::None, Tails::Last, Tails::Overtaken]),
         was_refused: digits.flag(),
     };
     (member(digits), primary)
@@ -73,6 +74,7 @@ fn outsider(digits: &mut Digits) -> Outsider {
         is_unverified: digits.flag(),
         position: digits.one_of(POSITIONS),
         has_pending_beyond: digits.flag(),
+        may_offer_tail: digits.flag(),
         is_log_old: digits.flag(),
         is_log_unproven: digits.flag(),
         is_replaced: digits.flag(),
@@ -100,7 +102,7 @@ fn assert_always(holds: fn(Facts, Verdict) -> bool, defects: &[&'static str]) {
 #[test]
 fn every_combination_of_facts_is_tried() {
     let member_count = 5 * 3 * 4 * 32;
-    assert_eq!(all_facts().count(), member_count * (4 * 32 + 3) + 5 * 3 * 3 * 128);
+    assert_eq!(all_facts().count(), member_count * (4 * 3 * 32 + 3) + 5 * 3 * 3 * 256);
 }
 
 #[test]
@@ -128,11 +130,28 @@ fn a_copy_that_is_ahead_or_has_lost_is_dropped_only_after_it_was_set_aside_r103(
 }
 
 #[test]
+fn a_tail_is_given_up_or_offered_only_after_it_was_set_aside_r180() {
+    assert_always(
+        |facts, verdict| match (facts, verdict) {
+            (Facts::Outsider(copy), Verdict::OfferTail | Verdict::Report(CopyReport::Behind)) => {
+                !copy.has_pending_beyond || copy.is_set_aside
+            }
+            _ => true,
+        },
+        &["a tail overwritten before it is set aside"],
+    );
+}
+
+#[test]
 fn a_copy_that_has_not_lost_sets_nothing_aside_r103() {
     assert_always(
         |facts, verdict| match facts {
             Facts::Outsider(copy) if verdict == Verdict::SetAside => {
-                copy.mark == Marked::Wrong || copy.is_replaced || copy.position == Position::Beyond
+                let has_tail = copy.mark == Marked::ToCheck && copy.has_pending_beyond;
+                copy.mark == Marked::Wrong
+                    || copy.is_replaced
+                    || copy.position == Position::Beyond
+                    || has_tail
             }
             _ => verdict != Verdict::SetAside,
         },
@@ -144,8 +163,10 @@ fn a_copy_that_has_not_lost_sets_nothing_aside_r103() {
 fn a_copy_with_known_holes_never_takes_over_unasked_r101() {
     assert_always(
         |facts, verdict| match facts {
-            // The ECS gives a slot only to a copy that has made this report.
-            Facts::Outsider(copy) if verdict == Verdict::Report(CopyReport::Ahead) => {
+            // The ECS gives a slot only to a copy that has made one of these reports.
+            Facts::Outsider(copy)
+                if matches!(verdict, Verdict::Report(CopyReport::Ahead) | Verdict::OfferTail) =>
+            {
                 !copy.has_holes && !copy.is_unverified
             }
             // It serves only when each other copy has less, or an operator has told its server to
@@ -178,7 +199,8 @@ fn a_primary_with_new_writes_gives_way_only_on_an_operator_s_command_r101() {
         |facts, verdict| match facts {
             Facts::Primary(member, primary) if verdict == Verdict::GiveWay => {
                 let has_no_new_write =
-                    matches!(primary.against_rival, Some(Position::Before | Position::Equal));
+                    matches!(primary.against_rival, Some(Position::Before | Position::Equal))
+                        || primary.tails == Tails::Last && member.others == Others::None;
                 let knows_that = member.is_confirmed || primary.is_reconciled;
                 member.mark == Marked::Wrong || has_no_new_write && knows_that
             }

@@ -204,6 +204,24 @@ fn a_position_from_before_a_loss_or_of_another_cluster_is_refused_r133() {
 }
 
 #[test]
+fn a_position_beyond_the_log_of_a_restarted_primary_is_refused_r133() {
+    // The ECS has noted no loss, and the disk has the records up to 1.2.
+    let (mut host, _) = crate::repairs::replica(held(1, B, &[ME], None));
+    host.restart_as_image(vec![(slot(0), Slot { term: Epoch(3), ..held(3, ME, &[], None) })]);
+    host.wait(ms(20));
+    for (above, expected) in [
+        (Epoch(1).lsn(2), Reply::Done),
+        (Epoch(1).lsn(3), Reply::Refused(Refusal::ChainEnded(ChainEnd::LostRecords(slot(0))))),
+        (Epoch(3).lsn(0), Reply::Done),
+    ] {
+        let range = Range { slot: slot(0), epoch: Epoch(1), above, upto: Epoch(3).lsn(0) };
+        let source = SourceId { store: CLUSTER, life: 0 };
+        let read = Read { source, moment: None, left_out: 0, len_max: 1, ranges: vec![range] };
+        assert_eq!(ask(&mut host, Request::Read(read)), expected, "{above}");
+    }
+}
+
+#[test]
 fn nobody_is_released_before_all_have_paused_and_a_late_primary_does_not_count_r128() {
     let slots = vec![(slot(0), held(1, ME, &[], None)), (slot(1), held(1, B, &[], None))];
     let host = Host::new(slots);

@@ -2,6 +2,7 @@
 
 mod aside;
 mod standings;
+mod tails;
 
 use std::time::Duration;
 
@@ -361,7 +362,7 @@ fn a_slot_s_first_record_is_never_stored_without_a_commit_point_r100() {
 }
 
 #[test]
-fn a_copy_logs_the_pending_records_that_it_takes_for_leftovers_r101() {
+fn a_copy_sets_aside_and_logs_the_pending_records_that_its_primary_lacks_r180() {
     for has_leftover in [false, true] {
         let (mut host, link) = replica(held(1, B, &[ME], None));
         if has_leftover {
@@ -370,6 +371,8 @@ fn a_copy_logs_the_pending_records_that_it_takes_for_leftovers_r101() {
         }
         let listed = checked(held(5, C, &[], None), Mark::new(ME, CopyState::Unchecked));
         host.change(vec![], vec![(slot(0), listed)]);
+        assert_eq!(host.actions.contains(&Action::SetAside), has_leftover);
+        host.step(Event::SetAside(true));
         wait_with_ecs(&mut host, 1);
         assert_eq!(host.actions.contains(&Action::Notice(Notice::Leftovers(1))), has_leftover);
     }
