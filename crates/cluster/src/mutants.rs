@@ -399,6 +399,10 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("a copy that has parted later takes over", "R101"),
     ("an earlier point forgotten", "R101"),
     ("a folder aside without the files", "R103"),
+    ("a tail overwritten before it is set aside", "R180"),
+    ("a tail that never takes over", "R181"),
+    ("a tail with a vote takes over", "R181"),
+    ("a tail takes over a slot that was writable", "R181"),
 ];
 
 /// Every defect of the scrub's schedule that can be planted. The unit tests of `node` find them.

@@ -17,7 +17,7 @@ pub enum Feature {
     Fence,
     /// A request that lists keys and may write locks its pattern.
     ListingLocks,
-    /// Placeholder of the helper `images`.
+    /// A returning copy offers its last pending records to a restarted primary (R181).
     TailsSetAside,
     /// Placeholder of the helper `router`.
     RouterNews,
