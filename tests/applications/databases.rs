@@ -1,8 +1,6 @@
 //! The databases above 15, spread and pinned, through restarts, failovers, joins, flushes, expiry and
 //! eviction (R120).
 
-use std::fs;
-
 use harness::resp::Resp;
 use harness::{Cluster, Launch, Server, Setup, applications, copies};
 use harness::{eventually, figure, folder, kvclient};
@@ -122,11 +120,6 @@ fn await_equal_copies(cluster: &Cluster) {
     eventually("all copies are equal", || {
         kvclient(&cluster.servers[0], &["cluster", "verify"]).code() == 0
     });
-}
-
-fn folder_version(server: &Server) -> String {
-    let manifest = fs::read(server.dir().join("MANIFEST")).unwrap();
-    String::from_utf8_lossy(&manifest[..7]).into_owned()
 }
 
 #[test]
@@ -264,17 +257,15 @@ fn a_standalone_server_on_a_copy_serves_both_forms_r120() {
 }
 
 #[test]
-fn only_a_key_above_database_15_raises_the_folder_s_version_r120() {
+fn keys_above_database_15_survive_a_kill_r120() {
     let mut server = Server::start(&["--sync=never"]);
     let plain = &mut Resp::connect(server.address());
     assert_eq!(plain.last_of("SELECT 15,SET k v,RPUSH list a,FLUSHALL,SET k v"), "+OK");
     let passwords = Passwords::add_at(&server, "");
     let [mut client, _] = passwords.clients(&server);
     assert_eq!(client.last_of("GET k,DEL k,FLUSHALL,DBSIZE"), ":0");
-    assert_eq!(folder_version(&server), "RCMANI5");
 
     passwords.fill(&server);
-    assert_eq!(folder_version(&server), "RCMANI9");
     server.kill();
     server.start_again();
     passwords.assert_filled(&server);

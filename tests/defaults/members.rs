@@ -186,13 +186,11 @@ fn the_need_for_two_copies_outlasts_a_restart_and_a_rebuild_of_the_ecs_r150() {
 }
 
 #[test]
-fn one_copy_is_enough_with_min_copies_1_and_while_the_level_is_held_r150() {
-    for flag in ["--min-copies=1", "--max-format-level=8"] {
-        let mut cluster = Setup::of(3).with_ecs(&[flag]).start();
-        write_keys(&cluster.servers[0]);
-        lose_two(&mut cluster);
-        assert_eq!(Resp::connect(cluster.servers[0].address()).last_of("SET key1 new"), "+OK");
-    }
+fn one_copy_is_enough_with_min_copies_1_r150() {
+    let mut cluster = Setup::of(3).with_ecs(&["--min-copies=1"]).start();
+    write_keys(&cluster.servers[0]);
+    lose_two(&mut cluster);
+    assert_eq!(Resp::connect(cluster.servers[0].address()).last_of("SET key1 new"), "+OK");
 }
 
 #[test]

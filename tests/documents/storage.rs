@@ -1,9 +1,7 @@
-//! A document as a stored value: restarts, older versions, other protocols and eviction.
-
-use std::fs;
+//! A document as a stored value: restarts, other protocols and eviction.
 
 use harness::resp::Resp;
-use harness::{Server, Setup, eventually, kvclient};
+use harness::{Server, eventually, kvclient};
 use resp::{Reply, read_reply};
 
 use super::{NO_SYNC, ask, ask_at, bulk};
@@ -13,41 +11,13 @@ const PAYLOAD: &[u8] = b"\x07\x81E\xe2R8\xdf\x91,\x03\x05@D\
     {\"a\":1,\"s\":\"x\xc3\xa9\",\"r\":[1,2,3],\"o\":{\"a\":2.5,\"t\":true,\"r\":[]},\"n\":null}\
     \x00\n\x00=S\xc7\xfc\x890\xbf\xe4";
 
-fn manifest_version(server: &Server) -> String {
-    let manifest = fs::read(server.dir().join("MANIFEST")).unwrap();
-    String::from_utf8_lossy(&manifest[..7]).into()
-}
-
 #[test]
-fn a_document_survives_a_kill_in_a_folder_that_older_versions_refuse_r51() {
+fn a_document_survives_a_kill_r51() {
     let mut server = Server::start(&[]);
-    assert_eq!(ask_at(&server, "HSET h f v"), ":1");
-    assert_ne!(manifest_version(&server), "RCMANIA");
     assert_eq!(ask_at(&server, "JSON.SET k $ [1] ; JSON.ARRAPPEND k . 2"), ":2");
     server.kill();
-    assert_eq!(manifest_version(&server), "RCMANIA");
     server.start_again();
     assert_eq!(ask_at(&server, "JSON.GET k"), "$5 [1,2]");
-}
-
-#[test]
-fn a_cluster_stores_no_document_before_level_9_r48() {
-    let setup = Setup::steady(3).with_ecs(&["--max-format-level=8"]);
-    let cluster = setup.with_servers(&NO_SYNC).start();
-    for server in &cluster.servers {
-        let client = &mut Resp::connect(server.address());
-        let restored = client.ask(&[b"RESTORE", &b"k"[..], b"0", PAYLOAD]);
-        let mut replies = vec![String::from_utf8(restored).unwrap()];
-        for request in ["JSON.SET k $ 1", "EVAL return(redis.call('JSON.MERGE','k','$',1)) 1 k"] {
-            replies.push(ask(client, request));
-        }
-        assert!(replies.iter().all(|it| it.contains("need format level 9")), "{replies:?}");
-        assert_eq!(ask(client, "EXISTS k"), ":0");
-    }
-    assert!(cluster.ask(&cluster.ecs, "raise_level").starts_with("raise_level_success"));
-    for server in &cluster.servers {
-        eventually("the level has risen", || ask_at(server, "JSON.SET k $ 1") == "+OK");
-    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! A cluster's backup never holds half a transaction, and votes that stay open are named.
 
+use harness::line::stated;
 use harness::oracle::End;
 use harness::resp::Resp;
 use harness::{Cluster, Server, Setup, eventually, eventually_some, figure, folder, kvclient};
@@ -108,7 +109,7 @@ fn a_pause_ends_by_itself_and_a_copy_with_a_vote_since_its_mark_does_not_count_r
     let (server, path) = (&cluster.servers[0], home.path().join("never"));
     let keys: Vec<_> = (0..ACCOUNT_COUNT).map(|n| format!("account{n} 1")).collect();
     let (mut line, mut redis) = (server.connect(), Resp::connect(server.address()));
-    assert_eq!(line.ask(&format!("cut prepare {path:?}")), "cut_success null");
+    assert_eq!(line.ask(&stated(&format!("cut prepare {path:?}"))), "cut_success null");
     let mut whole_count = |meanwhile: &mut dyn FnMut()| {
         for step in ["cut pause", "cut mark", "cut seal"] {
             assert_eq!(line.ask(step), "cut_success null");
@@ -124,7 +125,7 @@ fn a_pause_ends_by_itself_and_a_copy_with_a_vote_since_its_mark_does_not_count_r
     assert_eq!(whole_count(&mut || {}), 4096);
     assert_eq!(line.ask("cut seal"), "error the next step was link or pause");
     assert!(!path.exists());
-    let prepare = format!("cut prepare {path:?}");
+    let prepare = stated(&format!("cut prepare {path:?}"));
     assert_eq!(line.ask(&prepare), "cut_success null");
     assert_eq!(server.ask(&prepare), "error another backup of the cluster is under way");
     drop(line);

@@ -2,6 +2,7 @@
 
 use harness::binaries::{binary, top};
 use harness::cluster::free_address;
+use harness::line::stated;
 use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::throttle::Throttle;
@@ -98,7 +99,10 @@ fn a_pull_that_is_killed_or_loses_its_pipe_leaves_nothing_on_the_server_r75() {
     let before = own_files();
     for is_killed in [true, false] {
         let (mut child, _) = begin_pull(&server);
-        assert_eq!(server.ask("cut pull"), "error another backup of the cluster is under way");
+        assert_eq!(
+            server.ask(&stated("cut pull")),
+            "error another backup of the cluster is under way"
+        );
         assert_eq!(own_files(), before);
         if is_killed {
             child.kill().unwrap();
@@ -106,7 +110,7 @@ fn a_pull_that_is_killed_or_loses_its_pipe_leaves_nothing_on_the_server_r75() {
         drop(child.stdout.take());
         assert!(!child.wait().unwrap().success());
         let mut line = server.connect();
-        eventually("the server lets go", || line.ask("cut pull") == "cut_success null");
+        eventually("the server lets go", || line.ask(&stated("cut pull")) == "cut_success null");
         for step in ["pause", "mark", "seal", "check", "hold"] {
             assert!(line.ask(&format!("cut {step}")).starts_with("cut_success"));
         }

@@ -122,7 +122,7 @@ fn a_clusters_backup_has_the_pages_and_the_format_for_them() {
     assert_eq!(verified.stdout.matches("no damage").count(), 3);
     for address in cluster.addresses() {
         let copy = home.path().join(address.replace(':', "-"));
-        assert!(fs::read(copy.join("MANIFEST")).unwrap().starts_with(b"RCMANI5\n"));
+        assert!(fs::read(copy.join("MANIFEST")).unwrap().starts_with(b"RCMANIB\n"));
         let (store, _) = bitcask::Store::open(&copy, bitcask::Config::default()).unwrap();
         assert_eq!(store.page_count() as u64, count);
     }

@@ -149,6 +149,9 @@ fn store_advice(cause: &bitcask::Error) -> &'static str {
         E::Exhausted { .. } => {
             "raise the limit of open files (`ulimit -n`) or memory, and start again"
         }
+        E::Corrupt { .. } if cause.is_too_new() => {
+            "start the newer program on this folder, or restore a backup from before the upgrade to a new one"
+        }
         E::Corrupt { .. } | E::Missing { .. } => {
             "keep this folder, and choose a new one with --dir. A cluster fills it from its other copies; for a standalone server, make it with `kvclient restore`"
         }

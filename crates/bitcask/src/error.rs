@@ -25,6 +25,9 @@ use crate::slot_id::SlotId;
 /// The result of a store's operations.
 pub type Result<T> = std::result::Result<T, Error>;
 
+/// What [`Error::Corrupt`] says of a whole manifest whose version is unknown.
+pub(crate) const LATER_VERSION: &str = "written by a later version";
+
 /// Why an operation failed.
 #[derive(Debug)]
 pub enum Error {
@@ -98,6 +101,12 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns whether the folder is not damaged, but needs a later version of this library.
+    #[must_use]
+    pub fn is_too_new(&self) -> bool {
+        matches!(self, Self::Corrupt { what: LATER_VERSION, .. })
+    }
+
     /// Returns whether certainly nothing was done, so that the outcome is *refused*, not *unknown*.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
@@ -161,6 +170,9 @@ impl fmt::Display for Error {
                 write!(f, "{what} too long: {len} bytes, at most {max}")
             }
             Self::NoSlot { slot } => write!(f, "slot {} is not here", slot.index()),
+            Self::Corrupt { path, what: LATER_VERSION, .. } => {
+                write!(f, "{} was {LATER_VERSION}", path.display())
+            }
             Self::Corrupt { path, offset, what } => {
                 write!(f, "{} is damaged at byte {offset}: {what}", path.display())
             }

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::Read as _;
 use std::process::Stdio;
 
+use harness::line::stated;
 use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::{Server, Setup, run};
@@ -109,7 +110,7 @@ fn entries_and_libraries_are_those_of_the_moment_of_the_cut_r127() {
     load_library(shop, "before");
     let mut line = server.connect();
     for step in ["pull", "pause", "mark", "seal", "check", "hold"] {
-        assert!(line.ask(&format!("cut {step}")).starts_with("cut_success"));
+        assert!(line.ask(&stated(&format!("cut {step}"))).starts_with("cut_success"));
     }
     let before = line.ask("cut system e f:shop f:later");
     assert!(before.starts_with("cut_success [\"") && before.ends_with("\",null]"), "{before}");
@@ -163,7 +164,7 @@ fn only_a_user_of_all_databases_gets_the_applications_r127() {
     let mut line = server.connect();
     line.ask("auth plain plain-word");
     for step in ["pull", "pause", "mark", "seal", "check", "hold"] {
-        assert!(line.ask(&format!("cut {step}")).starts_with("cut_success"), "{step}");
+        assert!(line.ask(&stated(&format!("cut {step}"))).starts_with("cut_success"), "{step}");
     }
     assert!(line.ask("cut databases 65536").starts_with("error permission denied"));
 }
@@ -173,7 +174,7 @@ fn a_client_that_names_no_databases_is_refused_r127() {
     let server = &Server::start(&FLAGS);
     let mut line = server.connect();
     for step in ["pull", "pause", "mark", "seal", "check", "hold"] {
-        assert!(line.ask(&format!("cut {step}")).starts_with("cut_success"));
+        assert!(line.ask(&stated(&format!("cut {step}"))).starts_with("cut_success"));
     }
     assert!(line.ask("cut choose AQ==").starts_with("error the step `databases` comes first"));
 }

@@ -3,9 +3,9 @@
 use std::process::Command;
 
 use harness::binaries::{LAST_RELEASE, folder, released};
-use harness::eventually;
 use harness::tool::{kvclient_succeeds, run};
 use harness::wait::{DEADLINE, skip};
+use harness::{Setup, eventually};
 use protocol::parse_ranges;
 
 use super::data::{assert_filled, fill};
@@ -72,7 +72,11 @@ fn a_released_kvclient_uses_a_pinned_database_0_and_its_backup_is_whole_r105() {
     let Some(old) = released(LAST_RELEASE) else {
         return skip("this clone has no history to build the released version from");
     };
-    let (cluster, place) = (pinned(6, "0"), folder());
+    // At today's level its backups would be refused (R191).
+    let setup = Setup::steady(6).with_servers(&["--sync=never"]);
+    let cluster = setup.with_ecs(&["--pin=0", "--max-format-level=9"]).start();
+    cluster.wait_until_settled();
+    let place = folder();
     let old_kvclient = |index: usize, words: &[&str]| {
         let address = cluster.servers[index].address().to_string();
         run(Command::new(old.join("kvclient")).args(["-s", &address]).args(words))

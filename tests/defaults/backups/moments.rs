@@ -5,7 +5,7 @@ use std::path::Path;
 
 use harness::resp::Resp;
 use harness::tool::kvclient_succeeds;
-use harness::{Cluster, Ended, Launch, Server, Setup, folder, kvclient};
+use harness::{Cluster, Launch, Server, Setup, folder, kvclient};
 
 use super::damage::zero_within;
 use super::{has_noted, only_entry, path_in};
@@ -66,7 +66,7 @@ fn the_copy_of_one_of_five_servers_fails_is_not_noted_and_is_named_partial_r154(
 
 #[test]
 fn the_copy_of_a_server_with_all_slots_is_a_backup_at_each_level_r154() {
-    for level in ["--max-format-level=8", "--max-format-level=9"] {
+    for level in ["--max-format-level=9", "--max-format-level=10"] {
         let cluster = Setup::steady(3).with_servers(&FLAGS).with_ecs(&[level]).start();
         let server = &cluster.servers[0];
         fill(server);
@@ -106,53 +106,6 @@ fn copies_of_a_busy_bank_keep_its_total_without_any_one_of_them_r154() {
     let words = ["restore", "--cluster", backups[0].to_str().unwrap()];
     let mixed = kvclient(&Server::start(&FLAGS), &words);
     assert!(mixed.code() == 1 && mixed.stderr.contains("different clusters or times"), "{mixed:?}");
-}
-
-/// Returns a filled cluster at format level 8, in which no server has all slots.
-fn split_cluster_at_level_8() -> Cluster {
-    let setup = Setup::steady(3).with_ecs(&["--replicas=2", "--max-format-level=8"]);
-    let cluster = setup.with_servers(&FLAGS).start();
-    fill(&cluster.servers[0]);
-    cluster
-}
-
-/// Runs a `kvclient` whose backup is not of one moment, for this reason.
-fn fail_to_back_up(cluster: &Cluster, words: &[&str], reason: &str) -> Ended {
-    let failed = kvclient(&cluster.servers[0], words);
-    assert!(failed.code() == 1 && failed.stderr.contains("not of one moment"), "{failed:?}");
-    assert!(failed.stderr.contains(reason) && !is_noted(cluster), "{failed:?}");
-    failed
-}
-
-#[test]
-fn folders_that_are_not_of_one_moment_fail_are_not_noted_and_get_another_name_r154() {
-    let cluster = split_cluster_at_level_8();
-    let home = folder();
-    let words = ["backup", "--cluster", &path_in(home.path(), "monday")];
-    let failed = fail_to_back_up(&cluster, &words, "below format level 9");
-    let kept = only_entry(home.path(), "monday.inconsistent-");
-    assert!(failed.stderr.contains(&kept), "{failed:?}");
-    assert_eq!(restored_count(&kept), 100);
-}
-
-#[test]
-#[ignore = "heavy: waits for all tries"]
-fn a_file_that_is_not_of_one_moment_fails_is_not_noted_and_replaces_nothing_r154() {
-    let cluster = split_cluster_at_level_8();
-    // A moment needs every primary, and another backup keeps this one busy.
-    let mut other_backup = cluster.servers[1].connect();
-    assert_eq!(other_backup.ask("cut pull"), "cut_success null");
-    let fails = |words: &[&str]| fail_to_back_up(&cluster, words, "in 8 tries");
-
-    let home = folder();
-    let [file, dump] = ["all.backup", "dump.rdb"].map(|name| path_in(home.path(), name));
-    for (words, path) in [(&["backup", "--to"][..], &file), (&["export"], &dump)] {
-        fs::write(path, "good").unwrap();
-        fails(&[words, &[path]].concat());
-        assert_eq!(fs::read(path).unwrap(), b"good");
-    }
-    assert_eq!(restored_count(&format!("{file}.inconsistent")), 100);
-    assert_eq!(fails(&["backup", "--to", "-"]).stdout, "");
 }
 
 #[test]

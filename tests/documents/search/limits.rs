@@ -89,15 +89,3 @@ fn the_deepest_query_fits_on_the_stacks_of_connections_scripts_and_links() {
         assert_eq!(client.gist(), ":1 k");
     }
 }
-
-#[test]
-fn no_index_is_created_below_format_level_9_r48() {
-    let cluster = Setup::steady(1).with_ecs(&["--max-format-level=8"]).start();
-    let client = &mut Resp::connect(cluster.servers[0].address());
-    assert!(
-        client
-            .last_of("FT.CREATE all SCHEMA a TAG")
-            .starts_with("-ERR indexes need format level 9")
-    );
-    assert_eq!([client.last_of("FT._LIST"), client.last_of("FLUSHALL")], ["", "+OK"]);
-}

@@ -8,6 +8,11 @@ use std::io::{BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
+/// Returns a request of a backup or a recorder as today's `kvclient` sends it (R191).
+pub fn stated(request: &str) -> String {
+    format!("{} {request}", cluster::Level::OWN.statement())
+}
+
 /// A connection to a server.
 #[derive(Debug)]
 pub struct Line {

@@ -1,5 +1,6 @@
 //! A backup is of one moment (R128), or fails (R154).
 
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -7,9 +8,11 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
 use std::time::Duration;
 
+use cluster::Level;
+use harness::line::stated;
 use harness::oracle::End;
 use harness::resp::Resp;
-use harness::{Cluster, Launch, Server, Setup, eventually};
+use harness::{Cluster, Launch, Server, Setup, eventually, run};
 
 use super::site::{FLAGS, Site, execute};
 
@@ -31,6 +34,8 @@ struct Relay {
     /// The first words of the steps, such as `cut hold`.
     steps: Mutex<Vec<String>>,
     is_late: AtomicBool,
+    /// Whether it garbles the requests for moments, so that a backup falls back to a cut.
+    spoils_moments: AtomicBool,
     /// How many writes the test's client has made.
     write_count: Arc<AtomicUsize>,
 }
@@ -43,6 +48,7 @@ impl Relay {
             target: OnceLock::new(),
             steps: Mutex::default(),
             is_late: AtomicBool::new(false),
+            spoils_moments: AtomicBool::new(false),
             write_count: Arc::clone(write_count),
         });
         let own = Arc::clone(&relay);
@@ -59,8 +65,13 @@ impl Relay {
     }
 
     /// Looks at bytes on their way to the server.
-    fn hear(&self, bytes: &[u8]) {
+    fn hear(&self, bytes: &mut [u8]) {
         let is_late = self.is_late.load(Ordering::Relaxed);
+        let statement_len = bytes.len() - Level::split_statement(bytes).1.len();
+        let bytes = &mut bytes[statement_len..];
+        if bytes.starts_with(b"history ") && self.spoils_moments.load(Ordering::Relaxed) {
+            bytes[0] = b'm';
+        }
         if bytes.starts_with(b"cut ") || bytes.starts_with(b"history ") {
             let line = String::from_utf8_lossy(bytes);
             let words: Vec<_> = line.split_whitespace().take(2).collect();
@@ -78,11 +89,11 @@ impl Relay {
     }
 }
 
-fn pass([mut from, mut to]: [TcpStream; 2], hear: impl Fn(&[u8])) {
+fn pass([mut from, mut to]: [TcpStream; 2], hear: impl Fn(&mut [u8])) {
     to.set_nodelay(true).unwrap_or_default();
     let mut bytes = vec![0; 64 << 10];
     while let Ok(len @ 1..) = from.read(&mut bytes) {
-        hear(&bytes[..len]);
+        hear(&mut bytes[..len]);
         if to.write_all(&bytes[..len]).is_err() {
             break;
         }
@@ -193,32 +204,71 @@ fn the_folders_of_five_servers_are_in_order_although_one_is_late_r154() {
 fn a_backup_of_five_servers_is_in_order_although_one_takes_no_part_r154() {
     let relays = back_up_while_writing(Setup::steady(0), 5, "--to", |cluster| {
         let mut other_backup = cluster.servers[1].connect();
-        assert_eq!(other_backup.ask("cut pull"), "cut_success null");
+        assert_eq!(other_backup.ask(&stated("cut pull")), "cut_success null");
         other_backup
     });
     assert!(relays.iter().all(|it| it.count("cut seal") == 0));
     assert_eq!(relays[1].count("cut values"), 0);
 }
 
+/// Starts three servers with 100 keys, whose relays spoil each request for a moment.
+fn start_without_moments(replicas: &str) -> Cluster {
+    let relays: Vec<_> = (0..3).map(|_| Relay::start(&Arc::default())).collect();
+    let cluster = start_relayed(Setup::steady(0).with_ecs(&[replicas]), &relays);
+    relays.iter().for_each(|relay| relay.spoils_moments.store(true, Ordering::Relaxed));
+    let pairs: String = (0..100).map(|number| format!(" k{number} v")).collect();
+    execute(&cluster.servers[0], &format!("MSET{pairs}"));
+    cluster
+}
+
+fn is_noted(cluster: &Cluster) -> bool {
+    cluster.running().any(|server| !server.ask("info").contains("last_backup_at_s none"))
+}
+
+fn assert_restores_all_keys(site: &Site, backup: &str) {
+    let target = &Server::start(&FLAGS);
+    site.run(target, &format!("restore --cluster {backup}"));
+    assert_eq!(execute(target, "DBSIZE"), [":100\r\n"]);
+}
+
 #[test]
 #[ignore = "heavy: waits for all tries"]
-fn at_level_8_a_backup_without_a_primary_needs_one_server_with_all_slots_r49() {
-    let pairs: String = (0..100).map(|number| format!(" k{number} v")).collect();
-    for (replicas, is_in_order) in [("--replicas=3", true), ("--replicas=2", false)] {
-        let setup = Setup::steady(3).with_ecs(&[replicas, "--max-format-level=8"]);
-        let cluster = setup.with_servers(&FLAGS).start();
-        let server = &cluster.servers[0];
-        execute(server, &format!("MSET{pairs}"));
-        let mut other_backup = server.connect();
-        assert_eq!(other_backup.ask("cut pull"), "cut_success null");
-        let site = Site::new();
-        if is_in_order {
-            let said = site.run(server, "backup --to file").stderr;
-            assert!(said.contains("another backup") && said.contains("saved 100 keys"), "{said}");
-        } else {
-            let texts = [NOTE, "in 8 tries", "kept as file.inconsistent: 100 keys"];
-            site.fails(server, "backup --to file", 1, &texts);
-        }
-        assert_eq!(site.path("file").exists(), is_in_order);
+fn a_backup_without_a_moment_is_whole_if_one_server_has_all_slots_r49() {
+    let (cluster, site) = (start_without_moments("--replicas=3"), Site::new());
+    site.run(&cluster.servers[0], "backup --to file");
+    assert!(is_noted(&cluster));
+    assert_restores_all_keys(&site, "file");
+}
+
+#[test]
+#[ignore = "heavy: waits for all tries"]
+fn folders_that_are_not_of_one_moment_fail_are_not_noted_and_get_another_name_r154() {
+    let (cluster, site) = (start_without_moments("--replicas=2"), Site::new());
+    let words = format!("backup --cluster {}", site.path("monday").display());
+    site.fails(&cluster.servers[0], &words, 1, &[NOTE, "in 8 tries", "monday.inconsistent-"]);
+    assert!(!is_noted(&cluster));
+    let entries = fs::read_dir(site.path("")).unwrap();
+    let names: Vec<_> = entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+    let [kept] = &names[..] else { panic!("{names:?}") };
+    assert!(kept.starts_with("monday.inconsistent-"), "{kept}");
+    assert_restores_all_keys(&site, kept);
+}
+
+#[test]
+#[ignore = "heavy: waits for all tries"]
+fn a_file_that_is_not_of_one_moment_fails_is_not_noted_and_replaces_nothing_r154() {
+    let (cluster, site) = (start_without_moments("--replicas=2"), Site::new());
+    let server = &cluster.servers[0];
+    for (words, name) in [("backup --to", "all.backup"), ("export", "dump.rdb")] {
+        fs::write(site.path(name), "good").unwrap();
+        site.fails(server, &format!("{words} {name}"), 1, &[NOTE, "in 8 tries"]);
+        assert_eq!(fs::read(site.path(name)).unwrap(), b"good");
     }
+    assert_restores_all_keys(&site, "all.backup.inconsistent");
+    let piped = run(&mut site.command(server, "backup --to -"));
+    assert!(
+        piped.code() == 1 && piped.stdout.is_empty() && piped.stderr.contains(NOTE),
+        "{piped:?}"
+    );
+    assert!(!is_noted(&cluster));
 }

@@ -10,6 +10,7 @@ use cluster::history::{
     Request, Settle, Stored, Take,
 };
 use cluster::{Bytes, Lsn, ServerId};
+use harness::line::stated;
 use harness::resp::Resp;
 use harness::{Line, Server, Setup, eventually, eventually_some, figure};
 
@@ -20,7 +21,7 @@ const RECORDER: RecorderId = RecorderId(7);
 type Values = BTreeMap<Bytes, Option<Bytes>>;
 
 fn ask(address: SocketAddr, request: &Request) -> Reply {
-    let line = Line::connect(address).ask(&request.to_line());
+    let line = Line::connect(address).ask(&stated(&request.to_line()));
     Reply::from_line(line.as_bytes()).unwrap_or_else(|| panic!("{line}"))
 }
 
@@ -193,12 +194,12 @@ fn a_standalone_server_serves_one_recorder_whose_chain_ends_with_a_restart_r132_
     let refused = Reply::Refused(Refusal::OtherRecorder);
     // The server may notice the end of an earlier connection only now.
     eventually("a second recorder is refused", || {
-        link.ask(&Request::Stored(moment.source.store, report.clone()).to_line());
+        link.ask(&stated(&Request::Stored(moment.source.store, report.clone()).to_line()));
         ask(server.address(), &take(RecorderId(8))) == refused
     });
     drop(link);
     eventually("it is admitted", || ask(server.address(), &take(RecorderId(8))) != refused);
-    assert!(server.ask("history nonsense").contains("no request of a recorder"));
+    assert!(server.ask(&stated("history nonsense")).contains("no request of a recorder"));
 
     server.kill();
     server.start_again();
@@ -242,7 +243,7 @@ fn a_pulled_copy_has_the_keys_of_its_moment_and_no_later_write_r128() {
     for server in [&cluster.servers[0], &standalone] {
         let (mut line, mut redis) = (server.connect(), Resp::connect(server.address()));
         assert_eq!(redis.words("MSET changed early1 deleted early2"), "+OK\r\n");
-        assert_eq!(line.ask("cut pull"), "cut_success null");
+        assert_eq!(line.ask(&stated("cut pull")), "cut_success null");
         let moment = exact_moment(server.address());
         for request in ["SET changed late", "DEL deleted", "SET added late", "FLUSHALL"] {
             assert!(!redis.words(request).starts_with('-'));

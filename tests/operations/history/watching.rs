@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use cluster::history::{MomentId, PAUSE_USUAL, RecorderId, Reply, Request, Stored, Take};
 use harness::binaries::binary;
 use harness::cluster::free_address;
+use harness::line::stated;
 use harness::tool::Group;
 use harness::{Launch, Server, Setup, eventually, eventually_some, figure, folder, kvclient};
 
@@ -14,7 +15,7 @@ pub(crate) fn now_ms() -> u64 {
 }
 
 fn ask(server: &Server, request: &Request) -> Option<Reply> {
-    Reply::from_line(server.ask(&request.to_line()).as_bytes())
+    Reply::from_line(server.ask(&stated(&request.to_line())).as_bytes())
 }
 
 /// Tells a server these times, as a recorder does.

@@ -61,10 +61,6 @@ fn set_thousands(connection: &mut Resp, count: usize) {
     (0..count).for_each(|part| set_all(connection, &format!("k{part}-"), 1_000, "v"));
 }
 
-fn magic(server: &Server) -> Vec<u8> {
-    fs::read(server.dir().join("MANIFEST")).unwrap()[..8].to_vec()
-}
-
 #[test]
 fn flushall_of_many_keys_writes_one_record_a_slot_and_a_restart_brings_none_back_r50() {
     let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::steady(3));
@@ -92,13 +88,12 @@ fn flushall_of_many_keys_writes_one_record_a_slot_and_a_restart_brings_none_back
 }
 
 #[test]
-fn flushall_of_50_000_keys_leaves_the_folder_readable_for_earlier_versions() {
+fn flushall_of_50_000_keys_deletes_all_and_a_clearing_is_no_command() {
     let server = Server::start(&[]);
     let mut connection = Resp::connect(server.address());
     set_thousands(&mut connection, 50);
     assert_eq!(connection.words("FLUSHALL"), "+OK\r\n");
     assert_eq!(connection.number("DBSIZE"), Some(0));
-    assert_eq!(magic(&server), b"RCMANI3\n");
     assert!(connection.words("CLEAR key 0").starts_with("-ERR unknown command"));
 }
 

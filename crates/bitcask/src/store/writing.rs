@@ -7,6 +7,7 @@ use crate::append::durability::Position;
 use crate::config::{Config, SyncPolicy};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::format::manifest::Version;
 use crate::format::record::Head;
 use crate::reserved::is_reserved;
 use crate::store::Store;
@@ -18,14 +19,20 @@ const BATCH_LEN_MAX: usize = 1 << 30;
 impl Engine {
     /// Appends prepared writes, after the manifest has got the version that they need.
     fn append(&self, prepared: Prepared) -> Result<Appended> {
-        let version = prepared.batch.version;
+        self.raise_version(prepared.batch.version)?;
+        self.log.append(prepared.batch, &self.log_context())
+    }
+
+    /// Gives the manifest `version`, unless it has that or a higher one.
+    #[inline]
+    fn raise_version(&self, version: Version) -> Result<()> {
         if version as u8 > self.version.load(Ordering::Relaxed) {
             self.health.check()?;
             let raised = self.lock_manifest().raise_version(version);
             self.health.poison_on_failure(raised)?;
             self.version.fetch_max(version as u8, Ordering::Relaxed);
         }
-        self.log.append(prepared.batch, &self.log_context())
+        Ok(())
     }
 
     /// Appends one record that was accepted before, so that it may use the reserve of a full disk.
@@ -38,6 +45,15 @@ impl Engine {
 }
 
 impl Store {
+    /// Gives the folder the newest version for good, whatever its records need. Earlier releases of
+    /// this library then refuse to open the folder, and its later backups.
+    ///
+    /// # Errors
+    /// `Full`, `Exhausted`, `Poisoned`, `Closed`: nothing was done. `Io`: it may have been done.
+    pub fn exclude_older_programs(&self) -> Result<()> {
+        self.engine.raise_version(Version::LevelTen)
+    }
+
     /// Appends `writes` to the log, with one write to the file. Readers see them after [`publish`](Self::publish). They are durable when
     /// [`durable`](Self::durable) has reached their position.
     ///

@@ -8,6 +8,7 @@
 //! | `replica_sets` | the slots, grouped by the servers that hold them |
 //! | `slot_set` | a set of slots |
 //! | `level`, `zone` | the cluster's format level, and the names of zones |
+//! | `stated_level` | how `kvclient` states its format level, and when it is too old |
 //! | `json_map`, `json_ids` | the form in which it is stored and sent |
 //!
 //! **Owns** the form of a map, and the checks that a change of it must pass.
@@ -26,6 +27,7 @@ pub(crate) mod marks;
 pub(crate) mod names;
 pub(crate) mod replica_sets;
 pub(crate) mod slot_set;
+mod stated_level;
 pub(crate) mod zone;
 
 pub use cluster_map::{Delta, DeltaError, Map};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use access::{Login, Need};
 use bitcask::Found;
 use bitcask::reserved::DATABASE_PREFIX_LEN;
-use cluster::Time;
+use cluster::{Level, Time};
 use hashring::Token;
 use names::{Pinned, SinglePage, key_of, token_of};
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
@@ -50,6 +50,9 @@ const CUT_REQUEST: &[u8] = b"cut ";
 
 /// Begins a request of a recorder.
 const HISTORY_REQUEST: &[u8] = cluster::history::REQUEST_PREFIX.as_bytes();
+
+/// The beginnings of the requests that must state their client's format level.
+const SAVING_REQUESTS: [&[u8]; 4] = [b"cut pull", b"cut prepare ", b"cut saved", HISTORY_REQUEST];
 
 /// Begins the request for a step of `kvclient cluster verify`.
 const VERIFY_REQUEST: &[u8] = b"verify ";
@@ -244,13 +247,14 @@ impl LineSession {
             }
             return Next::Continue;
         }
-        if line.starts_with(CUT_REQUEST)
-            || line.starts_with(HISTORY_REQUEST)
-            || line.starts_with(VERIFY_REQUEST)
-            || !commands.is_empty() && line.starts_with(PROMISE_REQUEST)
+        let (stated, step) = Level::split_statement(line);
+        if step.starts_with(CUT_REQUEST)
+            || step.starts_with(HISTORY_REQUEST)
+            || step.starts_with(VERIFY_REQUEST)
+            || !commands.is_empty() && step.starts_with(PROMISE_REQUEST)
         {
             self.submit(requests, replies);
-            match self.administer(line, replies) {
+            match self.admit(step, stated).and_then(|()| self.administer(step, replies)) {
                 Ok(reply) => replies.push_value(reply.as_bytes(), b"\r\n"),
                 Err(why) => permissions::error(why).encode_into(context.dialect, replies.buffer()),
             }
@@ -317,6 +321,16 @@ impl LineSession {
         replies.wait_completed();
         let new = || Box::new(Pipeline::new(&self.node, self.number));
         request.answer(&self.node, self.pipeline.get_or_insert_with(new), replies);
+    }
+
+    /// Checks that a client knows the store's format level, before it begins or confirms a backup,
+    /// or records a history. An older one would leave out what it does not know (R191).
+    fn admit(&self, line: &[u8], stated: Option<Level>) -> Result<(), String> {
+        if !SAVING_REQUESTS.iter().any(|request| line.starts_with(request)) {
+            return Ok(());
+        }
+        self.login.check(Need::Login).map_err(|denial| denial.to_string())?;
+        self.node.map().level().admit_client(stated)
     }
 
     /// Executes the request `cut`, `history`, `verify` or `promise`, and returns its reply.

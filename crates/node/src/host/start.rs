@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bitcask::{Recovery, Store, SyncPolicy};
 use cluster::lines::Secret;
-use cluster::{Config, Epoch, Identity, Map, Server, ServerId, router};
+use cluster::{Config, Epoch, Identity, Level, Map, Server, ServerId, router};
 use crossbeam_channel::{Sender, bounded, unbounded};
 use net::Counters;
 
@@ -36,10 +36,10 @@ use crate::peer::Peers;
 use crate::peer::heartbeats::HeartbeatState;
 use crate::request::RequestState;
 use crate::scrub::{Scrub, ScrubSettings};
-use crate::storage::Disk;
 use crate::storage::adapter::NodeStorage;
 use crate::storage::metadata::{Metadata, MetadataError, with_freed_space};
 use crate::storage::unsynced_replies::UnsyncedReplies;
+use crate::storage::{Disk, folder_level};
 
 /// Requests for pages of records that may wait for the thread `pages`: a little more than the
 /// number of concurrent transfers.
@@ -144,6 +144,7 @@ impl Start {
         if !is_standalone {
             log::info!("server {id} at {}, map {}", self.address, map.version());
         }
+        folder_level::mark(&self.store, if is_standalone { Level::OWN } else { map.level() });
         // Build the storage, and the state machine on top of it.
         let sync = self.store.config().sync;
         let syncs_before_reply = is_standalone && sync == SyncPolicy::Always;

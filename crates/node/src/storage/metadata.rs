@@ -43,7 +43,7 @@ const JOURNAL: journal::Options =
     journal::Options { snapshot: "map", log_len_max: 4 << 20, sync: timed };
 
 /// Bytes that the store frees at a time for the metadata: a map for thousands of servers.
-const FREED_LEN: u64 = 1 << 20;
+pub(super) const FREED_LEN: u64 = 1 << 20;
 
 /// The file in which Linux keeps an id of the present boot.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";

@@ -10,8 +10,8 @@ use cluster::{Delta, Event};
 use crossbeam_channel::Receiver;
 
 use crate::node::Node;
-use crate::storage::Disk;
 use crate::storage::metadata::{Metadata, MetadataError, lock_metadata, with_freed_space};
+use crate::storage::{Disk, folder_level};
 
 /// Pause between two attempts to store a map.
 const KEEP_RETRY: Duration = Duration::from_millis(500);
@@ -90,6 +90,8 @@ pub(crate) fn persist_maps(node: &Arc<Node>, deltas: &Receiver<Delta>, stopped: 
                 return;
             }
         }
+        let level = lock_metadata(metadata).map().level();
+        folder_level::mark(&node.store, level);
         // Only now may the state machine act on them (R9).
         node.run(|core| {
             for delta in batch {

@@ -7,6 +7,7 @@
 //! | `reads`, `pending_pages` | read published records, and keep pending pages in memory |
 //! | `sync`, `unsynced_replies` | sync, and hold replies until then |
 //! | `metadata`, `metadata_updates` | store the map, the cluster's number, and how a run ended |
+//! | `folder_level` | marks the folder, so that older programs refuse it |
 //! | `backups` | copies the store, by itself or as part of a cluster's backup |
 //! | `linked_copy` | makes, checks and renames the folder of such a copy |
 //! | `aside` | keeps the files of discarded or diverged copies for the operator |
@@ -30,6 +31,7 @@ pub mod copies;
 pub mod descriptors;
 pub(crate) mod disk_watch;
 pub(crate) mod expiring_fields;
+pub(crate) mod folder_level;
 pub(crate) mod held_copy;
 pub(crate) mod immediate_commits;
 pub(crate) mod largest;

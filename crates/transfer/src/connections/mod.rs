@@ -17,3 +17,4 @@ pub(crate) mod retries;
 pub mod routes;
 pub mod scope;
 pub mod server_info;
+pub(crate) mod stated_requests;

@@ -13,6 +13,7 @@ use terminal::advice::explain;
 
 use super::recording::explain_answer;
 use crate::connections::server_info::figure;
+use crate::connections::stated_requests;
 use crate::threads::at_once;
 
 /// A server in the reply to `members`.
@@ -29,12 +30,13 @@ pub fn end_history(client: &mut Client) -> Vec<String> {
         Err(why) => return vec![why],
     };
     let config = client.config();
-    let tell = |server: &mut String| match Coordinator::new(server.clone(), config.clone())
-        .ask(END_REQUEST)
-    {
-        Ok(answer) if Reply::from_line(answer.as_bytes()) == Some(Reply::Done) => None,
-        Ok(answer) => Some(explain_answer(server, &answer)),
-        Err(error) => Some(explain(&error)),
+    let tell = |server: &mut String| {
+        let mut link = Coordinator::new(server.clone(), config.clone());
+        match stated_requests::ask(&mut link, END_REQUEST) {
+            Ok(answer) if Reply::from_line(answer.as_bytes()) == Some(Reply::Done) => None,
+            Ok(answer) => Some(explain_answer(server, &answer)),
+            Err(error) => Some(explain(&error)),
+        }
     };
     at_once(&mut servers, tell).into_iter().flatten().collect()
 }

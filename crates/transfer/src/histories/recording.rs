@@ -3,7 +3,8 @@
 //! A request is the line `history <request>`, and its reply is `history_success <reply>` or
 //! `error <why>`. Both are binary, in Base64 (`cluster/history/messages.rs`). The moment of a
 //! backup needs `admin`. Other requests also need `read` for all keys, without `db=`. With
-//! `history end` a server stops watching the history.
+//! `history end` a server stops watching the history. Each request states the client's format level
+//! (R191).
 //!
 //! A request with all 4,096 slots has about 100 KB. So a server whose limit of values is below
 //! 32 KiB may refuse it as too long.
@@ -23,6 +24,7 @@ use terminal::advice::{explain, is_turned_away};
 use super::disk_folder::DiskFolder;
 use super::start::{Start, Verdict};
 use crate::connections::redis_connection::RedisConnection;
+use crate::connections::stated_requests;
 
 /// How often the host looks for a signal.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -203,7 +205,7 @@ impl Recording {
 }
 
 fn ask(ticket: Ticket, mut link: Coordinator, request: &Request) -> Answered {
-    let (reply, is_hopeless) = match link.ask(&request.to_line()) {
+    let (reply, is_hopeless) = match stated_requests::ask(&mut link, &request.to_line()) {
         Ok(answer) => match Reply::from_line(answer.as_bytes()) {
             Some(reply) => (Ok(reply), false),
             None => (Err(explain_answer(link.address(), &answer)), answer.starts_with("error")),
@@ -222,7 +224,7 @@ fn ask(ticket: Ticket, mut link: Coordinator, request: &Request) -> Answered {
 
 /// Explains an answer that is no reply to a recorder.
 pub(super) fn explain_answer(server: &str, answer: &str) -> String {
-    if answer.contains("unknown request") || answer.contains("unknown command") {
+    if stated_requests::is_unknown_request(answer) {
         return format!(
             "{server} is too old, or no server: a history needs version 0.1.15 or later"
         );

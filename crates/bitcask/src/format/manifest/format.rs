@@ -26,10 +26,12 @@
 //! | `RCMANI8` | they may also have keys of pinned databases, which earlier programs would place in other slots |
 //! | `RCMANI9` | they may also have keys of databases above 15, which earlier programs would leave out of counts, copies and backups |
 //! | `RCMANIA` | they may also have JSON documents, which earlier programs would take for damaged collections |
+//! | `RCMANIB` | the store's owner has [excluded older programs](crate::Store::exclude_older_programs) |
 //!
-//! A folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
+//! Otherwise a folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
 //! first record that needs a higher one is appended. The version never falls.
 
+use crate::error::LATER_VERSION;
 use crate::format::codec::{Reader, put_at, to_u32};
 use crate::format::manifest::edit::Edit;
 use crate::format::manifest::state::{State, Version};
@@ -52,6 +54,8 @@ const MAGIC_WITH_PINNED_DATABASES: &[u8; 8] = b"RCMANI8\n";
 const MAGIC_WITH_HIGH_DATABASES: &[u8; 8] = b"RCMANI9\n";
 /// The magic of version 10.
 const MAGIC_WITH_DOCUMENTS: &[u8; 8] = b"RCMANIA\n";
+/// The magic of version 11.
+const MAGIC_OF_LEVEL_TEN: &[u8; 8] = b"RCMANIB\n";
 /// The magic of version 1.
 const OLD_MAGIC: &[u8; 8] = b"RCMANI1\n";
 const HEADER_LEN: usize = 28;
@@ -109,23 +113,25 @@ pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'stati
     let mut reader = Reader::new(bytes);
     let header = (|| {
         let magic = reader.array::<8>()?;
-        let version = match &magic {
-            OLD_MAGIC | MAGIC => Version::Plain,
-            MAGIC_WITH_GROUPS => Version::Groups,
-            MAGIC_WITH_RESERVED_KEYS => Version::ReservedKeys,
-            MAGIC_WITH_COLLECTIONS => Version::Collections,
-            MAGIC_WITH_EXPIRING_FIELDS => Version::ExpiringFields,
-            MAGIC_WITH_PAGED_STRINGS => Version::PagedStrings,
-            MAGIC_WITH_PINNED_DATABASES => Version::PinnedDatabases,
-            MAGIC_WITH_HIGH_DATABASES => Version::HighDatabases,
-            MAGIC_WITH_DOCUMENTS => Version::Documents,
-            _ => return None,
-        };
         let store_id = reader.u128()?;
         reader.u32().filter(|_| bytes.starts_with(&encode_header(&magic, store_id)))?;
-        Some((version, store_id))
+        Some((magic, store_id))
     })();
-    let (version, store_id) = header.ok_or((0, "not a manifest of this version"))?;
+    let (magic, store_id) = header.ok_or((0, "not a manifest of this version"))?;
+    // The checksum is right, so an unknown magic is no damage.
+    let version = match &magic {
+        OLD_MAGIC | MAGIC => Version::Plain,
+        MAGIC_WITH_GROUPS => Version::Groups,
+        MAGIC_WITH_RESERVED_KEYS => Version::ReservedKeys,
+        MAGIC_WITH_COLLECTIONS => Version::Collections,
+        MAGIC_WITH_EXPIRING_FIELDS => Version::ExpiringFields,
+        MAGIC_WITH_PAGED_STRINGS => Version::PagedStrings,
+        MAGIC_WITH_PINNED_DATABASES => Version::PinnedDatabases,
+        MAGIC_WITH_HIGH_DATABASES => Version::HighDatabases,
+        MAGIC_WITH_DOCUMENTS => Version::Documents,
+        MAGIC_OF_LEVEL_TEN => Version::LevelTen,
+        _ => return Err((0, LATER_VERSION)),
+    };
     let seed = seed_of(store_id);
     let mut state = State { version, ..State::default() };
     let mut at = HEADER_LEN;
@@ -176,6 +182,7 @@ pub(crate) fn encode(store_id: u128, state: &State) -> (Vec<u8>, u64) {
         Version::PinnedDatabases => MAGIC_WITH_PINNED_DATABASES,
         Version::HighDatabases => MAGIC_WITH_HIGH_DATABASES,
         Version::Documents => MAGIC_WITH_DOCUMENTS,
+        Version::LevelTen => MAGIC_OF_LEVEL_TEN,
     };
     let mut bytes = encode_header(magic, store_id).to_vec();
     for edit in state.edits() {
@@ -265,12 +272,13 @@ mod tests {
             (MAGIC_WITH_PINNED_DATABASES, true),
             (MAGIC_WITH_HIGH_DATABASES, true),
             (MAGIC_WITH_DOCUMENTS, true),
+            (MAGIC_OF_LEVEL_TEN, true),
             (unknown, false),
         ] {
             let mut bytes = encode_header(magic, 9).to_vec();
             push_edit(&edit, seed_of(9), HEADER_LEN as u64, &mut bytes);
             let parsed = parse(&bytes).map(|parsed| parsed.state.last_file);
-            let refused = Err((0, "not a manifest of this version"));
+            let refused = Err((0, LATER_VERSION));
             assert_eq!(parsed, if is_read { Ok(FileId(3)) } else { refused });
         }
     }

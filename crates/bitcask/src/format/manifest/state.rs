@@ -62,6 +62,8 @@ pub(crate) enum Version {
     HighDatabases = 9,
     /// JSON documents.
     Documents = 10,
+    /// Whatever a server stores at format level 10.
+    LevelTen = 11,
 }
 
 /// How far a manifest has come. No edit lowers it, and it does not depend on how the edits are

@@ -5,7 +5,8 @@
 //! A step is a request of the line protocol. It needs `admin`, and its reply is
 //! `cut_success <json>` or `error <why>`. The JSON is `null` unless the list says otherwise, and a
 //! path is a JSON string. The connection's end, or a step out of order, ends the backup. A server
-//! takes part in one cut at a time.
+//! takes part in one cut at a time. The first step and `cut saved` state the client's format level
+//! (R191).
 //!
 //! * `cut prepare <path>` waits for a running merge, and begins no other.
 //! * `cut pause` grants no locks and takes no votes, for 2 s at most. It waits up to 1 s for open
@@ -30,7 +31,7 @@ use client::{Config, Coordinator};
 use cluster::history::{Reply, Request};
 use serde::de::DeserializeOwned;
 
-use crate::connections::server_info;
+use crate::connections::{server_info, stated_requests};
 use crate::threads::at_once;
 use terminal::advice::explain;
 use terminal::show;
@@ -163,7 +164,7 @@ impl Part {
 
     /// Sends a request for a moment, and returns the reply. A server without an answer drops out.
     pub(super) fn ask_history(&mut self, request: &Request) -> Option<Reply> {
-        match self.link.ask(&request.to_line()) {
+        match stated_requests::ask(&mut self.link, &request.to_line()) {
             Ok(answer) => Reply::from_line(answer.as_bytes()),
             Err(error) => {
                 self.is_lost = true;
@@ -185,7 +186,13 @@ impl Part {
     }
 
     fn send<T: DeserializeOwned>(&mut self, step: &str) -> Result<T, String> {
-        let answer = self.link.ask(&format!("cut {step}")).map_err(|error| explain(&error));
+        let request = format!("cut {step}");
+        let answer = if step == self.first_step || step == "saved" {
+            stated_requests::ask(&mut self.link, &request)
+        } else {
+            self.link.ask(&request)
+        };
+        let answer = answer.map_err(|error| explain(&error));
         self.is_lost = answer.as_ref().map_or(true, |answer| is_outside_cut(answer));
         let answer = answer?;
         let json = answer.strip_prefix("cut_success ");
