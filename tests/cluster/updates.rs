@@ -90,15 +90,15 @@ fn shrink_returns_when_the_servers_with_high_numbers_hold_nothing() {
 
 #[test]
 fn a_held_format_level_outlasts_the_flag_until_an_operator_raises_it_r48() {
-    // A level below 8 counts as 8 (R155).
-    let mut cluster = Setup::of(3).with_ecs(&["--max-format-level", "7"]).start();
+    // A level below 9 counts as 9 (R155).
+    let mut cluster = Setup::of(3).with_ecs(&["--max-format-level", "8"]).start();
     let launch = Launch::new(&[]).of("ecs").at(cluster.ecs.address());
     cluster.node_mut(0).kill();
     cluster.node_mut(0).start_again_as(launch);
     cluster.wait_until_level();
     let server = &cluster.servers[0];
     let status = kvclient_succeeds(server, &["cluster", "status"]).stdout;
-    assert!(status.contains("the cluster is held at level 8"), "{status}");
+    assert!(status.contains("the cluster is held at level 9"), "{status}");
     assert_eq!(cluster.status().level, Some(Level::OLDEST));
 
     kvclient_succeeds(server, &["cluster", "raise-level"]);

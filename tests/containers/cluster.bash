@@ -103,7 +103,7 @@ start_cluster() {
     await "containerd runs" ctr version
     import_image localhost/pause:1 >/dev/null
     import_image localhost/ringcask:new >/dev/null
-    import_image localhost/ringcask:0.1.15 >/dev/null
+    import_image localhost/ringcask:0.1.16 >/dev/null
     start kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0
     start kube-scheduler --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0
     start kubelet --kubeconfig "$KUBECONFIG" --config "$work/kubelet.yaml" --node-ip "$node_ip" --hostname-override node

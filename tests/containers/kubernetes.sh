@@ -5,7 +5,7 @@
 #
 # It needs root; Debian's podman, runc, containerd, containernetworking-plugins, catatonit, iptables, ruby-sidekiq, redis-tools, rclone
 # and age; and in $KUBERNETES_TOOLS/bin conda-forge's kubernetes-helm, kubernetes-server, kubernetes-client, etcd and coredns.
-# RINGCASK_BINARIES names programs to use instead of building them, and RINGCASK_RELEASED_BINARIES those of 0.1.15.
+# RINGCASK_BINARIES names programs to use instead of building them, and RINGCASK_RELEASED_BINARIES those of 0.1.16.
 # RINGCASK_KEEP=1 keeps the folder with the logs, those of deleted pods too.
 # Let nothing else run meanwhile: the pods request little processor time, and a build beside them starves them until Sidekiq times out.
 #
@@ -30,7 +30,7 @@ make_released_image() {
     local binaries=${RINGCASK_RELEASED_BINARIES-}
     if [ -z "$binaries" ]; then
         mkdir "$work/released"
-        git -C "$top" archive ac3a1e01 | tar -C "$work/released" -x
+        git -C "$top" archive 7c9437f9 | tar -C "$work/released" -x
         CARGO_TARGET_DIR=$work/released/target cargo build --quiet --locked --bins --manifest-path "$work/released/Cargo.toml"
         binaries=$work/released/target/debug
     fi
@@ -115,9 +115,9 @@ start_sidekiq() {
 # Both sets of pods are replaced at the same time.
 change_image() {
     deploy image.tag=new
-    expect_version 0.1.16
+    expect_version 0.1.17
     roll_back
-    expect_version 0.1.15
+    expect_version 0.1.16
     deploy image.tag=new
     kvclient cluster raise-level >/dev/null
 }
@@ -257,7 +257,7 @@ TXT
 helm lint --quiet --strict "$chart" --set monitoring.enabled=true,tls.enabled=true
 on_this_host=(image.repository=localhost/ringcask image.pullPolicy=Never spread=soft servers.resources.requests.{cpu=50m,memory=100Mi})
 
-deploy "${on_this_host[@]}" image.tag=0.1.15 ecs.maxFormatLevel=8 tls.enabled=true backup.enabled=true backup.existingClaim=backups
+deploy "${on_this_host[@]}" image.tag=0.1.16 ecs.maxFormatLevel=9 tls.enabled=true backup.enabled=true backup.existingClaim=backups
 await "the new cluster is healthy" kvclient cluster health --settled
 kvclient info | grep -E '^max_memory_bytes +[0-9]{9,10}$' >/dev/null
 say "installed"

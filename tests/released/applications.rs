@@ -31,13 +31,16 @@ const SETTINGS: [&str; 9] = [
     "stage",
 ];
 
+/// The applications of every release that has any. Later ones also have a closed one.
+const OPEN_APPLICATIONS: [&str; 4] = ["mail", "shop", "pages", "legacy"];
+
 /// Returns the folders of the releases that have applications.
 fn releases() -> impl Iterator<Item = PathBuf> {
     RELEASED[6..].iter().map(|commit| top().join("tests/released").join(commit))
 }
 
 /// Returns the password that `make.sh` makes of a word.
-fn password(word: &str) -> String {
+pub(super) fn password(word: &str) -> String {
     format!("rca_{word}{:026}", 0)
 }
 
@@ -58,17 +61,23 @@ pub(super) fn settings_at(server: &Server) -> Vec<String> {
     settings_in(&kvclient_succeeds(server, &["app", "list", "--json"]).stdout)
 }
 
+/// Waits until the passwords of the open applications work at `server`.
+pub(super) fn await_applications(server: &Server) {
+    let client = &mut Resp::connect(server.address());
+    eventually("the server knows the applications", || {
+        let logs_in = |name| client.last_of(&format!("AUTH {}", password(name))) == "+OK";
+        OPEN_APPLICATIONS.into_iter().all(logs_in)
+    });
+}
+
 /// Asserts that `server` has the applications of the release's folder `kind`, with their passwords
 /// and keys. Keys may expire up to `drift_max` earlier or later.
 fn assert_applications(release: &Path, kind: &str, server: &Server, drift_max: Duration) {
     let folder = release.join(kind);
     let settings = settings_in(&fs::read_to_string(folder.join("applications.json")).unwrap());
-    assert_eq!(settings.len(), 4);
+    assert!(settings.len() >= OPEN_APPLICATIONS.len());
+    await_applications(server);
     let client = &mut Resp::connect(server.address());
-    eventually("the server knows the applications", || {
-        let logs_in = |name| client.last_of(&format!("AUTH {}", password(name))) == "+OK";
-        ["mail", "shop", "pages", "legacy"].into_iter().all(logs_in)
-    });
     assert_eq!(settings_at(server), settings, "{kind}");
 
     let reads = fs::read_to_string(release.join("application-reads")).unwrap();

@@ -34,7 +34,7 @@ impl Transfer {
     }
 }
 
-/// Returns the busy folders of the releases that have transactions and a format level below 8.
+/// Returns the busy folders of the releases from the first with transactions up to 0.1.14.
 pub(super) fn busy_folders() -> impl Iterator<Item = PathBuf> {
     RELEASED[2..6].iter().map(|commit| top().join("tests/released").join(commit).join("busy"))
 }

@@ -71,11 +71,10 @@ fn released_folders_open_with_functions_settings_of_caches_and_long_values() {
 }
 
 #[test]
-fn a_released_backup_file_of_version_2_or_3_brings_back_functions_and_long_values() {
-    for release in releases() {
+fn a_released_backup_file_of_version_2_or_later_brings_back_functions_and_long_values() {
+    for (release, version) in releases().zip([2, 2, 3, 4]) {
         let file = release.join("all.backup");
-        // The version follows the first line and the length of the head. Applications need version 3.
-        let version = if release.join("application-reads").exists() { 3 } else { 2 };
+        // The version follows the first line and the length of the head.
         assert_eq!(fs::read(&file).unwrap()[20], version);
         let cluster = Cluster::steady(2);
         wait_for_format_level(&cluster);

@@ -37,6 +37,12 @@ pub(super) fn write_values(cluster: &Cluster) {
         &["cache", "--database=1", "--maxmemory=64MiB", "--policy=allkeys-lru"],
     );
 
+    ask(client, r#"JSON.SET book:1 $ {"year":1815}"#);
+    eventually("the index is stored", || {
+        client.words("FT.CREATE books ON JSON PREFIX 1 book: SCHEMA $.year AS year NUMERIC");
+        client.last_of("FT._LIST") == "books"
+    });
+
     eventually("the database is pinned", || kvclient(server, &["cluster", "pin", "3"]).code() == 0);
     for request in ["SET victim again", "CONFIG SET own-channels-databases 3", "SELECT 3"] {
         assert_eq!(ask(client, request), b"+OK\r\n", "{request}");
@@ -59,6 +65,7 @@ pub(super) fn assert_values_at_level(cluster: &Cluster, level: Level) {
             ("FCALL answer 0", ":42\r\n"),
             ("GET victim", "$5\r\nagain\r\n"),
             ("HPEXPIRETIME session FIELDS 1 token", "*1\r\n:5000000000000\r\n"),
+            ("FT.SEARCH books @year==1815 NOCONTENT DIALECT 2", "*2\r\n:1\r\n$6\r\nbook:1\r\n"),
             ("SELECT 3", "+OK\r\n"),
             ("LLEN jobs", ":50\r\n"),
         ] {

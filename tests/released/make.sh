@@ -3,7 +3,7 @@
 #
 #   tests/released/make.sh BINARIES FOLDER
 #
-# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.15 or later. FOLDER is new, and is named after the commit. It gets:
+# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.16 or later. FOLDER is new, and is named after the commit. It gets:
 #
 #   {stopped,killed}/alone     a standalone server
 #   {stopped,killed}/cluster   three servers and their ECS; databases 3 and 4 are pinned
@@ -163,6 +163,27 @@ SET $(printf '%04096d' 4) long-key
 END
 }
 
+# JSON documents, an index of them and one of hashes, and a string that a new deadline moves into a single page.
+document_writes() {
+    cat <<END
+JSON.SET book:1 $ {"title":"Emma","year":1815,"tags":["novel","old"],"place":[1,0]}
+JSON.SET book:2 $ {"title":"Ulysses","year":1922,"tags":["novel"],"place":[0,1],"text":"$(printf '%020000d' 2)"}
+FT.CREATE books ON JSON PREFIX 1 book: SCHEMA $.title AS title TEXT $.year AS year NUMERIC SORTABLE $.tags[*] AS tag TAG $.place AS place VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2
+JSON.SET book:3 $ {"title":"Faust","year":1808,"tags":["play"],"place":[1,1]}
+JSON.ARRAPPEND book:3 $.tags "old"
+PEXPIREAT book:3 5000000000010
+FT.CREATE dropped SCHEMA name TAG
+FT.DROPINDEX dropped
+SET single:page $(printf '%05000d' 5) PXAT 5000000000011
+PEXPIREAT single:page 5000000000012
+SELECT 3
+FT.CREATE people PREFIX 1 person: SCHEMA name TEXT born NUMERIC SORTABLE
+HSET person:1 name Ada born 1815
+HSET person:2 name Alan born 1912
+JSON.SET pinned:document $ [1,2.5,null,true]
+END
+}
+
 # A library of functions and the empty key, which lines of words cannot express.
 encoded_writes() {
     encode FUNCTION LOAD "#!lua name=sums
@@ -228,6 +249,15 @@ BITCOUNT long:bits
 BITPOS long:bits 1 1
 LRANGE long:list 0 -1
 GET $(printf '%04096d' 4)
+JSON.GET book:1
+JSON.GET book:2
+JSON.GET book:3
+PEXPIRETIME book:3
+FT._LIST
+FT.SEARCH books @tag:{old} SORTBY year RETURN 1 title
+FT.SEARCH books ulysses NOCONTENT
+GET single:page
+PEXPIRETIME single:page
 SELECT 1
 GET counter
 PEXPIRETIME counter
@@ -244,6 +274,8 @@ SMEMBERS paged:set
 ZRANGE paged:zset 0 -1
 XRANGE jobs - +
 XPENDING jobs workers
+JSON.GET pinned:document
+FT.SEARCH people * SORTBY born DESC RETURN 1 name
 SELECT 4
 KEYS *
 SELECT 15
@@ -255,7 +287,7 @@ END
 # password WORD: prints an application's password.
 password() { printf 'rca_%s%026d\n' "$1" 0; }
 
-# Adds an application of each kind, and removes one. `shop` has two passwords, and `legacy` adopts database 5.
+# Adds an application of each kind, and removes one. `shop` has two passwords and one that only reads, and `legacy` adopts database 5.
 add_applications() {
     local name flags
     printf 'SELECT 5\nSET adopted before\n' | ask_redis >/dev/null
@@ -267,12 +299,32 @@ add_applications() {
     done <<END
 mail --queue
 gone --store
-shop --store --databases 2 --maxmemory 32MiB
+shop --store --databases 2 --maxmemory 32MiB --deny flushall
 pages --cache --maxmemory 16MiB --cluster-clients
 legacy --adopt 5
 END
+    password reader >"$work/password"
+    "$binaries/kvclient" -s "$at" app password shop --read-only --password-file "$work/password" >/dev/null 2>&1
     printf 'AUTH %s\nSET removed soon\n' "$(password gone)" | ask_redis >/dev/null
     "$binaries/kvclient" -s "$at" app remove gone --yes >/dev/null 2>&1
+}
+
+# Adds the closed application `archive`, whose key and library a swap has brought.
+add_closed_application() {
+    local name
+    for name in archive staging; do
+        password "$name" >"$work/password"
+        "$binaries/kvclient" -s "$at" app add "$name" --store --pinned --maxmemory 8MiB --password-file "$work/password" >/dev/null 2>&1
+    done
+    {
+        encode AUTH "$(password staging)"
+        encode SET owner staging
+        encode FUNCTION LOAD "#!lua name=years
+redis.register_function('year', function() return 1815 end)"
+    } | send_redis >/dev/null
+    "$binaries/kvclient" -s "$at" app swap archive staging >/dev/null 2>&1
+    "$binaries/kvclient" -s "$at" app remove staging --yes >/dev/null 2>&1
+    "$binaries/kvclient" -s "$at" app close archive >/dev/null 2>&1
 }
 
 # The key `owner` is in each application, with another value.
@@ -290,6 +342,9 @@ AUTH $(password shop)
 HSET cart apples 3
 SELECT 1
 SET owner second-database
+JSON.SET item:1 $ {"color":"red"}
+JSON.SET item:2 $ {"color":"blue"}
+FT.CREATE items ON JSON PREFIX 1 item: SCHEMA $.color AS color TAG
 END
 }
 
@@ -317,6 +372,7 @@ FCALL price 0
 EXISTS mistake
 SELECT 1
 GET owner
+FT.SEARCH items @color:{red}
 END
 }
 
@@ -352,6 +408,7 @@ record() {
     field_writes | ask_redis >/dev/null
     long_writes | ask_redis >/dev/null
     pinned_writes | ask_redis >/dev/null
+    document_writes | ask_redis >/dev/null
     encoded_writes | send_redis >/dev/null
     # Neither limit is reached.
     echo CONFIG SET maxmemory 1gb maxmemory-policy volatile-lfu | ask_redis >/dev/null
@@ -359,6 +416,7 @@ record() {
     add_applications
     application_writes | ask_redis >/dev/null
     application_library | send_redis >/dev/null
+    add_closed_application
     # This leaves the file `scrub`.
     "$binaries/kvclient" -s "$at" cluster verify >/dev/null
     ask_redis <redis-reads >"$1/redis-replies"
@@ -410,7 +468,7 @@ for signal in TERM KILL; do
         "$binaries/kvclient" -s "$at" backup --cluster "$work/backup" >/dev/null
         cp -r "$work/backup" .
         "$binaries/kvclient" -s "$at" backup --to all.backup >/dev/null
-        "$binaries/kvclient" -s "$at" export --format jsonl --with-ttl export.jsonl
+        "$binaries/kvclient" -s "$at" export --without applications,functions export.jsonl
         record_history
     fi
     end $signal

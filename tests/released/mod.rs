@@ -10,9 +10,10 @@
 //! added the folders of a cluster that was killed under transactions and a join, which today's
 //! programs must raise to their level.
 //!
-//! CI upgrades a cluster of `ac3a1e01` with applications under load, holds it at level 8, takes it
-//! back, and raises it to level 9. The old programs must restore the backups that are made
-//! meanwhile. Other tests check that new programs refuse to join running ones of `965368d5`.
+//! CI upgrades a cluster of `7c9437f9` with applications under load, holds it at level 9, takes it
+//! back, and raises it to level 10. The old programs must restore the backups that are made
+//! meanwhile, and are refused afterwards. Other tests check that new programs refuse to join
+//! running ones of `ac3a1e01`.
 //!
 //! The tests build these programs from the repository's history, so a shallow clone first runs
 //! `git fetch --unshallow`. They stay in `${XDG_CACHE_HOME:-~/.cache}/ringcask-released/COMMIT`.
@@ -20,17 +21,19 @@
 
 mod applications;
 mod busy;
+mod documents;
 mod fields;
 mod functions;
 mod held_values;
 mod history;
 mod incidents;
-mod level_nine;
+mod level_ten;
 mod old_programs;
 mod outdated;
 mod pinned;
 mod queues;
 mod rolling;
+mod too_old;
 mod types;
 mod upgrades;
 
@@ -50,8 +53,8 @@ use std::time::SystemTime;
 use tempfile::TempDir;
 
 /// The commits that were released.
-const RELEASED: [&str; 7] =
-    ["e85dd80", "23c9d8a", "bac2199", "6522e09", "ecf31804", "965368d5", LAST_RELEASE];
+const RELEASED: [&str; 8] =
+    ["e85dd80", "23c9d8a", "bac2199", "6522e09", "ecf31804", "965368d5", "ac3a1e01", LAST_RELEASE];
 /// Milliseconds of eighty years: `session` was put to live for some fifteen more.
 const EIGHTY_YEARS_MS: u128 = 80 * 365 * 24 * 3_600_000;
 

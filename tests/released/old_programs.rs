@@ -1,4 +1,4 @@
-//! Today's programs meet running older ones below format level 8 (R155). They exit and name the ways
+//! Today's programs meet running older ones below format level 9 (R155). They exit and name the ways
 //! to upgrade, and the older programs go on.
 
 use std::collections::BTreeMap;
@@ -37,7 +37,7 @@ fn assert_refuses(launch: Launch, ended: &Server) {
     assert_eq!(status.code(), Some(1), "{log}");
     for text in [
         "runs an older program",
-        "upgrade the cluster to 0.1.15 and run `kvclient cluster raise-level`",
+        "upgrade the cluster to 0.1.16 and run `kvclient cluster raise-level`",
         "stop all its servers and nodes and then start the new programs",
     ] {
         assert!(log.contains(text), "{log}");
@@ -90,13 +90,13 @@ fn assert_no_process_is_upgraded(old: &Path, ecs_flags: &[&str]) {
 #[test]
 #[ignore = "heavy: builds the released version"]
 fn a_server_and_a_node_exit_beside_running_programs_of_an_older_release_r155() {
-    let Some(old) = programs_of(RELEASED[5]) else { return };
+    let Some(old) = programs_of(RELEASED[6]) else { return };
     assert_no_process_is_upgraded(&old, &[]);
 }
 
 #[test]
 #[ignore = "heavy: builds the released version"]
-fn a_server_and_a_node_exit_beside_the_last_release_while_it_is_held_at_level_7_r155() {
+fn a_server_and_a_node_exit_beside_the_last_release_while_it_is_held_at_level_8_r155() {
     let Some(old) = programs_of(LAST_RELEASE) else { return };
-    assert_no_process_is_upgraded(&old, &["--max-format-level=7"]);
+    assert_no_process_is_upgraded(&old, &["--max-format-level=8"]);
 }

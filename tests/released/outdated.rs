@@ -1,4 +1,4 @@
-//! A released cluster below format level 8 waits until its level is raised (R155): for a server that
+//! A released cluster below format level 9 waits until its level is raised (R155): for a server that
 //! is lost, for the end of a hold, or for a new folder of the ECS.
 
 use std::fs;
@@ -15,7 +15,8 @@ use harness::{Cluster, Launch, Server, eventually, eventually_some, kvclient, ru
 
 use super::busy::{assert_transfers, busy_folders};
 use super::{
-    RELEASED, assert_replies, copy_of, ecs_on, server_folders, start_servers, wait_for_format_level,
+    LAST_RELEASE, RELEASED, assert_replies, copy_of, ecs_on, server_folders, start_servers,
+    wait_for_format_level,
 };
 
 /// With this flag, an ECS that made decisions would soon give a lost server's slots to others.
@@ -24,10 +25,10 @@ const SHORT_REJOIN_GRACE: &str = "--rejoin-grace-ms=1000";
 /// Longer than a failover and the rejoin grace together.
 const WATCH_TIME: Duration = Duration::from_secs(3);
 
-/// Returns the folders of the idle clusters that were killed, of the releases below level 8.
+/// Returns the folders of the idle clusters that were killed, of the releases below level 9.
 fn idle_folders() -> impl Iterator<Item = PathBuf> {
     let released = top().join("tests/released");
-    RELEASED[..6].iter().map(move |commit| released.join(commit).join("killed/cluster"))
+    RELEASED[..7].iter().map(move |commit| released.join(commit).join("killed/cluster"))
 }
 
 /// Asserts that the cluster has all that the old one in `folder` has acknowledged.
@@ -114,8 +115,8 @@ fn a_busy_cluster_fails_no_lost_server_over_and_opens_whole_when_that_has_left_r
 }
 
 #[test]
-fn a_cluster_at_level_8_does_not_wait_for_a_lost_server_r155() {
-    let folder = top().join("tests/released").join(RELEASED[6]).join("killed/cluster");
+fn a_cluster_at_level_9_does_not_wait_for_a_lost_server_r155() {
+    let folder = top().join("tests/released").join(LAST_RELEASE).join("killed/cluster");
     let copy = copy_of(&folder);
     let mut cluster = ecs_on(copy.path()).start_only();
     start_servers(&mut cluster, &server_folders(copy.path())[1..]);
@@ -124,7 +125,7 @@ fn a_cluster_at_level_8_does_not_wait_for_a_lost_server_r155() {
 }
 
 #[test]
-fn a_stored_hold_below_level_8_waits_until_an_operator_raises_it_r155() {
+fn a_stored_hold_below_level_9_waits_until_an_operator_raises_it_r155() {
     let folder = top().join("tests/released/965368d5/held");
     let copy = copy_of(&folder);
     let mut cluster = ecs_on(copy.path()).with_ecs(&[SHORT_REJOIN_GRACE]).start_only();
@@ -141,14 +142,14 @@ fn a_stored_hold_below_level_8_waits_until_an_operator_raises_it_r155() {
 }
 
 #[test]
-fn the_flag_of_a_hold_at_level_7_raises_a_released_cluster_to_level_8_r155() {
+fn the_flag_of_a_hold_at_level_8_raises_a_released_cluster_to_level_9_r155() {
     let folder = idle_folders().last().unwrap();
     let copy = copy_of(&folder);
-    let mut cluster = ecs_on(copy.path()).with_ecs(&["--max-format-level", "7"]).start_only();
+    let mut cluster = ecs_on(copy.path()).with_ecs(&["--max-format-level", "8"]).start_only();
     start_servers(&mut cluster, &server_folders(copy.path()));
     assert_whole(&folder, &cluster.servers);
     assert_eq!(cluster.status().level, Some(Level::OLDEST));
-    assert!(only_obstacle(&cluster).contains("held at level 8"));
+    assert!(only_obstacle(&cluster).contains("held at level 9"));
 }
 
 #[test]

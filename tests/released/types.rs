@@ -35,9 +35,13 @@ fn releases() -> impl Iterator<Item = PathBuf> {
 
 /// Sends a request until it is not refused: servers may still wait for their leases.
 pub(super) fn ask(client: &mut Resp, request: &str) -> Vec<u8> {
-    let words: Vec<_> = request.split(' ').collect();
-    eventually_some(request, || {
-        let reply = client.ask(&words);
+    ask_words(client, &request.split(' ').collect::<Vec<_>>())
+}
+
+/// Does the same with words that may have blanks.
+pub(super) fn ask_words(client: &mut Resp, words: &[&str]) -> Vec<u8> {
+    eventually_some(&words.join(" "), || {
+        let reply = client.ask(words);
         (!reply.starts_with(b"-TRYAGAIN")).then_some(reply)
     })
 }

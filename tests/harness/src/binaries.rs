@@ -17,7 +17,7 @@ use std::sync::{LazyLock, OnceLock};
 use tempfile::TempDir;
 
 /// The commit of the last release: the only one whose clusters are upgraded while they run.
-pub const LAST_RELEASE: &str = "ac3a1e01";
+pub const LAST_RELEASE: &str = "7c9437f9";
 
 /// The programs that run and operate a cluster.
 const PROGRAMS: [&str; 3] = ["ecs", "kvclient", "kvserver"];

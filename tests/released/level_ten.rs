@@ -1,9 +1,9 @@
-//! A cluster of ac3a1e01 with applications is upgraded while it serves, held at level 8, taken back,
+//! A cluster of 7c9437f9 with applications is upgraded while it serves, held at level 9, taken back,
 //! and raised.
 //!
-//! While the level is held, the cluster goes through what leaves marks at level 9: servers stop and
-//! return, applications change, and backups are made. The old programs must still read every folder,
-//! every message and every backup.
+//! While the level is held, the cluster goes through what leaves marks at level 10: servers stop
+//! and return, applications change and are swapped, scripts list keys and write, and backups are
+//! made. The old programs must still read every folder, every message and every backup.
 
 use std::path::Path;
 use std::process::Command;
@@ -20,14 +20,20 @@ use serde_json::Value;
 
 use super::applications::settings_at;
 use super::held_values::{assert_values_at_level, write_values};
-use super::types::ask;
+use super::types::{ask, ask_words};
 use super::upgrades::{
     Process, programs_of, released_group, restart_servers, take_back, upgrade_held,
     upgrade_some_held,
 };
 use super::{LAST_RELEASE, wait_for_format_level};
 
-const HELD: Level = Level::VERDICTS;
+const HELD: Level = Level::OLDEST;
+
+/// Writes `lock:ID` if there is no lock, and returns how many there were.
+const TAKE_LOCK: &str = "
+    local count = #redis.call('keys', 'lock:*')
+    if count == 0 then redis.call('set', 'lock:' .. ARGV[1], 1) end
+    return count";
 
 /// An application, and how many jobs the test has pushed into its list.
 struct Application {
@@ -64,6 +70,35 @@ fn use_applications(cluster: &Cluster, applications: &mut [Application]) {
     }
 }
 
+/// Swaps the second application and the third, with the `kvclient` at `program`.
+fn swap(program: &Path, server: &Server, applications: &mut [Application]) {
+    let [_, one, other, ..] = applications else { panic!("there are too few applications") };
+    run_kvclient(program, server, &["app", "swap", one.name, other.name]);
+    std::mem::swap(&mut one.job_count, &mut other.job_count);
+}
+
+/// Has each server run a script that lists keys and writes, and wait for its copies.
+fn list_and_wait(cluster: &Cluster) {
+    for server in &cluster.servers {
+        let client = &mut Resp::connect(server.address());
+        for (id, expected) in [("first", ":0\r\n"), ("second", ":1\r\n")] {
+            let reply = ask_words(client, &["EVAL", TAKE_LOCK, "0", id]);
+            assert_eq!(String::from_utf8_lossy(&reply), expected, "{id}");
+        }
+        assert_eq!(ask(client, "DEL lock:first lock:second"), b":1\r\n");
+        eventually("two replicas have the writes", || client.last_of("WAIT 2 100") == ":2");
+    }
+}
+
+/// Uses what sends other bytes at level 10: by an upgraded server, and by the last to be upgraded.
+fn use_gated_features(cluster: &Cluster, old: &Path, applications: &mut [Application]) {
+    for (program, index) in [(binary("kvclient"), 0), (&old.join("kvclient"), 2)] {
+        swap(program, &cluster.servers[index], applications);
+        use_applications(cluster, applications);
+    }
+    list_and_wait(cluster);
+}
+
 /// Makes both kinds of backups with today's `kvclient`, and restores them with the programs in `old`.
 fn assert_old_programs_restore_backups(cluster: &Cluster, old: &Path, application: &Application) {
     let home = folder();
@@ -80,24 +115,31 @@ fn assert_old_programs_restore_backups(cluster: &Cluster, old: &Path, applicatio
 
 #[test]
 #[ignore = "heavy: builds the released version"]
-fn a_cluster_that_is_held_at_level_8_is_used_taken_back_and_then_raised_to_level_9_r48() {
+fn a_cluster_that_is_held_at_level_9_is_used_taken_back_and_then_raised_to_level_10_r48() {
     let Some(old) = programs_of(LAST_RELEASE) else { return };
     let cluster = &mut released_group(&old);
     write_values(cluster);
-    let kinds = [("mail", "--queue"), ("shop", "--store"), ("pages", "--cache")];
+    let kinds =
+        [("mail", "--queue"), ("shop", "--store"), ("stock", "--store"), ("pages", "--cache")];
     let mut applications =
         Vec::from(kinds.map(|(name, kind)| add(&old.join("kvclient"), cluster, name, kind)));
+    // A swap must show in the lengths of the lists.
+    let shop = &mut log_in(cluster.servers[0].address(), &applications[1].password);
+    assert_eq!(ask(shop, "RPUSH jobs first"), b":1\r\n");
+    applications[1].job_count = 1;
     use_applications(cluster, &mut applications);
 
     let mut crowd = Crowd::new(DEADLINE);
     crowd.run(cluster, |cluster, progress| {
-        upgrade_some_held(cluster, [0, 1, 2].map(Process::Server), HELD, progress);
-        use_applications(cluster, &mut applications);
+        for index in 0..3 {
+            upgrade_some_held(cluster, [Process::Server(index)], HELD, progress);
+            use_gated_features(cluster, &old, &mut applications);
+        }
         upgrade_some_held(cluster, [0, 1, 2].map(Process::Node), HELD, progress);
         restart_servers(cluster);
         applications.push(add(binary("kvclient"), cluster, "later", "--queue"));
         kvclient_succeeds(&cluster.servers[0], &["app", "set", "shop", "--maxmemory=64MiB"]);
-        use_applications(cluster, &mut applications);
+        use_gated_features(cluster, &old, &mut applications);
         assert_old_programs_restore_backups(cluster, &old, &applications[0]);
         assert_values_at_level(cluster, HELD);
         let settings = settings_at(&cluster.servers[0]);
@@ -112,9 +154,11 @@ fn a_cluster_that_is_held_at_level_8_is_used_taken_back_and_then_raised_to_level
         kvclient_succeeds(&cluster.servers[0], &["cluster", "raise-level"]);
         wait_for_format_level(cluster);
         progress.wait_for(20);
+        swap(binary("kvclient"), &cluster.servers[0], &mut applications);
         use_applications(cluster, &mut applications);
+        list_and_wait(cluster);
         assert_eq!(settings_at(&cluster.servers[0]), settings);
-        assert_values_at_level(cluster, Level::SAFE_DEFAULTS);
+        assert_values_at_level(cluster, Level::OWN);
     });
     crowd.assert_all_done();
     crowd.judge(cluster);
