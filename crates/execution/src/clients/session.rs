@@ -14,6 +14,7 @@ use redis::{Accepted, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
 use resp::{Arg, Limits, RequestReader};
 
 use super::connection::ClientConnection;
+use super::opening::Opening;
 use super::window::Window;
 use crate::context::server_context::ServerContext;
 use crate::request::level::{can_serve_by, scan_order_of};
@@ -61,6 +62,7 @@ pub struct RespSession {
     form_change_count: u32,
     /// Whether its first request has found a map, and has waited for the settings.
     is_set_up: bool,
+    opening: Opening,
 }
 
 impl RespSession {
@@ -99,6 +101,7 @@ impl RespSession {
             text: Vec::new(),
             form_change_count: 0,
             is_set_up: false,
+            opening: Opening::Awaited,
         }
     }
 
@@ -115,7 +118,7 @@ impl RespSession {
 
     /// Takes all whole commands from the front of `input`, executes them, and replies.
     fn execute_commands(&mut self, input: &mut &[u8], replies: &mut Replies) -> Next {
-        let Self { session, reader, connection, text, .. } = self;
+        let Self { session, reader, connection, text, opening, .. } = self;
         replies.claim_for_parsing(0);
         let mut window = Window::new(connection, replies);
         session.cx.now_ms = now_ms();
@@ -136,7 +139,13 @@ impl RespSession {
                     break Next::Close;
                 }
             }
-            if !args.is_empty() {
+            if *opening != Opening::Over
+                && !session.needs_login()
+                && let Some(why) =
+                    opening.refusal(&args, || window.connection.server.node.map().level())
+            {
+                window.push_text(&error(&why));
+            } else if !args.is_empty() {
                 accept(session, args, &mut window, text);
             }
             if session.is_closing() || window.replies.is_dead() {

@@ -5,6 +5,7 @@ use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
 use client::{Client, Config, Credentials, Tls};
+use cluster::Level;
 use names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use resp::{Reply, read_reply, write_request};
@@ -96,7 +97,9 @@ impl RedisConnection {
             Err(why) if client::has_learnt_name(server, &why, config) => open()?,
             opened => opened?,
         };
-        connection.call(&[b"PING"], |_| Some(())).map_err(|error| match error.kind() {
+        // A store of a higher format level refuses this (R191).
+        let statement = Level::OWN.statement();
+        connection.call(&[b"PING", statement.as_bytes()], |_| Some(())).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => io::Error::other(format!(
                 "this needs Redis's protocol, which {server} does not speak on this port: it has another --dialect"
             )),

@@ -1,0 +1,65 @@
+//! Recognizes a `kvclient` that is too old for the store by how it opens a connection (R191).
+//!
+//! After its login, every `kvclient` begins with `PING`.
+//!
+//! | first commands | the client | what is refused |
+//! |---|---|---|
+//! | `PING "level 10"` | states its format level | that `PING`, if the store's level is higher |
+//! | `PING`, `APP …` | is a `kvclient` before 0.1.17 | each `APP`, from level 10 on |
+//! | any others | is no `kvclient` | nothing |
+//!
+//! Restores and exports of those older programs list the applications before they move a key.
+//! `APP` alone does not show an old program, because operators send it with `redis-cli` too.
+
+use cluster::Level;
+use redis::NOT_EXECUTED;
+use resp::Arg;
+
+/// What a connection's first commands have shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Opening {
+    /// It has sent at most its login.
+    Awaited,
+    /// It has begun with a `PING` that states nothing.
+    Pinged,
+    /// It has gone on with `APP`.
+    OldKvclient,
+    /// No further command is checked.
+    Over,
+}
+
+impl Opening {
+    /// Notes a command, and returns the error that refuses it, if the client is too old for the
+    /// store.
+    pub(super) fn refusal(
+        &mut self,
+        args: &[Arg<'_>],
+        store_level: impl FnOnce() -> Level,
+    ) -> Option<String> {
+        let (name, args) = args.split_first()?;
+        let is = |wanted: &str| name.eq_ignore_ascii_case(wanted.as_bytes());
+        let stated = match (*self, args) {
+            (Self::Awaited, _) if is("auth") => return None,
+            (Self::Awaited, []) if is("ping") => {
+                *self = Self::Pinged;
+                return None;
+            }
+            (Self::Awaited, [text]) if is("ping") => {
+                *self = Self::Over;
+                Some(Level::split_statement(text).0?)
+            }
+            (Self::Pinged | Self::OldKvclient, _) if is("app") => {
+                *self = Self::OldKvclient;
+                None
+            }
+            (Self::OldKvclient, _) => return None,
+            _ => {
+                *self = Self::Over;
+                return None;
+            }
+        };
+        // Released programs take an error with other first words for a missing permission, and go on
+        // as if there were no applications.
+        store_level().admit_client(stated).err().map(|why| format!("{NOT_EXECUTED}: {why}"))
+    }
+}
