@@ -317,13 +317,24 @@ class Backups(unittest.TestCase):
         for rclone, words in [
             ({}, ["--to=/backups/$(POD_NAME).backup"]),
             ({"keepCount": 2}, ["--to=/backups/$(POD_NAME).backup", *retention]),
-            ({"remote": "s3:b"}, ["--remote=s3:b", "--no-encryption", "--name=$(POD_NAME)"]),
+            ({"remote": "s3:b", "noEncryption": True}, ["--remote=s3:b", "--no-encryption", "--name=$(POD_NAME)"]),
             ({"remote": "s3:b", "recipient": RECIPIENT, "keepCount": 2}, ["--remote=s3:b", f"--recipient={RECIPIENT}", "--name=$(POD_NAME)", *retention]),
         ]:
             self.assertEqual(self.containers(rclone)["backup"]["command"], ["kvclient", "backup", *words])
 
+    def test_a_backup_is_unencrypted_only_if_the_values_ask_for_that(self):
+        for rclone, reason in [
+            ({"remote": "s3:b"}, "needs backup.rclone.recipient"),
+            ({"remote": "s3:b", "noEncryption": None}, "needs backup.rclone.recipient"),
+            ({"remote": "s3:b", "noEncryption": "false"}, "noEncryption"),
+            ({"remote": "s3:b", "recipient": RECIPIENT, "noEncryption": True}, "set only one"),
+        ]:
+            refusal = helm({"backup": {**BACKUP, "rclone": rclone}})
+            self.assertNotEqual(refusal.returncode, 0, reason)
+            self.assertIn(reason, refusal.stderr)
+
     def test_rclone_comes_from_its_image_unless_that_is_empty(self):
-        containers = self.containers({"remote": "s3:b", "existingSecret": "keys"})
+        containers = self.containers({"remote": "s3:b", "recipient": RECIPIENT, "existingSecret": "keys"})
         self.assertEqual(list(containers), ["rclone", "backup"])
         self.assertEqual(containers["backup"]["envFrom"], [{"secretRef": {"name": "keys"}}])
         variables = variables_of(containers["backup"])
@@ -331,12 +342,12 @@ class Backups(unittest.TestCase):
             subprocess.run([re.sub("/rclone$", volume, word) for word in containers["rclone"]["command"]], check=True)
             self.assertTrue(Path(variables["SSL_CERT_FILE"].replace("/rclone", volume)).is_file())
             self.assertEqual(shutil.which("rclone", path=variables["PATH"].replace("/rclone", volume)), f"{volume}/rclone")
-        containers = self.containers({"remote": "s3:b", "image": ""})
+        containers = self.containers({"remote": "s3:b", "recipient": RECIPIENT, "image": ""})
         self.assertEqual(list(containers), ["backup"])
         self.assertNotIn("SSL_CERT_FILE", variables_of(containers["backup"]))
 
     def test_an_image_that_cannot_send_or_delete_is_refused(self):
-        for rclone in [{"remote": "s3:b"}, {"keepCount": 2}]:
+        for rclone in [{"remote": "s3:b", "recipient": RECIPIENT}, {"keepCount": 2}]:
             self.assertIn("0.1.16 or later", helm({"image": {"tag": "0.1.15"}, "backup": {**BACKUP, "rclone": rclone}}).stderr)
 
 

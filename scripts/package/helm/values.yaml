@@ -143,9 +143,11 @@ backup:
     image: rclone/rclone:1.71
     # A folder as rclone names it, such as s3:bucket/ringcask. The backup is streamed there, and needs no claim.
     remote: ""
-    # A public key from age-keygen, for which backups at the remote are encrypted. Without it they are stored as they are.
+    # A public key from age-keygen, for which backups at the remote are encrypted. `remote` needs it.
     recipient: ""
-    # A secret of yours with rclone's settings as variables, such as RCLONE_CONFIG_S3_TYPE. A remote of the type `crypt` encrypts.
+    # Sends backups as they are, in place of `recipient`. It is for a remote that encrypts by itself, such as one of the type `crypt`.
+    noEncryption: false
+    # A secret of yours with rclone's settings as variables, such as RCLONE_CONFIG_S3_TYPE.
     existingSecret: ""
     # How many of the newest backups stay, at the remote or else on the claim. 0 keeps all.
     # Beyond them, the newest that is over twice as large as the new one stays too.

@@ -3,6 +3,12 @@
 {{- if not (or .Values.backup.existingClaim $rclone.remote) }}
 {{- fail "backup.existingClaim or backup.rclone.remote must name the place for the backups" }}
 {{- end }}
+{{- if and $rclone.remote (not $rclone.recipient) (not $rclone.noEncryption) }}
+{{- fail "backup.rclone.remote needs backup.rclone.recipient, a public key from age-keygen. If the remote encrypts by itself, set backup.rclone.noEncryption=true instead" }}
+{{- end }}
+{{- if and $rclone.recipient $rclone.noEncryption }}
+{{- fail "backup.rclone.noEncryption contradicts backup.rclone.recipient; set only one of them" }}
+{{- end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -27,7 +33,7 @@ spec:
                 - backup
                 {{- if $rclone.remote }}
                 - {{ print "--remote=" $rclone.remote | quote }}
-                - {{ ternary "--no-encryption" (print "--recipient=" $rclone.recipient) (empty $rclone.recipient) | quote }}
+                - {{ ternary "--no-encryption" (print "--recipient=" $rclone.recipient) (not (empty $rclone.noEncryption)) | quote }}
                 - --name=$(POD_NAME)
                 {{- else }}
                 - --to=/backups/$(POD_NAME).backup
