@@ -223,6 +223,73 @@ fn a_command_that_is_refused_names_the_cause_and_changes_nothing() {
     }
 }
 
+/// Changes one field of `deployment.json`.
+fn set_in_plan(place: &TempDir, pointer: &str, value: serde_json::Value) {
+    let path = place.path().join("prod/deployment.json");
+    let mut plan: serde_json::Value =
+        serde_json::from_str(&fs::read_to_string(&path).unwrap()).unwrap();
+    *plan.pointer_mut(pointer).unwrap() = value;
+    fs::write(path, plan.to_string()).unwrap();
+}
+
+#[test]
+fn flags_that_a_service_would_refuse_are_refused_and_change_nothing() {
+    let place = deployed();
+    for (service, flags, cause) in [
+        ("server", "--max-memroy 1g", "unexpected argument '--max-memroy'"),
+        ("server", "--max-memory lots", "invalid value 'lots'"),
+        ("server", "--sentinel-login", "--sentinel-port"),
+        ("server", "--grace-ms 10", "kvserver refuses them"),
+        ("server", "--version", "would print that and exit"),
+        ("ecs", "--replica 3", "unexpected argument '--replica'"),
+        ("ecs", "--spawn-command 'kvserver -b {ecs}'", "needs --elastic on"),
+        ("ecs", "--zone 'a", "not closed"),
+        ("recorder", "--kep 7d", "unexpected argument '--kep'"),
+        ("recorder", "--remote s3:bucket", "--recipient"),
+        ("recorder", "--remote s3:bucket --no-encryption", "cannot be used with"),
+        ("recorder", "--app shop", "takes no --app"),
+    ] {
+        let field = format!("/flags/{service}");
+        set_in_plan(&place, &field, flags.into());
+        let before = files(&place);
+        for words in ["renew prod", "add prod 10.0.0.8"] {
+            let ended = deploy(&place, words);
+            let says = |text: &str| ended.stderr.contains(text);
+            assert!(says(&format!("flags.{service}: ")) && says(cause), "{flags}: {ended:?}");
+            assert!(ended.code() == 1 && files(&place) == before, "{flags}");
+        }
+        set_in_plan(&place, &field, "".into());
+    }
+}
+
+#[test]
+fn flags_that_the_services_take_pass_whatever_variables_the_shell_has() {
+    let place = deployed();
+    set_in_plan(&place, "/flags/server", "--max-memory=1g  -ll debug".into());
+    let spawning = "--elastic on --scale-up-bytes 1g --spawn-command 'kvserver -b {ecs}'";
+    set_in_plan(&place, "/flags/ecs", spawning.into());
+    let mut command = Command::new(binary("kvclient"));
+    command.args(["deploy", "renew", "prod"]).env("RINGCASK_SERVER_PORT", "none");
+    run(command.current_dir(&place)).succeeded();
+}
+
+#[test]
+fn an_ecs_has_each_node_once_and_at_most_seven() {
+    let place = deployed();
+    deploy(&place, "add prod a b c d e f g h").succeeded();
+    for (nodes, cause) in [
+        ("a a b", "a is twice among the nodes"),
+        ("a b c A", "a is twice among the nodes"),
+        ("a b c d e f g h", "at most 7 nodes"),
+        ("a b c d e f g", ""),
+    ] {
+        set_in_plan(&place, "/nodes", nodes.split(' ').collect());
+        let ended = deploy(&place, "renew prod");
+        assert_eq!(ended.code(), i32::from(!cause.is_empty()), "{nodes}: {ended:?}");
+        assert!(ended.stderr.contains(cause), "{nodes}: {ended:?}");
+    }
+}
+
 #[test]
 fn the_operators_variables_work_from_a_folder_with_any_name() {
     let place = folder();

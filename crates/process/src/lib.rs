@@ -24,7 +24,9 @@ pub use log_file::{LogFile, start_log};
 pub use manual::generate;
 pub use readiness::report_ready;
 pub use signals::{LAST_MOMENT, Signal, Signals};
-pub use start::{Error, announce, keep_new_files_private, main, read_secret, set_up};
+pub use start::{
+    CHECK_FLAGS, Error, NEVER_SERVES, announce, keep_new_files_private, main, read_secret, set_up,
+};
 
 /// The commit of this build, or `unknown`.
 pub const COMMIT: &str = env!("BUILD_COMMIT");

@@ -21,6 +21,13 @@ use crate::variables;
 /// Exit code for an invalid command line.
 const WRONG_USAGE: u8 = 2;
 
+/// As a program's first argument, this has it check the other flags and exit. `--help` leaves it out,
+/// because it is for `kvclient deploy`.
+pub const CHECK_FLAGS: &str = "--check-flags";
+
+/// Why a check refuses flags that the parser accepts.
+pub const NEVER_SERVES: &str = "with --help or --version it would print that and exit";
+
 /// Most bytes that are read of a file with a secret, in case its name is that of a large file or a device.
 const SECRET_FILE_LEN_MAX: u64 = 4096;
 
@@ -51,9 +58,13 @@ pub fn main<A: CommandFactory, E: Display>(
     parse: impl FnOnce(Vec<OsString>) -> Result<A, clap::Error>,
     run: impl FnOnce(&A) -> Result<(), E>,
 ) -> ExitCode {
-    let (argv, program): (Vec<_>, _) = (argv.into_iter().collect(), A::command());
+    let (mut argv, program): (Vec<_>, _) = (argv.into_iter().collect(), A::command());
     if let Some(done) = generate(&argv, A::command) {
         return done;
+    }
+    let is_check = argv.get(1).is_some_and(|word| word == CHECK_FLAGS);
+    if is_check {
+        argv.remove(1);
     }
     keep_new_files_private();
     let name = program.get_name();
@@ -65,11 +76,15 @@ pub fn main<A: CommandFactory, E: Display>(
     for variable in &expanded.unknown {
         say(&format!("warning: {variable} is ignored, because there is no such flag"));
     }
-    match parse(expanded.argv).map(|args| run(&args)) {
+    match parse(expanded.argv).map(|args| if is_check { Ok(()) } else { run(&args) }) {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(error)) => {
             say(&error);
             ExitCode::FAILURE
+        }
+        Err(usage) if is_check && !usage.use_stderr() => {
+            say(&NEVER_SERVES);
+            WRONG_USAGE.into()
         }
         Err(usage) => {
             usage.print().unwrap_or_default();

@@ -16,7 +16,7 @@ use rustls::pki_types::pem::PemObject as _;
 use transfer::formats::part::Part;
 
 use super::plan::{Host, Machine, Plan};
-use super::settings;
+use super::{flags, settings};
 use crate::certificates::{Authority, Holder, LOOPBACK_NAMES};
 
 const PLAN: &str = "deployment.json";
@@ -88,10 +88,13 @@ impl Folder {
         Ok(Self { root: root.to_owned(), authority, _lock: lock })
     }
 
+    /// Returns the plan, if the services would start with it.
     pub(super) fn read_plan(&self) -> Result<Plan, String> {
         let path = self.root.join(PLAN);
         let plan = serde_json::from_str(&read(&path)?).map_err(|error| error.to_string());
-        plan.and_then(Plan::checked).map_err(|why| format!("{}: {why}", path.display()))
+        let with_good_flags = |plan| flags::check(&plan).map(|()| plan);
+        let plan = plan.and_then(Plan::checked).and_then(with_good_flags);
+        plan.map_err(|why| format!("{}: {why}", path.display()))
     }
 
     /// Writes the files that list all machines, and then the plan. `home` is the full path under

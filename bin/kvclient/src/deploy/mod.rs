@@ -16,8 +16,9 @@
 //!
 //! **Owns** the flags of these commands, and the folder.
 //!
-//! **May call** `local/` to quote a word for a shell.
+//! **May call** `local/` to quote a word for a shell, and to find the programs that check flags.
 
+mod flags;
 mod folder;
 mod plan;
 mod settings;

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use cluster::lines::NODE_COUNT_MAX;
 use cluster::{Endpoint, Zone};
 use serde::{Deserialize, Serialize};
 use terminal::server_address::join;
@@ -167,9 +168,7 @@ impl Plan {
                 "{host} runs a node or the recorder, and is not among the machines"
             ));
         }
-        if self.nodes.len() < NODE_COUNT {
-            return Err(format!("the ECS needs at least {NODE_COUNT} nodes"));
-        }
+        self.check_nodes()?;
 
         // A shell and systemd must read the same words from the files of flags.
         let Flags { server, ecs, recorder } = &self.flags;
@@ -194,6 +193,23 @@ impl Plan {
             }
         }
         Ok(self)
+    }
+
+    fn check_nodes(&self) -> Result<(), String> {
+        for (index, host) in self.nodes.iter().enumerate() {
+            if self.nodes.iter().take(index).any(|earlier| earlier == host) {
+                return Err(format!(
+                    "{host} is twice among the nodes, and a machine runs only one"
+                ));
+            }
+        }
+        if self.nodes.len() < NODE_COUNT {
+            return Err(format!("the ECS needs at least {NODE_COUNT} nodes"));
+        }
+        if self.nodes.len() > NODE_COUNT_MAX {
+            return Err(format!("the ECS has at most {NODE_COUNT_MAX} nodes"));
+        }
+        Ok(())
     }
 
     pub(super) fn hosts(&self) -> impl Iterator<Item = &Host> {

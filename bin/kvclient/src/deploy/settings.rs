@@ -24,39 +24,51 @@ const GENERATED: &str = "# `kvclient deploy` writes this file anew. Make changes
 
 /// Returns `server-main.conf`.
 pub(super) fn server(plan: &Plan, machine: &Machine) -> String {
+    format!("{GENERATED}\nFLAGS=\"{}\"\n", server_flags(plan, machine))
+}
+
+pub(super) fn server_flags(plan: &Plan, machine: &Machine) -> String {
     let own = own_flags(machine, SERVER_PORT, SERVER_METRICS_PORT);
     let nodes = list(&plan.nodes, ECS_PORT);
     let one_address = plan.one_address.as_ref().map(|address| format!(" --one-address {address}"));
     let one_address = one_address.unwrap_or_default();
     let more = &plan.flags.server;
     format!(
-        "{GENERATED}\n\
-         FLAGS=\"{own} --bootstrap {nodes} --redis-mode standalone{one_address} {SECURITY_FLAGS} {more}\"\n"
+        "{own} --bootstrap {nodes} --redis-mode standalone{one_address} {SECURITY_FLAGS} {more}"
     )
 }
 
 /// Returns `ecs.conf`.
 pub(super) fn node(plan: &Plan, machine: &Machine) -> String {
+    format!("{GENERATED}\nFLAGS=\"{}\"\n", node_flags(plan, machine))
+}
+
+pub(super) fn node_flags(plan: &Plan, machine: &Machine) -> String {
     let own = own_flags(machine, ECS_PORT, ECS_METRICS_PORT);
     let nodes = list(&plan.nodes, ECS_PORT);
     let more = &plan.flags.ecs;
-    format!(
-        "{GENERATED}\n\
-         FLAGS=\"{own} --join {nodes} --page-port {PAGE_PORT} {SECURITY_FLAGS} {more}\"\n"
-    )
+    format!("{own} --join {nodes} --page-port {PAGE_PORT} {SECURITY_FLAGS} {more}")
 }
 
 /// Returns `recorder.conf`.
 pub(super) fn recorder(plan: &Plan) -> String {
-    // It learns of all other servers, so a new machine does not change this file.
-    let servers = list(&plan.nodes, SERVER_PORT);
+    let login = recorder_login_flags(plan);
     let flags = &plan.flags.recorder;
     format!(
         "{GENERATED}\n\
-         CLIENT_FLAGS=\"--servers {servers} --tls-ca /etc/ringcask/ca.pem --user recorder \
-         --password-file /etc/ringcask/recorder.password\"\n\
+         CLIENT_FLAGS=\"{login}\"\n\
          FLAGS=\"{flags}\"\n\
          RCLONE_CONFIG=/etc/ringcask/rclone.conf\n"
+    )
+}
+
+/// Returns the flags with which the recorder reaches the servers.
+pub(super) fn recorder_login_flags(plan: &Plan) -> String {
+    // It learns of all other servers, so a new machine does not change its file.
+    let servers = list(&plan.nodes, SERVER_PORT);
+    format!(
+        "--servers {servers} --tls-ca /etc/ringcask/ca.pem --user recorder \
+         --password-file /etc/ringcask/recorder.password"
     )
 }
 
@@ -102,7 +114,11 @@ listen ringcask
     # Subscribers and blocked clients are silent for long.
     timeout client 24d
     timeout server 24d
+    # Finds a dead client in 10 s, so that its blocked pop takes no job.
     option tcpka
+    clitcpka-idle 4s
+    clitcpka-intvl 2s
+    clitcpka-cnt 3
     option redispatch 1
     option httpchk GET /readyz
     # A stopping server answers its last requests, and then closes its connections itself.

@@ -64,7 +64,10 @@ pub(super) fn after_renew(folder: &Path, plan: &Plan) -> String {
         "Certificates and users need no restart. If the flags of servers or nodes have changed, install.sh prints the restart that they need; restart one machine at a time."
             .to_owned(),
     );
-    lines.push(format!("If machines or the one address have changed: {}", copy_lists(folder)));
+    lines.push(format!(
+        "After an upgrade, or if machines or the one address have changed: {}",
+        copy_lists(folder)
+    ));
     lines.join("\n")
 }
 

@@ -53,6 +53,15 @@ pub(super) fn find(local: &Local, is_new: bool) -> Result<PathBuf> {
     }
 }
 
+/// Returns the folder of the programs for a command without a local cluster, or why there is none.
+pub(crate) fn find_installed() -> std::result::Result<PathBuf, String> {
+    let found = given().and_then(|given| given.map_or_else(installed, Ok));
+    found.map_err(|failure| match failure {
+        Failure::Refused(why) => why,
+        other => unreachable!("a search is only refused: {other:?}"),
+    })
+}
+
 /// Returns the folder from the environment variable.
 fn given() -> Result<Option<PathBuf>> {
     let Some(given) = env::var_os(GIVEN).filter(|given| !given.is_empty()) else { return Ok(None) };

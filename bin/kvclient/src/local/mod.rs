@@ -21,7 +21,7 @@
 //! **May call** `cluster/`, to show its state.
 
 mod advice;
-mod binaries;
+pub(crate) mod binaries;
 pub(crate) mod caller;
 mod certs;
 mod cluster_state;
