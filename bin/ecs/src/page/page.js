@@ -7,6 +7,7 @@ const ANSWER_MS = 8000;
 // The seconds that the `recent` counts of an application or a database cover.
 const RECENT_S = 10;
 const ERRORS_SHOWN_MAX = 3;
+const ABSENT_SHOWN_MAX = 3;
 const HEADS = ['Server', 'State', 'Share', 'Data', 'Free disk', 'Memory', 'Connections', 'Requests/s', 'Slots'];
 const ACTIVITY_HEADS = ['Connections', 'Requests/s', 'Errors/s', 'Slow/s', 'Evictions/s'];
 const APPLICATION_HEADS = ['Application', 'State', 'Data', 'Keys', ...ACTIVITY_HEADS];
@@ -55,6 +56,22 @@ function stateOf(server) {
   return server.usage?.is_refusing ? 'no connection left' : 'serving';
 }
 
+// Returns whether another server runs at a server's address or under its host name.
+function isReplaced(server, servers) {
+  return servers.some((other) => other.id !== server.id && other.is_seen && (other.address === server.address || other.place === server.place));
+}
+
+// Returns a sentence that names the servers to start again, or none.
+function absenceOf({ servers, is_starting: isStarting, strangers }) {
+  // An ECS that has just started, or has the wrong folder, does not see servers that do run.
+  if (isStarting || (strangers > 0 && !servers.some((server) => server.is_seen))) return '';
+  const isAbsent = (server) => ['serving', 'away'].includes(server.standing.toLowerCase()) && !server.is_seen && !isReplaced(server, servers);
+  const places = servers.filter(isAbsent).map((server) => server.place);
+  if (places.length <= 1) return places.map((place) => `${place} does not answer: start it again. `).join('');
+  const more = places.length > ABSENT_SHOWN_MAX ? ` and ${places.length - ABSENT_SHOWN_MAX} more` : '';
+  return `${places.slice(0, ABSENT_SHOWN_MAX).join(', ')}${more} do not answer: start them again. `;
+}
+
 // Returns class, headline and explanation.
 function verdict({ slots, servers, slot_count: all, replica_count: copies, ...status }) {
   const slotsAre = (some) => `${number(some)} of ${count(all, 'slot')}`;
@@ -87,7 +104,8 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
     return ['bad', 'Copies differ', `${first} Name the wrong server with kvclient cluster discard.`];
   }
   if (slots.short_of_copies > 0) {
-    const advice = servers.filter((server) => server.owned > 0).length < copies ? ' Start more servers.' : '';
+    const isCounted = (server) => server.owned > 0 || (server.standing.toLowerCase() === 'away' && !isReplaced(server, servers));
+    const advice = servers.filter(isCounted).length < copies ? ' Start more servers.' : '';
     return ['warn', 'All data is served, copies are missing', `${slotsAre(slots.short_of_copies)} have fewer than ${copies} copies.${advice}`];
   }
   const served = `All ${count(all, 'slot')} have their ${copies === 1 ? 'copy' : `${copies} copies`}.`;
@@ -334,10 +352,11 @@ function showCluster(status) {
   const hasLeft = (one) => one.standing.toLowerCase() === 'leaving' && !one.is_seen && one.primary + one.backup + one.learner === 0;
   const servers = status.servers.filter((server) => !hasLeft(server))
     .sort((one, other) => one.address.localeCompare(other.address, 'en', { numeric: true }))
-    .map((server, index) => ({ ...server, name: server.address, label: String(index + 1), state: stateOf(server) }))
+    .map((server, index) => ({ ...server, place: server.name ?? server.address, name: server.address, label: String(index + 1), state: stateOf(server) }))
     .map((server) => ({ ...server, rate: status.requests_a_second[server.id] ?? 0 }));
   const names = new Map(servers.map((server) => [server.id, server.name]));
-  say(...verdict({ ...status, servers }));
+  const [kind, headline, explanation] = verdict({ ...status, servers });
+  say(kind, headline, absenceOf({ ...status, servers }) + explanation);
   const rate = sum(servers, (server) => server.rate);
   find('about').textContent =
     `Cluster ${status.cluster.slice(0, 8)} · ${count(rate, 'request')} a second · ${bytes(sum(servers, (server) => server.bytes))} stored`;

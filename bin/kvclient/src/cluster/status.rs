@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cluster::Standing;
-use cluster::coordinator::{Difference, HistoryStatus, Move, Next, ServerStatus, Status};
+use cluster::coordinator::{Difference, Health, HistoryStatus, Move, Next, ServerStatus, Status};
 
 use super::plan::{copies, decided_line, next_lines, spawned_lines};
 use super::table::{Names, add_part, bar, bytes, percent, seen, table};
@@ -12,6 +12,9 @@ use terminal::show::{count, number};
 
 /// The most pairs of differing servers that the summary line names. The hints have all.
 const SHOWN_DIFFERENCE_COUNT_MAX: usize = 3;
+
+/// The most absent servers that the summary line names. The hints have all.
+const SHOWN_ABSENT_COUNT_MAX: usize = 3;
 
 /// Explains the two columns whose heads are not the usual words. Scripts rely on the heads.
 const LEGEND: &str =
@@ -186,6 +189,29 @@ fn progress(moved: &Move, names: &Names) -> String {
 
 /// Returns a summary in one line.
 pub(super) fn verdict(status: &Status) -> String {
+    slots_line(status) + &absence_clause(status)
+}
+
+/// Returns what the summary says about the servers to start again, if the cluster misses any.
+fn absence_clause(status: &Status) -> String {
+    // An ECS that has just started, or has the wrong folder, does not see servers that do run.
+    if status.health() == Health::Good || status.is_starting || status.is_disowned() {
+        return String::new();
+    }
+    let place = |server: &ServerStatus| printable(server.name.as_ref().unwrap_or(&server.address));
+    let places: Vec<String> = status.absent_servers().map(place).collect();
+    let (shown, rest) = places.split_at(places.len().min(SHOWN_ABSENT_COUNT_MAX));
+    let names = shown.join(", ");
+    match (shown.len(), rest.len()) {
+        (0, _) => String::new(),
+        (1, _) => format!("; {names} is not seen: start it again"),
+        (_, 0) => format!("; {names} are not seen: start them again"),
+        (_, more) => format!("; {names} and {more} more are not seen: start them again"),
+    }
+}
+
+/// Returns what the summary says about the slots.
+fn slots_line(status: &Status) -> String {
     let all = usize::from(status.slot_count);
     let slots = &status.slots;
     if status.is_disowned() {
@@ -223,6 +249,10 @@ pub(super) fn verdict(status: &Status) -> String {
     let holders = status.servers.iter().filter(|server| server.primary + server.backup > 0);
     for server in holders {
         let address = printable(&server.address);
+        if !status.is_starting && status.absent_servers().any(|absent| absent.id == server.id) {
+            // The summary ends with these.
+            continue;
+        }
         if !server.is_seen {
             line += &format!("; but {address}, which has copies, is not seen");
         } else if server.is_stopping {
@@ -283,7 +313,6 @@ fn differences_clause(differences: &[Difference]) -> String {
 fn copies_line(status: &Status) -> String {
     let (slots, wanted) = (&status.slots, copies(status.replica_count));
     let (all, server_count) = (count(status.slot_count, "slot"), status.ring_server_count());
-    let is_small = server_count < status.replica_count;
     let short = slots.short_of_copies;
     let moving = usize::from(status.slot_count).saturating_sub(slots.complete);
     let mut line = match short {
@@ -297,7 +326,7 @@ fn copies_line(status: &Status) -> String {
     if short > 0 && slots.with_learner > 0 {
         line += &format!(", {} are being copied", number(slots.with_learner));
     }
-    if is_small {
+    if status.needs_more_servers() {
         let servers = count(server_count, "server");
         line += &format!(
             "; the ring has {servers}, and each slot should have {wanted}: start more servers"

@@ -88,7 +88,7 @@ fn a_status_is_a_table_with_bars_hints_and_a_verdict() {
         "",
         "! look here",
         "",
-        "all 4,096 slots are served; 3,072 have fewer than 2 copies, 64 are being copied",
+        "all 4,096 slots are served; 3,072 have fewer than 2 copies, 64 are being copied; 10.0.0.2:5153 is not seen: start it again",
     ];
     assert_eq!(ran.stdout.lines().collect::<Vec<_>>(), expected, "{ran:?}");
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::absent::{is_replaced, returning_count};
 use super::{Move, ServerStatus, SlotsStatus, Status};
 use crate::coordinator::Coordinator;
 use crate::map::listed::Standing;
@@ -87,7 +88,7 @@ impl Coordinator {
         hints.extend(shown.filter_map(|server| self.hint_about(now, server, servers, is_stopped)));
         hints.extend(self.hot_hints());
         let ring_count = self.map.ring().servers().len();
-        if (1..self.map.replica_count()).contains(&ring_count) {
+        if ring_count > 0 && ring_count + returning_count(servers) < self.map.replica_count() {
             let replica_count = self.map.replica_count();
             hints.push(format!(
                 "each slot should have {replica_count} copies, but the ring has too few servers ({ring_count}): start more"
@@ -166,10 +167,6 @@ impl Coordinator {
                 "{id} ({address}) is off the ring because its memory or its disk was full; it joins again when it has room for twice its share"
             ));
         }
-        let has_its_place = |other: &ServerStatus| {
-            other.address == *address || (server.name.is_some() && other.name == server.name)
-        };
-        let is_replaced = || servers.iter().any(|other| other.is_seen && has_its_place(other));
         match server.standing {
             Standing::Serving if server.is_seen && server.is_stopping => {
                 Some(format!("{id} ({address}) is stopping"))
@@ -181,14 +178,14 @@ impl Coordinator {
             Standing::Serving if !server.is_seen => {
                 let after_ms = millis(self.settings.rejoin_grace);
                 Some(format!(
-                    "{id} ({address}) is not seen: after {after_ms} ms it is taken off the ring"
+                    "{id} ({address}) is not seen: start it again. After {after_ms} ms it is taken off the ring"
                 ))
             }
             Standing::Away if !server.is_seen && server.primary > 0 => Some(format!(
                 "{id} ({address}) is away and holds the only complete copy of {} slots, which wait for it: start it. If its disk is lost, run `kvclient cluster recover`",
                 server.primary
             )),
-            Standing::Away if !server.is_seen && is_replaced() => Some(format!(
+            Standing::Away if !server.is_seen && is_replaced(server, servers) => Some(format!(
                 "{id} ({address}) is replaced by a new server, and leaves this list when all copies are made"
             )),
             Standing::Away if !server.is_seen => Some(format!(

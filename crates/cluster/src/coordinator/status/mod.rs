@@ -17,6 +17,7 @@
 //!
 //! **May call** `coordinator/`, `departures/`, `elastic/` and `map/`.
 
+mod absent;
 pub(super) mod activity;
 pub(super) mod applications;
 pub(super) mod common_errors;

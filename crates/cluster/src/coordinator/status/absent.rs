@@ -1,0 +1,37 @@
+//! Tells a cluster whose servers are down from one that has too few. The remedies differ: a server
+//! that is started again has most of its data, and a new one must copy all of it.
+
+use super::{ServerStatus, Status};
+use crate::map::listed::Standing;
+
+impl Status {
+    /// Returns the servers that should run and are not seen, except those whose place another has
+    /// taken.
+    pub fn absent_servers(&self) -> impl Iterator<Item = &ServerStatus> {
+        self.servers.iter().filter(|server| {
+            matches!(server.standing, Standing::Serving | Standing::Away)
+                && !server.is_seen
+                && !is_replaced(server, &self.servers)
+        })
+    }
+
+    /// Returns whether there would be too few servers for all copies even if every absent one ran.
+    #[must_use]
+    pub fn needs_more_servers(&self) -> bool {
+        self.ring_server_count() + returning_count(&self.servers) < self.replica_count
+    }
+}
+
+/// Returns how many servers are off the ring only because they were absent.
+pub(super) fn returning_count(servers: &[ServerStatus]) -> usize {
+    let is_away = |server: &&ServerStatus| server.standing == Standing::Away;
+    servers.iter().filter(is_away).filter(|server| !is_replaced(server, servers)).count()
+}
+
+/// Returns whether another server runs at a server's address or under its host name.
+pub(super) fn is_replaced(server: &ServerStatus, servers: &[ServerStatus]) -> bool {
+    let has_its_place = |other: &ServerStatus| {
+        other.address == server.address || (server.name.is_some() && other.name == server.name)
+    };
+    servers.iter().any(|other| other.id != server.id && other.is_seen && has_its_place(other))
+}
