@@ -27,7 +27,10 @@ fn logins_work_while_the_settings_cannot_be_read_and_a_new_server_turns_clients_
     let restarted = cluster.servers[other].address();
     let mut client = Resp::connect(restarted);
     let refusal = client.last_of(&format!("AUTH {password}"));
-    assert_eq!(refusal, "-ERR max number of clients reached");
+    assert_eq!(
+        refusal,
+        "-LOADING this server cannot read the settings of applications yet; try again"
+    );
     assert_closed(&mut client);
     let site = http::site_of(&cluster.servers[other], "monitors");
     assert_eq!(http::get(site, "/readyz").0, 503);

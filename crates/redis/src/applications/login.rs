@@ -36,6 +36,10 @@ use crate::shared::Shared;
 /// How long a login waits for a server's first read of the settings. Most clients wait 5 s or more.
 const LOGIN_WAIT_MAX: Duration = Duration::from_secs(4);
 
+/// The error for a login that has waited so long in vain. Clients know `LOADING` as a reason to retry.
+const SETTINGS_UNREAD: &str =
+    "LOADING this server cannot read the settings of applications yet; try again";
+
 /// A connection's place in an application. The server confirms no change that takes it away until
 /// this is dropped (R117).
 #[derive(Debug)]
@@ -126,7 +130,8 @@ impl Session {
     pub(crate) fn log_in_to_application(&mut self, credentials: &Credentials) -> Outcome<()> {
         let directory = &self.shared.applications;
         let outcome = if !directory.is_read_within(LOGIN_WAIT_MAX) {
-            Err(self.turn_away())
+            self.is_closing = true;
+            Err(SETTINGS_UNREAD.into())
         } else {
             let grant = directory.grant_for(&application_password::digest(&credentials.password));
             match grant {
