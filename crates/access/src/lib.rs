@@ -3,7 +3,7 @@
 //! ```text
 //!   ServerFlags ──▶ Security ──┬─▶ certificates, for listeners and for connections to other servers
 //!                      ▲       └─▶ Users ──▶ a Login for each connection ──▶ Rights
-//!       reload: reads changed files again
+//!       reload: reads changed files again          └─▶ audit: logs who did what
 //!
 //!   ClientFlags ──▶ certificates and a password, for kvclient and kvbench
 //! ```
@@ -11,6 +11,7 @@
 //! `docs/reference/security.md` describes it for operators.
 
 pub mod application_password;
+mod audit;
 mod checker;
 mod client_files;
 mod client_flags;
@@ -32,6 +33,7 @@ mod text_file;
 mod users;
 mod users_file;
 
+pub use audit::Act;
 pub use client_files::{ClientFiles, ClientReloader};
 pub use client_flags::{ClientAccess, ClientFlags};
 pub use description::Description;

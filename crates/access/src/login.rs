@@ -18,7 +18,7 @@ use crate::description::Description;
 use crate::password::Password;
 use crate::rights::{ApplicationRights, Need, Rights};
 use crate::users::Users;
-use crate::users_file::User;
+use crate::users_file::{DEFAULT_USER, User};
 
 /// Why a request is refused. `Display` is the text for the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +84,8 @@ pub struct Login {
 struct Entered {
     user: Arc<User>,
     numbering: Numbering,
+    /// Whether the connection has shown the application's own password.
+    has_password: bool,
 }
 
 impl Login {
@@ -140,18 +142,39 @@ impl Login {
     /// Makes it a connection of the application whose password it has shown.
     pub fn enter_application(&mut self, name: &str, rights: ApplicationRights<'_>) {
         self.proven = None;
-        self.use_application(name, rights);
+        self.enter(name, rights, true);
     }
 
     /// Gives it an application's permissions in place of its own. An administrator keeps them only
     /// for as long as it is one.
     pub fn use_application(&mut self, name: &str, rights: ApplicationRights<'_>) {
+        self.enter(name, rights, false);
+    }
+
+    fn enter(&mut self, name: &str, rights: ApplicationRights<'_>, has_password: bool) {
         let numbering = rights.numbering;
         let rights = Rights::of_application(rights);
         let user = Arc::new(User { name: name.to_owned(), password: None, rights });
-        self.application = Some(Arc::new(Entered { user, numbering }));
+        self.application = Some(Arc::new(Entered { user, numbering, has_password }));
         self.is_locked_out = false;
         self.find_user();
+    }
+
+    pub(crate) fn remote(&self) -> SocketAddr {
+        self.remote
+    }
+
+    /// Returns who acts on this connection, for the log. An administrator keeps its own name inside
+    /// an application.
+    pub(crate) fn actor(&self) -> String {
+        let own = self.proven.as_ref().map_or(DEFAULT_USER, |user| &user.name);
+        match self.application.as_deref() {
+            None => own.to_owned(),
+            Some(Entered { user, has_password: true, .. }) => {
+                format!("{} with the application's password", user.name)
+            }
+            Some(Entered { user, .. }) => format!("{own} in the application {}", user.name),
+        }
     }
 
     /// Notes a refused login with an application's password. The connection must log in again.

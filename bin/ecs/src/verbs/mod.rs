@@ -148,7 +148,7 @@ mod leave;
 
 use std::net::SocketAddr;
 
-use access::{Login, LoginError, Need};
+use access::{Act, Login, LoginError, Need};
 use cluster::coordinator::elastic::By;
 use cluster::coordinator::{
     Answer, Command, Coordinator, Event, Loss, Plan, PlannedCommand, Preference, WholeMap,
@@ -182,7 +182,10 @@ pub(crate) fn answer(
         Some(refusal) => refusal,
         None if verb == "quit" && words.is_empty() => return Next::Close,
         None => match execute(host, at, &verb, &words).or_else(excuse) {
-            Ok(reply) => (reply, Next::Continue),
+            Ok(reply) => {
+                log_order(login, &verb, &words, &reply);
+                (reply, Next::Continue)
+            }
             Err(()) => return Next::Close,
         },
     };
@@ -191,6 +194,28 @@ pub(crate) fn answer(
     replies.end_reply();
     next
 }
+
+/// The verbs that change nothing. Every user may give them.
+const LOOKING: [&str; 8] =
+    ["status", "ring", "plan", "map", "keyrange", "keyrange_read", "ecs", "nodes"];
+
+/// Logs who has changed the cluster, or may have (R190).
+fn log_order(login: &Login, verb: &str, words: &[&str], reply: &str) {
+    let is_preview = verb == "recover" && !words.contains(&"lose_data");
+    let is_done = reply.strip_prefix(verb).is_some_and(|rest| rest.starts_with("_success"));
+    if LOOKING.contains(&verb) || is_preview || !(is_done || reply.starts_with(UNKNOWN_OUTCOME)) {
+        return;
+    }
+    // Only a known verb gets such a reply, so the verb is no free text.
+    let mut act = Act::new(format_args!("order {verb}"));
+    if !words.is_empty() {
+        act = act.quoting(words.join(" ").as_bytes());
+    }
+    login.log(if words.contains(&"lose_data") { act.then("with loss").deleting() } else { act });
+}
+
+/// Begins the reply to a command that may or may not have taken effect.
+const UNKNOWN_OUTCOME: &str = "error unknown outcome";
 
 /// The verbs that an outdated cluster refuses (R155).
 const NEED_SERVING: [&str; 7] =
@@ -245,9 +270,9 @@ fn excuse(why: Unanswered) -> Result<String, ()> {
         Unanswered::NotLeader(whom) => format!("error {whom}"),
         Unanswered::Refused(why) => format!("error {why}"),
         Unanswered::Deposed => {
-            "error unknown outcome: the leader has changed; look at the status".into()
+            format!("{UNKNOWN_OUTCOME}: the leader has changed; look at the status")
         }
-        Unanswered::Late => "error unknown outcome: the ECS cannot store its decisions".into(),
+        Unanswered::Late => format!("{UNKNOWN_OUTCOME}: the ECS cannot store its decisions"),
         Unanswered::Ended => return Err(()),
     })
 }
@@ -271,9 +296,7 @@ fn check_access(
     }
     let need = match verb {
         "ping" | "quit" => return None,
-        "status" | "ring" | "plan" | "map" | "keyrange" | "keyrange_read" | "ecs" | "nodes" => {
-            Need::Login
-        }
+        _ if LOOKING.contains(&verb) => Need::Login,
         _ => Need::Admin,
     };
     login.check(need).err().map(|denial| (format!("error {denial}"), Next::Continue))

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `session` | a connection's state, and the commands that it answers itself |
 //! | `permissions` | what a command needs of its user |
+//! | `audit` | logs who has given a command that operators must be able to trace |
 //! | `queue` | the commands since `MULTI`, and the watched keys |
 //! | `reach` | whose connections a client may see and end |
 //! | `reply_memory` | claims the memory of the commands that a session answers |
@@ -16,6 +17,7 @@
 //! `counts/` and `sentinel/`. It reaches the server through `host/`.
 
 mod activity;
+mod audit;
 pub(crate) mod clients;
 pub(crate) mod monitors;
 pub(crate) mod permissions;

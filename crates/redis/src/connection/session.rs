@@ -231,7 +231,8 @@ impl Session {
                 if !call.command.is(Flag::NoWait) {
                     connection.settle();
                 }
-                run(call, &mut Context { session: self, connection }, writer)
+                let answered = run(call, &mut Context { session: self, connection }, writer);
+                answered.inspect(|()| self.log_success(call))
             }
             Run::One(_) | Run::Keys(_) | Run::Collections(_) => {
                 unreachable!("{} needs keys", call.command.name)

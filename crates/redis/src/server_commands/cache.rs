@@ -38,8 +38,8 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     let len_max = parse_len(call.arg(2)).ok_or("ERR argument must be a memory value")?;
     let policy = Policy::parse(call.arg(3)).map_err(|why| format!("ERR {why}"))?;
     change_rule(database, Some(Rule { len_max, policy }), cx)?;
-    let user = &cx.session.registration.info.user;
-    log::info!("database {database} has maxmemory {len_max} and {}, by user {user}", policy.name());
+    let policy = policy.name();
+    cx.session.log_change(format_args!("database {database} has maxmemory {len_max} and {policy}"));
     out.simple("OK");
     Ok(())
 }
@@ -67,8 +67,8 @@ fn reset(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     if stored::read(cx.connection, call.cx)?.relaxed.contains(&database) {
         durability::change(cx, |relaxed| _ = relaxed.remove(&database))?;
     }
-    let user = &cx.session.registration.info.user;
-    log::info!("database {database} has the cluster's maxmemory and policy, by user {user}");
+    cx.session
+        .log_change(format_args!("database {database} has the cluster's maxmemory and policy"));
     out.simple("OK");
     Ok(())
 }

@@ -28,8 +28,7 @@ pub(super) fn change(cx: &mut Context<'_>, change: impl Fn(&mut BTreeSet<u8>)) -
         Ok(())
     };
     let new = stored::try_change(cx, change_settings)?;
-    let user = &cx.session.registration.info.user;
-    log::info!("the databases {:?} are relaxed, by user {user}", new.relaxed);
+    cx.session.log_change(format_args!("the databases {:?} are relaxed", new.relaxed));
     await_servers(new.revision, needed, cx)
 }
 

@@ -15,6 +15,7 @@ mod info;
 
 use std::sync::Arc;
 
+use access::Act;
 use resp::Writer;
 use search::Schema;
 use search::schema::KeyType;
@@ -103,6 +104,8 @@ fn create(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
         }
         Ok(())
     })?;
+    let act = Act::new("FT.CREATE").quoting(&new.name);
+    cx.session.login.log(act.then(format_args!("in database {}", call.cx.database)));
     out.simple("OK");
     Ok(())
 }
@@ -115,6 +118,10 @@ fn drop_index(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Ou
         _ => return Err("ERR FT.DROPINDEX has only the option DD".into()),
     };
     let definition = find(call, &cx.inquiry())?.ok_or("ERR Unknown Index name")?;
+    // The line comes first, because a command that fails may have deleted some documents.
+    let act = Act::new("FT.DROPINDEX").quoting(&definition.name);
+    let act = if has_documents { act.then("DD").deleting() } else { act };
+    cx.session.login.log(act.then(format_args!("in database {}", call.cx.database)));
     let mut has_deleted = false;
     // The definition goes last, so that a command that has failed can be repeated.
     let deleted = if has_documents {

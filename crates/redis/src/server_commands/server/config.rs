@@ -289,8 +289,7 @@ fn set_own_channels(databases: &BTreeSet<u8>, cx: &mut Context<'_>) -> Outcome<(
     cache::stored::change(cx, |settings| settings.own_channels.clone_from(databases))?;
     // The rest of its pipeline goes by the change.
     cx.session.follow_directory();
-    let user = &cx.session.registration.info.user;
-    log::info!("the databases {databases:?} have their own channels, by user {user}");
+    cx.session.log_change(format_args!("the databases {databases:?} have their own channels"));
     Ok(())
 }
 
@@ -305,8 +304,8 @@ fn set_rule(len_max: Option<u64>, policy: Option<Policy>, cx: &mut Context<'_>) 
     }
     cache::stored::change(cx, |settings| settings.cluster = changed(settings.cluster))?;
     let Rule { len_max, policy } = cx.session.shared.cache.status().settings.cluster;
-    let user = &cx.session.registration.info.user;
-    log::info!("the cluster has maxmemory {len_max} and {}, by user {user}", policy.name());
+    let policy = policy.name();
+    cx.session.log_change(format_args!("the cluster has maxmemory {len_max} and {policy}"));
     Ok(())
 }
 

@@ -1,0 +1,49 @@
+//! Logs the commands that change a server's code or connections, or show its data (R190).
+//!
+//! A command that has more to say, such as a database or an application, logs its own [`Act`].
+
+use access::Act;
+
+use crate::call::Call;
+use crate::connection::session::Session;
+
+/// Returns whether a command's name is all that the log needs to say of it.
+fn is_logged_by_name(name: &str) -> bool {
+    matches!(
+        name,
+        "client|kill"
+            | "config|resetstat"
+            | "function|flush"
+            | "function|kill"
+            | "function|load"
+            | "function|restore"
+            | "monitor"
+            | "script|flush"
+            | "script|kill"
+            | "slowlog|reset"
+    )
+}
+
+impl Session {
+    /// Logs a command that has succeeded, if the log is to have it.
+    #[inline]
+    pub(super) fn log_success(&self, call: &Call<'_>) {
+        let act = match call.command.name {
+            "function|delete" => Act::new("FUNCTION DELETE").quoting(call.arg(1)),
+            "app|largest" | "app|slowlog" => named(call).then("of").quoting(call.arg(1)),
+            name if is_logged_by_name(name) => named(call),
+            _ => return,
+        };
+        self.login.log(act);
+    }
+
+    /// Logs a change of the settings. `what` must have no text that a client can choose freely.
+    pub(crate) fn log_change(&self, what: std::fmt::Arguments<'_>) {
+        self.login.log(Act::new(format_args!("{what},")));
+    }
+}
+
+/// Returns the act that has a command's name, as users type it.
+fn named(call: &Call<'_>) -> Act {
+    Act::new(call.command.name.to_ascii_uppercase().replace('|', " "))
+}
