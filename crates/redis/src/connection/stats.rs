@@ -6,25 +6,22 @@
 //! log has one of them for all.
 
 use std::ptr;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::call::Call;
 use crate::command::Command;
 use crate::connection::slow_log::{self, SLOW, SlowEntry, SlowLog};
+use crate::counts::command_counts::{CommandCounts, Counts};
 use crate::counts::database_counts::{Counted, DatabaseCounts};
 use crate::counts::database_errors::DatabaseErrors;
 use crate::counts::error_counts::ErrorCounts;
 use crate::counts::error_kinds::{ErrorKind, is_handshake};
 use crate::counts::hits;
+use crate::counts::per_database::Audience;
 use crate::counts::rate::{Rate, SAMPLE_EVERY};
 use crate::shared::Shared;
 use crate::table::{ROW_COUNT_MAX, Table};
-
-/// The counts of one command: calls, nanoseconds, rejected calls and failed calls.
-type Counts = [u64; 4];
 
 /// The fields of `INFO stats` that only rise, with their values since the server's start.
 pub(crate) type Totals = [(&'static str, u64); 9];
@@ -32,8 +29,7 @@ pub(crate) type Totals = [(&'static str, u64); 9];
 /// A server's statistics.
 #[derive(Debug)]
 pub(crate) struct Stats {
-    /// In the order of the table.
-    counts: Vec<[AtomicU64; 4]>,
+    commands: CommandCounts,
     pub(crate) slow_log: SlowLog,
     /// `CONFIG RESETSTAT` leaves these, because they are metrics.
     pub(crate) databases: DatabaseCounts,
@@ -48,9 +44,8 @@ pub(crate) struct Stats {
 
 impl Default for Stats {
     fn default() -> Self {
-        let counts = (0..ROW_COUNT_MAX).map(|_| Default::default()).collect();
         Self {
-            counts,
+            commands: CommandCounts::new(ROW_COUNT_MAX),
             slow_log: SlowLog::default(),
             databases: DatabaseCounts::default(),
             database_errors: DatabaseErrors::default(),
@@ -66,6 +61,8 @@ impl Stats {
     /// Forgets what has happened in a database that an application has given up, so that its next
     /// owner sees neither the counts nor the slow commands.
     pub(crate) fn forget_database(&self, database: u8) {
+        self.commands.forget(database);
+        self.errors.forget(database);
         self.databases.forget(database);
         self.database_errors.forget(database);
         self.slow_log.forget(database);
@@ -74,9 +71,7 @@ impl Stats {
     /// Lets all counts begin at zero again.
     pub(crate) fn reset(&self, totals: Totals) {
         *self.at_reset.lock().unwrap_or_else(PoisonError::into_inner) = totals;
-        for count in self.counts.iter().flatten() {
-            count.store(0, Relaxed);
-        }
+        self.commands.reset();
         self.errors.reset();
         *self.rate() = Rate::default();
     }
@@ -92,8 +87,7 @@ impl Stats {
     }
 
     fn call_count(&self) -> u64 {
-        let own_count: u64 = self.counts.iter().map(|[calls, ..]| calls.load(Relaxed)).sum();
-        own_count + hits::scripted_count()
+        self.commands.call_count() + hits::scripted_count()
     }
 
     /// Returns how many commands have lately been executed in a second.
@@ -110,18 +104,16 @@ impl Stats {
         totals
     }
 
-    /// Returns the lines of `INFO commandstats`.
-    pub(crate) fn lines(&self, table: &Table) -> Vec<(String, String)> {
-        let line = |(command, counts): (&&Command, &[AtomicU64; 4])| {
-            let [calls, nanos, rejected, failed] =
-                counts.each_ref().map(|count| count.load(Relaxed));
+    /// Returns the lines of `INFO commandstats` for `audience`.
+    pub(crate) fn lines(&self, table: &Table, audience: Audience) -> Vec<(String, String)> {
+        let line = |(command, [calls, nanos, rejected, failed]): (&&Command, Counts)| {
             let (us, each) = (nanos / 1000, nanos as f64 / 1000.0 / calls.max(1) as f64);
             let text = format!(
                 "calls={calls},usec={us},usec_per_call={each:.2},rejected_calls={rejected},failed_calls={failed}"
             );
             (calls + rejected > 0).then(|| (format!("cmdstat_{}", command.name), text))
         };
-        table.all().iter().zip(&self.counts).filter_map(line).collect()
+        table.all().iter().zip(self.commands.shown_to(audience)).filter_map(line).collect()
     }
 }
 
@@ -211,7 +203,7 @@ impl Meter {
     #[cold]
     pub fn note_error(&self, database: u8, command: Option<&Command>, text: &[u8]) {
         let stats = &self.shared.stats;
-        stats.errors.add(text);
+        stats.errors.add(database, text);
         let kind = ErrorKind::of(command.map(|command| command.name), text);
         stats.database_errors.add(Instant::now(), database, kind);
         if kind.is_probe() {
@@ -274,12 +266,7 @@ impl Meter {
         let stats = &self.shared.stats;
         for Noted { database, position, counts, .. } in &mut self.noted {
             let [calls, _, rejected, failed] = std::mem::take(counts);
-            let sums = stats.counts.get(*position).into_iter().flatten();
-            for (sum, more) in
-                sums.zip([calls, calls * each, rejected, failed]).filter(|(_, more)| *more > 0)
-            {
-                sum.fetch_add(more, Relaxed);
-            }
+            stats.commands.add(*database, *position, [calls, calls * each, rejected, failed]);
             stats.databases.add_sampled(*database, Counted::Requests, calls + rejected);
             stats.databases.add_sampled(*database, Counted::RequestNanos, calls * each);
             if stats.is_handshake(self.table, *position) {

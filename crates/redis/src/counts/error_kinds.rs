@@ -73,6 +73,11 @@ impl ErrorKind {
     }
 }
 
+/// Returns whether a word is the code of one of Ringcask's own errors.
+pub(super) fn is_own_code(word: &str) -> bool {
+    CODES.contains(&word)
+}
+
 /// Returns whether client libraries send a command to set up or check a connection.
 pub(crate) fn is_handshake(command: &str) -> bool {
     let name = without_subcommand(command);

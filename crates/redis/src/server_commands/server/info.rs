@@ -2,7 +2,9 @@
 
 use std::fmt::{Display, Write};
 
+use access::Need;
 use bitcask::KeyCounts;
+use eviction::Databases;
 use resp::Writer;
 
 use crate::base::REDIS_VERSION;
@@ -12,6 +14,7 @@ use crate::connection::clients::ClientInfo;
 use crate::connection::session::Context;
 use crate::connection::stats::Totals;
 use crate::counts::hits;
+use crate::counts::per_database::Audience;
 use crate::functions::Size as CatalogSize;
 use crate::host::Facts;
 use crate::pubsub::subscriptions::Kind;
@@ -96,11 +99,13 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
             "Clients" => write_clients(&facts, cx, fields),
             "Memory" => write_memory(call, cx, fields),
             "Persistence" => write_persistence(cx, fields),
-            "Stats" => write_stats(cx, fields),
+            "Stats" => write_stats(call, cx, fields),
             "Replication" => write_replication(&facts, fields),
             "CPU" => write_processor_times(cx, fields),
-            COMMANDSTATS => fields.add_all(cx.shared().stats.lines(call.cx.table)),
-            "Errorstats" => fields.add_all(cx.shared().stats.errors.lines()),
+            COMMANDSTATS => {
+                fields.add_all(cx.shared().stats.lines(call.cx.table, audience(call, cx)));
+            }
+            "Errorstats" => fields.add_all(cx.shared().stats.errors.lines(audience(call, cx))),
             "Cluster" => {
                 fields.add(
                     "cluster_enabled",
@@ -114,6 +119,21 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
     }
     out.verbatim(&text);
     Ok(())
+}
+
+/// Returns whose commands and errors a client sees: those of the databases that it may use. An
+/// administrator's counts also cover the applications (R189).
+fn audience(call: &Call<'_>, cx: &Inquiry<'_>) -> Audience {
+    let numbering = call.cx.numbering;
+    let own =
+        Databases::of(|it| numbering.number_of(it).is_some() && cx.check_database(it).is_ok());
+    let is_administrator = numbering.home().is_none()
+        && cx.login.is_none_or(|it| it.has_all_databases() && it.check(Need::Admin).is_ok());
+    Audience {
+        counted: if is_administrator { Databases::ALL } else { own },
+        // Only a permission without a prefix covers the empty key.
+        readable: if cx.may_read(b"") { own } else { Databases::default() },
+    }
 }
 
 /// Writes a line for each database that has keys, and that the user may use.
@@ -233,12 +253,12 @@ pub(super) fn totals(cx: &Inquiry<'_>) -> Totals {
     ]
 }
 
-fn write_stats(cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
+fn write_stats(call: &Call<'_>, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     let shared = cx.shared();
     let tracked = shared.tracking.size();
     fields.add_all(shared.stats.since_reset(totals(cx)));
     fields.add("instantaneous_ops_per_sec", shared.stats.calls_per_second());
-    fields.add("total_error_replies", shared.stats.errors.total());
+    fields.add("total_error_replies", shared.stats.errors.total(audience(call, cx)));
     fields.add("tracking_total_keys", tracked.key_count);
     fields.add("tracking_total_items", tracked.item_count);
     fields.add("tracking_total_prefixes", tracked.prefix_count);
