@@ -1,6 +1,8 @@
 //! What operators use: programs, packages, backups, imports, monitoring, TLS and users.
 
+mod absent_servers;
 mod alerts;
+mod audit;
 mod backups;
 pub(crate) mod backups_of_transactions;
 mod certificates;
@@ -8,6 +10,7 @@ mod client_commands;
 mod cluster_script;
 mod collections_in_and_out;
 mod data_in_and_out;
+mod dead_worker;
 mod deploy;
 mod encryption;
 mod every_command;

@@ -32,6 +32,7 @@ use clap::{Parser, ValueEnum as _};
 use client::{Client, Error};
 use indicatif::ProgressBar;
 
+use super::announcement::announce;
 use super::details::Details;
 use super::export_dump;
 use crate::answer::{self, Answer};
@@ -147,6 +148,7 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs, application: Option<&s
     if let Err(why) = server_info::fetch(client) {
         return Exported::failed(Status::Refused, format!("{why}; nothing was exported"));
     }
+    announce(client, "export", application);
     let is_stdout = path == Path::new("-");
     let name = if is_stdout { "standard output".into() } else { path.display().to_string() };
     let written = foresee(client, form).and_then(|foreseen| {

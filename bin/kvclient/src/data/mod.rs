@@ -12,6 +12,7 @@
 //!   restore --cluster                `restore_backup` ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go,
 //!                                    `restore_settings` sets plain settings, `restore_closing` keeps clients out
 //!   restore --cluster --rewind       `rewind`
+//!   export, restore --cluster        `announcement` tells a server's log of them
 //!   compare, verify                  `compare`, `verify_cluster`, `verify_file`
 //! ```
 //!
@@ -20,6 +21,7 @@
 //! **May call** the crates `transfer`, `history` and `remote`, `app/` to add, close and swap the applications of a
 //! restore, and `cluster/` for questions and the settings of plain databases.
 
+mod announcement;
 pub(crate) mod audit;
 pub(crate) mod compare;
 pub(crate) mod copy_cluster;

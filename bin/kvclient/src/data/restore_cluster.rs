@@ -24,6 +24,7 @@ use transfer::writer::libraries::Libraries;
 use transfer::writer::pieces::Existing;
 use transfer::writer::store::{Rules, store};
 
+use super::announcement::announce;
 use super::restore_backup::{Backup, Pass, Request};
 use super::restore_closing::{self, Closed};
 use super::restore_plan::Plan;
@@ -45,6 +46,7 @@ fn check_and_store(client: &mut Client, request: &Request<'_>) -> io::Result<Sta
     if let Err(why) = server_info::adopt_limits(client) {
         return Ok(refuse(&why));
     }
+    announce(client, "restore", request.application);
     let signals = &Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
     if request.selection.rewind {
         return rewind::run(client, request, signals);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use access::{Denial, Login, Need};
+use access::{Act, Denial, Login, Need};
 use net::Replies;
 use node::wall_clock::now_ms;
 use node::{Cut, CutProgress, LinkedCopy, Node};
@@ -24,8 +24,14 @@ const CUT_IDLE_MAX: Duration = Duration::from_secs(11 * 60);
 const CUT_LINE_EXTRA_LEN: usize = 16 << 20;
 
 /// Makes a backup in the folder `path` on this machine.
-pub(super) fn back_up<'a>(node: &Node, context: &ServerContext, path: &'a [u8]) -> Reply<'a> {
+pub(super) fn back_up<'a>(
+    login: &Login,
+    node: &Node,
+    context: &ServerContext,
+    path: &'a [u8],
+) -> Reply<'a> {
     let folder = Path::new(std::ffi::OsStr::from_bytes(path));
+    log_request(folder, login);
     match copy_alone(node, context, folder) {
         Ok(bitcask::BackupReport { file_count, len }) => {
             Reply::BackupSuccess { path: path.into(), file_count: file_count as u64, len }
@@ -68,7 +74,7 @@ fn copy_alone(
 fn rename(copy: &mut LinkedCopy, to: PathBuf, context: &ServerContext) -> Result<(), String> {
     admit(context, &to)?;
     copy.rename(to)?;
-    log::warn!("the copy is no whole backup, and is kept as {}", copy.folder.display());
+    log::warn!("the copy is no whole backup, and is kept as {}", escaped(&copy.folder));
     Ok(())
 }
 
@@ -110,7 +116,7 @@ impl Backup {
         replies: &mut Replies,
     ) -> Result<String, String> {
         // A first step begins a new backup, whatever this connection has done before.
-        if let Some(cut) = prepare(step, node, context)? {
+        if let Some(cut) = prepare(step, login, node, context)? {
             *self = Self::Cutting(cut);
             replies.limit_idle(Some(CUT_IDLE_MAX));
             return Ok("null".into());
@@ -118,7 +124,10 @@ impl Backup {
         // The other steps depend on how far the backup has come.
         match (step, &mut *self) {
             (b"end", _) => *self = Self::None,
-            (b"saved", _) => note_time(context),
+            (b"saved", _) => {
+                login.log(Act::new("backup confirmed as saved"));
+                note_time(context);
+            }
             (_, Self::None) => return Err("the first step is prepare".into()),
             (_, Self::Pulling(pull)) => {
                 return pull.step(step, login, node, context).inspect_err(|_| *self = Self::None);
@@ -162,12 +171,18 @@ impl Backup {
 }
 
 /// Begins a cut, if `step` is a first step.
-fn prepare(step: &[u8], node: &Arc<Node>, context: &ServerContext) -> Result<Option<Cut>, String> {
+fn prepare(
+    step: &[u8],
+    login: &Login,
+    node: &Arc<Node>,
+    context: &ServerContext,
+) -> Result<Option<Cut>, String> {
     if step == b"pull" {
         return Cut::prepare_pull(node).map(Some);
     }
     let Some(path) = step.strip_prefix(b"prepare ") else { return Ok(None) };
     let folder = path_in(path)?;
+    log_request(&folder, login);
     let address = admit(context, &folder)?;
     Cut::prepare(node, folder, address).map(Some)
 }
@@ -185,8 +200,17 @@ fn admit(context: &ServerContext, folder: &Path) -> Result<String, String> {
     Ok(context.facts.advertise.unwrap_or(context.facts.address).to_string())
 }
 
+fn log_request(folder: &Path, login: &Login) {
+    login.log(Act::new("backup requested in").quoting(folder.as_os_str().as_bytes()));
+}
+
+/// Returns a folder's path for the log. A client has chosen it, so it may have a line break.
+fn escaped(folder: &Path) -> String {
+    folder.to_string_lossy().escape_debug().to_string()
+}
+
 fn log_copy(copy: &LinkedCopy) {
-    log::info!("backup of {} bytes made in {}", copy.report.len, copy.folder.display());
+    log::info!("backup of {} bytes made in {}", copy.report.len, escaped(&copy.folder));
 }
 
 fn note_time(context: &ServerContext) {

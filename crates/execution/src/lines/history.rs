@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use access::Login;
+use access::{Act, Login};
 use cluster::history::{END_REQUEST, Limits, RecorderId, Reply, Request, Status, Take};
 use node::Node;
 
+use super::audit::LoggedActs;
 use super::backups::Backup;
 use super::pulls::at_low_priority;
 use crate::context::server_context::ServerContext;
@@ -30,6 +31,7 @@ pub(super) fn answer(
     node: &Arc<Node>,
     context: &ServerContext,
     link: &mut Option<RecorderLink>,
+    logged_acts: &mut LoggedActs,
 ) -> Result<String, String> {
     let request = Request::from_line(line);
     // A recorder sees all keys, as a backup that is pulled does. A backup's moment shows no key.
@@ -41,6 +43,7 @@ pub(super) fn answer(
     }
     if line == END_REQUEST.as_bytes() {
         context.history.end().map_err(|error| format!("cannot forget the history: {error}"))?;
+        login.log(Act::new("end of the history"));
         return Ok(Reply::Done.to_line());
     }
     let request = match request {
@@ -49,6 +52,9 @@ pub(super) fn answer(
         }
         Some(request) => request,
     };
+    if !is_of_backup {
+        logged_acts.note_recording(login);
+    }
     let keys_len_max = context.memory.read().keys_len_max;
     let is_report = request.report().is_some();
     if let Some(stored) = request.report() {

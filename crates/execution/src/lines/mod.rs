@@ -8,6 +8,7 @@
 //! | `info` | the reply to `info` |
 //! | `pulls` | sends the keys of a backup that a client pulls |
 //! | `history` | answers a recorder |
+//! | `audit` | logs who scans, pulls, records, exports and restores |
 //! | `multi_key` | finds `txn` and `snapshot`, which the node executes |
 //! | `permissions` | what each request needs, and `auth` |
 //! | `unsettled_keys` | lets a connection see its own writes |
@@ -16,6 +17,7 @@
 //!
 //! **May call** `activity/` for reports, the crates `protocol` and `node`, and `context/`.
 
+mod audit;
 mod backups;
 mod history;
 pub mod info;

@@ -27,6 +27,7 @@ use redis::{CallContext, EVICTION_KEY, FieldExpiry, LibraryKeys};
 use resp::{Protocol, Reply, Writer, read_reply};
 use settings::Settings;
 
+use super::audit;
 use crate::context::process_usage::resident_len;
 use crate::context::server_context::ServerContext;
 
@@ -78,7 +79,9 @@ impl Pull {
             return at_low_priority(|| self.system_values(keys, login, node))?;
         }
         if let Some(mask) = step.strip_prefix(b"databases ") {
-            return self.name_databases(mask, login).map(|()| "null".to_owned());
+            self.name_databases(mask, login)?;
+            audit::log_pull(Databases(self.copy.databases), login, context);
+            return Ok("null".to_owned());
         }
         let Some(bits) = step.strip_prefix(b"choose ") else {
             return at_low_priority(|| self.send(step, node))?;

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use access::{Login, Need};
+use access::{Act, Login, Need};
 use bitcask::Found;
 use bitcask::reserved::DATABASE_PREFIX_LEN;
 use cluster::{Level, Time};
@@ -21,6 +21,7 @@ use node::{copies, request_counts};
 use protocol::{Condition, Error, Framer, Limits, Range, Reply, Request, With, write_ranges};
 use spare::{LargeValue, SPARE};
 
+use super::audit::{self, ANNOUNCE_REQUEST, LoggedActs};
 use super::backups::Backup;
 use super::history::{self, RecorderLink};
 use super::info;
@@ -93,6 +94,7 @@ pub struct LineSession {
     scanner: Scanner,
     backup: Backup,
     recorder: Option<RecorderLink>,
+    logged_acts: LoggedActs,
     unsettled_writes: UnsettledKeys,
     unsettled_reads: UnsettledKeys,
     /// The last batch, which is reused when it is answered.
@@ -135,6 +137,7 @@ impl LineSession {
             scanner: Scanner::default(),
             backup: Backup::None,
             recorder: None,
+            logged_acts: LoggedActs::default(),
             unsettled_writes: UnsettledKeys::default(),
             unsettled_reads: UnsettledKeys::default(),
             batch: Arc::default(),
@@ -251,6 +254,7 @@ impl LineSession {
         if step.starts_with(CUT_REQUEST)
             || step.starts_with(HISTORY_REQUEST)
             || step.starts_with(VERIFY_REQUEST)
+            || step.starts_with(ANNOUNCE_REQUEST)
             || !commands.is_empty() && step.starts_with(PROMISE_REQUEST)
         {
             self.submit(requests, replies);
@@ -333,7 +337,7 @@ impl LineSession {
         self.node.map().level().admit_client(stated)
     }
 
-    /// Executes the request `cut`, `history`, `verify` or `promise`, and returns its reply.
+    /// Executes the request `cut`, `history`, `verify`, `announce` or `promise`.
     fn administer(&mut self, line: &[u8], replies: &mut Replies) -> Result<String, String> {
         // Backups and histories check the permissions of each step themselves.
         if let Some(step) = line.strip_prefix(CUT_REQUEST) {
@@ -348,7 +352,11 @@ impl LineSession {
                 &self.node,
                 &self.context,
                 &mut self.recorder,
+                &mut self.logged_acts,
             );
+        }
+        if let Some(words) = line.strip_prefix(ANNOUNCE_REQUEST) {
+            return audit::announce(words, &self.login, &self.context);
         }
         if let Some(step) = line.strip_prefix(VERIFY_REQUEST) {
             self.login.check(Need::Admin).map_err(|denial| denial.to_string())?;
@@ -367,6 +375,8 @@ impl LineSession {
         self.login.check(need).map_err(|denial| denial.to_string())?;
         let generation = str::from_utf8(generation).ok().and_then(|it| it.parse::<u32>().ok());
         let generation = generation.ok_or("usage: promise <generation>")?;
+        self.login
+            .log(Act::new(format_args!("promise to ignore an ECS below generation {generation}")));
         let how = if self.node.promise(generation.into()) { "stored" } else { "unstored" };
         Ok(format!("promise_success {how}"))
     }
@@ -680,6 +690,7 @@ impl LineSession {
             Ok(Request::KeyrangeRead) => Reply::KeyrangeRead { ranges: self.ranges(true).into() },
             Ok(Request::Info) => Reply::Info { pairs: info::pairs(&context, self.node.metrics()) },
             Ok(Request::Scan { cursor, count }) => {
+                self.logged_acts.note_scan(&self.login);
                 replies.wait_completed();
                 let source = Source {
                     store: &context.store,
@@ -697,7 +708,7 @@ impl LineSession {
                 // The backup would wait for it for ever.
                 self.backup = Backup::None;
                 replies.wait_completed();
-                backups::back_up(&self.node, &context, &path)
+                backups::back_up(&self.login, &self.node, &context, &path)
                     .encode_into(context.dialect, replies.buffer());
                 return Next::Continue;
             }

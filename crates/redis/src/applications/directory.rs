@@ -4,8 +4,8 @@
 //! settings has no primary. The thread `evict` renews it at least twice a second.
 //!
 //! Until its first read a server is not ready. It holds an application's login for 4 s, and then
-//! closes the connection with `max number of clients reached`. Client libraries would take any
-//! other error for a wrong password, and give up.
+//! closes the connection with `LOADING`. Client libraries retry after that, and would take most
+//! other errors for a wrong password.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

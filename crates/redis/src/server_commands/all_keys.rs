@@ -237,13 +237,12 @@ pub(crate) fn delete_or_clear(
 
 /// Logs who deletes all keys. It comes first, because a flush that fails may have deleted some.
 fn log_flush(call: &Call<'_>, cx: &Context<'_>) {
-    let client = &cx.session.registration.info;
     let what = if call.command.is(Flag::AllDatabases) {
         "FLUSHALL".to_owned()
     } else {
         format!("FLUSHDB of database {}", call.cx.database)
     };
-    log::warn!("{}: {what} by user {}", client.endpoints.remote, client.user);
+    cx.session.login.log(access::Act::new(what).deleting());
 }
 
 /// Writes one record to each slot, which ends all its keys of one database.

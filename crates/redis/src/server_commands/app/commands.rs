@@ -133,7 +133,7 @@ pub(super) fn change(
 }
 
 pub(super) fn log_change(name: &str, what: &str, cx: &Context<'_>) {
-    log::info!("the application {name} {what}, by user {}", cx.session.registration.info.user);
+    cx.session.log_change(format_args!("the application {name} {what}"));
 }
 
 fn describe(name: &str, settings: &Settings) -> Outcome<Description> {
@@ -163,6 +163,9 @@ fn reserve(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     }
     let settings = change(cx, |settings, facts| changes::reserve(settings, name, &options, facts))?;
     let description = describe(name, &settings)?;
+    if description.stage == Stage::Adding {
+        log_change(name, "is being added", cx);
+    }
     if let Some(entry) = settings.applications.get(name)
         && entry.stage == Stage::Adding
         && entry.has_adopted()
@@ -275,6 +278,7 @@ fn use_application(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) 
     cx.connection.wait(&mut || stats.await_read(settings.revision));
     let entered = cx.session.enter_application(Grant { name: name.to_owned(), id, digest: None });
     entered.or(Err("ERR the application is changing; log in and try again"))?;
+    cx.session.login.log(access::Act::new("APP USE"));
     out.simple("OK");
     Ok(())
 }

@@ -1,0 +1,22 @@
+//! A worker's machine dies behind the HAProxy of docs/guide/deploy.md, which `deploy` writes too.
+//!
+//! `dead_worker.sh` runs in namespaces of its own, so its processes, networks and files end with it.
+
+use std::process::Command;
+
+use harness::binaries::{binary, top};
+use harness::{has_command, is_root, run, skip};
+
+#[test]
+fn a_worker_whose_machine_has_died_behind_haproxy_takes_no_job() {
+    let needed = ["haproxy", "ip", "nsenter", "redis-cli", "unshare"];
+    if !is_root() || !needed.into_iter().all(has_command) {
+        return skip("it needs root, `haproxy`, `ip`, `nsenter`, `redis-cli` and `unshare`");
+    }
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
+    unshare.arg(top().join("tests/operations/dead_worker.sh"));
+    unshare.arg(top().join("docs/guide/deploy.md"));
+    unshare.arg(binary("kvserver").parent().expect("it is in a folder"));
+    assert_eq!(run(&mut unshare).succeeded().stdout, "jobs left: 1\n");
+}
