@@ -1,4 +1,5 @@
-//! An image lacks only the last write, whose commit point no other disk has (R180, R181).
+//! A server that starts alone lacks only the last writes, whose commit point no other disk has
+//! (R180, R181).
 
 use std::time::Duration;
 
@@ -96,4 +97,46 @@ fn the_last_write_that_an_image_lacks_is_set_aside_if_the_image_takes_writes_r18
     let _planted = Planted::new("a tail overwritten before it is set aside");
     let is_found = |it: &Outcome| matches!(it, Outcome::Violation(what) if what.contains("R180"));
     assert!(outcomes(Some(1)).iter().any(is_found));
+}
+
+/// Cuts the first server off, and kills all three before it is removed. So the others have writes
+/// that were never acknowledged. They return one after the other, when the first serves alone.
+fn crash_with_unknown_writes(seed: u64) -> World {
+    let calm = Plan::calm(seed);
+    let rejoin_grace = Duration::from_millis(1_500);
+    let settings = Settings { slot_count: 4, rejoin_grace, ..calm.settings };
+    let faulty_for = 10 * SECOND;
+    let mut world =
+        World::new(&Plan { servers: 3, slots: 4, clients: 6, faulty_for, settings, ..calm });
+    world.begin();
+    world.live_until(3 * SECOND);
+    let ways = [(1, 0), (2, 0)];
+    for (from, to) in ways {
+        world.net.block(from, to);
+    }
+    world.live_until(world.now + 200 * MS);
+    for (node, seconds) in [(0, 1), (1, 4), (2, 4 + seed % 4)] {
+        world.crash(node, Crash::Power, Some(seconds * SECOND));
+    }
+    for (from, to) in ways {
+        world.net.unblock(from, to, world.now, &mut world.queue);
+    }
+    while !world.is_done && world.violation.is_none() {
+        world.live_until(world.now + 100 * MS);
+    }
+    world
+}
+
+#[test]
+fn unknown_writes_that_take_over_after_an_ordinary_crash_break_no_promise_r181() {
+    let mut takeover_count = 0;
+    for seed in 1..=8 {
+        let mut world = crash_with_unknown_writes(seed);
+        world.check_end();
+        assert!(world.violation.is_none(), "seed {seed}: {:?}", world.violation);
+        sim::check::check(&world.history).unwrap_or_else(|text| panic!("seed {seed}: {text}"));
+        let slots = world.ecs.map.slots();
+        takeover_count += slots.filter(|(_, slot)| slot.marks.was_replaced_by_tail).count();
+    }
+    assert!(takeover_count >= 4, "{takeover_count}");
 }
