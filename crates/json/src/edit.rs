@@ -1,7 +1,8 @@
 //! Changes the values at some locations of a document.
 //!
 //! A path may match a value and also something inside it. So edits go from the last location to the
-//! first: none of them then moves a value that is still to be edited.
+//! first: none of them then moves a value that is still to be edited. Only merges go in the path's
+//! order, because their result depends on it.
 
 use std::cmp::Reverse;
 
@@ -23,6 +24,12 @@ impl Location {
     fn parent(&self) -> Option<&[usize]> {
         self.0.split_last().map(|(_, parent)| parent)
     }
+}
+
+/// One step from a value to a child. Unlike an index, a name outlasts the removal of other members.
+enum Step {
+    Member(String),
+    Element(usize),
 }
 
 impl<'t> Value<'t> {
@@ -72,6 +79,32 @@ impl<'t> Value<'t> {
         locations.len()
     }
 
+    /// Applies a merge patch at each location in turn. As in Redis, a location whose value an earlier
+    /// merge has removed is skipped.
+    ///
+    /// # Errors
+    /// The meter has stopped the work. The document is then partly changed.
+    pub fn merge_each(
+        &mut self,
+        locations: &[Location],
+        patch: &Value<'_>,
+        meter: &mut dyn Meter,
+    ) -> Result<(), Error> {
+        let routes: Vec<_> =
+            locations.iter().map(|it| self.steps_to(it, meter)).collect::<Result<_, _>>()?;
+        for steps in &routes {
+            let found = steps.iter().try_fold(&mut *self, |value, step| match (value, step) {
+                (Self::Object(members), Step::Member(name)) => members.get_mut(name.as_str()),
+                (Self::Array(elements), Step::Element(index)) => elements.get_mut(*index),
+                _ => None,
+            });
+            if let Some(value) = found {
+                value.merge(patch, meter)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Applies a merge patch (RFC 7396).
     ///
     /// # Errors
@@ -92,6 +125,19 @@ impl<'t> Value<'t> {
             members.entry(name.to_string().into()).or_default().merge(change, meter)?;
         }
         Ok(())
+    }
+
+    fn steps_to(&self, location: &Location, meter: &mut dyn Meter) -> Result<Vec<Step>, Error> {
+        let mut steps = Vec::with_capacity(location.0.len());
+        let mut value = self;
+        for &index in &location.0 {
+            let member = value.as_object().and_then(|members| members.get_index(index));
+            let name = member.map(|(name, _)| &**name);
+            meter.spend(Cost::allocation(size_of::<Step>() + name.map_or(0, str::len)))?;
+            steps.push(name.map_or(Step::Element(index), |name| Step::Member(name.to_owned())));
+            value = value.child(index).unwrap_or_else(|| unreachable!("the location is here"));
+        }
+        Ok(steps)
     }
 
     fn at(&mut self, indexes: &[usize]) -> &mut Self {

@@ -18,6 +18,12 @@ pub enum Error {
         /// What may stand there.
         expected: &'static str,
     },
+    /// The path has the operator `~` where that is not supported.
+    #[error(
+        "the operator ~ is supported only at the end of a path with $ in JSON.GET and JSON.MGET; \
+         write a name that ends in ~ as ['name~']"
+    )]
+    Tilde,
     /// The path is longer than [`PATH_LEN_MAX`].
     #[error("a path has at most {PATH_LEN_MAX} bytes")]
     PathTooLong,

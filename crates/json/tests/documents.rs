@@ -1,8 +1,10 @@
 //! Texts, paths and edits, through the crate's public functions.
 
+use std::borrow::Cow;
+
 use json::{
     Cost, DEPTH_MAX, Error, FILTER_DEPTH_MAX, Layout, Meter, Number, Operator, PATH_LEN_MAX, Path,
-    STEP_COUNT_MAX, TextWriter, Value,
+    STEP_COUNT_MAX, TextWriter, Tilde, Value,
 };
 
 const DOCUMENT: &str =
@@ -123,6 +125,59 @@ fn paths_select_what_the_rfc_and_redis_say() {
 }
 
 #[test]
+fn a_comparison_holds_if_any_match_fits_and_unequal_if_none_is_equal() {
+    let document = r#"[{"i":0,"t":["keep","gift"],"p":["^x","^g"]},{"i":1,"t":["x"]},{"i":2}]"#;
+    for (filter, expected) in [
+        ("@.t[*] != 'keep'", "[1,2]"),
+        ("@.t[*] == 'gift'", "[0]"),
+        ("'gift' == @.t[*]", "[0]"),
+        ("@.t[*] < 'h'", "[0]"),
+        ("@.t[*] =~ 'ft$'", "[0]"),
+        ("@.t[*] =~ $[0].p[*]", "[0,1]"),
+        ("@.t[*] == $[0].t[*]", "[0]"),
+        ("@.t[*] != $[*].t[*]", "[2]"),
+    ] {
+        assert_eq!(selected(document, &format!("$[?({filter})].i")), expected, "{filter}");
+    }
+}
+
+#[test]
+fn a_comparison_counts_each_pair_of_values() {
+    let document = format!("[[{}]]", vec!["1"; 1000].join(","));
+    let mut cost = Cost::default();
+    path("$[?(@[*] < @[*])]").unwrap().locate(&value(&document), &mut cost).unwrap();
+    assert!(cost.step_count > 1_000_000, "{cost:?}");
+}
+
+#[test]
+fn a_tilde_at_the_end_reads_names_and_elsewhere_is_refused_or_a_letter() {
+    let root = value(r#"{"o":{"a":1,"b":{"c":2}},"r":[1],"o~":3,"a~b":4}"#);
+    for (text, tilde, expected) in [
+        ("$.o~", Tilde::Operator, Some(r#"["a","b"]"#)),
+        ("$~", Tilde::Operator, Some(r#"["o","r","o~","a~b"]"#)),
+        ("$..*~", Tilde::Operator, Some(r#"["a","b","c"]"#)),
+        ("$.r~", Tilde::Operator, Some("[]")),
+        ("$['o~']", Tilde::Operator, Some("[3]")),
+        ("$.a~b", Tilde::Refused, Some("[4]")),
+        ("$.o~", Tilde::Letter, Some("[3]")),
+        ("$.o~", Tilde::Refused, None),
+        ("$['o']~", Tilde::Refused, None),
+        ("$.o~.a", Tilde::Operator, None),
+        ("$.o~~", Tilde::Operator, None),
+        (".o~", Tilde::Operator, None),
+        ("$[?(@~ == 'a')]", Tilde::Operator, None),
+    ] {
+        let cost = &mut Cost::default();
+        let read = match Path::parse_with(text.as_bytes(), tilde, cost) {
+            Err(Error::Tilde) => None,
+            path => Some(path.unwrap().read(&root, cost).unwrap()),
+        };
+        let read = read.map(|all| Value::Array(all.into_iter().map(Cow::into_owned).collect()));
+        assert_eq!(read.as_ref().map(text_of).as_deref(), expected, "{text}");
+    }
+}
+
+#[test]
 fn a_bad_path_is_refused_with_its_place() {
     for (text, expected_offset) in [
         ("", 0),
@@ -215,6 +270,22 @@ fn a_merge_patch_replaces_adds_and_removes() {
     ] {
         let mut root = value(document);
         root.merge(&value(patch), &mut Cost::default()).unwrap();
+        assert_eq!(text_of(&root), expected);
+    }
+}
+
+#[test]
+fn a_merge_reaches_each_match_that_the_earlier_ones_have_left() {
+    for (patch, expected) in [
+        (r#"{"f":3}"#, r#"{"b":{"a":0,"b":{"f":3},"f":3}}"#),
+        (r#"{"a":null}"#, r#"{"b":{"b":{}}}"#),
+        (r#"{"b":null}"#, r#"{"b":{"a":0}}"#),
+        ("5", r#"{"b":5}"#),
+    ] {
+        let mut root = value(r#"{"b":{"a":0,"b":1}}"#);
+        let cost = &mut Cost::default();
+        let locations = path("$..b").unwrap().locate(&root, cost).unwrap();
+        root.merge_each(&locations, &value(patch), cost).unwrap();
         assert_eq!(text_of(&root), expected);
     }
 }

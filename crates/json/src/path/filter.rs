@@ -1,7 +1,7 @@
 //! Decides whether a value passes a filter.
 //!
-//! A query in a comparison stands for a value only if it matches exactly one. Otherwise only `!=`
-//! holds, as it does between values of different types.
+//! As in Redis 8, a query in a comparison stands for all its matches. `==`, `<` and `=~` hold if any
+//! pair of values fits, and `!=` holds if no pair is equal. Values of different types are not equal.
 
 use std::cmp::Ordering;
 
@@ -30,19 +30,21 @@ impl<'v> Test<'v, '_> {
             Filter::All(filters) => Ok(!self.has_outcome(filters, false)?),
             Filter::Not(filter) => Ok(!self.passes(filter)?),
             Filter::Exists(query) => Ok(self.matches(query)?.values().next().is_some()),
-            Filter::Compare(left, comparison, right) => {
-                let (Some(left), Some(right)) = (self.value(left)?, self.value(right)?) else {
-                    return Ok(*comparison == Comparison::NotEqual);
-                };
-                self.meter.spend(Cost::steps(left.step_count()))?;
-                Ok(comparison.holds(left, right))
+            Filter::Compare(left, comparison, right) => self.compare(left, *comparison, right),
+            Filter::Matches(text, pattern) => {
+                let texts = self.values(text)?;
+                self.has_pattern(&texts, pattern)
             }
-            Filter::Matches(text, pattern) => self.has_pattern(text, pattern),
             Filter::MatchesQuery(text, query) => {
-                let source = self.matches(query)?.only_value().and_then(Value::as_str);
-                let Some(source) = source else { return Ok(false) };
-                let pattern = Pattern::compile(source, self.meter)?;
-                pattern.map_or(Ok(false), |pattern| self.has_pattern(text, &pattern))
+                let texts = self.values(text)?;
+                for source in self.matches(query)?.values().filter_map(Value::as_str) {
+                    if let Some(pattern) = Pattern::compile(source, self.meter)?
+                        && self.has_pattern(&texts, &pattern)?
+                    {
+                        return Ok(true);
+                    }
+                }
+                Ok(false)
             }
         }
     }
@@ -57,9 +59,36 @@ impl<'v> Test<'v, '_> {
         Ok(false)
     }
 
-    fn has_pattern(&mut self, text: &'v Operand, pattern: &Pattern) -> Result<bool, Error> {
-        let text = self.value(text)?.and_then(Value::as_str);
-        text.map_or(Ok(false), |text| pattern.is_in(text, self.meter))
+    fn compare(
+        &mut self,
+        left: &'v Operand,
+        comparison: Comparison,
+        right: &'v Operand,
+    ) -> Result<bool, Error> {
+        if comparison == Comparison::NotEqual {
+            return Ok(!self.compare(left, Comparison::Equal, right)?);
+        }
+        let right_values = self.values(right)?;
+        for one in self.values(left)? {
+            for other in &right_values {
+                self.meter.spend(Cost::steps(one.step_count()))?;
+                if comparison.holds(one, other) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns whether a pattern is in any of the values that are strings.
+    fn has_pattern(&mut self, values: &[&Value<'_>], pattern: &Pattern) -> Result<bool, Error> {
+        self.meter.spend(Cost::steps(values.len()))?;
+        for text in values.iter().filter_map(|value| value.as_str()) {
+            if pattern.is_in(text, self.meter)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn matches(&mut self, query: &Query) -> Result<Matches<'v, 'v>, Error> {
@@ -67,10 +96,10 @@ impl<'v> Test<'v, '_> {
         select::matches(&query.segments, start, self.root, self.meter)
     }
 
-    fn value(&mut self, operand: &'v Operand) -> Result<Option<&'v Value<'v>>, Error> {
+    fn values(&mut self, operand: &'v Operand) -> Result<Vec<&'v Value<'v>>, Error> {
         match operand {
-            Operand::Literal(value) => Ok(Some(value)),
-            Operand::Query(query) => Ok(self.matches(query)?.only_value()),
+            Operand::Literal(value) => Ok(vec![value]),
+            Operand::Query(query) => Ok(self.matches(query)?.values().collect()),
         }
     }
 }

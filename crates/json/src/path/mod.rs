@@ -9,7 +9,8 @@
 //!
 //! The dialect departs from the RFC as Redis does: a name behind a dot may have signs such as `-`
 //! and `:`, a dot may stand before a bracket, `=~` searches for a regular expression, and two
-//! missing values are not equal. It has no functions.
+//! missing values are not equal. A comparison holds if any match of its query fits, and a `~` at the
+//! end asks for the [names](Tilde) of members. It has no functions.
 //!
 //! An older path is one that does not begin with `$`, such as `.`, `.a.b` or `a[0]`. It selects the
 //! same values as with `$` before it. Only the commands' replies differ.
@@ -24,11 +25,13 @@ mod pattern;
 mod select;
 mod syntax;
 
+use std::borrow::Cow;
+
 use self::syntax::{Segment, Selector};
-use crate::cost::Meter;
+use crate::cost::{Cost, Meter};
 use crate::edit::Location;
 use crate::error::Error;
-use crate::value::Value;
+use crate::value::{ELEMENT_LEN, Members, Value};
 
 /// Most bytes of a path. A union of a thousand names fits.
 pub const PATH_LEN_MAX: usize = 64 << 10;
@@ -41,6 +44,19 @@ pub const FILTER_DEPTH_MAX: usize = 32;
 pub struct Path {
     segments: Vec<Segment>,
     is_legacy: bool,
+    /// Whether it ends in the operator `~`.
+    has_names: bool,
+}
+
+/// What a `~` at the end of a name means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tilde {
+    /// The operator that [reads](Path::read) the names of members. It must end a path with `$`.
+    Operator,
+    /// A mistake, because the caller needs values that are in the document.
+    Refused,
+    /// A part of the name, as in the stored definitions of indexes.
+    Letter,
 }
 
 /// The one place that a path names, whether a value is there or not.
@@ -60,24 +76,36 @@ pub enum Target<'p> {
 }
 
 impl Path {
-    /// Parses a path of either kind.
+    /// Parses a path of either kind, without the operator `~`.
     ///
     /// # Errors
     /// The text is no path or passes a limit, or the meter has stopped the work.
     pub fn parse(text: &[u8], meter: &mut dyn Meter) -> Result<Self, Error> {
+        Self::parse_with(text, Tilde::Refused, meter)
+    }
+
+    /// Parses a path of either kind, in which `~` has the given meaning.
+    ///
+    /// # Errors
+    /// The text is no path or passes a limit, or the meter has stopped the work.
+    pub fn parse_with(text: &[u8], tilde: Tilde, meter: &mut dyn Meter) -> Result<Self, Error> {
         if text.len() > PATH_LEN_MAX {
             return Err(Error::PathTooLong);
         }
         let text = str::from_utf8(text)
             .map_err(|error| Error::Path { offset: error.valid_up_to(), expected: "UTF-8" })?;
         // An older path may begin with a name such as `$ref`.
-        let is_legacy = !matches!(text.as_bytes(), [b'$'] | [b'$', b'.' | b'[', ..]);
+        let is_json_path = |text: &str| matches!(text.as_bytes(), [b'$'] | [b'$', b'.' | b'[', ..]);
+        let before_operator =
+            text.strip_suffix('~').filter(|rest| tilde == Tilde::Operator && is_json_path(rest));
+        let text = before_operator.unwrap_or(text);
+        let is_legacy = !is_json_path(text);
         let segments = if is_legacy {
-            parse::legacy_path(text, meter)?
+            parse::legacy_path(text, tilde, meter)?
         } else {
-            parse::json_path(text, meter)?
+            parse::json_path(text, tilde, meter)?
         };
-        Ok(Self { segments, is_legacy })
+        Ok(Self { segments, is_legacy, has_names: before_operator.is_some() })
     }
 
     /// Returns whether it is an older path, for which commands reply with one value.
@@ -89,7 +117,7 @@ impl Path {
     /// Returns whether it names the whole document.
     #[must_use]
     pub fn is_root(&self) -> bool {
-        self.segments.is_empty()
+        self.segments.is_empty() && !self.has_names
     }
 
     /// Returns the place that it names, unless it can match several values.
@@ -115,7 +143,31 @@ impl Path {
         Ok(select::matches(&self.segments, root, root, meter)?.values().collect())
     }
 
-    /// Returns the locations of those values.
+    /// Returns what a client reads at it: its matches, or with `~` the names of their members.
+    ///
+    /// # Errors
+    /// The meter has stopped the work.
+    pub fn read<'v>(
+        &self,
+        root: &'v Value<'v>,
+        meter: &mut dyn Meter,
+    ) -> Result<Vec<Cow<'v, Value<'v>>>, Error> {
+        let mut read = Vec::new();
+        for value in self.select(root, meter)? {
+            if !self.has_names {
+                meter.spend(Cost::allocation(ELEMENT_LEN))?;
+                read.push(Cow::Borrowed(value));
+                continue;
+            }
+            for name in value.as_object().into_iter().flat_map(Members::keys) {
+                meter.spend(Cost::allocation(ELEMENT_LEN))?;
+                read.push(Cow::Owned(Value::String(Cow::Borrowed(name))));
+            }
+        }
+        Ok(read)
+    }
+
+    /// Returns the locations of the values that it matches.
     ///
     /// # Errors
     /// The meter has stopped the work.

@@ -14,9 +14,9 @@
 
 use serde_json::value::RawValue;
 
-use super::FILTER_DEPTH_MAX;
 use super::pattern::Pattern;
 use super::syntax::{Comparison, Filter, Operand, Query, Segment, Selector, Slice};
+use super::{FILTER_DEPTH_MAX, Tilde};
 use crate::cost::{Cost, Meter};
 use crate::error::Error;
 use crate::value::Value;
@@ -38,18 +38,26 @@ const COMPARISONS: [(&str, Comparison); 6] = [
 ];
 
 /// Parses a path that begins with `$`.
-pub(super) fn json_path(text: &str, meter: &mut dyn Meter) -> Result<Vec<Segment>, Error> {
-    let mut parser = Parser::new(text, meter)?;
+pub(super) fn json_path(
+    text: &str,
+    tilde: Tilde,
+    meter: &mut dyn Meter,
+) -> Result<Vec<Segment>, Error> {
+    let mut parser = Parser::new(text, tilde, meter)?;
     parser.expect("$", "'$'")?;
     parser.finish(Vec::new())
 }
 
 /// Parses an older path, whose first dot is optional.
-pub(super) fn legacy_path(text: &str, meter: &mut dyn Meter) -> Result<Vec<Segment>, Error> {
+pub(super) fn legacy_path(
+    text: &str,
+    tilde: Tilde,
+    meter: &mut dyn Meter,
+) -> Result<Vec<Segment>, Error> {
     if text == "." {
         return Ok(Vec::new());
     }
-    let mut parser = Parser::new(text, meter)?;
+    let mut parser = Parser::new(text, tilde, meter)?;
     let mut segments = Vec::new();
     if !text.starts_with('.') {
         segments.push(Segment { is_descendant: false, selectors: parser.child()? });
@@ -62,13 +70,14 @@ struct Parser<'p> {
     rest: &'p str,
     /// The open filters, parentheses and negations.
     depth: usize,
+    tilde: Tilde,
     meter: &'p mut dyn Meter,
 }
 
 impl<'p> Parser<'p> {
-    fn new(text: &'p str, meter: &'p mut dyn Meter) -> Result<Self, Error> {
+    fn new(text: &'p str, tilde: Tilde, meter: &'p mut dyn Meter) -> Result<Self, Error> {
         meter.spend(Cost::allocation(PARSED_LEN * text.len()))?;
-        Ok(Self { text_len: text.len(), rest: text, depth: 0, meter })
+        Ok(Self { text_len: text.len(), rest: text, depth: 0, tilde, meter })
     }
 
     fn error(&self, expected: &'static str) -> Error {
@@ -115,7 +124,7 @@ impl<'p> Parser<'p> {
         loop {
             let is_descendant = self.take("..");
             if !is_descendant && !self.take(".") && !self.rest.starts_with('[') {
-                return Ok(segments);
+                return if self.rest.starts_with('~') { Err(Error::Tilde) } else { Ok(segments) };
             }
             segments.push(Segment { is_descendant, selectors: self.child()? });
         }
@@ -124,7 +133,11 @@ impl<'p> Parser<'p> {
     fn child(&mut self) -> Result<Vec<Selector>, Error> {
         let name_len = self.len_while(|it| !it.is_ascii_whitespace() && !NAME_ENDS.contains(it));
         if name_len > 0 {
-            return Ok(vec![Selector::Name(self.advance(name_len).to_owned())]);
+            let name = self.advance(name_len);
+            if name.ends_with('~') && self.tilde != Tilde::Letter {
+                return Err(Error::Tilde);
+            }
+            return Ok(vec![Selector::Name(name.to_owned())]);
         }
         if self.take("*") {
             return Ok(vec![Selector::Wildcard]);

@@ -63,11 +63,6 @@ impl<'v, 't> Matches<'v, 't> {
         self.matched.iter().map(|index| self.visit(*index).value)
     }
 
-    /// Returns the matching value, if there is exactly one.
-    pub(super) fn only_value(&self) -> Option<&'v Value<'t>> {
-        if let [index] = *self.matched { Some(self.visit(index).value) } else { None }
-    }
-
     pub(super) fn locations(&self, meter: &mut dyn Meter) -> Result<Vec<Location>, Error> {
         let mut locations = Vec::with_capacity(self.matched.len());
         for mut index in self.matched.iter().copied() {

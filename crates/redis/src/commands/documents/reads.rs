@@ -1,6 +1,8 @@
 //! The commands that read documents.
 
-use json::{Cost, Layout, Meter, Path, TextWriter, Value};
+use std::borrow::Cow;
+
+use json::{Cost, Layout, Meter, Path, TextWriter, Tilde, Value};
 use names::document;
 use resp::{Protocol, Writer};
 
@@ -39,7 +41,7 @@ pub(super) fn get(
     let is_legacy = paths.iter().all(|(_, path)| path.is_legacy());
     let mut found = Vec::with_capacity(paths.len());
     for (index, path) in &paths {
-        let values = path.select(&root, documents)?;
+        let values = path.read(&root, documents)?;
         if is_legacy && values.is_empty() {
             return Err(no_match(call, *index, None));
         }
@@ -76,13 +78,18 @@ fn get_arguments<'c>(
         } else if call.is_option(index, "format") {
             return Err(unknown_option(call.arg(index)));
         } else if !call.is(index, "noescape") {
-            paths.push((index, documents.path(index)?));
+            paths.push((index, path_to_read(call.arg(index), documents)?));
         }
     }
     if paths.is_empty() {
         paths.push((call.args.len(), documents.path(call.args.len())?));
     }
     Ok((layout, paths))
+}
+
+/// Parses a path of `JSON.GET` or `JSON.MGET`, which may end in the operator `~`.
+fn path_to_read(text: &[u8], documents: &mut Documents<'_, '_>) -> Outcome<Path> {
+    Ok(Path::parse_with(text, Tilde::Operator, documents)?)
 }
 
 /// Replies with the stored text, and parses nothing.
@@ -116,13 +123,13 @@ fn without_repeats<'f, T>(found: &'f [(&'f str, T)]) -> Vec<(&'f str, &'f T)> {
 }
 
 fn write_matches(
-    values: &[&Value<'_>],
+    values: &[Cow<'_, Value<'_>>],
     is_legacy: bool,
     text: &mut TextWriter<'_>,
 ) -> Result<(), json::Error> {
     match values.first() {
         Some(first) if is_legacy => text.value(first),
-        _ => text.array(values),
+        _ => text.array(&values.iter().map(|value| &**value).collect::<Vec<_>>()),
     }
 }
 
@@ -134,7 +141,7 @@ pub(super) fn mget(
 ) -> Outcome<()> {
     let documents = &mut Documents::new(call, keyspace);
     let path_index = call.args.len() - 1;
-    let path = documents.path(path_index)?;
+    let path = path_to_read(call.arg(path_index), documents)?;
     let start = out.written_len();
     out.array(path_index - 1);
     for key_index in 1..path_index {
@@ -157,7 +164,7 @@ fn write_part(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let root = Value::parse(text, documents)?;
-    let values = path.select(&root, documents)?;
+    let values = path.read(&root, documents)?;
     if path.is_legacy() && values.is_empty() {
         out.null();
     } else {

@@ -77,12 +77,12 @@ impl<'a> Write<'a> {
         match (locations.is_empty(), self.mode) {
             (true, Mode::OnlyReplace) | (false, Mode::OnlyAdd) => return Ok(false),
             (true, _) => return self.add_member(root, meter),
-            (false, _) => Location::keep_outermost(&mut locations),
+            (false, Mode::Merge) => root.merge_each(&locations, &self.value, meter)?,
+            (false, _) => {
+                Location::keep_outermost(&mut locations);
+                root.edit_each(&locations, |old| self.value.copy(meter).map(|new| *old = new))?;
+            }
         }
-        root.edit_each(&locations, |matched| match self.mode {
-            Mode::Merge => matched.merge(&self.value, meter),
-            _ => self.value.copy(meter).map(|copy| *matched = copy),
-        })?;
         Ok(true)
     }
 
