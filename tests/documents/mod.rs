@@ -1,5 +1,6 @@
 //! JSON documents in whole servers.
 
+mod answers;
 mod kvrocks;
 mod limits;
 mod replies;

@@ -1,19 +1,15 @@
-//! Takes the values of an index's fields from a document, and the content that a hit returns.
+//! Takes the values of an index's fields from a document.
 //!
 //! As in Redis, a document with a value that does not fit its field is left out as a whole. A
 //! missing value and JSON's `null` fit any field.
 
-use json::{Cost, Layout, TextWriter, Value};
+use json::{Cost, Tilde, Value};
 
 use crate::arguments::parse_number;
 use crate::budget::{Allowance, Budget};
 use crate::error::{Error, Result, shown};
-use crate::request::{Request, Returned};
 use crate::schema::{Field, KeyType, Kind, Metric, Schema, VectorKind};
 use crate::words::{self, Words, lowercase};
-
-/// The digits of a distance, as in Redis.
-const DISTANCE_DIGIT_COUNT: usize = 12;
 
 /// A JSON value has at least so many bytes of its document: a digit and a comma.
 const VALUE_LEN_MIN: usize = 2;
@@ -52,7 +48,8 @@ pub(crate) enum Path {
 /// The values of one field, in the form that the index has.
 #[derive(Debug)]
 pub(crate) enum Values {
-    Tags(Words),
+    /// The tags, and what the document is sorted by unless that is the first tag.
+    Tags(Words, Option<Vec<u8>>),
     Numbers(Vec<f64>),
     /// The words, and what the document is sorted by if the field is sortable.
     Text(Words, Option<Vec<u8>>),
@@ -74,7 +71,7 @@ pub(crate) type Entry = std::result::Result<Vec<Values>, Misfit>;
 type Fitting<T> = std::result::Result<T, &'static str>;
 
 /// A document whose values can be looked up.
-enum Opened<'d> {
+pub(crate) enum Opened<'d> {
     Hash(&'d [(Vec<u8>, Vec<u8>)]),
     /// The root, and the length of its text.
     Json(Value<'d>, usize),
@@ -84,15 +81,17 @@ impl Path {
     pub(crate) fn parse(text: &[u8], key_type: KeyType, budget: &mut Budget<'_>) -> Result<Self> {
         match key_type {
             KeyType::Hash => Ok(Self::Member(text.to_vec())),
-            KeyType::Json => json::Path::parse(text, budget).map(Self::Json).map_err(|error| {
-                let problem = match error {
-                    json::Error::TooLong { len_max } => {
-                        format!("the paths need more than {len_max} bytes of memory")
-                    }
-                    error => error.to_string(),
-                };
-                Error::Argument(format!("{}: {problem}", shown(text)))
-            }),
+            KeyType::Json => json::Path::parse_with(text, Tilde::Letter, budget)
+                .map(Self::Json)
+                .map_err(|error| {
+                    let problem = match error {
+                        json::Error::TooLong { len_max } => {
+                            format!("the paths need more than {len_max} bytes of memory")
+                        }
+                        error => error.to_string(),
+                    };
+                    Error::Argument(format!("{}: {problem}", shown(text)))
+                }),
         }
     }
 }
@@ -109,7 +108,7 @@ impl Document {
             }
     }
 
-    fn open(&self, cost: &mut Cost) -> std::result::Result<Opened<'_>, json::Error> {
+    pub(crate) fn open(&self, cost: &mut Cost) -> std::result::Result<Opened<'_>, json::Error> {
         match &self.body {
             Body::Hash(pairs) => Ok(Opened::Hash(pairs)),
             Body::Json(text) => Value::parse(text, cost).map(|root| Opened::Json(root, text.len())),
@@ -128,62 +127,9 @@ impl Document {
         };
         schema.fields.iter().enumerate().map(values_of).collect()
     }
-
-    /// Returns the names and values that a request returns, which may have `len_max` bytes.
-    pub(crate) fn content(
-        &self,
-        request: &Request,
-        schema: &Schema,
-        distance: Option<f32>,
-        mut len_max: usize,
-    ) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-        let distance = distance.map(distance_text);
-        let Some(returned) = &request.returned else {
-            let name = request.query.distance.as_ref().map(|distance| distance.name.clone());
-            let mut content = Vec::from_iter(name.clone().zip(distance));
-            match &self.body {
-                Body::Hash(pairs) => {
-                    let is_other = |pair: &&(Vec<u8>, Vec<u8>)| Some(&pair.0) != name.as_ref();
-                    content.extend(pairs.iter().filter(is_other).cloned());
-                }
-                Body::Json(text) => content.push((b"$".to_vec(), text.clone())),
-            }
-            return Ok(content);
-        };
-
-        let refusal = |error| match error {
-            json::Error::TooLong { .. } => Error::TooLarge,
-            json::Error::Stopped => Error::Argument("RETURN: the paths need too much work".into()),
-            error => Error::Argument(format!("RETURN: {error}")),
-        };
-        let cost = &mut Cost::default();
-        let opened = self.open(cost).map_err(refusal)?;
-        let mut content = Vec::new();
-        for (name, returned) in returned {
-            let path = match returned {
-                Returned::Distance => None,
-                Returned::Field(position) => schema.fields.get(*position).map(|field| &field.path),
-                Returned::Path(path) => Some(path),
-            };
-            let value = match path {
-                Some(path) => opened.first_text(path, len_max, cost).map_err(refusal)?,
-                None => distance.clone(),
-            };
-            if let Some(value) = value {
-                len_max = len_max.checked_sub(value.len()).ok_or(Error::TooLarge)?;
-                content.push((name.clone(), value));
-            }
-        }
-        Ok(content)
-    }
 }
 
-fn distance_text(distance: f32) -> Vec<u8> {
-    let rounded = format!("{:.*e}", DISTANCE_DIGIT_COUNT - 1, f64::from(distance));
-    parse_number(rounded.as_bytes()).map_or(rounded, |number| number.to_string()).into_bytes()
-}
-
-fn member<'p>(pairs: &'p [(Vec<u8>, Vec<u8>)], name: &[u8]) -> Option<&'p [u8]> {
+pub(crate) fn member<'p>(pairs: &'p [(Vec<u8>, Vec<u8>)], name: &[u8]) -> Option<&'p [u8]> {
     pairs.iter().find(|(field, _)| field == name).map(|(_, value)| &**value)
 }
 
@@ -224,40 +170,12 @@ impl Opened<'_> {
             _ => unreachable!("only keys of the index's type are read"),
         }
     }
-
-    /// Returns the first value at a path, as a hit has it.
-    fn first_text(
-        &self,
-        path: &Path,
-        len_max: usize,
-        cost: &mut Cost,
-    ) -> std::result::Result<Option<Vec<u8>>, json::Error> {
-        let found = match (self, path) {
-            (Self::Hash(pairs), Path::Member(name)) => {
-                return Ok(member(pairs, name).map(Vec::from));
-            }
-            (Self::Json(root, len), Path::Json(path)) => {
-                path.select(root, &mut Budget::for_selection(*len, cost).at_most(len_max))?
-            }
-            _ => unreachable!("only keys of the index's type are read"),
-        };
-        let mut text = Vec::new();
-        match found.first() {
-            None | Some(Value::Null) => return Ok(None),
-            Some(Value::String(string)) => text.extend_from_slice(string.as_bytes()),
-            Some(Value::Bool(is_true)) => text.push(if *is_true { b'1' } else { b'0' }),
-            Some(value) => {
-                TextWriter::new(&mut text, Layout::default(), len_max, cost).value(value)?
-            }
-        }
-        Ok(Some(text))
-    }
 }
 
 impl Values {
     fn none_of(kind: &Kind) -> Self {
         match kind {
-            Kind::Tag { .. } => Self::Tags(Words::default()),
+            Kind::Tag { .. } => Self::Tags(Words::default(), None),
             Kind::Numeric => Self::Numbers(Vec::new()),
             Kind::Text { .. } => Self::Text(Words::default(), None),
             Kind::Vector(_) => Self::Vectors(Vec::new()),
@@ -266,17 +184,24 @@ impl Values {
 
     /// Adds the value of a hash's field, or a JSON string.
     fn add_bytes(&mut self, bytes: &[u8], field: &Field, schema: &Schema) -> Fitting<()> {
+        let sorted =
+            || if schema.sorts_without_case(field) { lowercase(bytes) } else { bytes.to_vec() };
         match (self, &field.kind) {
-            (Self::Tags(tags), Kind::Tag { separator, is_case_sensitive }) => {
-                let parts = bytes.split(|byte| Some(*byte) == *separator).map(<[u8]>::trim_ascii);
-                for tag in parts.filter(|tag| !tag.is_empty()) {
-                    if *is_case_sensitive { tags.push(tag) } else { tags.push(&lowercase(tag)) }
+            (Self::Tags(tags, sort_text), Kind::Tag { separator, is_case_sensitive }) => {
+                let is_first = tags.is_empty() && sort_text.is_none();
+                for part in bytes.split(|byte| Some(*byte) == *separator) {
+                    let tag = if separator.is_some() { part.trim_ascii() } else { part };
+                    if !tag.is_empty() {
+                        if *is_case_sensitive { tags.push(tag) } else { tags.push(&lowercase(tag)) }
+                    }
+                }
+                if is_first && tags.iter().next() != Some(&*sorted()) {
+                    *sort_text = Some(sorted());
                 }
             }
             (Self::Text(words, sort_text), _) => {
                 if field.is_sortable && sort_text.is_none() {
-                    let has_case = field.is_sorted_by_case;
-                    *sort_text = Some(if has_case { bytes.to_vec() } else { lowercase(bytes) });
+                    *sort_text = Some(sorted());
                 }
                 if !words.is_empty() {
                     words.push(b"");
@@ -285,6 +210,10 @@ impl Values {
                     if !schema.is_stop_word(word) {
                         words.push(word);
                     }
+                });
+                words::split_joined(bytes, |word| {
+                    words.push(b"");
+                    words.push(word);
                 });
             }
             // Libraries store a missing value so.
@@ -320,17 +249,17 @@ impl Values {
             (Value::Array(items), ..) => {
                 items.iter().try_for_each(|item| self.add_json(item, field, schema, allowance))?;
             }
-            (Value::String(text), Self::Tags(_) | Self::Text(..), _) => {
+            (Value::String(text), Self::Tags(..) | Self::Text(..), _) => {
                 self.add_bytes(text.as_bytes(), field, schema)?;
             }
-            (Value::Bool(is_true), Self::Tags(tags), _) => {
+            (Value::Bool(is_true), Self::Tags(tags, _), _) => {
                 tags.push(is_true.to_string().as_bytes())
             }
             // The addition turns -0 into 0.
             (Value::Number(_), Self::Numbers(all), _) => {
                 all.extend(value.as_f64().map(|it| it + 0.0))
             }
-            (_, Self::Tags(_), _) => return Err("strings or booleans"),
+            (_, Self::Tags(..), _) => return Err("strings or booleans"),
             (_, Self::Text(..), _) => return Err("strings"),
             (_, Self::Numbers(_), _) => return Err("numbers"),
             (_, Self::Vectors(_), _) => return Err("an array of DIM numbers"),

@@ -11,6 +11,7 @@
 //! | `schema`, `request` | parse the arguments of `FT.CREATE` and `FT.SEARCH` |
 //! | `query/` | parses the text of a query |
 //! | `document`, `words` | take the values of fields from a document; split a text into words |
+//! | `content` | the values that a hit returns |
 //! | `budget` | limits the memory of paths and values |
 //! | `index/` | the structures in memory, and how a query is matched, scored and ranked |
 //! | `live/` | keeps an index up to date with the records |
@@ -22,6 +23,7 @@
 
 mod arguments;
 mod budget;
+mod content;
 mod document;
 mod error;
 mod index;
@@ -40,6 +42,6 @@ pub use error::{Error, Result};
 pub use index::{Place, Scope, Search, View};
 pub use live::{LiveIndex, Progress, Source};
 pub use overlay::Overlay;
-pub use part::{Counts, Hit, Part, SortValue, Summary};
+pub use part::{Content, Counts, Hit, Part, SortValue, Summary};
 pub use request::{Order, Request};
 pub use schema::Schema;

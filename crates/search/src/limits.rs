@@ -21,6 +21,12 @@ pub const TERM_COUNT_MAX: usize = 16_384;
 /// Most bytes of all terms, with their parameters. A short query can name a long one many times.
 pub const TERMS_LEN_MAX: usize = 4 << 20;
 
+/// Most edits by which a fuzzy word may differ, as in Redis.
+pub const EDIT_COUNT_MAX: u8 = 3;
+
+/// A weight above this would only drown the other words, and could make scores infinite.
+pub const WEIGHT_MAX: f64 = 1e6;
+
 /// Most hits up to the end of a page, and most neighbours, as in Redis.
 pub const HIT_COUNT_MAX: usize = 1_000_000;
 

@@ -8,6 +8,9 @@ use std::cmp::Ordering;
 
 use crate::request::Request;
 
+/// The names and values that a hit returns. `None` is JSON's `null`.
+pub type Content = Vec<(Vec<u8>, Option<Vec<u8>>)>;
+
 /// What a hit is sorted by.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SortValue<'a> {
@@ -31,7 +34,7 @@ pub struct Hit<'a> {
     /// What it is sorted by.
     pub sort_value: SortValue<'a>,
     /// The names and values to return.
-    pub content: Vec<(Vec<u8>, Vec<u8>)>,
+    pub content: Content,
 }
 
 /// What BM25 needs to know of all documents.
@@ -91,7 +94,9 @@ impl Hit<'_> {
     /// Returns about how many bytes of memory it holds.
     #[must_use]
     pub fn memory_len(&self) -> usize {
-        let pair_len = |pair: &(Vec<u8>, Vec<u8>)| size_of_val(pair) + pair.0.len() + pair.1.len();
+        let pair_len = |pair: &(Vec<u8>, Option<Vec<u8>>)| {
+            size_of_val(pair) + pair.0.len() + pair.1.as_ref().map_or(0, Vec::len)
+        };
         let text_len = if let SortValue::Text(text) = &self.sort_value { text.len() } else { 0 };
         let content_len: usize = self.content.iter().map(pair_len).sum();
         size_of::<Self>() + self.key.len() + text_len + content_len
@@ -151,6 +156,11 @@ impl Counts {
 }
 
 impl Part {
+    /// Leaves out the values that are `null`, for a server that does not know their bytes (R48).
+    pub fn drop_nulls(&mut self) {
+        self.hits.iter_mut().for_each(|hit| hit.content.retain(|(_, value)| value.is_some()));
+    }
+
     /// Returns the whole answer, from parts that have each slot once.
     #[must_use]
     pub fn merge(parts: Vec<Self>, request: &Request) -> Self {

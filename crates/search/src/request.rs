@@ -5,7 +5,7 @@ use crate::budget::Budget;
 use crate::document::Path;
 use crate::error::{Error, Result, shown};
 use crate::limits::{HIT_COUNT_MAX, RETURNED_COUNT_MAX, TERM_COUNT_MAX};
-use crate::query::{self, Dialect, Parameters, Query};
+use crate::query::{self, Closeness, Dialect, Parameters, Query, Settings};
 use crate::schema::{Field, KeyType, Kind, Schema};
 
 /// The hits of a page without `LIMIT`, as in Redis.
@@ -26,6 +26,8 @@ pub enum Order {
 #[derive(Debug)]
 pub(crate) enum Returned {
     Distance,
+    /// `__key`.
+    Key,
     /// A field of the index, by its position.
     Field(usize),
     /// Any other part of the document.
@@ -49,8 +51,6 @@ pub struct Request {
     pub has_scores: bool,
     /// Whether the reply has more of the hits than their keys.
     pub has_content: bool,
-    /// Whether a word also finds others with its stem.
-    pub(crate) is_stemmed: bool,
     /// The values of `RETURN` with their names. `None` asks for the whole document.
     pub(crate) returned: Option<Vec<(Vec<u8>, Returned)>>,
 }
@@ -67,6 +67,7 @@ struct Options<'a> {
     has_scores: bool,
     has_no_content: bool,
     is_verbatim: bool,
+    closeness: Closeness,
 }
 
 impl<'a> Options<'a> {
@@ -75,6 +76,8 @@ impl<'a> Options<'a> {
             "NOCONTENT" => self.has_no_content = true,
             "WITHSCORES" => self.has_scores = true,
             "VERBATIM" => self.is_verbatim = true,
+            "SLOP" => self.closeness.slop = Closeness::parse_slop(args.value(option)?)?,
+            "INORDER" => self.closeness.is_in_order = true,
             "RETURN" => self.returned = Some(args.list(option, 3 * RETURNED_COUNT_MAX)?),
             "SORTBY" => {
                 self.sorted_by = Some(args.value(option)?);
@@ -123,14 +126,19 @@ impl Request {
         while let Some(option) = args.keyword() {
             options.set(&option, &mut args)?;
         }
-        let dialect = options.dialect.unwrap_or(Dialect::One);
-        let query = query::parse(text, schema, &options.parameters, dialect)?;
+        let parameters = &options.parameters;
+        let settings = Settings {
+            dialect: options.dialect.unwrap_or_else(|| Dialect::default_for(text, parameters)),
+            is_verbatim: options.is_verbatim,
+            closeness: options.closeness,
+        };
+        let query = query::parse(text, schema, parameters, settings)?;
         let (order, is_descending) = match options.sorted_by {
             Some(name) => (order_by(name, &query, schema)?, options.is_descending),
             None if query.neighbour_count.is_some() => (Order::Distance, false),
             None => (Order::Score, true),
         };
-        let returned = options.returned.map(|names| parse_returned(names, &query, schema));
+        let returned = options.returned.map(|names| parse_returned(names, &query, order, schema));
         let (offset, count) = options.page.unwrap_or((0, USUAL_HIT_COUNT));
         Ok(Self {
             order,
@@ -139,7 +147,6 @@ impl Request {
             count,
             has_scores: options.has_scores,
             has_content: !options.has_no_content && options.returned != Some(&[]),
-            is_stemmed: !options.is_verbatim,
             returned: returned.transpose()?,
             query,
         })
@@ -203,6 +210,7 @@ fn order_by(name: &[u8], query: &Query, schema: &Schema) -> Result<Order> {
 fn parse_returned(
     names: &[&[u8]],
     query: &Query,
+    order: Order,
     schema: &Schema,
 ) -> Result<Vec<(Vec<u8>, Returned)>> {
     let mut args = Arguments(names);
@@ -215,6 +223,7 @@ fn parse_returned(
         let returned = match schema.find(identifier) {
             _ if is_distance(identifier, query) => Returned::Distance,
             Some((position, _)) => Returned::Field(position),
+            None if identifier == b"__key" => Returned::Key,
             // Libraries ask for names that nothing has, such as `id`.
             None if schema.key_type == KeyType::Json && !identifier.starts_with(b"$") => continue,
             None => Returned::Path(Path::parse(identifier, schema.key_type, budget)?),
@@ -226,5 +235,11 @@ fn parse_returned(
     if all.len() > RETURNED_COUNT_MAX {
         return Err(Error::Argument(format!("RETURN has at most {RETURNED_COUNT_MAX} fields")));
     }
+    // Redis returns the distance first, and then the field of `SORTBY`.
+    all.sort_by_key(|(name, returned)| match returned {
+        Returned::Distance if is_distance(name, query) => 0,
+        _ if schema.find(name).is_some_and(|(position, _)| order == Order::Field(position)) => 1,
+        _ => 2,
+    });
     Ok(all)
 }

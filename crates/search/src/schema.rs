@@ -7,8 +7,8 @@ use crate::arguments::Arguments;
 use crate::budget::Budget;
 use crate::document::Path;
 use crate::error::{Error, Result, shown};
-use crate::limits::{DIMENSION_MAX, FIELD_COUNT_MAX, PREFIX_COUNT_MAX};
-use crate::words::lowercase;
+use crate::limits::{DIMENSION_MAX, FIELD_COUNT_MAX, PREFIX_COUNT_MAX, WEIGHT_MAX};
+use crate::words::{self, lowercase};
 
 /// The words that Redis leaves out unless `STOPWORDS` names others.
 const STOP_WORDS: &str = "a an and are as at be but by for if in into is it no not of on or such \
@@ -19,9 +19,6 @@ const STOP_WORD_COUNT_MAX: usize = 1024;
 
 /// Most arguments of a vector field: a name and a value for each parameter, with some to spare.
 const VECTOR_ARG_COUNT_MAX: usize = 32;
-
-/// A weight above this would only drown the other fields, and could make scores infinite.
-const WEIGHT_MAX: f64 = 1e6;
 
 const LANGUAGES: [(&str, Algorithm); 17] = [
     ("arabic", Algorithm::Arabic),
@@ -84,11 +81,11 @@ pub struct Field {
     pub name: Vec<u8>,
     /// Its type.
     pub kind: Kind,
-    /// `SORTABLE`, which only a text needs.
+    /// `SORTABLE`, which a text needs to be sorted by.
     pub is_sortable: bool,
-    /// `UNF`: a text is sorted with the case of its letters.
+    /// `UNF`: a hash's text or tag is sorted with the case of its letters.
     pub is_sorted_by_case: bool,
-    /// Whether queries may name it. Otherwise it has `NOINDEX`.
+    /// Whether queries find its values. Otherwise it has `NOINDEX`.
     pub is_searchable: bool,
     /// `WITHSUFFIXTRIE`, which only `FT.INFO` shows. Suffixes are found without it.
     pub has_suffix_option: bool,
@@ -267,6 +264,17 @@ impl Schema {
 
     pub(crate) fn stemmer(&self) -> Stemmer {
         Stemmer::create(self.algorithm)
+    }
+
+    pub(crate) fn stem_of(&self, word: &[u8]) -> Vec<u8> {
+        words::stem_of(word, &self.stemmer()).into_owned()
+    }
+
+    /// Returns whether `SORTBY` compares a field's values in small letters. Redis does so only for
+    /// the `SORTABLE` fields of hashes.
+    pub(crate) fn sorts_without_case(&self, field: &Field) -> bool {
+        let has_case = matches!(field.kind, Kind::Tag { is_case_sensitive: true, .. });
+        self.key_type == KeyType::Hash && field.is_sortable && !field.is_sorted_by_case && !has_case
     }
 }
 

@@ -5,11 +5,14 @@
 //!
 //! ```text
 //! counts:  documents, words, [frequency]
-//! part:    counts, total, is whole, [key, score, [distance], sort value, [name, value]]
+//! part:    counts, total, is whole, [key, score, [distance], sort value, [name, value]], nulls
 //! summary: documents, failures, [key, text], slots, unfinished slots, memory, is freed
 //! ```
 //!
 //! A sort value is 0 and a float, 1 and bytes, or 2 for none.
+//!
+//! `nulls` is left out unless a value is JSON's `null`, which needs format level 10. It is a list of
+//! positions among the values of all hits. These values are empty.
 
 use names::varint::{put_bytes, put_number, take_bytes, take_number};
 
@@ -65,7 +68,9 @@ fn put_hit(hit: &Hit<'_>, out: &mut Vec<u8>) {
         }
         SortValue::Missing => put_number(2, out),
     }
-    put_list(&hit.content, out, |(name, value), out| put_pair(name, value, out));
+    put_list(&hit.content, out, |(name, value), out| {
+        put_pair(name, value.as_deref().unwrap_or_default(), out);
+    });
 }
 
 fn take_hit(bytes: &mut &[u8]) -> Option<Hit<'static>> {
@@ -81,7 +86,7 @@ fn take_hit(bytes: &mut &[u8]) -> Option<Hit<'static>> {
             2 => SortValue::Missing,
             _ => return None,
         },
-        content: take_list(bytes, take_pair)?,
+        content: take_list(bytes, |bytes| take_pair(bytes).map(|(name, it)| (name, Some(it))))?,
     })
 }
 
@@ -92,16 +97,29 @@ impl Part {
         put_number(self.total, out);
         put_number(self.is_whole.into(), out);
         put_list(&self.hits, out, put_hit);
+        let values = self.hits.iter().flat_map(|hit| &hit.content).map(|(_, value)| value);
+        let nulls: Vec<_> = (0..).zip(values).filter(|it| it.1.is_none()).map(|it| it.0).collect();
+        if !nulls.is_empty() {
+            put_list(&nulls, out, |position, out| put_number(*position, out));
+        }
     }
 
-    /// Takes a part from the front of `bytes`.
+    /// Takes a part, which is all of `bytes`.
     pub fn take(bytes: &mut &[u8]) -> Option<Self> {
-        Some(Self {
+        let mut part = Self {
             counts: Counts::take(bytes)?,
             total: take_number(bytes)?,
             is_whole: take_number(bytes)? == 1,
             hits: take_list(bytes, take_hit)?,
-        })
+        };
+        if !bytes.is_empty() {
+            let mut values = (0..).zip(part.hits.iter_mut().flat_map(|hit| &mut hit.content));
+            for null in take_list(bytes, take_number)? {
+                let (_, (_, value)) = values.find(|(position, _)| *position == null)?;
+                *value = None;
+            }
+        }
+        Some(part)
     }
 }
 

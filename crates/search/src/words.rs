@@ -2,6 +2,16 @@
 //!
 //! Blanks and ASCII punctuation separate words, except the underscore. A backslash makes the next
 //! character a part of its word. Words are compared in small letters.
+//!
+//! Redis drops a line break, and so joins the words around it. Here a text has those words, and the
+//! [joined](split_joined) one too.
+
+use std::borrow::Cow;
+
+use rust_stemmers::Stemmer;
+
+/// Longer words are no words of a language, and have no stem.
+const STEMMED_LEN_MAX: usize = 64;
 
 /// Words or tags, one behind the other. An empty one separates the values of an array, so that no
 /// phrase spans two.
@@ -33,6 +43,52 @@ pub(crate) fn is_in_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
 }
 
+/// Returns whether a backslash before a byte is an escape in a query.
+pub(crate) fn is_escapable(byte: u8) -> bool {
+    byte.is_ascii_punctuation() || matches!(byte, b' ' | b'\t'..=b'\r')
+}
+
+/// Removes the backslashes that escape a byte of a query or of a parameter.
+pub(crate) fn unescape(text: &[u8]) -> Vec<u8> {
+    let mut bytes = text.iter().copied().peekable();
+    let next = || {
+        let byte = bytes.next()?;
+        Some(bytes.next_if(|next| byte == b'\\' && is_escapable(*next)).unwrap_or(byte))
+    };
+    std::iter::from_fn(next).collect()
+}
+
+pub(crate) fn stem_of<'w>(word: &'w [u8], stemmer: &Stemmer) -> Cow<'w, [u8]> {
+    match str::from_utf8(word) {
+        Ok(text) if word.len() <= STEMMED_LEN_MAX => match stemmer.stem(text) {
+            Cow::Borrowed(stem) => stem.as_bytes().into(),
+            Cow::Owned(stem) => stem.into_bytes().into(),
+        },
+        _ => word.into(),
+    }
+}
+
+/// Returns whether at most `edit_count` insertions, deletions or replacements of a character make
+/// two words equal. The work grows with 3 to the power of that count.
+pub(crate) fn are_alike(one: &str, other: &str, edit_count: u8) -> bool {
+    if one.len().abs_diff(other.len()) > char::MAX_LEN_UTF8 * usize::from(edit_count) {
+        return false;
+    }
+    let common = one.chars().zip(other.chars()).take_while(|(a, b)| a == b);
+    let common_len = common.map(|(character, _)| character.len_utf8()).sum();
+    let (_, one) = one.split_at(common_len);
+    let (_, other) = other.split_at(common_len);
+    if one.is_empty() && other.is_empty() {
+        return true;
+    }
+    let Some(left_count) = edit_count.checked_sub(1) else { return false };
+    let (_, one_rest) = one.split_at(one.ceil_char_boundary(1));
+    let (_, other_rest) = other.split_at(other.ceil_char_boundary(1));
+    are_alike(one_rest, other_rest, left_count)
+        || are_alike(one_rest, other, left_count)
+        || are_alike(one, other_rest, left_count)
+}
+
 /// Returns a text in small letters. Of one that is not UTF-8, only the ASCII letters change.
 pub(crate) fn lowercase(text: &[u8]) -> Vec<u8> {
     match str::from_utf8(text) {
@@ -62,6 +118,21 @@ pub(crate) fn split(text: &[u8], mut visit: impl FnMut(&[u8])) {
         }
         if next.is_none() {
             return;
+        }
+    }
+}
+
+/// Gives `visit` each word that Redis makes of several, because only line breaks or other control
+/// characters stand between them.
+pub(crate) fn split_joined(text: &[u8], mut visit: impl FnMut(&[u8])) {
+    let is_dropped = |byte: &u8| byte.is_ascii_control() && *byte != b'\t';
+    if !text.iter().any(is_dropped) {
+        return;
+    }
+    for stretch in text.split(|byte| !is_in_word(*byte) && !is_dropped(byte)) {
+        let parts = || stretch.split(is_dropped).filter(|part| !part.is_empty());
+        if parts().count() > 1 {
+            visit(&lowercase(&parts().flatten().copied().collect::<Vec<_>>()));
         }
     }
 }

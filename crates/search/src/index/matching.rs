@@ -5,13 +5,14 @@
 
 use roaring::RoaringBitmap;
 
+use super::closeness::ClosenessTest;
 use super::numbers::Numbers;
 use super::ranking::{DOCUMENT_WORK_COUNT, Search, Timer};
 use super::terms::{TermId, Terms};
 use super::vectors::Vectors;
 use super::{DocumentId, FieldIndex, Index};
 use crate::error::Result;
-use crate::query::{Node, Pattern, Word};
+use crate::query::{Closeness, Node, Pattern, Word};
 
 impl Index {
     pub(super) fn terms(&self, field: usize) -> &Terms {
@@ -58,11 +59,16 @@ impl Index {
         search.check_time()?;
         let mut found = RoaringBitmap::new();
         match node {
-            Node::All => found = candidates.clone(),
-            Node::And(nodes) => {
+            Node::All | Node::Optional(_) => found = candidates.clone(),
+            Node::Weighted(node, _) => found = self.matching(node, candidates, search)?,
+            Node::And(nodes, closeness) => {
                 for (index, node) in nodes.iter().enumerate() {
                     let left = if index == 0 { candidates } else { &found };
                     found = self.matching(node, left, search)?;
+                }
+                if *closeness != Closeness::default() {
+                    let test = ClosenessTest::new(self, nodes, *closeness, search)?;
+                    found = filter(&found, search, |id, timer| test.passes(id, timer))?;
                 }
             }
             Node::Or(nodes) => {
@@ -104,7 +110,7 @@ impl Index {
     ) -> Result<RoaringBitmap> {
         search.check_time()?;
         let terms = self.terms(field);
-        Ok(terms.having(&terms.fitting(pattern, search.request.is_stemmed), candidates))
+        Ok(terms.having(&terms.fitting(pattern), candidates))
     }
 
     pub(super) fn with_word(

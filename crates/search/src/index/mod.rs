@@ -9,13 +9,16 @@
 //! | `numbers`, `vectors` | the values of a numeric field; those of a vector field |
 //! | `column` | a value for each document |
 //! | `matching` | finds the documents that meet a condition |
+//! | `closeness` | `SLOP` and `INORDER` |
 //! | `scoring` | BM25 |
+//! | `word_tables` | the words of a query that each term fits, for these two |
 //! | `ranking` | counts the matches that a user may see, and keeps the best |
 //!
 //! **Owns** these structures, and the count of their memory.
 //!
-//! **May call** `document`, `query/`, `request`, `part` and `schema`.
+//! **May call** `document`, `content`, `query/`, `request`, `part` and `schema`.
 
+mod closeness;
 mod column;
 mod matching;
 mod numbers;
@@ -24,6 +27,7 @@ mod ranking;
 mod scoring;
 mod terms;
 mod vectors;
+mod word_tables;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
@@ -191,7 +195,9 @@ impl Index {
         let mut word_count = 0;
         for (field, values) in self.fields.iter_mut().zip(values) {
             match (field, values) {
-                (FieldIndex::Terms(terms), Values::Tags(tags)) => terms.insert(id, &tags, None),
+                (FieldIndex::Terms(terms), Values::Tags(tags, sort_text)) => {
+                    terms.insert(id, &tags, sort_text);
+                }
                 (FieldIndex::Terms(terms), Values::Text(words, sort_text)) => {
                     word_count += words.iter().filter(|word| !word.is_empty()).count();
                     terms.insert(id, &words, sort_text);

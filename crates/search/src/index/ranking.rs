@@ -222,7 +222,9 @@ impl Index {
     fn sort_value(&self, field: usize, id: DocumentId) -> Option<SortValue<'_>> {
         let text = match self.schema.fields.get(field)?.kind {
             Kind::Numeric => return self.numbers(field).first(id).map(SortValue::Number),
-            Kind::Tag { .. } => self.terms(field).first_term(id),
+            Kind::Tag { .. } => {
+                self.terms(field).sort_text(id).or_else(|| self.terms(field).first_term(id))
+            }
             Kind::Text { .. } => self.terms(field).sort_text(id),
             Kind::Vector(_) => None,
         };
@@ -244,7 +246,7 @@ impl Found {
             search.check_time()?;
             if let Some(document) = document_at(place) {
                 let len_max = search.len_max.saturating_sub(len);
-                hit.content = document.content(search.request, schema, hit.distance, len_max)?;
+                hit.content = document.content(search.request, schema, hit, len_max)?;
             }
             len += hit.memory_len();
             search.check_len(len)?;

@@ -2,9 +2,9 @@
 //! document the numbers of its terms in their order.
 //!
 //! That sequence serves for phrases, for the frequencies of BM25, and to remove a document whose
-//! old value is gone. Prefixes, suffixes and infixes are found by a pass over the dictionary.
+//! old value is gone. Prefixes, suffixes, infixes and fuzzy words are found by a pass over the
+//! dictionary.
 
-use std::borrow::Cow;
 use std::fmt;
 use std::hash::BuildHasher;
 
@@ -19,16 +19,16 @@ use super::column::Column;
 use super::postings::Postings;
 use super::{ALLOCATION_LEN, DocumentId};
 use crate::query::{Fit, Pattern};
-use crate::words::Words;
+use crate::words::{Words, are_alike, stem_of};
 
 /// The number of a term in its field.
 pub(super) type TermId = u32;
 
 /// Stands between the values of an array.
-const GAP: TermId = TermId::MAX;
+pub(super) const GAP: TermId = TermId::MAX;
 
-/// Longer words are no words of a language, and have no stem.
-const STEMMED_LEN_MAX: usize = 64;
+/// A shorter word of a document is not found by its stem, as in Redis.
+const STEMMED_LEN_MIN: usize = 4;
 
 /// About the bytes of a stem with its place in a table.
 const STEM_LEN: usize = 96;
@@ -67,25 +67,15 @@ impl fmt::Debug for Stems {
 }
 
 impl Stems {
-    fn stem_of<'w>(&self, word: &'w [u8]) -> Cow<'w, [u8]> {
-        match str::from_utf8(word) {
-            Ok(text) if word.len() <= STEMMED_LEN_MAX => match self.stemmer.stem(text) {
-                Cow::Borrowed(stem) => stem.as_bytes().into(),
-                Cow::Owned(stem) => stem.into_bytes().into(),
-            },
-            _ => word.into(),
-        }
-    }
-
     fn insert(&mut self, word: &[u8], id: TermId) {
-        let stem = self.stem_of(word);
-        if stem != word {
+        let stem = stem_of(word, &self.stemmer);
+        if stem != word && word.len() >= STEMMED_LEN_MIN {
             self.terms.entry(stem.into()).or_default().push(id);
         }
     }
 
     fn remove(&mut self, word: &[u8], id: TermId) {
-        let stem = self.stem_of(word);
+        let stem = stem_of(word, &self.stemmer);
         let Some(ids) = self.terms.get_mut(&*stem) else { return };
         ids.retain(|other| *other != id);
         if ids.is_empty() {
@@ -183,24 +173,33 @@ impl Terms {
         }
     }
 
-    /// Returns the terms that fit a pattern, each once. Stems count only if `is_stemmed`.
-    pub(super) fn fitting(&self, pattern: &Pattern, is_stemmed: bool) -> Vec<TermId> {
+    /// Returns the terms that fit a pattern, each once.
+    pub(super) fn fitting(&self, pattern: &Pattern) -> Vec<TermId> {
         let text = &*pattern.text;
-        let fits: fn(&[u8], &[u8]) -> bool = match (pattern.fit, &self.stems) {
-            (Fit::Stem, Some(stems)) if is_stemmed => {
-                let stem = stems.stem_of(text);
-                let mut ids = stems.terms.get(&*stem).map(|ids| ids.to_vec()).unwrap_or_default();
-                ids.extend([text, &stem].into_iter().filter_map(|word| self.id_of(word)));
-                ids.sort_unstable();
-                ids.dedup();
-                return ids;
+        match pattern.fit {
+            Fit::Whole => {
+                let mut ids = Vec::from_iter(self.id_of(text));
+                if let Some(stem) = &pattern.stem {
+                    ids.extend(self.id_of(stem));
+                    ids.extend(self.stems.iter().filter_map(|it| it.terms.get(&**stem)).flatten());
+                    ids.sort_unstable();
+                    ids.dedup();
+                }
+                ids
             }
-            (Fit::Stem | Fit::Whole, _) => return Vec::from_iter(self.id_of(text)),
-            (Fit::Prefix, _) => <[u8]>::starts_with,
-            (Fit::Suffix, _) => <[u8]>::ends_with,
-            (Fit::Infix, _) => |term, text| memchr::memmem::find(term, text).is_some(),
-        };
-        self.terms.iter().filter(|(_, term)| fits(&term.text, text)).map(|(id, _)| id).collect()
+            Fit::Prefix => self.passing(|term| term.starts_with(text)),
+            Fit::Suffix => self.passing(|term| term.ends_with(text)),
+            Fit::Infix => self.passing(|term| memchr::memmem::find(term, text).is_some()),
+            Fit::Fuzzy(edit_count) => {
+                let text = String::from_utf8_lossy(text);
+                let is_alike = |term: &str| are_alike(term, &text, edit_count);
+                self.passing(|term| !term.is_empty() && str::from_utf8(term).is_ok_and(is_alike))
+            }
+        }
+    }
+
+    fn passing(&self, test: impl Fn(&[u8]) -> bool) -> Vec<TermId> {
+        self.terms.iter().filter(|(_, term)| test(&term.text)).map(|(id, _)| id).collect()
     }
 
     /// Returns the candidates that have any of these terms.
@@ -214,7 +213,7 @@ impl Terms {
         self.sequences.get(document).map_or(&[], |sequence| sequence)
     }
 
-    /// Returns what a document is sorted by, if the field is a sortable text.
+    /// Returns what a document is sorted by, unless that is its first tag.
     pub(super) fn sort_text(&self, document: DocumentId) -> Option<&[u8]> {
         self.sort_texts.get(document)?.as_deref()
     }

@@ -2,10 +2,11 @@
 //!
 //! | file | what it parses |
 //! |---|---|
-//! | `parser` | and, or, not, parentheses and the names of fields |
-//! | `terms` | words, phrases, tags and ranges |
+//! | `parser` | and, or, not, parentheses, attributes and the names of fields |
+//! | `terms` | words, phrases and fuzzy words |
+//! | `values` | tags and ranges |
 //! | `neighbours` | `KNN` and `VECTOR_RANGE` |
-//! | `scanner` | single characters, names and parameters |
+//! | `tokens`, `scanner` | single tokens; characters, names and parameters |
 //!
 //! **Owns** no state.
 //!
@@ -15,22 +16,48 @@ mod neighbours;
 mod parser;
 mod scanner;
 mod terms;
+mod tokens;
+mod values;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 pub(crate) use parser::parse;
 
+use crate::arguments::{self, parse_number};
+use crate::error::{Error, Result};
+use crate::limits::WEIGHT_MAX;
+use crate::words::is_in_word;
+
 /// The values of `PARAMS` by their names.
 pub(crate) type Parameters<'a> = BTreeMap<&'a [u8], &'a [u8]>;
 
-/// The rules of precedence.
+/// The rules of precedence. `parser` has them all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {
     /// `|` binds more tightly than a blank, and plain words in a row are one operand.
     One,
     /// A blank binds more tightly than `|`.
     Two,
+}
+
+/// The options of a search that change the meaning of its query.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Settings {
+    pub(crate) dialect: Dialect,
+    /// Whether no word stands for its stem.
+    pub(crate) is_verbatim: bool,
+    /// That of each intersection without attributes.
+    pub(crate) closeness: Closeness,
+}
+
+/// Where the words of an intersection must stand. The default lets them stand anywhere.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Closeness {
+    /// Most other words between the first and the last.
+    pub slop: Option<usize>,
+    /// Whether they have the query's order.
+    pub is_in_order: bool,
 }
 
 /// A parsed query.
@@ -69,12 +96,16 @@ pub struct Origin {
 pub enum Node {
     /// Any document meets it.
     All,
-    /// All of these hold. The cheaper ones come first.
-    And(Vec<Node>),
+    /// All of these hold. The cheaper ones come first, unless the order of words matters.
+    And(Vec<Node>, Closeness),
     /// One of these holds. No document meets an empty one.
     Or(Vec<Node>),
     /// This does not hold.
     Not(Box<Node>),
+    /// Any document meets it, but these words count for the score.
+    Optional(Box<Node>),
+    /// This holds, and its words count for the score by this factor.
+    Weighted(Box<Node>, f64),
     /// A field has a tag that fits a pattern.
     Tags {
         /// The position of the field.
@@ -114,6 +145,8 @@ pub struct Word {
     pub fields: Vec<usize>,
     /// The words that count as it.
     pub pattern: Pattern,
+    /// The factor of its share of the score.
+    pub weight: f64,
 }
 
 /// A set of tags or words.
@@ -123,6 +156,8 @@ pub struct Pattern {
     pub text: Vec<u8>,
     /// Where they stand.
     pub fit: Fit,
+    /// The stem of the text, if that and the words with that stem fit too.
+    pub stem: Option<Vec<u8>>,
 }
 
 /// How a tag or a word fits the text of a pattern.
@@ -130,8 +165,8 @@ pub struct Pattern {
 pub enum Fit {
     /// It is the text.
     Whole,
-    /// It is the text or its stem, or has the same stem.
-    Stem,
+    /// At most so many insertions, deletions or replacements of a character make it the text.
+    Fuzzy(u8),
     /// It begins with the text.
     Prefix,
     /// It ends with the text.
@@ -140,34 +175,135 @@ pub enum Fit {
     Infix,
 }
 
+impl Dialect {
+    /// Returns the dialect of a search that names none.
+    ///
+    /// Redis's default is dialect 1, which has no parameters. The clients that send some all the
+    /// same are made for Valkey, whose precedence is that of dialect 2.
+    pub(crate) fn default_for(text: &[u8], parameters: &Parameters<'_>) -> Self {
+        let behind_dollars = text.split(|byte| *byte == b'$').skip(1);
+        let mut names = behind_dollars.filter_map(|it| it.split(|byte| !is_in_word(*byte)).next());
+        if names.any(|name| parameters.contains_key(name)) { Self::Two } else { Self::One }
+    }
+}
+
+impl Closeness {
+    /// Parses the value of `SLOP` or `$slop`, where -1 means no limit.
+    pub(crate) fn parse_slop(text: &[u8]) -> Result<Option<usize>> {
+        if text == b"-1" {
+            return Ok(None);
+        }
+        let wrong = || Error::Argument("SLOP needs a whole number from -1 on".into());
+        arguments::parse(text).map(Some).ok_or_else(wrong)
+    }
+
+    /// Parses the value of `$inorder`.
+    fn parse_order(text: &[u8]) -> Result<bool> {
+        match &*text.to_ascii_lowercase() {
+            b"true" | b"1" => Ok(true),
+            b"false" | b"0" => Ok(false),
+            _ => Err(Error::Argument("$inorder needs true or false".into())),
+        }
+    }
+}
+
 impl Node {
-    /// Returns a rank of the work for each candidate. An intersection begins with the lowest.
-    fn cost(&self) -> u8 {
+    /// The condition that no document meets.
+    const NONE: Self = Self::Or(Vec::new());
+
+    /// Parses the value of `$weight`.
+    fn parse_weight(text: &[u8]) -> Result<f64> {
+        let wrong = || Error::Argument(format!("$weight needs a number from 0 to {WEIGHT_MAX}"));
+        parse_number(text).filter(|weight| (0.0..=WEIGHT_MAX).contains(weight)).ok_or_else(wrong)
+    }
+
+    /// Sets the closeness of an intersection. Other conditions have none.
+    fn set_closeness(&mut self, closeness: Closeness) {
         match self {
-            Self::All | Self::Tags { .. } | Self::Word(_) => 0,
-            Self::Range { .. } => 1,
-            Self::Phrase { .. } => 2,
-            Self::Near { .. } => 3,
-            Self::Not(node) => node.cost(),
-            Self::And(nodes) | Self::Or(nodes) => nodes.iter().map(Self::cost).max().unwrap_or(0),
+            Self::And(_, own) => *own = closeness,
+            Self::Weighted(node, _) => node.set_closeness(closeness),
+            _ => {}
         }
     }
 
-    fn add_scored_words(&self, scored: &mut Vec<Word>) {
+    fn children(&self) -> &[Self] {
         match self {
-            Self::Word(word) => scored.push(word.clone()),
-            Self::Phrase { fields, words } => scored.extend(words.iter().map(|word| Word {
-                fields: fields.clone(),
-                pattern: Pattern { text: word.clone(), fit: Fit::Whole },
-            })),
-            Self::And(nodes) | Self::Or(nodes) => {
-                nodes.iter().for_each(|node| node.add_scored_words(scored));
+            Self::And(nodes, _) | Self::Or(nodes) => nodes,
+            Self::Not(node) | Self::Optional(node) | Self::Weighted(node, _) => {
+                std::slice::from_ref(node)
             }
-            Self::All
-            | Self::Not(_)
-            | Self::Tags { .. }
-            | Self::Range { .. }
-            | Self::Near { .. } => {}
+            _ => &[],
+        }
+    }
+
+    /// Returns a rank of the work for each candidate. An intersection begins with the lowest.
+    fn cost(&self) -> u8 {
+        let own = match self {
+            Self::Range { .. } => 1,
+            Self::Phrase { .. } => 2,
+            Self::And(_, closeness) if *closeness != Closeness::default() => 2,
+            Self::Near { .. } => 3,
+            _ => 0,
+        };
+        self.children().iter().map(Self::cost).fold(own, u8::max)
+    }
+
+    /// Puts the cheaper conditions first, and refuses a closeness that cannot be checked.
+    fn prepare(&mut self) -> Result<()> {
+        match self {
+            Self::And(nodes, closeness) if *closeness != Closeness::default() => {
+                if nodes.iter().any(Self::has_optional_group) {
+                    let what = "SLOP or INORDER around several words that stand behind | or ~";
+                    return Err(Error::Unsupported(what.into()));
+                }
+                nodes.iter_mut().try_for_each(Self::prepare)
+            }
+            Self::And(nodes, _) | Self::Or(nodes) => {
+                nodes.sort_by_cached_key(Self::cost);
+                nodes.iter_mut().try_for_each(Self::prepare)
+            }
+            Self::Not(node) | Self::Optional(node) | Self::Weighted(node, _) => node.prepare(),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns whether a document may have one of its words although the part with that word fails.
+    fn has_optional_group(&self) -> bool {
+        match self {
+            Self::Not(_) => false,
+            Self::Or(_) | Self::Optional(_) => self.children().iter().any(Self::has_group),
+            _ => self.children().iter().any(Self::has_optional_group),
+        }
+    }
+
+    /// Returns whether it has a word that does not suffice for a match.
+    fn has_group(&self) -> bool {
+        match self {
+            Self::Not(_) => false,
+            Self::And(..) => !self.words().is_empty(),
+            Self::Phrase { words, .. } => words.len() > 1,
+            _ => self.children().iter().any(Self::has_group),
+        }
+    }
+
+    /// Returns its words that stand behind no negation.
+    pub(crate) fn words(&self) -> Vec<Word> {
+        let mut words = Vec::new();
+        self.add_words(1.0, &mut words);
+        words
+    }
+
+    fn add_words(&self, weight: f64, all: &mut Vec<Word>) {
+        match self {
+            Self::Word(word) => all.push(Word { weight, ..word.clone() }),
+            Self::Phrase { fields, words } => all.extend(words.iter().map(|word| Word {
+                fields: fields.clone(),
+                pattern: Pattern { text: word.clone(), fit: Fit::Whole, stem: None },
+                weight,
+            })),
+            Self::Not(_) => {}
+            Self::Weighted(node, factor) => node.add_words(weight * factor, all),
+            _ => self.children().iter().for_each(|node| node.add_words(weight, all)),
         }
     }
 }

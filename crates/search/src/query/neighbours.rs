@@ -16,13 +16,16 @@ use crate::schema::{Kind, VectorKind};
 /// The options of approximate searches. They change no exact answer.
 const TUNING: [&str; 4] = ["EF_RUNTIME", "EPSILON", "HYBRID_POLICY", "BATCH_SIZE"];
 
+fn check_tuning(option: &str) -> Result<()> {
+    if !TUNING.contains(&option) {
+        return Err(Error::Unsupported(format!("the option {option}")));
+    }
+    Ok(())
+}
+
 impl Parser<'_> {
     /// Parses what follows the `=>` behind a filter, and returns the number of neighbours.
     pub(super) fn knn(&mut self) -> Result<usize> {
-        if self.scanner.take("{") {
-            self.scanner.expect("$")?;
-            return Err(Error::Unsupported(format!("the attribute ${}", self.scanner.keyword())));
-        }
         self.scanner.expect("[")?;
         self.expect_keyword("KNN")?;
         let count = parse(self.scanner.value()?).filter(|count| *count <= HIT_COUNT_MAX);
@@ -33,14 +36,24 @@ impl Parser<'_> {
         let Kind::Vector(kind) = &field.kind else {
             return Err(self.scanner.error("KNN needs a VECTOR field"));
         };
+        if !field.is_searchable {
+            return Err(self.scanner.error("KNN needs a field without NOINDEX"));
+        }
         let origin = self.origin(position, kind)?;
         let mut name = [b"__", &*field.name, b"_score"].concat();
         while !self.scanner.take("]") {
-            if let Some(given) = self.option("AS", "")? {
-                name = given;
+            let option = self.scanner.keyword();
+            if option.is_empty() {
+                return Err(self.unexpected());
+            }
+            if option == "AS" {
+                name = self.scanner.value()?.to_vec();
+            } else {
+                check_tuning(&option)?;
+                self.scanner.value()?;
             }
         }
-        let name = self.attributes()?.unwrap_or(name);
+        let name = self.yielded_name()?.unwrap_or(name);
         self.name_distance(Distance { name, origin })?;
         Ok(count)
     }
@@ -54,7 +67,7 @@ impl Parser<'_> {
         }
         let origin = self.origin(field, kind)?;
         self.scanner.expect("]")?;
-        if let Some(name) = self.attributes()? {
+        if let Some(name) = self.yielded_name()? {
             self.name_distance(Distance { name, origin: origin.clone() })?;
         }
         Ok(Node::Near { origin, radius })
@@ -79,32 +92,15 @@ impl Parser<'_> {
         Ok(Origin { field, vector })
     }
 
-    /// Parses an option, `joint` and a value. Returns the value if the option is `naming`.
-    fn option(&mut self, naming: &str, joint: &str) -> Result<Option<Vec<u8>>> {
-        let option = self.scanner.keyword();
-        if option.is_empty() {
-            return Err(self.unexpected());
-        }
-        if option != naming && !TUNING.contains(&&*option) {
-            return Err(Error::Unsupported(format!("the option {option}")));
-        }
-        self.scanner.expect(joint)?;
-        let value = self.scanner.value()?;
-        Ok((option == naming).then(|| value.to_vec()))
-    }
-
     /// Parses attributes in braces, if any follow. Returns the name that they give the distance.
-    fn attributes(&mut self) -> Result<Option<Vec<u8>>> {
-        let offset = self.scanner.offset;
-        if !(self.scanner.take("=>") && self.scanner.take("{")) {
-            self.scanner.offset = offset;
-            return Ok(None);
-        }
+    fn yielded_name(&mut self) -> Result<Option<Vec<u8>>> {
         let mut name = None;
-        while !self.scanner.take("}") {
-            self.scanner.expect("$")?;
-            name = self.option("YIELD_DISTANCE_AS", ":")?.or(name);
-            self.scanner.take(";");
+        for (option, value) in self.attributes()? {
+            if option == "YIELD_DISTANCE_AS" {
+                name = Some(value.to_vec());
+            } else {
+                check_tuning(&option)?;
+            }
         }
         Ok(name)
     }

@@ -1,69 +1,87 @@
-//! Parses a query by recursive descent.
+//! Parses a query by recursive descent, with the precedence that Redis's grammars have.
 //!
 //! ```text
 //! query   = or [ "=>" "[" "KNN" … "]" ]
 //! or      = and { "|" and }              in dialect 1 these two change places
 //! and     = operand { operand }
-//! operand = "-" operand | "(" or ")" | "@" name { "|" name } ":" condition | "*" | word | phrase
+//! operand = ( "-" … | "~" … | "@" name { "|" name } ":" … | "(" or ")" | "*" | term ) [ attributes ]
 //! ```
+//!
+//! How far `-`, `~` and the name of a text field reach depends on the dialect:
+//!
+//! | | dialect 1 | dialect 2 |
+//! |---|---|---|
+//! | `@f:` | over plain words in a row, and over each `\|` | one operand, and then numbers, parameters, words with `*` and fuzzy words |
+//! | `-` | up to the next `-`, `~` or phrase | the same as `@f:` |
+//! | `~` | up to the next `~` | the same as `@f:` |
 //!
 //! A stop word is no condition at all, so the functions here return `None` for it.
 
 use super::scanner::Scanner;
-use super::{Dialect, Distance, Node, Parameters, Query};
+use super::tokens::{Form, Token};
+use super::{Closeness, Dialect, Distance, Node, Parameters, Query, Settings};
 use crate::error::{Error, Result, shown};
 use crate::limits::{DEPTH_MAX, QUERY_LEN_MAX, TERM_COUNT_MAX, TERMS_LEN_MAX};
 use crate::schema::{Field, Kind, Schema};
-use crate::words::is_in_word;
-
-/// Punctuation that has no meaning between words, and so only separates them.
-const SEPARATORS: &[u8] = b",.!?/&^#+;`";
+use crate::words::lowercase;
 
 /// The state of a parse.
 pub(super) struct Parser<'a> {
     pub(super) scanner: Scanner<'a>,
     pub(super) schema: &'a Schema,
+    pub(super) settings: Settings,
     pub(super) distance: Option<Distance>,
-    dialect: Dialect,
     depth: usize,
     term_count: usize,
     terms_len: usize,
 }
+
+/// The text fields in which words are looked for.
+pub(super) struct Texts {
+    /// Their positions.
+    pub(super) fields: Vec<usize>,
+    /// Whether the query names them. Otherwise they are all.
+    pub(super) are_named: bool,
+}
+
+/// Tells whether the operand that begins with a token still belongs to an intersection.
+type Reach = fn(Token<'_>) -> bool;
 
 /// Parses a query for an index.
 pub(crate) fn parse(
     text: &[u8],
     schema: &Schema,
     parameters: &Parameters<'_>,
-    dialect: Dialect,
+    settings: Settings,
 ) -> Result<Query> {
     if text.len() > QUERY_LEN_MAX {
         return Err(Error::Argument(format!("a query has at most {QUERY_LEN_MAX} bytes")));
     }
-    let scanner = Scanner::new(text, parameters);
+    let scanner = Scanner::new(text, parameters, settings.dialect);
     let mut parser =
-        Parser { scanner, schema, distance: None, dialect, depth: 0, term_count: 0, terms_len: 0 };
+        Parser { scanner, schema, settings, distance: None, depth: 0, term_count: 0, terms_len: 0 };
     let is_text = |(_, it): &(_, &Field)| it.is_searchable && matches!(it.kind, Kind::Text { .. });
-    let texts: Vec<_> = schema.fields.iter().enumerate().filter(is_text).map(|it| it.0).collect();
+    let fields = schema.fields.iter().enumerate().filter(is_text).map(|it| it.0).collect();
+    let texts = &Texts { fields, are_named: false };
 
-    let filter = if parser.scanner.peek().is_some() { parser.expression(&texts)? } else { None };
-    let filter = filter.unwrap_or(Node::Or(Vec::new()));
+    let is_empty = parser.scanner.peek_token() == Token::End;
+    let filter = if is_empty { None } else { parser.expression(texts)? };
+    let mut filter = filter.unwrap_or(Node::NONE);
     let neighbour_count = if parser.scanner.take("=>") { Some(parser.knn()?) } else { None };
-    if parser.scanner.peek().is_some() {
+    if parser.scanner.peek_token() != Token::End {
         return Err(parser.unexpected());
     }
-    let mut scored = Vec::new();
-    filter.add_scored_words(&mut scored);
+    filter.prepare()?;
+    let scored = filter.words();
     Ok(Query { filter, neighbour_count, distance: parser.distance, scored })
 }
 
-/// Joins conditions by `And` or `Or`, if there are several.
-pub(super) fn join(mut nodes: Vec<Node>, joint: fn(Vec<Node>) -> Node) -> Option<Node> {
-    if nodes.len() < 2 {
-        return nodes.pop();
+/// Returns whether a token binds more tightly in dialect 2 than `-`, `~` and a field's name.
+fn binds_tightly(token: Token<'_>) -> bool {
+    match token {
+        Token::Term(_) => !matches!(token.plain_form(), Some(Form::Word | Form::Quoted)),
+        _ => token == Token::Sign(b'%'),
     }
-    nodes.sort_by_cached_key(Node::cost);
-    Some(joint(nodes))
 }
 
 impl<'a> Parser<'a> {
@@ -71,7 +89,8 @@ impl<'a> Parser<'a> {
     pub(super) fn unexpected(&self) -> Error {
         match self.scanner.rest() {
             [] => self.scanner.error("the query ends too early"),
-            [b'=', b'>', ..] => Error::Unsupported("=> inside a query".into()),
+            [b'"', ..] => self.scanner.error("a quote is not closed"),
+            [b'=', b'>', ..] => Error::Unsupported("KNN inside a query".into()),
             rest => self.scanner.error(format!("unexpected `{:.16}`", shown(rest))),
         }
     }
@@ -87,113 +106,194 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Parses all up to a closing parenthesis. Words are looked for in the fields `texts`.
-    fn expression(&mut self, texts: &[usize]) -> Result<Option<Node>> {
-        match self.dialect {
-            Dialect::One => self.all_of(|it| it.any_of(|it| it.operand(texts))),
-            Dialect::Two => self.any_of(|it| it.all_of(|it| it.operand(texts))),
+    /// Parses all up to a closing parenthesis.
+    fn expression(&mut self, texts: &Texts) -> Result<Option<Node>> {
+        match self.settings.dialect {
+            Dialect::One => self.all_of(texts, |_| true),
+            Dialect::Two => self.any_of(|it| it.all_of(texts, |_| true)),
         }
     }
 
     fn any_of(&mut self, part: impl Fn(&mut Self) -> Result<Option<Node>>) -> Result<Option<Node>> {
         let mut nodes = Vec::from_iter(part(self)?);
-        while self.scanner.take("|") {
+        while self.scanner.take_sign(b'|') {
             nodes.extend(part(self)?);
         }
-        Ok(join(nodes, Node::Or))
+        Ok(if nodes.len() < 2 { nodes.pop() } else { Some(Node::Or(nodes)) })
     }
 
-    fn all_of(&mut self, part: impl Fn(&mut Self) -> Result<Option<Node>>) -> Result<Option<Node>> {
-        let mut nodes = Vec::from_iter(part(self)?);
-        while !matches!(self.skip_separators(), None | Some(b'|' | b')' | b'=')) {
-            nodes.extend(part(self)?);
+    /// Parses the parts of an intersection, as far as it reaches.
+    fn all_of(&mut self, texts: &Texts, reach: Reach) -> Result<Option<Node>> {
+        let mut nodes = Vec::new();
+        loop {
+            let has_field = self.scanner.peek_token() == Token::Sign(b'@');
+            let part = match self.settings.dialect {
+                Dialect::One => self.any_of(|it| it.operand(texts))?,
+                Dialect::Two => self.operand(texts)?,
+            };
+            match part {
+                // `(a b) c` is `a b c`, which matters for `SLOP`.
+                Some(Node::And(first, closeness))
+                    if nodes.is_empty() && !has_field && closeness == self.settings.closeness =>
+                {
+                    nodes = first;
+                }
+                part => nodes.extend(part),
+            }
+            let next = self.scanner.peek_token();
+            if matches!(next, Token::End | Token::Arrow | Token::Sign(b'|' | b')')) || !reach(next)
+            {
+                return Ok(self.intersection(nodes));
+            }
         }
-        Ok(join(nodes, Node::And))
     }
 
-    /// Skips blanks and separators, and returns the next byte.
-    fn skip_separators(&mut self) -> Option<u8> {
-        self.scanner.take_while(|byte| byte.is_ascii_whitespace() || SEPARATORS.contains(&byte));
-        self.scanner.peek()
+    pub(super) fn intersection(&self, mut nodes: Vec<Node>) -> Option<Node> {
+        if nodes.len() < 2 { nodes.pop() } else { Some(Node::And(nodes, self.settings.closeness)) }
     }
 
-    fn operand(&mut self, texts: &[usize]) -> Result<Option<Node>> {
+    fn operand(&mut self, texts: &Texts) -> Result<Option<Node>> {
         if self.depth > DEPTH_MAX {
             return Err(self.scanner.error(format!("a query has at most {DEPTH_MAX} levels")));
         }
         self.depth += 1;
-        let next = self.skip_separators();
-        let node = if self.scanner.take("-") {
-            self.operand(texts)?.map(|node| Node::Not(Box::new(node)))
-        } else if self.scanner.take("(") {
+        let node = if self.scanner.take_sign(b'-') {
+            let reach: Reach = |next| {
+                !matches!(next, Token::Sign(b'-' | b'~')) && next.plain_form() != Some(Form::Quoted)
+            };
+            self.governed(texts, reach)?.map(|node| Node::Not(Box::new(node)))
+        } else if self.scanner.take_sign(b'~') {
+            let node = self.governed(texts, |next| next != Token::Sign(b'~'))?;
+            node.map(|node| Node::Optional(Box::new(node)))
+        } else if self.scanner.take_sign(b'(') {
             let node = self.expression(texts)?;
-            if !self.scanner.take(")") {
+            if !self.scanner.take_sign(b')') {
                 return Err(self.unexpected());
             }
             node
-        } else if self.scanner.take("@") {
-            self.condition_of_field()?
-        } else if let Some(quote @ (b'"' | b'\'')) = next {
-            self.phrase(quote, texts)?
+        } else if self.scanner.take_sign(b'@') {
+            self.condition_of_field(texts)?
         } else {
-            self.words(texts)?
+            self.terms(texts)?
         };
         self.depth -= 1;
-        Ok(node)
+        self.with_attributes(node)
     }
 
-    /// Parses a word, and in dialect 1 also the plain words behind it.
-    fn words(&mut self, texts: &[usize]) -> Result<Option<Node>> {
-        let mut nodes = Vec::from_iter(self.word(texts)?);
-        while self.dialect == Dialect::One && self.skip_separators().is_some_and(is_in_word) {
-            nodes.extend(self.word(texts)?);
+    /// Parses what a `-`, a `~` or a field's name applies to. `reach` is that of dialect 1.
+    fn governed(&mut self, texts: &Texts, reach: Reach) -> Result<Option<Node>> {
+        match self.settings.dialect {
+            Dialect::One => self.all_of(texts, reach),
+            Dialect::Two => self.all_of(texts, binds_tightly),
         }
-        Ok(join(nodes, Node::And))
+    }
+
+    /// Parses the attributes of a condition, if any follow, and applies them.
+    fn with_attributes(&mut self, mut node: Option<Node>) -> Result<Option<Node>> {
+        let mut weight = None;
+        let mut closeness = self.settings.closeness;
+        for (name, value) in self.attributes()? {
+            match &*name {
+                "WEIGHT" => weight = Some(Node::parse_weight(value)?),
+                "SLOP" => closeness.slop = Closeness::parse_slop(value)?,
+                "INORDER" => closeness.is_in_order |= Closeness::parse_order(value)?,
+                _ => return Err(Error::Unsupported(format!("the attribute ${name}"))),
+            }
+        }
+        if let Some(node) = &mut node
+            && closeness != self.settings.closeness
+        {
+            node.set_closeness(closeness);
+        }
+        Ok(node.map(|node| match weight {
+            Some(weight) => Node::Weighted(Box::new(node), weight),
+            None => node,
+        }))
+    }
+
+    /// Parses `=>{$name: value; …}` if that follows. The names are in capital letters.
+    pub(super) fn attributes(&mut self) -> Result<Vec<(String, &'a [u8])>> {
+        let offset = self.scanner.offset;
+        let mut attributes = Vec::new();
+        if !(self.scanner.take("=>") && self.scanner.take("{")) {
+            self.scanner.offset = offset;
+            return Ok(attributes);
+        }
+        while !self.scanner.take("}") {
+            self.scanner.expect("$")?;
+            let name = self.scanner.keyword();
+            self.scanner.expect(":")?;
+            let value = self.scanner.value()?;
+            self.count_term(value.len())?;
+            attributes.push((name, value));
+            self.scanner.take(";");
+        }
+        Ok(attributes)
     }
 
     /// Parses the name behind an `@`, and returns the field with its position.
     pub(super) fn field(&mut self) -> Result<(usize, &'a Field)> {
         let offset = self.scanner.offset;
         let name = self.scanner.word();
-        let problem = match self.schema.find(&name) {
-            Some(found @ (_, field)) if field.is_searchable => return Ok(found),
-            Some(_) => format!("the field `{}` has NOINDEX", shown(&name)),
-            None => format!("Unknown field `{}`", shown(&name)),
-        };
-        Err(Error::Query { offset, problem })
+        let problem = || format!("Unknown field `{}`", shown(&name));
+        self.schema.find(&name).ok_or_else(|| Error::Query { offset, problem: problem() })
     }
 
-    /// Parses what follows an `@`.
-    fn condition_of_field(&mut self) -> Result<Option<Node>> {
+    /// Parses what follows an `@`. As in Redis, a field with `NOINDEX` has no values.
+    fn condition_of_field(&mut self, outer: &Texts) -> Result<Option<Node>> {
         let (position, field) = self.field()?;
-        if matches!(field.kind, Kind::Numeric) && self.scanner.peek() != Some(b':') {
-            return self.comparison(position).map(Some);
+        let node = match &field.kind {
+            Kind::Text { .. } => return self.condition_of_texts(position, outer),
+            Kind::Numeric if self.scanner.peek() != Some(b':') => {
+                return self.comparison(position, field).map(Some);
+            }
+            Kind::Numeric => {
+                self.open(field, "[")?;
+                self.range(position)?
+            }
+            Kind::Tag { is_case_sensitive, .. } => {
+                self.open(field, "{")?;
+                let normalize = if *is_case_sensitive { <[u8]>::to_vec } else { lowercase };
+                self.tags(position, normalize)?
+            }
+            Kind::Vector(kind) => {
+                self.open(field, "[")?;
+                self.vector_range(position, kind)?
+            }
+        };
+        Ok(Some(if field.is_searchable { node } else { Node::NONE }))
+    }
+
+    /// Takes the colon behind a field's name, and the bracket that its type needs.
+    fn open(&mut self, field: &Field, bracket: &str) -> Result<()> {
+        self.scanner.expect(":")?;
+        if !self.scanner.take(bracket) {
+            let kind = field.kind.name();
+            return Err(self.scanner.error(format!("expected {bracket} for a {kind} field")));
         }
-        let mut texts = vec![position];
-        while matches!(field.kind, Kind::Text { .. }) && self.scanner.take_adjacent("|") {
+        Ok(())
+    }
+
+    /// Parses what follows the name of a text field: further names, and their condition.
+    fn condition_of_texts(&mut self, first: usize, outer: &Texts) -> Result<Option<Node>> {
+        let mut fields = vec![first];
+        while self.scanner.take("|") {
+            self.scanner.peek();
             let (position, Field { kind: Kind::Text { .. }, .. }) = self.field()? else {
                 return Err(self.scanner.error("only TEXT fields can share a condition"));
             };
-            if !texts.contains(&position) {
-                texts.push(position);
+            if !fields.contains(&position) {
+                fields.push(position);
             }
         }
         self.scanner.expect(":")?;
-        let opening = match field.kind {
-            Kind::Tag { .. } => "{",
-            Kind::Numeric | Kind::Vector(_) => "[",
-            Kind::Text { .. } => "",
-        };
-        if !self.scanner.take(opening) {
-            let kind = field.kind.name();
-            return Err(self.scanner.error(format!("expected {opening} for a {kind} field")));
+        fields.retain(|position| {
+            self.schema.fields.get(*position).is_some_and(|it| it.is_searchable)
+        });
+        // So `@a:x|@b:y` looks for `y` in no field.
+        if self.settings.dialect == Dialect::One {
+            fields.retain(|position| outer.fields.contains(position));
         }
-        match &field.kind {
-            Kind::Text { .. } => self.operand(&texts),
-            Kind::Tag { is_case_sensitive: true, .. } => self.tags(position, <[u8]>::to_vec),
-            Kind::Tag { .. } => self.tags(position, crate::words::lowercase),
-            Kind::Numeric => self.range(position).map(Some),
-            Kind::Vector(kind) => self.vector_range(position, kind).map(Some),
-        }
+        self.governed(&Texts { fields, are_named: true }, |_| false)
     }
 }

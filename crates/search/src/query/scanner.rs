@@ -1,19 +1,21 @@
-//! Reads the characters, names and parameters of a query, and knows the place of a mistake.
+//! Reads the tokens, characters, names and parameters of a query, and knows the place of a mistake.
 
-use super::Parameters;
+use super::tokens::{Token, escaped_len, word_len};
+use super::{Dialect, Parameters};
 use crate::error::{Error, Result, shown};
-use crate::words::is_in_word;
+use crate::words::{is_in_word, unescape};
 
 /// A position in the text of a query.
 pub(super) struct Scanner<'a> {
     text: &'a [u8],
     pub(super) offset: usize,
     parameters: &'a Parameters<'a>,
+    dialect: Dialect,
 }
 
 impl<'a> Scanner<'a> {
-    pub(super) fn new(text: &'a [u8], parameters: &'a Parameters<'a>) -> Self {
-        Self { text, offset: 0, parameters }
+    pub(super) fn new(text: &'a [u8], parameters: &'a Parameters<'a>, dialect: Dialect) -> Self {
+        Self { text, offset: 0, parameters, dialect }
     }
 
     pub(super) fn rest(&self) -> &'a [u8] {
@@ -25,12 +27,43 @@ impl<'a> Scanner<'a> {
         Error::Query { offset: self.offset, problem: problem.into() }
     }
 
-    /// Takes the bytes for which `is_taken` holds.
-    pub(super) fn take_while(&mut self, is_taken: impl Fn(u8) -> bool) -> &'a [u8] {
-        let rest = self.rest();
-        let len = rest.iter().take_while(|byte| is_taken(**byte)).count();
+    /// Skips separators, and returns the next token and its length.
+    fn find_token(&mut self) -> (Token<'a>, usize) {
+        loop {
+            match Token::at(self.rest(), self.dialect) {
+                Some(found) => return found,
+                None => self.offset += 1,
+            }
+        }
+    }
+
+    /// Skips separators, and returns the next token.
+    pub(super) fn peek_token(&mut self) -> Token<'a> {
+        self.find_token().0
+    }
+
+    pub(super) fn take_token(&mut self) -> Token<'a> {
+        let (token, len) = self.find_token();
         self.offset += len;
-        rest.split_at(len).0
+        token
+    }
+
+    /// Skips separators, and takes the next token if it is this sign.
+    pub(super) fn take_sign(&mut self, sign: u8) -> bool {
+        let is_next = self.peek_token() == Token::Sign(sign);
+        self.offset += usize::from(is_next);
+        is_next
+    }
+
+    fn take_len(&mut self, len: usize) -> &'a [u8] {
+        let (taken, _) = self.rest().split_at(len);
+        self.offset += len;
+        taken
+    }
+
+    /// Takes the bytes for which `is_taken` holds.
+    fn take_while(&mut self, is_taken: impl Fn(u8) -> bool) -> &'a [u8] {
+        self.take_len(self.rest().iter().take_while(|byte| is_taken(**byte)).count())
     }
 
     /// Skips blanks, and returns the next byte.
@@ -39,19 +72,14 @@ impl<'a> Scanner<'a> {
         self.rest().first().copied()
     }
 
-    /// Takes a symbol if it stands right at the present position.
-    pub(super) fn take_adjacent(&mut self, symbol: &str) -> bool {
+    /// Skips blanks, and takes a symbol if it is next.
+    pub(super) fn take(&mut self, symbol: &str) -> bool {
+        self.peek();
         let is_next = self.rest().starts_with(symbol.as_bytes());
         if is_next {
             self.offset += symbol.len();
         }
         is_next
-    }
-
-    /// Skips blanks, and takes a symbol if it is next.
-    pub(super) fn take(&mut self, symbol: &str) -> bool {
-        self.peek();
-        self.take_adjacent(symbol)
     }
 
     pub(super) fn expect(&mut self, symbol: &str) -> Result<()> {
@@ -60,22 +88,12 @@ impl<'a> Scanner<'a> {
 
     /// Takes the bytes for which `is_taken` holds and all escaped ones, with their backslashes.
     pub(super) fn take_escaped(&mut self, is_taken: impl Fn(u8) -> bool) -> &'a [u8] {
-        let rest = self.rest();
-        let mut len = 0;
-        loop {
-            match rest.get(len..) {
-                Some([b'\\', _, ..]) => len += 2,
-                Some([byte, ..]) if is_taken(*byte) => len += 1,
-                _ => break,
-            }
-        }
-        self.offset += len;
-        rest.split_at(len).0
+        self.take_len(escaped_len(self.rest(), is_taken))
     }
 
     /// Takes a word, without its backslashes. It is empty if none stands here.
     pub(super) fn word(&mut self) -> Vec<u8> {
-        unescape(self.take_escaped(is_in_word))
+        unescape(self.take_len(word_len(self.rest())))
     }
 
     /// Skips blanks, and takes a word in capital letters.
@@ -84,20 +102,14 @@ impl<'a> Scanner<'a> {
         shown(&self.word()).to_ascii_uppercase()
     }
 
-    /// Takes a text in quotes, and returns it with its backslashes.
-    pub(super) fn quoted(&mut self, quote: u8) -> Result<&'a [u8]> {
-        self.offset += 1;
-        let text = self.take_escaped(|byte| byte != quote);
-        if self.rest().is_empty() {
-            return Err(self.error("a quote is not closed"));
-        }
-        self.offset += 1;
-        Ok(text)
-    }
-
     /// Takes the name behind a `$`, and returns the value of that parameter.
     pub(super) fn parameter(&mut self) -> Result<&'a [u8]> {
         let name = self.take_while(is_in_word);
+        self.value_of(name)
+    }
+
+    /// Returns the value of a parameter.
+    pub(super) fn value_of(&self, name: &[u8]) -> Result<&'a [u8]> {
         let value = self.parameters.get(name).copied();
         value.ok_or_else(|| self.error(format!("No such parameter `{}`", shown(name))))
     }
@@ -112,11 +124,4 @@ impl<'a> Scanner<'a> {
             value => Ok(value),
         }
     }
-}
-
-/// Removes the backslash before each escaped byte.
-pub(super) fn unescape(text: &[u8]) -> Vec<u8> {
-    let mut bytes = text.iter().copied();
-    let next = || bytes.next().map(|it| if it == b'\\' { bytes.next().unwrap_or(it) } else { it });
-    std::iter::from_fn(next).collect()
 }

@@ -1,170 +1,162 @@
-//! Parses the simple conditions: words, phrases, tags and ranges.
+//! Parses the conditions on texts: words, phrases and fuzzy words.
 
-use std::ops::Bound::{self, Excluded, Included, Unbounded};
-
-use super::parser::Parser;
-use super::scanner::unescape;
-use super::{Fit, Node, Pattern, Word};
-use crate::arguments::parse_number;
+use super::parser::{Parser, Texts};
+use super::scanner::Scanner;
+use super::tokens::{Form, Term, Token};
+use super::{Dialect, Fit, Node, Parameters, Pattern, Word};
 use crate::error::{Error, Result};
-use crate::words::{self, lowercase};
+use crate::limits::{EDIT_COUNT_MAX, TERM_COUNT_MAX};
+use crate::schema::{Field, Kind};
+use crate::words::{self, lowercase, unescape};
 
-/// Returns how a text fits, by the stars before and behind it.
-fn fit_of(has_star_before: bool, has_star_behind: bool) -> Fit {
-    match (has_star_before, has_star_behind) {
-        (false, false) => Fit::Whole,
-        (false, true) => Fit::Prefix,
-        (true, false) => Fit::Suffix,
-        (true, true) => Fit::Infix,
-    }
-}
+/// What errors call the patterns that Redis has, and Ringcask lacks.
+pub(super) const WILDCARDS: &str = "wildcard matching with w'…'";
+const EMPTY_TEXT: &str = "a search for an empty text";
 
-/// Returns whether the byte behind `text` is escaped.
-fn escapes_next(text: &[u8]) -> bool {
-    text.iter().rev().take_while(|byte| **byte == b'\\').count() % 2 == 1
-}
-
-/// Removes the blanks at the end of a tag that are not escaped.
-fn trim_end(mut tag: &[u8]) -> &[u8] {
-    while let [rest @ .., last] = tag
-        && last.is_ascii_whitespace()
-        && !escapes_next(rest)
-    {
-        tag = rest;
-    }
-    tag
-}
-
-impl Parser<'_> {
+impl<'a> Parser<'a> {
     /// Refuses what Redis would take for an operator here, and what would otherwise pass as a word.
     fn check_supported(&self) -> Result<()> {
         let what = match self.scanner.rest() {
-            [b'%', ..] => "fuzzy matching with %",
-            [b'~', ..] => "an optional term with ~",
-            [b'w', b'\'' | b'"', ..] => "wildcard matching with w'…'",
+            [b'w', b'\'' | b'"', ..] if self.settings.dialect == Dialect::Two => WILDCARDS,
             rest if rest.starts_with(b"ismissing(") => "ismissing",
             _ => return Ok(()),
         };
         Err(Error::Unsupported(what.into()))
     }
 
-    /// Parses a word or a parameter with its stars, or a star alone.
-    pub(super) fn word(&mut self, texts: &[usize]) -> Result<Option<Node>> {
+    /// Parses a term or a star. In dialect 1 plain words in a row are one operand.
+    pub(super) fn terms(&mut self, texts: &Texts) -> Result<Option<Node>> {
+        let next = self.scanner.peek_token();
         self.check_supported()?;
-        let has_star_before = self.scanner.take_adjacent("*");
-        let text = if self.scanner.take_adjacent("$") {
-            lowercase(self.scanner.parameter()?)
-        } else {
-            lowercase(&self.scanner.word())
-        };
-        self.count_term(text.len() + size_of_val(texts))?;
-        if text.is_empty() {
-            return if has_star_before { Ok(Some(Node::All)) } else { Err(self.unexpected()) };
+        match next {
+            Token::Sign(b'*') if texts.are_named => {
+                Err(self.scanner.error("* stands for all documents, and not for a field's words"))
+            }
+            Token::Sign(b'*') => {
+                self.scanner.take_token();
+                self.count_term(0)?;
+                Ok(Some(Node::All))
+            }
+            Token::Sign(b'%') => self.fuzzy_word(texts).map(Some),
+            Token::Term(_) if self.settings.dialect == Dialect::One && self.is_in_row(next) => {
+                let terms = self.row()?;
+                let mut nodes = Vec::new();
+                for term in terms {
+                    nodes.extend(self.term(term, texts)?);
+                }
+                Ok(self.intersection(nodes))
+            }
+            Token::Term(term) => {
+                self.scanner.take_token();
+                self.term(term, texts)
+            }
+            _ => Err(self.unexpected()),
         }
-        let fit = match fit_of(has_star_before, self.scanner.take_adjacent("*")) {
-            Fit::Whole => Fit::Stem,
-            fit => fit,
-        };
-        // An apostrophe inside a word begins no phrase.
-        self.scanner.take_adjacent("'");
-        if fit == Fit::Stem && self.schema.is_stop_word(&text) {
+    }
+
+    /// Returns whether a token is a plain number, or a plain word that is no stop word.
+    pub(super) fn is_in_row(&self, token: Token<'_>) -> bool {
+        match token {
+            Token::Term(term @ Term { form: Form::Word | Form::Number, fit: Fit::Whole, .. }) => {
+                !self.schema.is_stop_word(&lowercase(term.text))
+            }
+            _ => false,
+        }
+    }
+
+    /// Takes plain words in a row. As in Redis, only the first two may be numbers.
+    fn row(&mut self) -> Result<Vec<Term<'a>>> {
+        let mut terms = Vec::new();
+        while let next @ Token::Term(term) = self.scanner.peek_token()
+            && self.is_in_row(next)
+            && (terms.len() < 2 || term.form == Form::Word)
+            && terms.len() <= TERM_COUNT_MAX
+        {
+            self.check_supported()?;
+            self.scanner.take_token();
+            terms.push(term);
+        }
+        Ok(terms)
+    }
+
+    /// Returns the bytes that a term stands for. A parameter's backslashes count too.
+    pub(super) fn text_of(&self, term: Term<'_>) -> Result<Vec<u8>> {
+        let is_parameter = term.form == Form::Parameter;
+        Ok(unescape(if is_parameter { self.scanner.value_of(term.text)? } else { term.text }))
+    }
+
+    fn term(&mut self, term: Term<'_>, texts: &Texts) -> Result<Option<Node>> {
+        if term.form == Form::Quoted && term.fit == Fit::Whole {
+            return self.phrase(term.text, texts);
+        }
+        let text = lowercase(&self.text_of(term)?);
+        if term.fit != Fit::Whole {
+            return self.word(Pattern { text, fit: term.fit, stem: None }, texts).map(Some);
+        }
+        if term.form != Form::Parameter && self.schema.is_stop_word(&text) {
+            self.count_term(text.len())?;
             return Ok(None);
         }
-        Ok(Some(Node::Word(Word { fields: texts.to_vec(), pattern: Pattern { text, fit } })))
+        let stem = self.has_stems(texts).then(|| self.schema.stem_of(&text));
+        self.word(Pattern { text, fit: Fit::Whole, stem }, texts).map(Some)
     }
 
-    /// Parses words in quotes.
-    pub(super) fn phrase(&mut self, quote: u8, texts: &[usize]) -> Result<Option<Node>> {
-        let text = self.scanner.quoted(quote)?;
+    /// Returns whether a word also stands for its stem. As in Redis, it does so in all these fields
+    /// unless each is named and has `NOSTEM`.
+    fn has_stems(&self, texts: &Texts) -> bool {
+        let is_stemmed = |field: &Field| matches!(field.kind, Kind::Text { is_stemmed: true, .. });
+        let mut fields = texts.fields.iter().filter_map(|it| self.schema.fields.get(*it));
+        !self.settings.is_verbatim && (!texts.are_named || fields.any(is_stemmed))
+    }
+
+    fn word(&mut self, pattern: Pattern, texts: &Texts) -> Result<Node> {
+        self.count_term(pattern.text.len() + size_of_val(&*texts.fields))?;
+        if pattern.text.is_empty() {
+            return Err(Error::Unsupported(EMPTY_TEXT.into()));
+        }
+        Ok(Node::Word(Word { fields: texts.fields.clone(), pattern, weight: 1.0 }))
+    }
+
+    /// Parses a word between one to three `%` on each side.
+    fn fuzzy_word(&mut self, texts: &Texts) -> Result<Node> {
+        let mut edit_count = 0;
+        while edit_count < EDIT_COUNT_MAX && self.scanner.take_sign(b'%') {
+            edit_count += 1;
+        }
+        let Token::Term(term @ Term { fit: Fit::Whole, .. }) = self.scanner.peek_token() else {
+            return Err(self.unexpected());
+        };
+        self.scanner.take_token();
+        if !(0..edit_count).all(|_| self.scanner.take_sign(b'%')) {
+            return Err(self.scanner.error("expected %"));
+        }
+        let text = lowercase(&self.text_of(term)?);
+        self.word(Pattern { text, fit: Fit::Fuzzy(edit_count), stem: None }, texts)
+    }
+
+    /// Parses what stood in quotes.
+    fn phrase(&mut self, text: &[u8], texts: &Texts) -> Result<Option<Node>> {
         if text.is_empty() {
-            return Err(Error::Unsupported("a search for an empty text".into()));
+            return Err(Error::Unsupported(EMPTY_TEXT.into()));
         }
         let mut words = Vec::new();
-        words::split(text, |word| words.push(word.to_vec()));
-        words.iter().try_for_each(|word| self.count_term(word.len() + size_of_val(texts)))?;
-        words.retain(|word| !self.schema.is_stop_word(word));
-        Ok((!words.is_empty()).then(|| Node::Phrase { fields: texts.to_vec(), words }))
-    }
-
-    /// Parses tags up to the closing brace. `normalize` gives a tag the form that the index has.
-    pub(super) fn tags(
-        &mut self,
-        field: usize,
-        normalize: fn(&[u8]) -> Vec<u8>,
-    ) -> Result<Option<Node>> {
-        let mut patterns = Vec::new();
-        while patterns.is_empty() || self.scanner.take("|") {
-            let Pattern { text, fit } = self.tag()?;
-            if text.is_empty() {
-                return Err(self.scanner.error("a tag is empty"));
+        match self.settings.dialect {
+            // A number keeps its sign and its point, as it does outside of quotes.
+            Dialect::One => {
+                let parameters = &Parameters::new();
+                let mut scanner = Scanner::new(text, parameters, Dialect::One);
+                while scanner.peek_token() != Token::End {
+                    if let Token::Term(term) = scanner.take_token() {
+                        words.push(lowercase(&unescape(term.text)));
+                    }
+                }
             }
-            self.count_term(text.len())?;
-            patterns.push(Pattern { text: normalize(&text), fit });
+            Dialect::Two => words::split(text, |word| words.push(word.to_vec())),
         }
-        self.scanner.expect("}")?;
-        Ok(Some(Node::Tags { field, patterns }))
-    }
-
-    fn tag(&mut self) -> Result<Pattern> {
-        let has_star_before = self.scanner.take("*");
-        if self.scanner.rest().starts_with(b"w'") {
-            self.check_supported()?;
+        for word in &words {
+            self.count_term(word.len() + size_of_val(&*texts.fields))?;
         }
-        let text = if self.scanner.take_adjacent("$") {
-            self.scanner.parameter()?.to_vec()
-        } else if let Some(quote @ (b'"' | b'\'')) = self.scanner.rest().first() {
-            unescape(self.scanner.quoted(*quote)?)
-        } else {
-            let written = trim_end(self.scanner.take_escaped(|byte| !b"|{}".contains(&byte)));
-            let starred = written.strip_suffix(b"*").filter(|rest| !escapes_next(rest));
-            let fit = fit_of(has_star_before, starred.is_some());
-            return Ok(Pattern { text: unescape(starred.unwrap_or(written)), fit });
-        };
-        Ok(Pattern { text, fit: fit_of(has_star_before, self.scanner.take_adjacent("*")) })
-    }
-
-    pub(super) fn number(&mut self) -> Result<f64> {
-        self.scanner.peek();
-        let offset = self.scanner.offset;
-        let sign = if self.scanner.take("-") { -1.0 } else { 1.0 };
-        let number = parse_number(self.scanner.value()?).map(|number| sign * number + 0.0);
-        number.ok_or_else(|| Error::Query { offset, problem: "expected a number".into() })
-    }
-
-    fn bound(&mut self) -> Result<Bound<f64>> {
-        if self.scanner.take("(") {
-            self.number().map(Excluded)
-        } else {
-            self.number().map(Included)
-        }
-    }
-
-    /// Parses one or two numbers up to the closing bracket.
-    pub(super) fn range(&mut self, field: usize) -> Result<Node> {
-        self.count_term(0)?;
-        let low = self.bound()?;
-        self.scanner.take(",");
-        let is_single = matches!(low, Included(_)) && self.scanner.peek() == Some(b']');
-        let high = if is_single { low } else { self.bound()? };
-        self.scanner.expect("]")?;
-        Ok(Node::Range { field, bounds: (low, high) })
-    }
-
-    /// Parses an operator such as `>=`, and a number.
-    pub(super) fn comparison(&mut self, field: usize) -> Result<Node> {
-        self.count_term(0)?;
-        let operators = ["==", "!=", ">=", "<=", ">", "<"];
-        let operator = operators.into_iter().find(|operator| self.scanner.take(operator));
-        let operator = operator.ok_or_else(|| self.scanner.error("expected : or a comparison"))?;
-        let number = self.number()?;
-        let bounds = match operator {
-            ">=" => (Included(number), Unbounded),
-            ">" => (Excluded(number), Unbounded),
-            "<=" => (Unbounded, Included(number)),
-            "<" => (Unbounded, Excluded(number)),
-            _ => (Included(number), Included(number)),
-        };
-        let range = Node::Range { field, bounds };
-        Ok(if operator == "!=" { Node::Not(Box::new(range)) } else { range })
+        words.retain(|word| !self.schema.is_stop_word(word));
+        Ok((!words.is_empty()).then(|| Node::Phrase { fields: texts.fields.clone(), words }))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fastrand::Rng;
-use search::{Body, Counts, Error, Overlay, Part, Progress, Request, Scope, Search, View};
+use search::{Body, Content, Counts, Error, Overlay, Part, Progress, Request, Scope, Search, View};
 
 use crate::model::{self, Item, Question, Row, words_of};
 use crate::records::{Records, SLOT_COUNT, place_of};
@@ -19,7 +19,7 @@ struct World {
 
 fn rows_of(part: &Part) -> Vec<Row> {
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-    let number = |content: &[(_, Vec<u8>)]| Some(text(&content.first()?.1).parse().unwrap());
+    let number = |content: &Content| Some(text(content.first()?.1.as_ref()?).parse().unwrap());
     part.hits.iter().map(|hit| (text(&hit.key), hit.score, number(&hit.content))).collect()
 }
 

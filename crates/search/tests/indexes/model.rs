@@ -32,6 +32,7 @@ pub(crate) fn schema(is_json: bool) -> Words {
     words_of(&format!(
         "ON {on} PREFIX 1 doc: SCHEMA {root}tags{each} AS tag TAG {root}number AS number NUMERIC \
          {root}title AS title TEXT WEIGHT {TITLE_WEIGHT} SORTABLE {root}body AS body TEXT NOSTEM \
+         {root}label AS label TAG \
          {root}point AS point VECTOR FLAT 6 TYPE FLOAT32 DIM 3 DISTANCE_METRIC L2"
     ))
 }
@@ -81,6 +82,7 @@ impl Item {
             if self.is_misfit { Some("x".into()) } else { self.number.map(|it| it.to_string()) };
         let fields = [
             ("tags", Some(self.tags.join(" , ").to_uppercase().into_bytes())),
+            ("label", Some(self.label().into_bytes())),
             ("number", number.map(String::into_bytes)),
             ("title", Some(self.title.join(" ").to_uppercase().into_bytes())),
             ("body", Some(self.body.join(", ").into_bytes())),
@@ -96,8 +98,13 @@ impl Item {
         let tags = &self.tags;
         let title = self.title.join(" ");
         let body = self.body.join(", ");
-        format!(r#"{{"tags":{tags:?},"number":{number},"title":"{title}","body":"{body}"{point}}}"#)
-            .into_bytes()
+        let texts = format!(r#""title":"{title}","body":"{body}","label":"{}""#, self.label());
+        format!(r#"{{"tags":{tags:?},"number":{number},{texts}{point}}}"#).into_bytes()
+    }
+
+    /// Returns the value of a tag field that is only sorted by.
+    fn label(&self) -> String {
+        self.tags.join(",").replace("red", "Red")
     }
 
     /// Returns the words of the title or the body, without stop words.
@@ -133,6 +140,10 @@ impl Word {
             let fits = |word: &&str| match self {
                 Self { is_prefix: true, .. } => word.starts_with(self.text),
                 Self { is_exact: false, .. } if is_title => stem_of(word) == stem_of(self.text),
+                // A word without a field stands for its stem also in the body, which has `NOSTEM`.
+                Self { is_exact: false, is_title: None, .. } => {
+                    *word == self.text || Some(*word) == stem_of(self.text)
+                }
                 _ => *word == self.text,
             };
             let is_searched = self.is_title.is_none_or(|it| it == is_title);
@@ -202,7 +213,7 @@ impl Condition {
             Self::Phrase([one, other]) => format!("\"{one} {other}\""),
             Self::Near(radius) => format!("@point:[VECTOR_RANGE {radius} $origin]"),
             Self::Not(inner) => format!("-({})", inner.text()),
-            Self::And(pair) => format!("({} {})", pair[0].text(), pair[1].text()),
+            Self::And(pair) => format!("(({}) ({}))", pair[0].text(), pair[1].text()),
             Self::Or(pair) => format!("({} | {})", pair[0].text(), pair[1].text()),
         }
     }
@@ -257,7 +268,7 @@ impl Question {
             condition: Condition::random(rng.u8(..4), rng),
             origin: point(rng),
             neighbour_count: (rng.u8(..4) == 0).then(|| rng.usize(..12)),
-            order: rng.bool().then(|| (pick(&["number", "title", "tag"], rng), rng.bool())),
+            order: rng.bool().then(|| (pick(&["number", "title", "label"], rng), rng.bool())),
             offset: pick(&[0, 0, 1, 5], rng),
             count: pick(&[0, 1, 4, 10, 1000], rng),
         }
@@ -309,7 +320,7 @@ impl Question {
         if let Some((field, is_descending)) = self.order {
             let value = |item: &Item| match field {
                 "number" => item.number.map(|number| (number, String::new())),
-                "tag" => item.tags.first().map(|tag| (0, (*tag).to_owned())),
+                "label" => Some((0, item.label())),
                 _ => Some((0, item.title.join(" "))),
             };
             hits.sort_by(|a, b| {

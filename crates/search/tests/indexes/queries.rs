@@ -62,6 +62,9 @@ fn each_kind_of_condition_finds_its_documents() {
         (r#"@name:("users\.ann")"#, "c"),
         ("*nning | *a*", "abcd"),
         ("$word", "d"),
+        ("%cat%", "d"),
+        ("%hta%", ""),
+        ("@name:%%%rnin%%%", "abd"),
         (r"@tags:{x\,y}", "a"),
         ("@tags:{x}", ""),
         (r"@tags:{ A\@b\.c }", "a"),
@@ -92,11 +95,86 @@ fn the_dialects_differ_in_precedence_and_the_first_is_the_default() {
     for (query, first, second) in [
         ("@name:shoe very", "", "b"),
         ("-red shoe", "cd", ""),
+        ("-@new:{true} @size:[5]", "abcd", "b"),
+        ("@name:hat|very", "d", "bd"),
+        ("@name:hat|@notes:very", "d", "bd"),
+        ("@name:shoe ver*", "b", ""),
+        ("-hat -red", "c", "c"),
+        ("~hat red", "abcd", "abd"),
+        ("'shoes'", "ab", "a"),
+        ("@new:{true}|hat", "a", "ad"),
         ("@size:[5] @name:red | @name:hat", "", "d"),
     ] {
         let found = ["", "DIALECT 1", "DIALECT 2"].map(|option| keys(&records, query, option));
         assert_eq!(found, [first, first, second], "{query}");
     }
+    // Only Valkey's clients use a parameter without naming dialect 2.
+    let found =
+        ["", "DIALECT 1"].map(|option| keys(&records, "-@new:{true} @size:[$five]", option));
+    assert_eq!(found, ["b", "abcd"]);
+}
+
+#[test]
+fn slop_and_inorder_say_where_the_words_of_an_intersection_stand() {
+    let records = shop();
+    for (query, options, expected) in [
+        ("@name:(shoes red)", "SLOP 0", ""),
+        ("@name:(shoes red)", "SLOP 1", "a"),
+        ("@name:(shoes red)", "SLOP 1 INORDER", ""),
+        ("@name:(shoes red)=>{$slop: 1}", "SLOP 0", "a"),
+        ("(red (run|hat))=>{$slop: 0; $inorder: true}", "", "ad"),
+        ("red @size:[1] -hat run", "SLOP 0", "a"),
+        ("ann very", "SLOP 0", "b"),
+        ("@notes:(red shoe)", "SLOP 98", ""),
+        ("@notes:(red shoe)", "SLOP 99", "b"),
+    ] {
+        assert_eq!(keys(&records, query, &format!("{options} DIALECT 2")), expected, "{query}");
+    }
+}
+
+#[test]
+fn an_optional_word_adds_to_the_score_and_a_weight_multiplies_it() {
+    let records = shop();
+    let best = |query| {
+        let hit = search(&records, query, "WITHSCORES DIALECT 2").unwrap().hits.remove(0);
+        (hit.key.into_owned(), hit.score)
+    };
+    assert_eq!(best("red").0, b"d");
+    assert_eq!(best("red ~running"), best("red running"));
+    assert_eq!(best("(hat=>{$weight: 4})=>{$weight: 0.5}").1, 2.0 * best("hat").1);
+}
+
+#[test]
+fn a_null_survives_the_bytes_of_a_part_and_is_left_out_for_older_servers() {
+    let mut part = search(&shop(), "*", "RETURN 3 name $.more.x[1] $.more.x[0]").unwrap();
+    let bytes_of = |part: &Part| {
+        let mut bytes = Vec::new();
+        part.put(&mut bytes);
+        bytes
+    };
+    assert_eq!(part.hits[3].content[1], (b"$.more.x[1]".to_vec(), None));
+    assert_eq!(Part::take(&mut &*bytes_of(&part)).as_ref(), Some(&part));
+    part.drop_nulls();
+    let without = search(&shop(), "*", "RETURN 2 name $.more.x[0]").unwrap();
+    assert_eq!(bytes_of(&part), bytes_of(&without));
+}
+
+#[test]
+fn a_definition_with_a_tilde_at_the_end_of_a_name_keeps_its_meaning() {
+    let records = Records::new(&words_of("ON JSON SCHEMA $.a~.b~ AS t TAG"));
+    records.put("a", Body::Json(r#"{"a~":{"b~":"x"}}"#.into()), None);
+    assert_eq!(keys(&records, "@t:{x}", ""), "a");
+}
+
+#[test]
+fn hits_are_sorted_by_the_first_value_of_an_array() {
+    let records = Records::new(&words_of("ON JSON SCHEMA $[*] AS t TAG"));
+    for (key, text) in [("a", r#"["m","A"]"#), ("b", "[]"), ("c", r#"["Z","z"]"#), ("d", r#"[""]"#)]
+    {
+        records.put(key, Body::Json(text.into()), None);
+    }
+    let hits = search(&records, "*", "SORTBY t").unwrap().hits;
+    assert_eq!(hits.iter().map(|hit| &*hit.key).collect::<Vec<_>>(), [b"d", b"c", b"a", b"b"]);
 }
 
 #[test]
@@ -104,14 +182,20 @@ fn a_hit_has_the_values_that_return_names() {
     let records = shop();
     for (query, options, expected) in [
         ("@new:{true}", "RETURN 6 new size AS s id $.w", "new=1 s=[1,9] $.w=[2,0]"),
-        ("hat", "RETURN 4 $.more $.more.x[1] name name", r#"$.more={"x":[1.5,null]} name=red hat"#),
+        (
+            "hat",
+            "RETURN 4 $.more $.more.x[1] name name",
+            r#"$.more={"x":[1.5,null]} $.more.x[1]=null name=red hat"#,
+        ),
         ("hat=>[KNN 1 @v $east]", "RETURN 1 __v_score", "__v_score=0.292893230915"),
         ("*=>[KNN 1 @w $east]=>{$yield_distance_as: d}", "RETURN 1 d", "d=-2"),
         ("@v:[VECTOR_RANGE 0 $east]=>{$YIELD_DISTANCE_AS: d; $EPSILON: 0.1}", "RETURN 1 d", "d=0"),
         ("hat", "RETURN 0", ""),
     ] {
         let content = search(&records, query, options).unwrap().hits.remove(0).content;
-        let pairs = content.into_iter().map(|(name, value)| [name, value].join(&b'='));
+        let pairs = content
+            .into_iter()
+            .map(|(name, value)| [name, value.unwrap_or("null".into())].join(&b'='));
         assert_eq!(String::from_utf8(pairs.collect::<Vec<_>>().join(&b' ')).unwrap(), expected);
     }
 }
@@ -126,17 +210,21 @@ fn a_wrong_or_unsupported_search_is_refused_with_its_place_or_name() {
         ("@tags:x", "", "Syntax error at offset 6: expected { for a TAG field"),
         ("@tags:{x|}", "", "Syntax error at offset 9: a tag is empty"),
         ("@size:[1 x]", "", "Syntax error at offset 9: expected a number"),
-        ("\"red", "", "Syntax error at offset 4: a quote is not closed"),
+        ("\"red", "", "Syntax error at offset 0: a quote is not closed"),
         ("$nope", "", "Syntax error at offset 5: No such parameter `nope`"),
         ("*=>[KNN 1 @name $east]", "", "Syntax error at offset 15: KNN needs a VECTOR field"),
         ("*=>[KNN 1 @v $word]", "", "the vector has 3 bytes, and must be 2 finite numbers"),
-        ("%red%", "", "fuzzy matching with % is not supported"),
-        ("red ~hat", "", "an optional term with ~ is not supported"),
+        ("%%red%", "", "Syntax error at offset 6: expected %"),
+        ("%%%%red%%%%", "", "Syntax error at offset 3: unexpected `%red"),
+        ("@name:*", "", "Syntax error at offset 6: * stands for all documents"),
         ("@tags:{w'x?'}", "", "wildcard matching with w'…' is not supported"),
         ("ismissing(@tags)", "", "ismissing is not supported"),
-        ("red=>{$weight: 2}", "", "the attribute $WEIGHT is not supported"),
-        ("(red=>{$weight: 2})", "", "=> inside a query is not supported"),
-        ("*", "SLOP 1", "the option SLOP is not supported"),
+        ("red=>{$phonetic: true}", "", "the attribute $PHONETIC is not supported"),
+        ("red=>{$weight: 1000001}", "", "$weight needs a number from 0 to 1000000"),
+        ("(red=>[KNN 1 @v $east])", "", "KNN inside a query is not supported"),
+        ("red (hat|\"red shoe\")", "SLOP 1", "SLOP or INORDER around several words"),
+        ("*", "SLOP x", "SLOP needs a whole number"),
+        ("*", "INKEYS 1 a", "the option INKEYS is not supported"),
         ("*", "DIALECT 3", "DIALECT 3 is not supported"),
         ("*", "SCORER TFIDF", "SCORER TFIDF is not supported"),
         ("*", "SORTBY name", "SORTBY: `name` is a TEXT field without SORTABLE"),

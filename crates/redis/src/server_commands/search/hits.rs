@@ -100,7 +100,10 @@ fn write_hit(
         out.map(hit.content.len());
         for (name, value) in &hit.content {
             out.bulk(name);
-            out.bulk(value);
+            match value {
+                Some(value) => out.bulk(value),
+                None => out.null(),
+            }
         }
     }
 }

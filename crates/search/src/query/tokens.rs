@@ -1,0 +1,145 @@
+//! Divides a query into tokens. As in Redis, the longest token wins, so `covid-19` is a word and a
+//! negative number. Bytes that begin no token only separate others.
+
+use super::{Dialect, Fit};
+use crate::words::{is_escapable, is_in_word};
+
+/// The bytes that are tokens by themselves. A quote is one if it is not closed.
+const SIGNS: &[u8] = b"\"|(){}[]:-~*%";
+
+/// A piece of a query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Token<'a> {
+    Term(Term<'a>),
+    /// One of [`SIGNS`], or the `@` before a name.
+    Sign(u8),
+    /// `=>`.
+    Arrow,
+    End,
+}
+
+/// Something to look for, with the stars around it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Term<'a> {
+    pub(super) form: Form,
+    /// Its text with backslashes, but without quotes, stars and `$`.
+    pub(super) text: &'a [u8],
+    pub(super) fit: Fit,
+}
+
+/// How a term is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Form {
+    Word,
+    Number,
+    Parameter,
+    Quoted,
+}
+
+impl Fit {
+    /// Returns how a text fits, by the stars before and behind it.
+    pub(super) fn by_stars(has_star_before: bool, has_star_behind: bool) -> Self {
+        match (has_star_before, has_star_behind) {
+            (false, false) => Self::Whole,
+            (false, true) => Self::Prefix,
+            (true, false) => Self::Suffix,
+            (true, true) => Self::Infix,
+        }
+    }
+}
+
+impl<'a> Token<'a> {
+    /// Returns the token with which `text` begins, and its length. A separator begins none.
+    pub(super) fn at(text: &'a [u8], dialect: Dialect) -> Option<(Self, usize)> {
+        if let Some((term, len)) = Term::at(text, dialect) {
+            return Some((Self::Term(term), len));
+        }
+        match text {
+            [] => Some((Self::End, 0)),
+            [b'=', b'>', ..] => Some((Self::Arrow, 2)),
+            [b'@', name @ ..] if word_len(name) > 0 => Some((Self::Sign(b'@'), 1)),
+            [sign, ..] => SIGNS.contains(sign).then_some((Self::Sign(*sign), 1)),
+        }
+    }
+
+    /// Returns the form of a term that has no stars.
+    pub(super) fn plain_form(self) -> Option<Form> {
+        if let Self::Term(Term { form, fit: Fit::Whole, .. }) = self { Some(form) } else { None }
+    }
+}
+
+impl<'a> Term<'a> {
+    fn at(text: &'a [u8], dialect: Dialect) -> Option<(Self, usize)> {
+        let has_star_before = text.starts_with(b"*");
+        let rest = text.strip_prefix(b"*").unwrap_or(text);
+        let (form, inner, len) = match rest {
+            [b'$', name @ ..] if word_len(name) > 0 => {
+                let len = word_len(name);
+                (Form::Parameter, name.get(..len)?, 1 + len)
+            }
+            [b'\'', ..] if dialect == Dialect::One => return None,
+            [quote @ (b'"' | b'\''), inner @ ..] => {
+                let len = escaped_len(inner, |byte| byte != *quote);
+                inner.get(len)?;
+                (Form::Quoted, inner.get(..len)?, 2 + len)
+            }
+            _ => match (number_len(rest, dialect), word_len(rest)) {
+                (0, 0) => return None,
+                (len, word_len) if len >= word_len => (Form::Number, rest.get(..len)?, len),
+                (_, len) => (Form::Word, rest.get(..len)?, len),
+            },
+        };
+        let has_star_behind = rest.get(len) == Some(&b'*');
+        let fit = Fit::by_stars(has_star_before, has_star_behind);
+        let star_count = usize::from(has_star_before) + usize::from(has_star_behind);
+        Some((Self { form, text: inner, fit }, len + star_count))
+    }
+}
+
+/// Returns the length of the beginning in which each byte is wanted, or follows a backslash.
+pub(super) fn escaped_len(text: &[u8], is_wanted: impl Fn(u8) -> bool) -> usize {
+    let mut len = 0;
+    loop {
+        match text.get(len..) {
+            Some([b'\\', _, ..]) => len += 2,
+            Some([byte, ..]) if is_wanted(*byte) => len += 1,
+            _ => return len,
+        }
+    }
+}
+
+/// Returns the length of the word with which `text` begins.
+pub(super) fn word_len(text: &[u8]) -> usize {
+    let mut len = 0;
+    loop {
+        match text.get(len..) {
+            Some([b'\\', byte, ..]) if is_escapable(*byte) => len += 2,
+            Some([byte, ..]) if is_in_word(*byte) => len += 1,
+            _ => return len,
+        }
+    }
+}
+
+/// Returns the length of the number with which `text` begins, such as `-1.5e3` or `inf`.
+fn number_len(text: &[u8], dialect: Dialect) -> usize {
+    let signs: &[u8] = if dialect == Dialect::One { b"-" } else { b"-+" };
+    let is_at = |offset, bytes: &[u8]| text.get(offset).is_some_and(|byte| bytes.contains(byte));
+    let past_sign = |offset| offset + usize::from(is_at(offset, signs));
+    let past_digits = |offset| {
+        let count = text.iter().skip(offset).take_while(|byte| byte.is_ascii_digit()).count();
+        (count > 0).then_some(offset + count)
+    };
+    let start = past_sign(0);
+    let Some(mut len) = past_digits(start) else {
+        // Unlike in Redis, `-info` negates a word.
+        let rest = text.get(start..).unwrap_or_default();
+        return if rest.starts_with(b"inf") && word_len(rest) == 3 { start + 3 } else { 0 };
+    };
+    if is_at(len, b".") {
+        len = past_digits(len + 1).unwrap_or(len);
+    }
+    if is_at(len, b"eE") {
+        len = past_digits(past_sign(len + 1)).unwrap_or(len);
+    }
+    len
+}
