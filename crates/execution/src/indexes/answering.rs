@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use access::Login;
-use cluster::{SlotId, SlotSet};
+use cluster::{Feature, SlotId, SlotSet};
 use names::Pinned;
 use node::Node;
 use redis::indexes::{Definition, failure_of};
@@ -32,6 +32,8 @@ struct Asked<'a> {
     state: IndexState,
     args: &'a [&'a [u8]],
     login: Option<Login>,
+    /// Whether all servers can read a hit with JSON's `null` (R48).
+    may_send_nulls: bool,
 }
 
 /// Returns the bytes of the answer, unless the question is malformed.
@@ -61,7 +63,8 @@ pub(crate) fn answer(
         return Some(IndexAnswer::NotNow.to_bytes());
     }
 
-    let asked = Asked { head, definition: &definition, state, args, login };
+    let may_send_nulls = node.map().allows(Feature::SearchAnswers);
+    let asked = Asked { head, definition: &definition, state, args, login, may_send_nulls };
     let look = |slots: &SlotSet, now_ms| {
         asked.look(slots, now_ms, IndexedCopies::at(now_ms, context, node, &definition))
     };
@@ -131,8 +134,12 @@ impl Asked<'_> {
         let search = Search { request, view, scope, is_late: &timer(SEARCH_MAX), len_max };
         let mut hits = records;
         hits.are_uses = true;
+        let mut part = index.search(&search, &hits)?;
+        if !self.may_send_nulls {
+            part.drop_nulls();
+        }
         let mut bytes = Vec::new();
-        index.search(&search, &hits)?.put(&mut bytes);
+        part.put(&mut bytes);
         Ok(Some(bytes))
     }
 

@@ -91,7 +91,8 @@ impl<'a> ParsedSearch<'a> {
         let own = own.filter(|own| !own.keys.is_empty());
         let first_scope = if own.is_some() { Scope::Partial(None) } else { Scope::Whole };
         let mut parts = self.parts(first_scope, own, cx)?;
-        if self.request.needs_counts() && !parts.iter().any(|part| part.is_whole) {
+        // Each primary parses the query itself, and sends counts in place of hits if it needs them.
+        if parts.iter().any(|part| !part.counts.frequencies.is_empty()) {
             let mut counts = Counts::default();
             parts.iter().for_each(|part| counts.add(&part.counts));
             parts = self.parts(Scope::Partial(Some(&counts)), own, cx)?;
