@@ -29,12 +29,29 @@ fn a_search_has_the_reply_of_redis_in_both_protocols() {
 }
 
 #[test]
+fn glide_gets_arrays_where_other_clients_of_resp3_get_maps() {
+    let server = Server::start(&NO_SYNC);
+    let client = &mut Resp::connect(server.address());
+    client.last_of(BOOKS);
+    let requests = ["FT.SEARCH books emma", "FT.INFO books"];
+    let [arrays, _] = requests.map(|request| client.words(request));
+    client.words("HELLO 3");
+    for (library, kind) in [("redis-py", '%'), ("GlidePySync", '*'), ("GlideJS(app:1.0)", '*')] {
+        assert_eq!(client.last_of(&format!("CLIENT SETINFO LIB-NAME {library}")), "+OK");
+        for request in requests {
+            assert!(client.words(request).starts_with(kind), "{library}: {request}");
+        }
+    }
+    assert_eq!(client.words("FT.SEARCH books emma"), arrays);
+}
+
+#[test]
 fn indexes_are_listed_described_and_dropped_with_or_without_their_documents_r174() {
     let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let [client, other] = &mut [0, 1].map(|index| Resp::connect(cluster.servers[index].address()));
     client.last_of(BOOKS);
     assert_eq!(other.last_of("FT._LIST"), "books");
-    assert_eq!(other.last_of("FT.CREATE books SCHEMA a TAG"), "-ERR Index already exists");
+    assert_eq!(other.last_of("FT.CREATE books SCHEMA a TAG"), "-Index already exists");
     let info = other.last_of("FT.INFO books");
     for part in [
         "key_type HASH prefixes book:",
@@ -50,7 +67,8 @@ fn indexes_are_listed_described_and_dropped_with_or_without_their_documents_r174
     assert_eq!(other.last_of("FT.CREATE own SCHEMA a TAG,FLUSHDB,FT._LIST"), "");
 
     assert_eq!(other.last_of("SELECT 0,FT.DROPINDEX books,DBSIZE"), ":4");
-    assert_eq!(client.last_of("FT.INFO books"), "-ERR Unknown index name");
+    assert_eq!(client.last_of("FT.INFO books"), "-ERR Unknown index name: index not found");
+    assert_eq!(client.last_of("FT.DROPINDEX books"), "-Unknown Index name");
     assert_eq!(client.last_of("FT.CREATE books PREFIX 1 book: SCHEMA title TAG"), "+OK");
     assert_eq!(other.last_of("FT.SEARCH books @title:{odd} NOCONTENT"), ":1 book:3");
     let writes: Vec<_> = (0..2500).map(|number| format!("HSET book:x{number} a b")).collect();

@@ -4,7 +4,7 @@ use collections::Keys as _;
 use resp::{Protocol, Writer};
 use search::{Hit, Part, Request};
 
-use super::{args_of, find};
+use super::{args_of, find, writer_for};
 use crate::base::digits::count;
 use crate::base::failure::Outcome;
 use crate::call::Call;
@@ -30,7 +30,7 @@ pub(super) fn search(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
     let search = parse(call, &cx.inquiry())?;
     let answer = search.run(None, &cx.inquiry())?;
     cx.reserve(memory_len(&answer))?;
-    write_answer(&answer, &search.request, out);
+    write_answer(&answer, &search.request, &mut writer_for(cx, out));
     Ok(())
 }
 

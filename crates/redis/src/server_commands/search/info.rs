@@ -58,7 +58,8 @@ fn write_pairs(pairs: &[(String, Value<'_>)], out: &mut Writer<'_>) {
 
 /// `FT.INFO index`.
 pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let definition = find(call, cx)?.ok_or("ERR Unknown index name")?;
+    // Libraries look for the words of Redis 8.0, or for those of Valkey and later versions of Redis.
+    let definition = find(call, cx)?.ok_or("ERR Unknown index name: index not found")?;
     let rights = cx.limited_rights();
     let question = IndexQuestion { definition: &definition, rights, hidden_keys: &[] };
     let summary = cx.caches().indexes().summary(question)?;

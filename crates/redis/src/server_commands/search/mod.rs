@@ -16,7 +16,7 @@ mod info;
 use std::sync::Arc;
 
 use access::Act;
-use resp::Writer;
+use resp::{Protocol, Writer};
 use search::Schema;
 use search::schema::KeyType;
 
@@ -45,7 +45,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("ft._list", -1, &[ReadOnly], (0, 0, 0), Session(|call, cx, out| list(call, &cx.inquiry(), out)), ORIGIN, "Names the indexes of the database").with_all(READS).query(|view, call, keyspace, out| view.reply(list, call, keyspace, out)),
     command("ft.create", -5, &[Write, DenyOom, NoScript], (0, 0, 0), Session(create), ORIGIN, "Creates an index of hashes or JSON documents").with(AllKeys),
     command("ft.dropindex", -2, &[Write, NoScript], (0, 0, 0), Session(drop_index), ORIGIN, "Drops an index, and with DD its documents").with(AllKeys),
-    command("ft.info", 2, &[ReadOnly], (0, 0, 0), Session(|call, cx, out| info::info(call, &cx.inquiry(), out)), ORIGIN, "Describes an index").with_all(READS).query(|view, call, keyspace, out| view.reply(info::info, call, keyspace, out)),
+    command("ft.info", 2, &[ReadOnly], (0, 0, 0), Session(|call, cx, out| info::info(call, &cx.inquiry(), &mut writer_for(cx, out))), ORIGIN, "Describes an index").with_all(READS).query(|view, call, keyspace, out| view.reply(info::info, call, keyspace, out)),
     command("ft.search", -3, &[ReadOnly], (0, 0, 0), Session(hits::search), ORIGIN, "Searches an index").with_all(READS).query(hits::search_in_run),
 ];
 
@@ -56,6 +56,15 @@ const DELETED_COUNT: &str = "2000";
 fn find(call: &Call<'_>, cx: &Inquiry<'_>) -> Outcome<Option<Arc<Definition>>> {
     let catalog = cx.shared().indexes.read(cx.servers, call.cx)?;
     Ok(catalog.find(call.cx.database, call.arg(1)))
+}
+
+/// Returns the writer for a reply of `FT.SEARCH` or `FT.INFO`. Valkey's client GLIDE speaks RESP3,
+/// but reads these replies only as the arrays that Valkey sends in both protocols.
+fn writer_for<'o>(cx: &Context<'_>, out: &'o mut Writer<'_>) -> Writer<'o> {
+    let [library_name, _] = &cx.session.registration.info.library;
+    let is_glide = library_name.starts_with(b"Glide");
+    let protocol = if is_glide { Protocol::Resp2 } else { out.protocol() };
+    Writer::new(out.buffer(), protocol)
 }
 
 /// Returns the arguments behind the index's name.
@@ -100,7 +109,7 @@ fn create(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
             None => definitions.push(Arc::clone(&new)),
             // An earlier try has stored it, and its reply was lost.
             Some(known) if known.id == new.id => {}
-            Some(_) => return Err("ERR Index already exists".into()),
+            Some(_) => return Err("Index already exists".into()),
         }
         Ok(())
     })?;
@@ -117,7 +126,8 @@ fn drop_index(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Ou
         [_] if call.is(2, "dd") => true,
         _ => return Err("ERR FT.DROPINDEX has only the option DD".into()),
     };
-    let definition = find(call, &cx.inquiry())?.ok_or("ERR Unknown Index name")?;
+    // Libraries compare the whole text with Redis's, which has no `ERR`.
+    let definition = find(call, &cx.inquiry())?.ok_or("Unknown Index name")?;
     // The line comes first, because a command that fails may have deleted some documents.
     let act = Act::new("FT.DROPINDEX").quoting(&definition.name);
     let act = if has_documents { act.then("DD").deleting() } else { act };
