@@ -24,6 +24,7 @@ mod plain_readers;
 mod relaxed;
 mod replication;
 pub(crate) mod restarts;
+mod slow_disks;
 mod small_disks;
 mod strangers;
 mod updates;

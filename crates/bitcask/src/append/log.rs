@@ -61,6 +61,9 @@ const YIELD_COUNT: u32 = 8;
 #[derive(Debug)]
 pub(crate) struct Log {
     tail: Mutex<Tail>,
+    /// Held by a thread that seals or begins a file on behalf of others, and taken before `tail`. So
+    /// whoever gets this lock at once does not wait for that thread's syncs.
+    file_change: Mutex<()>,
     /// Less than the reserve was free. It changes under the lock, but every put reads it without.
     is_full: AtomicBool,
     /// The records that were appended since the opening. It changes under the lock of `tail`.
@@ -126,6 +129,7 @@ impl Log {
         let tail = Tail { unchecked_len: SPACE_CHECK_LEN, ..Tail::default() };
         Self {
             tail: Mutex::new(tail),
+            file_change: Mutex::default(),
             is_full: AtomicBool::new(false),
             record_count: AtomicU64::new(0),
         }
@@ -150,16 +154,60 @@ impl Log {
         self.tail.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn append(&self, mut batch: Batch, context: &LogContext<'_>) -> Result<Appended> {
+    /// Keeps other threads from sealing or beginning a file, unless one is doing so.
+    pub(crate) fn try_hold_file(&self) -> Option<MutexGuard<'_, ()>> {
+        match self.file_change.try_lock() {
+            Ok(held) => Some(held),
+            Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
+            Err(TryLockError::WouldBlock) => None,
+        }
+    }
+
+    fn begin_file_change(&self) -> MutexGuard<'_, ()> {
+        self.file_change.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn append(&self, batch: Batch, context: &LogContext<'_>) -> Result<Appended> {
+        let mut tail = self.lock();
+        check_space(self, &mut tail, &batch, context)?;
+        prepare_file(&mut tail, batch.len_max() as u64, context)?;
+        self.write(&mut tail, batch, context)
+    }
+
+    /// Appends a batch, or gives it back if the growing file cannot take it without a sync.
+    pub(crate) fn try_append(
+        &self,
+        batch: Batch,
+        context: &LogContext<'_>,
+    ) -> std::result::Result<Result<Appended>, Batch> {
+        let Some(_same_file) = self.try_hold_file() else { return Err(batch) };
+        let mut tail = self.lock();
+        if let Err(error) = check_space(self, &mut tail, &batch, context) {
+            return Ok(Err(error));
+        }
+        let has_remains = tail.active.as_ref().is_some_and(|active| active.has_remains);
+        if has_remains || !has_room(&tail, batch.len_max() as u64, context) {
+            return Err(batch);
+        }
+        Ok(self.write(&mut tail, batch, context))
+    }
+
+    /// Makes sure that the growing file can take `len` bytes without a sync.
+    pub(crate) fn make_ready(&self, len: u64, context: &LogContext<'_>) -> Result<()> {
+        let _file_change = self.begin_file_change();
         let mut tail = self.lock();
         context.health.check()?;
-        let len = batch.len_max() as u64;
-        check_space(self, &mut tail, &batch, context)?;
-        context.health.poison_on_failure(make_room(&mut tail, len, context))?;
+        prepare_file(&mut tail, len, context)
+    }
+
+    /// Writes a batch to the growing file, which is ready for it.
+    fn write(
+        &self,
+        tail: &mut Tail,
+        mut batch: Batch,
+        context: &LogContext<'_>,
+    ) -> Result<Appended> {
         let Some(active) = tail.active.as_mut() else { unreachable!("room was just made") };
-        if active.has_remains {
-            truncate_remains(active, context).map_err(|error| as_refusal(error, context))?;
-        }
         let mark = active.mark(context.durability.durable());
         let (start, mut footer) = (active.footer.data_end, active.footer);
         let bytes = batch.place(&active.file, mark, &mut footer);
@@ -211,6 +259,7 @@ impl Log {
 
     /// Seals every file that is not, the one that grows among them; the next append begins another.
     pub(crate) fn seal(&self, context: &LogContext<'_>) -> Result<()> {
+        let _file_change = self.begin_file_change();
         let mut tail = self.lock();
         let sealed =
             seal_earlier(&mut tail, context).and_then(|()| seal_active(&mut tail, context));
@@ -342,7 +391,9 @@ pub(crate) fn hold_room(context: &LogContext<'_>) {
 }
 
 /// Refuses puts when less than the reserve is free (R8). Deletes may use the reserve: they are how space is won.
+/// A store that has failed or is closed refuses everything.
 fn check_space(log: &Log, tail: &mut Tail, batch: &Batch, context: &LogContext<'_>) -> Result<()> {
+    context.health.check()?;
     let len = batch.len_max() as u64;
     tail.unchecked_len = tail.unchecked_len.saturating_add(len);
     if !log.is_full() && tail.unchecked_len < SPACE_CHECK_LEN {
@@ -371,15 +422,28 @@ fn early_seal_len(tail: &Tail, space_usage: SpaceUsage, context: &LogContext<'_>
     is_worth.then(|| merge_len(space_usage.live_len(), context.config.file_len_max))
 }
 
-/// Makes sure that there is a file that can take `len` bytes.
-fn make_room(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> {
+/// Makes sure that the growing file can take `len` bytes, and ends with a whole record.
+fn prepare_file(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> {
+    if !has_room(tail, len, context) {
+        context.health.poison_on_failure(make_room(tail, len, context))?;
+    }
+    if let Some(active) = tail.active.as_mut().filter(|active| active.has_remains) {
+        truncate_remains(active, context).map_err(|error| as_refusal(error, context))?;
+    }
+    Ok(())
+}
+
+/// Returns whether there is a file that can take `len` bytes.
+fn has_room(tail: &Tail, len: u64, context: &LogContext<'_>) -> bool {
+    let Some(Active { footer, .. }) = &tail.active else { return false };
     let len_max =
         tail.space.file_len_max(context.config).min(tail.early_seal_len.unwrap_or(u64::MAX));
-    let len_max = len_max.max(tail.next_try_len);
-    let end = tail.active.as_ref().map(|active| active.footer.data_end + len);
-    let has_records = tail.active.as_ref().is_some_and(|active| active.footer.record_count > 0);
-    match end {
-        Some(end) if !has_records || end <= len_max => Ok(()),
+    footer.record_count == 0 || footer.data_end + len <= len_max.max(tail.next_try_len)
+}
+
+/// Begins a file for `len` bytes. If that is refused, the old one goes on growing.
+fn make_room(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> {
+    match tail.active.as_ref().map(|active| active.footer.data_end + len) {
         None => change_file(tail, context),
         Some(end) => match change_file(tail, context) {
             Err(error) if error.is_passing() && tail.active.is_some() && end <= FILE_END_MAX => {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `batch` | encodes writes before the append lock is taken |
 //! | `log` | appends them to the growing data file, and begins the next one |
+//! | `without_syncs` | appends for a caller that must not wait for the next file |
 //! | `free_space` | divides the reserve of a full disk |
 //! | `durability` | shares one sync among all threads that wait |
 //! | `publish` | makes records visible to readers |
@@ -14,7 +15,7 @@
 //! **Owns** the end of the log, and how much of it is durable.
 //!
 //! **May call** `disk/`, `format/`, `keydir/` and `rules/`. It wakes `background/` when the trigger
-//! of `merge/` says so. `publish` adds methods to `store/`.
+//! of `merge/` says so. `publish` and `without_syncs` add methods to `store/`.
 
 pub(crate) mod batch;
 pub(crate) mod commit_point_writer;
@@ -24,3 +25,4 @@ pub(crate) mod kept;
 pub(crate) mod log;
 pub(crate) mod publish;
 pub(crate) mod sync_note_writer;
+mod without_syncs;

@@ -25,7 +25,7 @@ impl Engine {
 
     /// Gives the manifest `version`, unless it has that or a higher one.
     #[inline]
-    fn raise_version(&self, version: Version) -> Result<()> {
+    pub(crate) fn raise_version(&self, version: Version) -> Result<()> {
         if version as u8 > self.version.load(Ordering::Relaxed) {
             self.health.check()?;
             let raised = self.lock_manifest().raise_version(version);

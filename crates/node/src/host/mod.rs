@@ -12,6 +12,7 @@
 //! | `lock`, `turns` | decide who gets the lock next |
 //! | `submit`, `inbox`, `open_operations` | give it clients' operations, and collect their outcomes |
 //! | `ticker`, `accept_watch` | give it the time, and whether this server is healthy |
+//! | `file_changes` | begins new data files outside its lock |
 //! | `start`, `threads`, `lifecycle` | start and stop the server |
 //!
 //! **Owns** the state machine and its lock, the operations that wait for it, and the server's
@@ -22,6 +23,7 @@
 
 mod accept_watch;
 mod effects;
+mod file_changes;
 mod form_watch;
 mod inbox;
 pub(crate) mod lifecycle;

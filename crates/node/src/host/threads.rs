@@ -5,6 +5,7 @@
 //! | `tick` | gives the state machine the time every 10 ms, and keeps the connection to the ECS |
 //! | `heartbeats` | sends heartbeats, and ends the process if the state machine is stuck |
 //! | `keep` | stores maps durably, with one sync for all that wait |
+//! | `files` | begins new data files, so that the state machine does not wait for their syncs |
 //! | `gossip` | gossips with other servers |
 //! | `hints` | notifies other servers of keys that their blocked clients may wait for |
 //! | `pages` | reads the records that learners lack, so that no connection waits for them |
@@ -22,7 +23,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::feed::expirer;
 use crate::host::accept_watch::AcceptWatch;
-use crate::host::ticker;
+use crate::host::{file_changes, ticker};
 use crate::node::Node;
 use crate::scrub::passes;
 use crate::simulation;
@@ -74,6 +75,7 @@ impl Threads {
         }
         if !node.is_standalone() {
             all.spawn("keep", move |node, stopped| persist_maps(node, &deltas, stopped))?;
+            all.spawn("files", file_changes::run)?;
             all.spawn("gossip", Node::gossip)?;
             all.spawn("hints", Node::send_hints)?;
         }

@@ -12,6 +12,9 @@
 //! be stored. A written record is *pending* until the state machine *publishes* it, which makes it
 //! visible to readers. A sync makes durable whatever was flushed before it began.
 //!
+//! **New data files.** In a cluster, records stay staged while another thread begins the file that
+//! they need (R184). The storage takes further records meanwhile.
+//!
 //! **Full disk.** The *reserve* is free space that is kept for deletes and merges. When only the
 //! reserve is free, the state machine takes no more puts ([`Storage::is_full`]), except *drains*:
 //! requests such as pops, which work off a backlog. Drains, copies for learners, and puts that
@@ -31,13 +34,14 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use bitcask::{Error, KeptRange, MemoryPressure, Share, Store};
+use bitcask::{Error, KeptRange, MemoryPressure, Prepared, Share, Store};
 use cluster::history::{Kept, MomentId};
 use cluster::txn::Urgency;
 use cluster::{
     Bytes, Current, Entry, Extent, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused,
     RequestEntry, SlotId, Storage,
 };
+use crossbeam_channel::Sender;
 use names::FieldExpiry;
 use smallvec::SmallVec;
 
@@ -127,9 +131,20 @@ impl NodeStorage {
         }
     }
 
-    /// Writes the staged records.
+    /// Writes the staged records, unless they wait for free space or for a new data file.
     pub fn flush(&self) {
         self.stage.borrow_mut().flush(&self.store);
+    }
+
+    /// Leaves the syncs for a new data file to the receiver, which calls [`Store::make_ready_for`]
+    /// and then [`end_file_change`](Self::end_file_change). With `None` a flush waits for them.
+    pub(crate) fn leave_file_changes_to(&mut self, changer: Option<Sender<Prepared>>) {
+        self.stage.get_mut().file_changer = changer;
+    }
+
+    /// Takes the outcome of [`Store::make_ready_for`].
+    pub(crate) fn end_file_change(&mut self, outcome: Result<(), Error>) {
+        self.stage.get_mut().end_file_change(outcome);
     }
 
     /// Returns the position up to which all appended records are written.
@@ -198,7 +213,7 @@ impl NodeStorage {
         write: impl FnOnce(&Store) -> Result<(), Error>,
     ) -> Result<(), Refused> {
         let stage = self.stage.get_mut();
-        stage.flush(&self.store);
+        stage.flush_now(&self.store);
         stage.admit()?;
         if stage.is_waiting() {
             return Err(Refused::Full);
@@ -469,7 +484,7 @@ impl Storage for NodeStorage {
         let publish = || self.store.publish_pending_value(id, lsn, key, value.as_deref());
         if !publish() {
             let mut stage = self.stage.borrow_mut();
-            stage.flush(&self.store);
+            stage.flush_now(&self.store);
             match stage.is_waiting() {
                 true => stage.published.push((slot, lsn, key.into())),
                 false => drop(publish()),
@@ -510,7 +525,7 @@ impl Storage for NodeStorage {
         let is_it = |Staged { slot: of, record, .. }: &&Staged| {
             *of == slot && record.lsn == lsn && *record.key == *key
         };
-        if let Some(staged) = self.stage.borrow().records.iter().find(is_it) {
+        if let Some(staged) = self.stage.borrow().records.iter().rfind(is_it) {
             return Some(staged.record.clone());
         }
         match self.store.read_pending(engine_slot(slot), lsn, key) {
@@ -687,6 +702,7 @@ mod tests {
     use cluster::txn::FIRST_VOTE;
 
     use super::*;
+    use crate::storage::stage::AWAITING_FILE_LEN_MAX;
 
     #[test]
     fn the_first_commit_point_of_a_slot_does_not_hurry_the_sync_of_a_vote_r92() {
@@ -699,6 +715,48 @@ mod tests {
         storage.keep_commit_point(SlotId::FIRST);
         storage.append(SlotId::FIRST, &vote).unwrap();
         assert_eq!(storage.take_urgency(), Some(Urgency::Vote));
+    }
+
+    #[test]
+    fn records_stay_staged_for_a_new_file_until_one_is_published_or_they_are_too_many_r184() {
+        let folder = tempfile::tempdir().unwrap();
+        let config = bitcask::Config { has_background: false, ..bitcask::Config::default() };
+        let (store, _) = Store::open(folder.path(), config).unwrap();
+        let mut storage = NodeStorage::of_member(store.clone(), 1);
+        let slot = SlotId::FIRST;
+        storage.create(&[slot]);
+        let (sender, requests) = crossbeam_channel::bounded(1);
+        storage.leave_file_changes_to(Some(sender));
+        let put = |lsn: u8, len: usize| Record {
+            value: Some(vec![b'v'; len].into()),
+            ..Record::tombstone(Lsn(lsn.into()), [lsn].into())
+        };
+        let append = |storage: &mut NodeStorage, record: Record| {
+            storage.append(slot, &record).unwrap();
+            storage.flush();
+            storage.written().0
+        };
+        let seal = || drop(store.begin_backup().seal().unwrap());
+
+        // The first file is begun by the other thread.
+        assert_eq!(append(&mut storage, put(1, 1)), 0);
+        assert_eq!(append(&mut storage, put(2, 1)), 0);
+        assert!(!storage.is_full());
+        assert_eq!(storage.read_pending(slot, Lsn(2), &[2]), Some(put(2, 1)));
+        storage.end_file_change(store.make_ready_for(&requests.try_recv().unwrap()));
+        assert_eq!(append(&mut storage, put(3, 1)), 3);
+
+        // A record that is published must be visible at once.
+        seal();
+        assert_eq!(append(&mut storage, put(4, 1)), 3);
+        storage.publish(slot, Lsn(4), &[4]);
+        assert_eq!(storage.read(slot, &[4]), Some(put(4, 1)));
+        storage.end_file_change(store.make_ready_for(&requests.try_recv().unwrap()));
+
+        seal();
+        let len = AWAITING_FILE_LEN_MAX - put(5, 0).byte_len();
+        assert_eq!(append(&mut storage, put(5, len)), 4);
+        assert_eq!(append(&mut storage, put(6, 0)), 6);
     }
 
     #[test]

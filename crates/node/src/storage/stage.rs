@@ -5,12 +5,16 @@
 //! raises commit points, and stores commit points, in this order. So no commit point covers a
 //! record that is not written. If the disk has no free space, all of that waits, and is tried again
 //! every [`SPACE_RETRY`].
+//!
+//! Records that need a new data file stay staged beyond their turn, while another thread waits for
+//! that file's syncs (R184). The state machine goes on as in the middle of a turn.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bitcask::{Error, Prepared, Store, Write};
 use cluster::{Bytes, Lsn, Record, Refused, SlotId};
+use crossbeam_channel::Sender;
 use smallvec::SmallVec;
 
 use crate::storage::conversions::{engine_slot, write};
@@ -19,6 +23,10 @@ use crate::{clock, simulation};
 
 /// Pause between two attempts to write records that wait for free space.
 const SPACE_RETRY: Duration = Duration::from_millis(250);
+
+/// Most bytes that stay staged while a new data file is begun. Beyond that the state machine waits
+/// for the file, which holds back the servers that send the records.
+pub(super) const AWAITING_FILE_LEN_MAX: usize = 8 << 20;
 
 /// Most atomic batches have no more records than this: a head, and the pages of a few paths.
 pub(super) const USUAL_GROUP_COUNT: usize = 10;
@@ -52,6 +60,10 @@ pub(super) struct Stage {
     /// Whether no other server has copies. Then slots need no commit points, and the next start
     /// publishes all complete records in the log.
     pub(super) is_standalone: bool,
+    /// The thread that makes the store ready for records. Without one, a flush does so itself.
+    pub(super) file_changer: Option<Sender<Prepared>>,
+    /// Whether that thread has a request that it has not answered.
+    pub(super) awaits_file: bool,
 }
 
 /// A staged record.
@@ -61,6 +73,15 @@ pub(super) struct Staged {
     pub(super) record: Record,
     /// Whether the record belongs to the same atomic batch as the one before it.
     pub(super) is_batched: bool,
+}
+
+/// What a flush does if the store must sync before it can take the records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum NewFile {
+    /// It leaves that to another thread, and the records stay staged.
+    Request,
+    /// It waits.
+    Wait,
 }
 
 impl Stage {
@@ -77,10 +98,28 @@ impl Stage {
     }
 
     /// Writes the staged records, and then raises the commit points. Records that wait for free
-    /// space are tried again only when their retry is due.
+    /// space are tried again only when their retry is due, and those that need a new data file when
+    /// it is there.
     pub(super) fn flush(&mut self, store: &Store) {
+        // Records that the state machine has published must become visible as soon as they can.
+        let may_stay = self.file_changer.is_some()
+            && self.len <= AWAITING_FILE_LEN_MAX
+            && self.published.is_empty();
+        self.flush_with(store, if may_stay { NewFile::Request } else { NewFile::Wait });
+    }
+
+    /// Like [`flush`](Self::flush), for a caller that needs the records in the store now.
+    pub(super) fn flush_now(&mut self, store: &Store) {
+        self.flush_with(store, NewFile::Wait);
+    }
+
+    fn flush_with(&mut self, store: &Store, new_file: NewFile) {
         self.flush_commits(store);
-        if !self.records.is_empty() && !self.write(store) {
+        if !self.records.is_empty() && !self.write(store, new_file) {
+            if !self.is_waiting() {
+                // A record is written before it is published, so no commit point covers these.
+                self.raise_commit_points(store);
+            }
             return;
         }
         // The records are written. Publish those that were committed while they waited.
@@ -88,6 +127,13 @@ impl Stage {
             store.publish_pending(engine_slot(slot), lsn, &key);
         }
         // Then raise the commit points, and store those that must be durable.
+        self.raise_commit_points(store);
+        if self.keep_commit_points(store, new_file) {
+            self.count = 0;
+        }
+    }
+
+    fn raise_commit_points(&mut self, store: &Store) {
         if !self.points.is_empty() {
             // Popping keeps the map's first node, which saves an allocation.
             let points = std::iter::from_fn(|| self.points.pop_first());
@@ -100,12 +146,49 @@ impl Stage {
                 store.set_commit_points(&points);
             }
         }
-        for slot in self.points_to_persist.drain(..) {
-            if !self.has_failed {
-                store.keep_commit_point(engine_slot(slot));
+    }
+
+    /// Makes the next sync store the commit points that must be durable. Returns `false` if some
+    /// must wait.
+    fn keep_commit_points(&mut self, store: &Store, new_file: NewFile) -> bool {
+        while !self.has_failed
+            && let Some(slot) = self.points_to_persist.last().copied().map(engine_slot)
+        {
+            if new_file == NewFile::Wait {
+                store.keep_commit_point(slot);
+            } else if !store.try_keep_commit_point(slot) {
+                self.request_file(Prepared::none());
+                return false;
             }
+            self.points_to_persist.pop();
         }
-        self.count = 0;
+        self.points_to_persist.clear();
+        true
+    }
+
+    /// Asks the other thread to make the store ready for these records, unless it is at work.
+    fn request_file(&mut self, prepared: Prepared) {
+        if !self.awaits_file {
+            let changer = self.file_changer.as_ref();
+            self.awaits_file = changer.is_some_and(|changer| changer.try_send(prepared).is_ok());
+        }
+    }
+
+    /// Takes the other thread's answer. The next flush writes the records, unless that is an error.
+    pub(super) fn end_file_change(&mut self, outcome: Result<(), Error>) {
+        self.awaits_file = false;
+        match outcome {
+            Err(error) if error.is_passing() && self.records.is_empty() => {}
+            Err(error) if error.is_passing() => self.await_space(&error),
+            outcome => drop(self.check(outcome)),
+        }
+    }
+
+    fn await_space(&mut self, error: &Error) {
+        if self.retry_at.is_none() {
+            log::warn!("writes are waiting for room: {error}");
+        }
+        self.retry_at = Some(clock::now() + SPACE_RETRY);
     }
 
     /// Writes the immediate commits. If the disk is full, they are all dropped; later ones may
@@ -118,17 +201,15 @@ impl Stage {
     }
 
     /// Writes the records. Returns `false` if they must wait.
-    fn write(&mut self, store: &Store) -> bool {
+    fn write(&mut self, store: &Store, new_file: NewFile) -> bool {
         if self.retry_at.is_some_and(|at| clock::now() < at) {
             return false;
         }
         if !self.has_failed {
-            match self.append(store) {
+            match self.append(store, new_file) {
+                Ok(false) => return false,
                 Err(error) if error.is_passing() => {
-                    if self.retry_at.is_none() {
-                        log::warn!("writes are waiting for room: {error}");
-                    }
-                    self.retry_at = Some(clock::now() + SPACE_RETRY);
+                    self.await_space(&error);
                     return false;
                 }
                 done => self.check(done),
@@ -143,8 +224,29 @@ impl Stage {
     }
 
     /// Appends the records in one piece, from the reserve if need be: they were accepted while
-    /// there was free space.
-    fn append(&mut self, store: &Store) -> Result<(), Error> {
+    /// there was free space. Returns `false` if they wait for a new data file instead.
+    fn append(&mut self, store: &Store, new_file: NewFile) -> Result<bool, Error> {
+        if self.awaits_file && new_file == NewFile::Request {
+            return Ok(false);
+        }
+        let prepared = self.encode(store)?;
+        let attempt = match new_file {
+            NewFile::Request => store.try_append(prepared),
+            NewFile::Wait => Ok(store.append_prepared(prepared)),
+        };
+        let appended = match attempt {
+            Ok(appended) => appended,
+            Err(prepared) => {
+                self.request_file(prepared);
+                return Ok(false);
+            }
+        };
+        simulation::with(|it| it.note_append(appended.as_ref().err()));
+        self.spare = Some(store.keep_pending_and_reuse(appended?));
+        Ok(true)
+    }
+
+    fn encode(&mut self, store: &Store) -> Result<Prepared, Error> {
         let writes: SmallVec<Write<'_>, USUAL_GROUP_COUNT> =
             self.records.iter().map(|staged| write(staged.slot, &staged.record)).collect();
         let memory = self.spare.take().unwrap_or_else(Prepared::none);
@@ -157,10 +259,7 @@ impl Stage {
             begin += batch.len();
         }
         prepared.use_reserve();
-        let appended = store.append_prepared(prepared);
-        simulation::with(|it| it.note_append(appended.as_ref().err()));
-        self.spare = Some(store.keep_pending_and_reuse(appended?));
-        Ok(())
+        Ok(prepared)
     }
 
     /// Returns whether staged records wait for free space.

@@ -1,0 +1,51 @@
+//! Appends that never wait for a sync, for a caller that holds a lock of its own (R184).
+//!
+//! An ordinary append waits for up to six syncs when the log begins a new data file, or when the
+//! manifest needs a higher version. These functions give such work back instead, and
+//! [`Store::make_ready_for`] does it on any thread.
+
+use std::sync::atomic::Ordering;
+
+use crate::append::batch::{Appended, Prepared};
+use crate::error::Result;
+use crate::slot_id::SlotId;
+use crate::store::Store;
+
+impl Store {
+    /// Returns the outcome of [`append_prepared`](Self::append_prepared), unless that would wait
+    /// for a sync. Only a write that finds the disk full can still do so.
+    ///
+    /// # Errors
+    /// The writes, if [`make_ready_for`](Self::make_ready_for) must come first. Nothing was done.
+    pub fn try_append(
+        &self,
+        prepared: Prepared,
+    ) -> std::result::Result<Result<Appended>, Prepared> {
+        let engine = &self.engine;
+        if prepared.batch.version as u8 > engine.version.load(Ordering::Relaxed) {
+            return Err(prepared);
+        }
+        let appended = engine.log.try_append(prepared.batch, &engine.log_context());
+        appended.map_err(|batch| Prepared { batch })
+    }
+
+    /// Calls [`keep_commit_point`](Self::keep_commit_point), unless that would wait for a sync.
+    /// Returns whether it has. If not, [`make_ready_for`](Self::make_ready_for) must come first.
+    #[must_use]
+    pub fn try_keep_commit_point(&self, slot: SlotId) -> bool {
+        let Some(_same_file) = self.engine.log.try_hold_file() else { return false };
+        self.keep_commit_point(slot);
+        true
+    }
+
+    /// Waits for all the syncs that an append of `prepared` needs first. Another thread may seal or
+    /// fill the new file, so the next [`try_append`](Self::try_append) can still fail.
+    ///
+    /// # Errors
+    /// As [`append`](Self::append).
+    pub fn make_ready_for(&self, prepared: &Prepared) -> Result<()> {
+        let engine = &self.engine;
+        engine.raise_version(prepared.batch.version)?;
+        engine.log.make_ready(prepared.batch.len_max() as u64, &engine.log_context())
+    }
+}
