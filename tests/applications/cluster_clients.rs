@@ -80,6 +80,9 @@ fn check_descriptions(clients: &mut [Resp], master: usize) {
             assert!(shards.contains(&node), "{shards}");
         }
         assert_eq!(client.last_of("CLUSTER MYSHARDID"), shard_id);
+        // Lettuce reads from no replica whose offset is 0.
+        assert_eq!(shards.matches("replication-offset :1 ").count(), ids.len(), "{shards}");
+        assert!(client.words("INFO replication").contains("master_repl_offset:1\r\n"));
         let info = client.last_of("CLUSTER INFO");
         assert!(info.contains("cluster_known_nodes:3 cluster_size:1"), "{info}");
     }
@@ -104,6 +107,22 @@ fn check_subscribers(clients: &mut [Resp], master: usize, subscriber: &mut Resp)
     }
 }
 
+/// Checks the same for GLIDE, which sends no `READONLY`. Only its cluster client has a connection
+/// for management.
+fn check_glide(cluster: &Cluster, login: Option<&Address>, master: usize) {
+    const HELLO: &str = "CLIENT SETINFO LIB-NAME GlidePy";
+    for (index, server) in cluster.servers.iter().enumerate() {
+        let mut client = connect(server, login);
+        assert_eq!(client.last_of(&format!("{HELLO},PUBSUB NUMSUB news")), "news :1");
+        let mut management = connect(server, login);
+        management.last_of(&format!("{HELLO},CLIENT SETNAME glide_management_connection"));
+        let expected = if index == master { "news :1" } else { "news :0" };
+        assert_eq!(client.last_of("PUBSUB NUMSUB news"), expected);
+        assert_eq!(connect(server, login).last_of("PUBSUB NUMSUB news"), "news :1");
+        assert_eq!(management.last_of("CLIENT SETNAME ended"), "+OK");
+    }
+}
+
 #[test]
 fn cluster_clients_see_one_master_that_stays_until_it_fails_r163() {
     let (mut cluster, shop) = start();
@@ -114,6 +133,7 @@ fn cluster_clients_see_one_master_that_stays_until_it_fails_r163() {
         check_descriptions(&mut clients, master);
         let mut subscriber = connect(&cluster.servers[(master + 1) % 3], login);
         check_subscribers(&mut clients, master, &mut subscriber);
+        check_glide(&cluster, login, master);
     }
 
     let first = agreed_master(&cluster, Some(&shop));
@@ -145,6 +165,7 @@ fn real_cluster_clients_get_true_answers_and_outlive_the_master_r163() {
             assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
         };
         run("cluster/socket_io_cluster.js");
+        run("cluster/glide_cluster.py");
 
         let mut observer = connect(&cluster.servers[(master + 1) % 3], login);
         thread::scope(|scope| {

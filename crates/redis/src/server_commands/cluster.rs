@@ -7,7 +7,7 @@
 //!
 //! Limits: all writes of an application's cluster clients enter at one server. A client that asks
 //! replicas for `PUBSUB` without `READONLY` looks like a plain one, and gets the whole count from
-//! each.
+//! each, unless it is GLIDE.
 
 use std::ops::ControlFlow;
 
@@ -21,6 +21,7 @@ use crate::base::flag::{Flag, Group};
 use crate::call::Call;
 use crate::command::Run::Session;
 use crate::command::{Command, command};
+use crate::connection::clients::ClientInfo;
 use crate::connection::session::Context;
 use crate::host::KeySearch;
 use crate::queries::keys::{PAGE_COUNT, walk};
@@ -45,6 +46,16 @@ pub(super) static COMMANDS: &[Command] = &[
 
 /// Redis's number of hash slots.
 const HASH_SLOT_COUNT: usize = 16_384;
+
+/// The replication offset that every server shows. No server lags, because each read is fresh, so
+/// all show the same one. It is not zero, which tells Lettuce that a replica has no data yet.
+pub(super) const REPLICATION_OFFSET: i64 = 1;
+
+/// How the library names of Valkey GLIDE begin, in all its languages.
+const GLIDE_PREFIX: &[u8] = b"Glide";
+
+/// The name of the second connection that GLIDE's cluster client opens to each server.
+const GLIDE_MANAGEMENT_NAME: &[u8] = b"glide_management_connection";
 
 /// A server as cluster clients see it.
 struct Node {
@@ -72,10 +83,24 @@ fn look_up_nodes(cx: &Context<'_>) -> Outcome<Vec<Node>> {
 }
 
 /// Returns whether this is a cluster client's connection to a replica. Plain clients use the same
-/// servers, so only `READONLY` tells them apart. Some clients send that to the master too.
+/// servers, so `READONLY` must tell them apart. Some clients send that to the master too.
 pub(super) fn is_at_replica(cx: &Context<'_>) -> bool {
-    cx.session.is_readonly
+    (cx.session.is_readonly || is_glide_cluster_client(cx))
         && look_up_shard(cx).is_some_and(|shard| shard.master.run_id != own_id(cx))
+}
+
+/// Returns whether the connection is one of GLIDE's cluster client. That client adds up `PUBSUB`
+/// over all servers, but sends `READONLY` only if it reads from replicas.
+fn is_glide_cluster_client(cx: &Context<'_>) -> bool {
+    let own = &cx.session.registration.info;
+    let [library, _] = &own.library;
+    let is_its_management = |other: &ClientInfo| {
+        other.name == GLIDE_MANAGEMENT_NAME
+            && other.library == own.library
+            && other.endpoints.remote.ip() == own.endpoints.remote.ip()
+            && other.user == own.user
+    };
+    library.starts_with(GLIDE_PREFIX) && cx.session.shared.clients.has_any(is_its_management)
 }
 
 fn own_id(cx: &Context<'_>) -> u128 {
@@ -205,7 +230,7 @@ fn write_shards(nodes: &[Node], writer: &mut Writer<'_>) {
             writer.bulk(value);
         }
         writer.bulk("replication-offset");
-        writer.integer(0);
+        writer.integer(REPLICATION_OFFSET);
         writer.bulk("health");
         writer.bulk("online");
     }

@@ -20,6 +20,7 @@ use crate::host::Facts;
 use crate::pubsub::subscriptions::Kind;
 use crate::queries::Inquiry;
 use crate::script::cache::CacheSize;
+use crate::server_commands::cluster::REPLICATION_OFFSET;
 use crate::shared::Shared;
 
 /// Appends lines of the form `name:value` to a text.
@@ -280,7 +281,8 @@ fn write_replication(facts: &Facts, fields: &mut Fields<'_>) {
     fields.add("connected_slaves", 0);
     fields.add("master_failover_state", "no-failover");
     fields.add("master_replid", run_id(facts));
-    fields.add_zeros(&["master_repl_offset", "repl_backlog_active"]);
+    fields.add("master_repl_offset", REPLICATION_OFFSET);
+    fields.add_zeros(&["repl_backlog_active"]);
 }
 
 /// `MEMORY STATS`.
