@@ -98,6 +98,14 @@ fn check_which_requests_are_taken(connection: &mut Resp) {
         let reply = connection.last_of(requests);
         assert!(reply.starts_with(expected), "{requests}: {reply}");
     }
+    // The second write alone would be taken. As in a full Redis, only the delete is (R183).
+    let pipeline = ["SET {lock}data value", "SET lock newer", "HDEL hash none"];
+    connection.send_together(&pipeline.map(str::to_owned));
+    for expected in ["-OOM", "-OOM", ":0"] {
+        let reply = connection.gist();
+        assert!(reply.starts_with(expected), "{reply}");
+    }
+    assert_eq!(connection.last_of("GET lock"), "other");
     for (first_writes, expected) in [
         ("redis.call('lpop', 'list')", ":1"),
         ("redis.call('set', 'check', 1, 'px', 9000) redis.call('lpop', 'list')", ":2"),

@@ -242,7 +242,7 @@ wire!(enum Refusal {
     0 => NotResponsible, 1 => WriteLock, 2 => Stopped, 3 => Busy, 4 => FewCopies, 5 => Full, 6 => Failed,
     7 => Broken, 8 => TooLarge, 9 => OldRequest, 10 => Locked, 11 => NeedsLocks, 12 => CrossSlot,
       15 => Occupied, 16 => TooMuchUsed, 17 => SlotOverflow,
-    18 => NoMemory, 19 => Left(why),
+    18 => NoMemory, 19 => Left(why), 30 => AfterFailure,
 });
 
 wire!(enum Exit {

@@ -93,6 +93,7 @@ pub const MUTANTS: &[(&str, &str)] = &[
     ("a read that passes a waiting read", "R30"),
     ("an overtaken command tried again", "R30"),
     ("reads of one key tried at two places", "R30"),
+    ("a write executed behind a failed one", "R183"),
     ("a pipeline called repeatable after a write", "R31"),
     ("a joiner's zone ignored", "R59"),
     ("a registration answered below the oldest level", "R155"),

@@ -43,11 +43,16 @@ pub enum Refusal {
     NoMemory,
     /// The same as [`NeedsLocks`](Self::NeedsLocks), with the reason why the run has left its way.
     Left(Exit),
+    /// An earlier write of the same pipeline has failed (R183). It never travels.
+    AfterFailure,
 }
 
 impl Refusal {
     /// What the line protocol tells a client about [`Self::FewCopies`].
     pub const FEW_COPIES_REASON: &str = "too few servers have a complete copy: run `kvclient cluster leave` for each server that is gone for good, start the others or a new one, or lower `ecs --min-copies`";
+
+    /// What the line protocol tells a client about [`Self::AfterFailure`].
+    pub const AFTER_FAILURE_REASON: &str = "an earlier write that was sent with it has failed";
 
     /// Returns whether the request must run again as a batch (R46).
     #[must_use]

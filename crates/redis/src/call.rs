@@ -270,6 +270,12 @@ impl<'a> Call<'a> {
         Ok(Self { command, args, cx, script: None })
     }
 
+    /// Returns the stored number of its database.
+    #[must_use]
+    pub fn stored_database(&self) -> u8 {
+        self.cx.database
+    }
+
     /// Returns the protocol of its reply.
     #[must_use]
     pub fn protocol(&self) -> Protocol {

@@ -69,7 +69,7 @@ fn a_count_and_waitaof_wait_for_the_syncs_of_answered_writes_r141_r145() {
     site.answer_without_syncs(writer, &["SET key value".to_owned()]);
     assert_eq!(writer.last_of("WAITAOF 1 2 50"), ":0 :0");
     assert_eq!(writer.last_of("WAIT 2 0"), ":2");
-    assert_eq!(counter.last_of("WAITAOF 1 2 50"), ":1 :2", "this connection has not written");
+    assert_eq!(counter.last_of("WAITAOF 1 2 4000"), ":1 :2", "this connection has not written");
     assert_waits(counter, "DBSIZE");
     assert_waits(writer, "WAITAOF 1 2 0");
     site.hold_syncs(false);

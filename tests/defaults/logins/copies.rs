@@ -20,11 +20,26 @@ fn wait_and_waitaof_count_no_copy_that_another_primarys_slot_lacks_r145() {
     assert_eq!(client.last_of(&format!("SET {key} 1,WAIT 2 0")), ":2");
     assert!(cluster.servers[stopped].terminate().success());
     eventually("the write is done", || client.last_of(&format!("SET {key} 2")) == "+OK");
-    assert_eq!(client.last_of("WAIT 2 100"), ":1");
-    assert_eq!(client.last_of("WAITAOF 1 2 100"), ":1 :1");
+    assert_eq!(client.last_of("WAIT 2 4000"), ":1");
+    assert_eq!(client.last_of("WAITAOF 1 2 4000"), ":1 :1");
 
     cluster.servers[stopped].start_again();
     eventually("all copies are back", || client.last_of("WAIT 2 100") == ":2");
+}
+
+#[test]
+fn wait_and_waitaof_do_not_wait_for_a_silent_primary_beyond_their_timeouts_r145() {
+    // A command that ignored its timeout would wait until the paused server is replaced, and then
+    // count the one replica that is left.
+    let cluster = Cluster::steady(3);
+    let client = &mut Resp::connect(cluster.servers[0].address());
+    assert_eq!(client.last_of("CONFIG SET relaxed-databases 3"), "+OK");
+    assert_eq!(client.last_of("SELECT 3,SET key value"), "+OK");
+    cluster.servers[2].pause();
+    for _ in 0..5 {
+        assert_eq!(client.last_of("WAIT 2 100"), ":0");
+        assert_eq!(client.last_of("WAITAOF 1 2 100"), ":0 :0");
+    }
 }
 
 #[test]

@@ -23,6 +23,9 @@ pub struct Settings {
 pub enum Order {
     /// All, like the commands of a client (R30).
     Total,
+    /// The same, and each begins when the one before it has ended. A standalone server needs that
+    /// while it is full, because it then refuses one write of a round and takes the next (R183).
+    OneByOne,
     /// Those of each slot. That is enough for the parts of one command, such as the 4,096 requests
     /// of a `FLUSHDB`.
     BySlot,
@@ -63,6 +66,8 @@ pub struct Route {
     pub access: Access,
     /// Whether the request may hold up its server: a script, or a command of a collection.
     pub may_run_long: bool,
+    /// Whether the request is a write that may add data.
+    pub may_grow: bool,
     /// The way of the request unless a permit answers it: a short write, or a batch.
     pub way: Way,
     /// Why a run of the request has left a cheaper way, if one has.

@@ -16,6 +16,7 @@ use super::event::{
     TryId, TryOutcome,
 };
 use super::grouping::{self, Grouped, Rest};
+use super::halt::Halt;
 use super::key_order;
 use super::routed::{NextRound, RouteState, Routed};
 use super::series::Series;
@@ -65,6 +66,13 @@ pub struct Router {
     /// Whether its commands are the tries of a blocked client.
     is_brief: bool,
     order: Order,
+    /// Which writes the rest of the pipeline refuses (R183), and since when.
+    halt: Halt,
+    halted_since: Option<Time>,
+    /// The halt that the parts of the present command have caused. Their command may still succeed.
+    halt_of_parts: Halt,
+    /// When all commands end, however well the cluster is.
+    deadline: Option<Time>,
 }
 
 /// Memory for a router's commands. Routers can share it, because an idle one needs none.
@@ -131,6 +139,10 @@ impl Router {
             is_late: false,
             is_brief: false,
             order: Order::Total,
+            halt: Halt::None,
+            halted_since: None,
+            halt_of_parts: Halt::None,
+            deadline: None,
         }
     }
 
@@ -173,11 +185,52 @@ impl Router {
         self.order = Order::BySlot;
     }
 
+    /// Makes a standalone server try the commands that are submitted next one by one, unless they
+    /// are parts.
+    pub fn order_one_by_one(&mut self) {
+        if self.order == Order::Total {
+            self.order = Order::OneByOne;
+        }
+    }
+
+    /// Gives up all further commands at this time, unless they run as transactions.
+    pub fn set_deadline(&mut self, deadline: Time) {
+        self.deadline = Some(deadline);
+    }
+
+    /// Returns which writes it refuses until the pipeline has ended (R183).
+    #[must_use]
+    pub fn halt(&self) -> Halt {
+        self.halt
+    }
+
+    /// Replaces the halt, for a host that executes some of the pipeline's commands in another way.
+    pub fn set_halt(&mut self, halt: Halt) {
+        self.halt = halt;
+    }
+
+    /// Notes the end of a command that may have had parts. If it has failed, their failures halt
+    /// the pipeline.
+    pub fn end_command(&mut self, has_failed: bool) {
+        let halt_of_parts = std::mem::take(&mut self.halt_of_parts);
+        if has_failed {
+            self.halt.widen(halt_of_parts);
+        }
+    }
+
+    /// Restarts the pipeline's time limit, for a client that is willing to wait. A halt stays.
+    pub fn resume(&mut self) {
+        self.is_late = false;
+        self.halted_since = None;
+    }
+
     /// Handles [`RouterEvent::PipelineEnded`], which needs neither the time nor a map.
     pub fn end_pipeline(&mut self) {
         if matches!(self.phase, RouterPhase::Idle) {
             self.has_written = false;
-            self.is_late = false;
+            self.halt = Halt::None;
+            self.halt_of_parts = Halt::None;
+            self.resume();
         }
     }
 
@@ -201,7 +254,8 @@ impl Router {
         if let Some(pop) = self.open_pop() {
             return Self::may_be_forgotten(now, pop.sent_at);
         }
-        Self::has_timed_out(now, self.waiting_since, view.well_at, self.time_limit())
+        self.deadline.is_some_and(|deadline| now >= deadline)
+            || Self::has_timed_out(now, self.waiting_since, view.well_at, self.time_limit())
     }
 
     /// Returns whether a write must not be sent again, because its slot may soon forget a try from
@@ -405,7 +459,9 @@ impl Router {
         if let RouterPhase::Trying { left_count: 0, .. } = self.phase {
             self.end_round_if_complete(now, view, actions);
         } else {
-            actions.push(RouterAction::WakeAt(now + CHECK_EVERY));
+            let deadline = self.deadline.filter(|deadline| *deadline > now);
+            let check_at = (now + CHECK_EVERY).min(deadline.unwrap_or(Time::FOR_EVER));
+            actions.push(RouterAction::WakeAt(check_at));
         }
     }
 
@@ -516,7 +572,13 @@ impl Router {
             if self.is_late && !routed.is_ended() {
                 routed.give_up();
             }
+            self.halt.apply_to(routed);
             let RouteState::Ended(reply) = &mut routed.state else { return };
+            if self.order == Order::BySlot {
+                self.halt_of_parts.note(&routed.route, reply);
+            } else {
+                self.halt.note(&routed.route, reply);
+            }
             actions.push(RouterAction::Reply {
                 reply: std::mem::replace(reply, Reply::Unknown),
                 may_repeat,
@@ -531,9 +593,33 @@ impl Router {
         self.order = Order::Total;
     }
 
+    /// Ends a halted pipeline that goes on for too long, as if its time were over. A connection
+    /// that many threads share may never run out of input while its reads are served, and would
+    /// then never write again.
+    fn limit_halt(&mut self, now: Time) {
+        if self.halt != Halt::None && self.order != Order::BySlot {
+            self.is_late |= now.since(*self.halted_since.get_or_insert(now)) >= Self::RETRY_MAX;
+        }
+    }
+
+    /// Refuses the writes that a failed one has halted, before the next round could take them along.
+    fn refuse_halted_writes(&mut self) {
+        if self.halt == Halt::None {
+            // Only the first series has had tries. The parts of one command do not halt each other.
+            if self.order != Order::BySlot {
+                self.halt.apply_in_order(first_series(&mut self.commands, self.answered_count));
+            }
+        } else {
+            let open = self.commands.get_mut(self.answered_count..).unwrap_or_default();
+            self.halt.apply_in_order(open);
+        }
+    }
+
     /// Answers the commands that have ended, and tries the next ones.
     fn begin_round(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
+        self.limit_halt(now);
         self.answer(actions);
+        self.refuse_halted_writes();
         let Some(first) = self.commands.get_mut(self.answered_count) else { return };
         if let RouteState::Large(len) = first.state {
             first.reopen();

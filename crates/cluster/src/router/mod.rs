@@ -15,6 +15,7 @@
 //! | `machine` | rounds, retries, request ids and time limits (R24, R31) |
 //! | `grouping` | which commands may run in a group (R68), or as a snapshot (R151) |
 //! | `routed` | one command: where its try goes, and what the outcome means |
+//! | `halt` | which writes are refused because an earlier one has failed (R183) |
 //! | `key_order` | which failed commands may be tried again (R30) |
 //!
 //! **Owns** one connection's open commands, and the numbers of its writes.
@@ -23,6 +24,7 @@
 
 mod event;
 mod grouping;
+mod halt;
 mod key_order;
 mod machine;
 mod routed;
@@ -33,4 +35,5 @@ pub use event::{
     TryId, TryOutcome,
 };
 pub use grouping::{Candidates, Grouped, Rest};
+pub use halt::Halt;
 pub use machine::{Memory, Router};

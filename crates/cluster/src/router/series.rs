@@ -59,6 +59,7 @@ impl Series {
     /// Returns the number of the next command's series.
     pub(super) fn add(&mut self, command: &Route, order: Order, settings: Settings) -> u64 {
         if settings.is_standalone {
+            self.number += u64::from(order == Order::OneByOne);
             return self.number;
         }
         let shape = Shape::of(command);

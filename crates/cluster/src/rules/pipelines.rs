@@ -27,6 +27,12 @@ pub(crate) fn is_given_up(is_overtaken: bool) -> bool {
     is_overtaken && !mutant!("an overtaken command tried again")
 }
 
+/// Returns whether a failed write halts the later writes of its pipeline. It does, or a pointer
+/// would be stored without its data (R183).
+pub(crate) fn halts_after_failure() -> bool {
+    !mutant!("a write executed behind a failed one")
+}
+
 /// Returns whether a write is tried again with the same number. It is if an earlier try may have
 /// been executed (R24). A refused one gets a new number, since its slot may have seen higher ones.
 pub(crate) fn keeps_its_number(is_lost: bool) -> bool {

@@ -331,6 +331,7 @@ impl Offering {
                         Access::Write
                     },
                     may_run_long: matches!(name, "PUSH" | "MULTI"),
+                    may_grow: !matches!(name, "GET" | "TTL"),
                     way: if name == "MULTI" { Way::Batch } else { Way::ShortWrite },
                     exit: None,
                 },

@@ -56,6 +56,7 @@ impl Played {
                 shape: name.as_bytes()[0].into(),
                 access: if name == "GET" { Access::Read } else { Access::Write },
                 may_run_long: name == "RUN",
+                may_grow: !matches!(name, "GET" | "DEL" | "EXPIRE"),
                 way: if name == "MSET" { Way::Batch } else { Way::ShortWrite },
                 exit: None,
             };
@@ -138,6 +139,92 @@ fn a_refused_write_is_not_tried_again_after_a_later_write_of_its_slot_r30() {
             played.tries.is_empty() && played.replies[0] == (REFUSED, false)
         })
     });
+}
+
+/// Returns `.` for each reply that is no failure, `?` for an unknown one, and the others' refusals.
+fn failures(played: &Played) -> String {
+    let word = |(reply, _): &(Reply, bool)| match reply {
+        Reply::Refused(refusal) => format!("{refusal:?}"),
+        Reply::Unknown => "?".to_owned(),
+        _ => ".".to_owned(),
+    };
+    played.replies.iter().map(word).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_failed_write_halts_the_later_writes_of_its_pipeline_r183() {
+    use Refusal::{FewCopies, Full, OldRequest, TooLarge};
+    const WRITES: &str = "SET a, GET b, SET b, DEL d, MSET f";
+    let table = [
+        (WRITES, Reply::Refused(FewCopies), "FewCopies . FewCopies FewCopies FewCopies"),
+        (WRITES, Reply::Refused(Full), "Full . Full . Full"),
+        (WRITES, Reply::Refused(OldRequest), "OldRequest . . . ."),
+        ("MSET a, DEL b", Reply::Refused(TooLarge), "TooLarge AfterFailure"),
+        ("MSET a, GET b, DEL b", Reply::Unknown, "? . AfterFailure"),
+        ("GET a, SET b", Reply::Refused(Refusal::Broken), "Broken ."),
+    ];
+    assert_caught(&["a write executed behind a failed one"], || {
+        table.iter().all(|(pipeline, first, expected)| {
+            let mut played = Played::new(pipeline);
+            played.finish(|one| if one.id.index == 0 { first.clone() } else { done(one) });
+            failures(&played) == *expected
+        })
+    });
+}
+
+#[test]
+fn a_write_behind_a_failed_one_is_not_repeated_with_an_earlier_write_r183() {
+    let mut played = Played::new("SET a, SET c, SET e, SET g");
+    played.round(|one| match one.id.index {
+        1 => Reply::Refused(Refusal::FewCopies),
+        _ => REFUSED,
+    });
+    assert_eq!(played.finish(done), [1]);
+    assert_eq!(failures(&played), ". FewCopies FewCopies FewCopies");
+}
+
+#[test]
+fn a_halt_lasts_until_its_pipeline_ends_and_ends_a_pipeline_that_goes_on_r183() {
+    let mut played = Played::new("SET a");
+    played.finish(|_| Reply::Refused(Refusal::FewCopies));
+    played.router.resume();
+    played.submit("SET b, GET b");
+    played.finish(done);
+    played.now = played.now + Router::RETRY_MAX;
+    played.submit("GET b");
+    played.step(RouterEvent::PipelineEnded);
+    played.submit("SET b");
+    played.finish(done);
+    assert_eq!(failures(&played), "FewCopies FewCopies . Stopped .");
+}
+
+#[test]
+fn a_failed_part_halts_no_other_part_and_the_pipeline_only_if_its_command_fails_r183() {
+    for (has_failed, expected) in [(false, "FewCopies . ."), (true, "FewCopies . FewCopies")] {
+        let mut played = Played::in_order("DEL a, SET b", Order::BySlot);
+        played.round(|_| Reply::Refused(Refusal::FewCopies));
+        played.finish(done);
+        played.router.end_command(has_failed);
+        played.submit("SET d");
+        played.finish(done);
+        assert_eq!(failures(&played), expected);
+    }
+}
+
+#[test]
+fn a_deadline_ends_tries_that_are_refused_and_those_without_an_answer_r145() {
+    const LIMIT: Duration = Duration::from_millis(100);
+    let mut refused = Played::new("GET a");
+    refused.router.set_deadline(Time(0) + LIMIT);
+    assert_eq!(refused.finish(|_| REFUSED).len(), 11, "one try for each pause");
+
+    let mut silent = Played::new("GET a");
+    silent.router.set_deadline(Time(0) + LIMIT);
+    for (waited, is_over) in [(LIMIT / 2, false), (LIMIT, true)] {
+        silent.now = Time(0) + waited;
+        silent.step(RouterEvent::Tick);
+        assert_eq!(silent.router.is_idle(), is_over);
+    }
 }
 
 #[test]

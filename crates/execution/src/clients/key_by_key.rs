@@ -77,6 +77,7 @@ pub(super) fn execute_by_key(
     if let Some(failure) = &merged.failure {
         connection.meter.note_error(request.database(), Some(call.command), failure.0.as_bytes());
     }
+    connection.pipeline.end_command(merged.failure.is_some());
     connection.meter.note(call, merged.failure.is_some());
     connection.meter.charge(Some(call));
 

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 
+use cluster::router::Halt;
 use cluster::ways::Way;
 use cluster::ways::read::Unanswered;
 use cluster::{Refusal, Reply};
@@ -56,6 +57,8 @@ pub(super) struct Output<'w> {
     /// Whether memory is claimed for the next reply.
     has_claim: bool,
     executed: Executed,
+    /// The pipeline's halt, as of the replies that the client gets so far (R183).
+    halt: Halt,
 }
 
 /// Replies that wait for a sync.
@@ -102,6 +105,7 @@ impl<'w> Output<'w> {
         replies: &'w mut Replies,
         texts: &'w [u8],
         messages: &'w [Message<'w>],
+        halt: Halt,
     ) -> Self {
         let mut output = Self {
             server,
@@ -116,9 +120,14 @@ impl<'w> Output<'w> {
             held: None,
             has_claim: false,
             executed: Executed::All,
+            halt,
         };
         output.publish_due();
         output
+    }
+
+    pub(super) fn halt(&self) -> Halt {
+        self.halt
     }
 
     /// Counts a request as answered.
@@ -133,6 +142,9 @@ impl<'w> Output<'w> {
     fn publish_due(&mut self) {
         let count = self.messages.partition_point(|it| it.job_count <= self.answered_count);
         let Some(due @ [_, ..]) = self.messages.split_off(..count) else { return };
+        if let Halt::Writes(refusal) = self.halt {
+            return self.refuse_messages(due, refusal);
+        }
         // Subscribers must not hear of a write that may still be lost (R56).
         self.replies.wait_completed();
         if let Some(held) = &self.held {
@@ -149,6 +161,21 @@ impl<'w> Output<'w> {
             }
         }
         self.let_messages_follow();
+    }
+
+    /// Refuses messages that could announce a write which has failed (R183).
+    #[cold]
+    fn refuse_messages(&mut self, messages: &[Message<'_>], refusal: Refusal) {
+        let reply = error(refusal_text(refusal));
+        for Message { call, is_silent, text_end, .. } in messages {
+            self.send_texts_up_to(*text_end);
+            let has_failed =
+                self.meter.note_if_error(call.stored_database(), Some(call.command), &reply);
+            self.meter.note(call, has_failed);
+            if !is_silent {
+                self.buffer().extend_from_slice(&reply);
+            }
+        }
     }
 
     /// Lets the client's own messages go, behind the replies so far. These are all durable.
@@ -283,6 +310,7 @@ impl Client<Job<'_>> for Output<'_> {
             self.executed = Executed::AllButLast;
             return;
         }
+        self.halt.note(&job.route, &reply);
         let has_written = !reply.is_reading() && !matches!(reply, Reply::Refused(_));
         let reply = final_reply(&job.request, &reply, may_repeat, self.replies);
         let unsynced = self.held.as_ref().map(|held| held.position);

@@ -266,7 +266,7 @@ impl net::Session for RespSession {
             replies.buffer().clear();
         }
         // Asking the socket costs a system call, so it is left out after a short read.
-        let may_go_on = input.len() >= PIPELINE_PART_LEN || connection.pipeline.is_late();
+        let may_go_on = input.len() >= PIPELINE_PART_LEN || connection.pipeline.has_failed();
         let has_more_commands = !rest.is_empty() || (may_go_on && replies.has_more_input());
         if !has_more_commands {
             connection.pipeline.end();

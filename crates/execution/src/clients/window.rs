@@ -111,6 +111,7 @@ impl<'a, 'c> Window<'a, 'c> {
     pub(super) fn note_answered(&mut self, call: Call<'a>, has_failed: bool) {
         self.connection.count_requests(Kind::Other, 1);
         self.connection.meter.note(&call, has_failed);
+        self.connection.pipeline.end_command(has_failed);
         // While jobs wait, its time is charged with theirs.
         if self.is_empty() {
             self.connection.meter.charge(Some(&call));
@@ -224,7 +225,9 @@ impl<'a, 'c> Window<'a, 'c> {
         if !self.messages.is_empty() {
             pipeline.note_effect();
         }
-        let mut output = Output::begin(server, meter, self.replies, &self.texts, &self.messages);
+        let halt = pipeline.halt();
+        let mut output =
+            Output::begin(server, meter, self.replies, &self.texts, &self.messages, halt);
         let read_count =
             output.answer_first_reads(&mut self.jobs, no_op_writes, &mut self.read_buf);
         let (_, rest) = self.jobs.split_at_mut(read_count);
@@ -234,7 +237,11 @@ impl<'a, 'c> Window<'a, 'c> {
             }
             pipeline.run(rest, &mut output);
         }
+        let halt = output.halt();
         let executed = output.finish();
+        if executed == Executed::AllButLast {
+            pipeline.set_halt(halt);
+        }
 
         // The jobs ran together, so the one that is probably the slowest stands for all.
         let first_long = self.jobs.iter().find(|job| job.route.may_run_long);

@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bitcask::Intent;
@@ -54,6 +55,41 @@ pub(super) struct ClientRequests<'a> {
     pub(super) held: Vec<HeldValue>,
 }
 
+/// Tells whether a put or a delete of the present *pipeline* has failed: of the requests that the
+/// client has sent without waiting (R183). Any thread may bring an outcome.
+#[derive(Clone, Debug, Default)]
+pub(super) struct WriteFailures {
+    /// The number of the pipeline.
+    number: u64,
+    /// The number of the last pipeline with a failure, plus one.
+    failed_upto: Arc<AtomicU64>,
+}
+
+impl WriteFailures {
+    pub(super) fn note_failure(&self) {
+        self.failed_upto.fetch_max(self.number + 1, Ordering::Release);
+    }
+
+    fn note(&self, kind: Kind, outcome: &OperationOutcome) {
+        let is_failure = matches!(
+            outcome,
+            OperationOutcome::Failed(_)
+                | OperationOutcome::Replied(MachineReply::Refused(_) | MachineReply::Unknown)
+        );
+        if is_failure && matches!(kind, Kind::Put | Kind::Delete) {
+            self.note_failure();
+        }
+    }
+
+    pub(super) fn has_any(&self) -> bool {
+        self.failed_upto.load(Ordering::Acquire) > self.number
+    }
+
+    pub(super) fn begin_next_pipeline(&mut self) {
+        self.number += 1;
+    }
+}
+
 /// What a reply repeats of its request: the kind, the key's name, and in some dialects the value.
 type Echo<'a> = (Kind, &'a [u8], Option<&'a [u8]>);
 
@@ -98,6 +134,7 @@ impl<'a> ClientRequests<'a> {
         &mut self,
         (node, dialect): (&Arc<Node>, Dialect),
         (batch, number): (&mut Arc<Outcomes>, u64),
+        failures: &WriteFailures,
         replies: &mut Replies,
     ) -> bool {
         node.prefetch(self.requests.iter().map(|it| (it.slot, &*it.key)), Intent::Write);
@@ -107,8 +144,9 @@ impl<'a> ClientRequests<'a> {
         node.submit(all.map(|(index, it)| Operation::new(index, it.slot, it.task())), batch);
         if batch.wait(Duration::ZERO) && batch.unsynced().is_none_or(|it| node.is_synced(it)) {
             batch.take(|index, outcome| {
-                let echo = self.requests.get(index).map(|request| request.echo(dialect));
-                echo.inspect(|echo| answer(node, *echo, &outcome, dialect, replies.buffer()));
+                let Some(request) = self.requests.get(index) else { return };
+                failures.note(request.kind, &outcome);
+                answer(node, request.echo(dialect), &outcome, dialect, replies.buffer());
             });
             return true;
         }
@@ -122,6 +160,7 @@ impl<'a> ClientRequests<'a> {
         };
         let (lens, ticket): (Vec<_>, _) =
             (self.requests.iter().map(copy).collect(), replies.reserve());
+        let failures = failures.clone();
         batch.then(Box::new(move |outcomes, unsynced| {
             Arc::clone(&node).when_synced(unsynced, move |is_synced| {
                 let (mut out, mut rest) = (Vec::new(), &bytes[..]);
@@ -130,6 +169,7 @@ impl<'a> ClientRequests<'a> {
                     if !is_synced {
                         outcome.give_up();
                     }
+                    failures.note(kind, &outcome);
                     answer(
                         &node,
                         (kind, key.unwrap_or_default(), value),
@@ -274,6 +314,7 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
         | Refusal::SlotOverflow => {
             unreachable!("it has one key")
         }
+        Refusal::AfterFailure => Refusal::AFTER_FAILURE_REASON,
         Refusal::OldRequest => "a later request of this client was done",
     };
     refuse(kind, key, reason, dialect, out);

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use access::{Act, Login, Need};
 use bitcask::Found;
 use bitcask::reserved::DATABASE_PREFIX_LEN;
-use cluster::{Level, Time};
+use cluster::router::Halt;
+use cluster::{Level, Refusal, Time};
 use hashring::Token;
 use names::{Pinned, SinglePage, key_of, token_of};
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
@@ -25,7 +26,9 @@ use super::audit::{self, ANNOUNCE_REQUEST, LoggedActs};
 use super::backups::Backup;
 use super::history::{self, RecorderLink};
 use super::info;
-use super::requests::{ClientRequest, ClientRequests, Kind, NO_MEMORY_REASON, answer, refuse};
+use super::requests::{
+    ClientRequest, ClientRequests, Kind, NO_MEMORY_REASON, WriteFailures, answer, refuse,
+};
 use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
 use super::{backups, multi_key, permissions, read_replies};
@@ -36,6 +39,9 @@ use crate::recycle::recycle;
 /// Bytes of values that may wait in a connection for the outcomes of earlier writes. A read that would exceed this
 /// waits for them.
 const WAITING_VALUES_LEN_MAX: usize = 256 * 1024;
+
+/// A read of so many bytes may be a part of a pipeline. Clients write a shorter one in one piece.
+const PIPELINE_PART_LEN: usize = 4096;
 
 /// Buffer for reading values that a connection keeps.
 const RECORD_LEN_KEPT: usize = 16 * 1024;
@@ -105,8 +111,9 @@ pub struct LineSession {
     waiting_values_len: usize,
     /// Whether a put of this read of the socket has waited for eviction.
     has_waited: bool,
-    /// Runs the multi-key requests of one read of the socket, which share its time limit.
+    /// Runs the multi-key requests that were sent together, which share its time limit.
     pipeline: Option<Box<Pipeline>>,
+    write_failures: WriteFailures,
     /// Memory for the operations of the next read.
     spare_requests: ClientRequests<'static>,
     spare_reads: Reads<'static>,
@@ -145,6 +152,7 @@ impl LineSession {
             waiting_values_len: 0,
             has_waited: false,
             pipeline: None,
+            write_failures: WriteFailures::default(),
             spare_requests: ClientRequests::default(),
             spare_reads: Vec::new(),
         }
@@ -184,7 +192,7 @@ impl net::Session for LineSession {
         // Carry out what is still collected, and keep the buffers.
         self.read_all(&mut reads, &mut requests, replies);
         self.submit(&mut requests, replies);
-        self.pipeline = None;
+        self.end_pipeline_unless_continued(lines.len(), replies);
         self.has_waited = false;
         self.spare_reads = recycle(reads);
         self.spare_requests = requests.into_empty();
@@ -204,6 +212,21 @@ impl LineSession {
             limits.key_len_max = limits.key_len_max.min(len_max);
         }
         limits
+    }
+
+    /// Forgets the failures of the requests so far, unless the client has sent more behind them.
+    fn end_pipeline_unless_continued(&mut self, read_len: usize, replies: &Replies) {
+        let has_failed = self.write_failures.has_any()
+            || self.pipeline.as_ref().is_some_and(|pipeline| pipeline.halt() != Halt::None);
+        // Asking the socket costs a system call, so it is left out after a short read.
+        let may_go_on = has_failed || read_len >= PIPELINE_PART_LEN;
+        let goes_on = may_go_on && replies.has_more_input();
+        if !goes_on {
+            self.write_failures.begin_next_pipeline();
+        }
+        if !(goes_on && has_failed) {
+            self.pipeline = None;
+        }
     }
 
     /// Returns the name of a key. From here on a request has that name, and its reply the key again.
@@ -320,11 +343,16 @@ impl LineSession {
         Next::Continue
     }
 
-    /// Executes `txn` or `snapshot` after all earlier requests, and before all later ones.
+    /// Executes `txn` or `snapshot` after all earlier requests, and before all later ones. A `txn`
+    /// is refused behind a write that has failed (R183).
     fn answer_multi_key(&mut self, request: MultiKey<'_>, replies: &mut Replies) {
         replies.wait_completed();
         let new = || Box::new(Pipeline::new(&self.node, self.number));
-        request.answer(&self.node, self.pipeline.get_or_insert_with(new), replies);
+        let pipeline = self.pipeline.get_or_insert_with(new);
+        if self.write_failures.has_any() {
+            pipeline.set_halt(Halt::Writes(Refusal::AfterFailure));
+        }
+        request.answer(&self.node, pipeline, replies);
     }
 
     /// Checks that a client knows the store's format level, before it begins or confirms a backup,
@@ -537,6 +565,10 @@ impl LineSession {
             if value.is_some() { request_counts::Kind::Put } else { request_counts::Kind::Delete };
         self.context.counts.add(self.number, counted);
         self.node.note_request(&key);
+        let halt = self.pipeline.as_ref().map_or(Halt::None, |pipeline| pipeline.halt());
+        if let Some(refusal) = halt.refusal_of_write(value.is_some()) {
+            return self.refuse_write(kind, &key, refusal, requests, replies);
+        }
         if value.as_ref().is_some_and(|it| !self.is_admitted(&key, it.len(), requests, replies)) {
             return;
         }
@@ -552,13 +584,7 @@ impl LineSession {
                 hold()
             });
             if held.is_none() {
-                return refuse(
-                    kind,
-                    key_of(&key),
-                    NO_MEMORY_REASON,
-                    self.context.dialect,
-                    replies.buffer(),
-                );
+                return self.refuse_write(kind, &key, Refusal::NoMemory, requests, replies);
             }
             held
         };
@@ -605,16 +631,24 @@ impl LineSession {
         if !self.node.refused_databases().has(0) {
             return true;
         }
-        self.submit(requests, replies);
-        let outcome = OperationOutcome::Replied(cluster::Reply::Refused(cluster::Refusal::Full));
-        answer(
-            &self.node,
-            (Kind::Put, key, None),
-            &outcome,
-            self.context.dialect,
-            replies.buffer(),
-        );
+        self.refuse_write(Kind::Put, key, Refusal::Full, requests, replies);
         false
+    }
+
+    /// Refuses a put or a delete that has not reached the node.
+    #[cold]
+    fn refuse_write(
+        &mut self,
+        kind: Kind,
+        key: &[u8],
+        refusal: Refusal,
+        requests: &mut ClientRequests<'_>,
+        replies: &mut Replies,
+    ) {
+        self.submit(requests, replies);
+        self.write_failures.note_failure();
+        let outcome = OperationOutcome::Replied(cluster::Reply::Refused(refusal));
+        answer(&self.node, (kind, key, None), &outcome, self.context.dialect, replies.buffer());
     }
 
     /// Returns the value that a delete will probably remove, as far as it is visible here.
@@ -657,6 +691,7 @@ impl LineSession {
         let is_answered = requests.submit(
             (&self.node, self.context.dialect),
             (&mut self.batch, self.number),
+            &self.write_failures,
             replies,
         );
         if !is_answered {

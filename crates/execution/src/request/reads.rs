@@ -54,9 +54,16 @@ pub(crate) fn run_apart(
     connection_number: u64,
     reads: &mut [impl AnyWay],
 ) -> Vec<redis::Outcome<Vec<u8>>> {
-    let mut answers = Collected(Vec::new());
     // A new pipeline has its own time limit: the client's commands go on if a script cannot be spread.
-    let mut pipeline = Pipeline::new(node, connection_number);
+    run_in(Pipeline::new(node, connection_number), reads)
+}
+
+/// Does the same in a given pipeline.
+pub(crate) fn run_in(
+    mut pipeline: Pipeline,
+    reads: &mut [impl AnyWay],
+) -> Vec<redis::Outcome<Vec<u8>>> {
+    let mut answers = Collected(Vec::new());
     for round in reads.chunks_mut(BATCH_COUNT_MAX) {
         pipeline.run_parts(round, &mut answers);
     }

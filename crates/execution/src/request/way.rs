@@ -84,6 +84,7 @@ pub(super) fn route_of(
         shape,
         access,
         may_run_long,
+        may_grow: access == Access::Write && request.growing_database().is_some(),
         way: choice.fallback,
         exit: None,
     };

@@ -153,8 +153,8 @@ impl Status for ServerHandle {
         (self.node.unavailable_count(), self.node.map().slot_count().into())
     }
 
-    fn other_copy_count(&self) -> usize {
-        copy_counts::replica_count(self)
+    fn other_copy_count(&self, limit: Option<Duration>) -> usize {
+        copy_counts::replica_count(self, limit)
     }
 }
 

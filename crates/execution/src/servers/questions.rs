@@ -1,6 +1,8 @@
 //! The questions that servers ask each other for commands such as `SCAN`. A question is routed like a
 //! read, to the primary of a slot.
 
+use std::time::Duration;
+
 use cluster::router::{self, Access, Route};
 use cluster::txn::{Plan, Wire};
 use cluster::ways::Way;
@@ -8,7 +10,7 @@ use cluster::ways::batch::BatchTime;
 use cluster::ways::read::Unanswered;
 use cluster::{Records, SlotId};
 use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
-use node::{Attempt, Node, OperationOutcome, Task};
+use node::{Attempt, Node, OperationOutcome, Pipeline, Task};
 use redis::KeyPage;
 use resp::{Arg, Protocol, read_reply};
 
@@ -16,11 +18,15 @@ use super::answers::{PeerAnswer, answer_question, number};
 use super::handle::ServerHandle;
 use crate::context::server_context::ServerContext;
 use crate::indexes::question::SEARCH;
-use crate::request::reads::run_apart;
+use crate::request::reads::run_in;
 use crate::wire::link_requests::{Tag, write_request};
 use crate::wire::reply_codes::read_outcome;
 
 pub(super) const UNREADABLE: &str = "ERR another server's answer cannot be read";
+
+/// The shortest time limit of a question. A server that works answers well within it, so even a
+/// client's time-out of a millisecond gets true answers.
+const ANSWER_WAIT_MIN: Duration = Duration::from_millis(50);
 
 /// A question for the primary of a slot.
 struct Question<'a> {
@@ -50,6 +56,7 @@ impl LocalRequest for Question<'_> {
             shape: 0,
             access: Access::Read,
             may_run_long: false,
+            may_grow: false,
             way,
             exit: None,
         }
@@ -110,8 +117,22 @@ pub(crate) fn ask(
     slots: impl IntoIterator<Item = SlotId>,
     words: &[Arg<'_>],
 ) -> Vec<redis::Outcome<Vec<u8>>> {
+    ask_within(server, slots, words, None)
+}
+
+/// Like [`ask`]. The answers that have not come within `limit` are errors.
+pub(super) fn ask_within(
+    server: &ServerHandle,
+    slots: impl IntoIterator<Item = SlotId>,
+    words: &[Arg<'_>],
+    limit: Option<Duration>,
+) -> Vec<redis::Outcome<Vec<u8>>> {
+    let mut pipeline = Pipeline::new(&server.node, server.number);
+    if let Some(limit) = limit {
+        pipeline.limit_time(limit.max(ANSWER_WAIT_MIN));
+    }
     let question = |slot| Question { context: &server.context, slot, words };
-    run_apart(&server.node, server.number, &mut slots.into_iter().map(question).collect::<Vec<_>>())
+    run_in(pipeline, &mut slots.into_iter().map(question).collect::<Vec<_>>())
 }
 
 /// Parses the answer to `scan`.

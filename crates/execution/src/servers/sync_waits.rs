@@ -8,7 +8,7 @@ use cluster::router::Router;
 use cluster::{Epoch, Map, ServerId, SlotId};
 
 use super::handle::ServerHandle;
-use super::questions::{about, ask, read_binary};
+use super::questions::{about, ask_within, read_binary};
 use super::relaxed_writes::{QUESTION_WAIT_MAX, digest_of};
 
 /// Waits until the writes are synced at all members, at most for `limit` if there is one. Returns
@@ -25,7 +25,7 @@ pub(super) fn await_syncs(server: &ServerHandle, limit: Option<Duration>) -> boo
             return false;
         }
         let left = limit.map(|limit| limit.saturating_sub(begun_at.elapsed()));
-        if have_all_synced(server, &map, left.unwrap_or(QUESTION_WAIT_MAX)) {
+        if have_all_synced(server, &map, left) {
             writes.note_synced();
             return true;
         }
@@ -36,18 +36,19 @@ pub(super) fn await_syncs(server: &ServerHandle, limit: Option<Duration>) -> boo
     }
 }
 
-/// Asks all primaries once. Returns whether each has committed what it had answered, and has the
-/// terms of this map.
-fn have_all_synced(server: &ServerHandle, map: &Map, wait: Duration) -> bool {
+/// Asks all primaries once, and waits for `limit` at most. Returns whether each has committed what
+/// it had answered, and has the terms of this map.
+fn have_all_synced(server: &ServerHandle, map: &Map, limit: Option<Duration>) -> bool {
     let mut led = BTreeMap::<ServerId, Vec<(SlotId, Epoch)>>::new();
     for (slot, listed) in map.slots() {
         if let Some(primary) = listed.primary_id() {
             led.entry(primary).or_default().push((slot, listed.term));
         }
     }
-    let wait_ms = u64::try_from(wait.min(QUESTION_WAIT_MAX).as_millis()).unwrap_or(0);
+    let wait = limit.map_or(QUESTION_WAIT_MAX, |limit| limit.min(QUESTION_WAIT_MAX));
+    let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(0);
     let slots = led.values().filter_map(|terms| Some(terms.first()?.0));
-    let answers = ask(server, slots, &about(0, b"syncedterms", &[wait_ms]));
+    let answers = ask_within(server, slots, &about(0, b"syncedterms", &[wait_ms]), limit);
     let digests =
         answers.into_iter().map(|answer| read_binary::<Option<u64>>(&answer.ok()?).ok()?);
     digests.eq(led.into_values().map(|terms| Some(digest_of(terms))))

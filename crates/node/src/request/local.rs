@@ -91,6 +91,8 @@ impl Node {
             } else if len.max(task.map_or(0, Task::value_len)) >= LARGE_REPLY_LEN
                 && !holds_memory(request, task, attempt, len, batch)
             {
+                // The router decides which writes behind a refused one are still executed (R183).
+                *is_halted |= request.route().access == Access::Write;
                 ended.push((index, OperationOutcome::refused(Refusal::NoMemory)));
             } else if let Some(task) = task {
                 if len > CACHED_LEN_MAX && request.route().may_run_long {

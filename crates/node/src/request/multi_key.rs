@@ -196,6 +196,7 @@ fn reason(refusal: Refusal) -> Option<&'static str> {
         Refusal::NoMemory => "the server has too little memory for these keys and values together",
         Refusal::Broken => "the disk failed or cannot be read; the server's log says more",
         Refusal::OldRequest => "a later request of this client was done",
+        Refusal::AfterFailure => Refusal::AFTER_FAILURE_REASON,
         Refusal::CrossSlot => "the keys lie in several slots",
         Refusal::SlotOverflow => {
             "too many bytes change together: in a cluster the limit is 15 MiB in one slot"
@@ -411,12 +412,14 @@ impl<'a> MultiKeyJob<'a> {
 impl LocalRequest for MultiKeyJob<'_> {
     fn route(&self) -> Route {
         let access = if self.as_write().is_some() { Access::Write } else { Access::Inspect };
+        let has_put = |txn: &Transaction<'_>| txn.changes.iter().any(|it| it.value.is_some());
         Route {
             slot: self.slot,
             key: None,
             shape: 0,
             access,
             may_run_long: false,
+            may_grow: self.as_write().is_some_and(has_put),
             way: Way::Batch,
             exit: None,
         }

@@ -3,9 +3,10 @@
 //! outcomes, and gives the replies to the front end in order.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cluster::router::{
-    Access, Candidates, Grouping, Memory, Place, Route, Router, RouterAction, RouterEvent,
+    Access, Candidates, Grouping, Halt, Memory, Place, Route, Router, RouterAction, RouterEvent,
     RouterView, Try,
 };
 use cluster::ways::Way;
@@ -96,11 +97,34 @@ impl<H: RequestHost> Pipeline<H> {
         }
     }
 
-    /// Returns whether the pipeline has timed out. It then refuses all requests until
-    /// [`end`](Self::end).
+    /// Returns whether the pipeline refuses requests until [`end`](Self::end), because it has timed
+    /// out or one of its writes has failed.
     #[must_use]
-    pub fn is_late(&self) -> bool {
-        self.router.is_late()
+    pub fn has_failed(&self) -> bool {
+        self.router.is_late() || self.halt() != Halt::None
+    }
+
+    /// Returns which writes the pipeline refuses because an earlier one has failed (R183).
+    #[must_use]
+    pub fn halt(&self) -> Halt {
+        self.router.halt()
+    }
+
+    /// Replaces the halt: a refused request gets another chance in parts, or a write has failed
+    /// outside the pipeline.
+    pub fn set_halt(&mut self, halt: Halt) {
+        self.router.set_halt(halt);
+    }
+
+    /// Reports the end of a command that may have [run parts](Self::run_parts). If the command has
+    /// failed, a failed part halts the pipeline like any other write.
+    pub fn end_command(&mut self, has_failed: bool) {
+        self.router.end_command(has_failed);
+    }
+
+    /// Gives up all requests that have not ended after `limit`, counted from now.
+    pub fn limit_time(&mut self, limit: Duration) {
+        self.router.set_deadline(clock::now() + limit);
     }
 
     /// Returns whether the last requests ran as one group, which saves a sync for each change of
@@ -124,13 +148,13 @@ impl<H: RequestHost> Pipeline<H> {
         self.has_effect = true;
     }
 
-    /// Accepts requests again after a [timeout](Self::is_late), for a client that is willing to
-    /// wait.
+    /// Accepts requests again after a timeout, for a client that is willing to wait. Writes behind
+    /// a failed one stay refused.
     pub fn resume(&mut self) {
-        if self.is_late() {
-            self.end();
+        if self.router.is_late() {
             self.note_effect();
         }
+        self.router.resume();
     }
 
     /// Gives the requests of the next [`run`](Self::run) the short time limit of a blocked client.
@@ -168,6 +192,9 @@ impl<H: RequestHost> Pipeline<H> {
 
     /// Steps the router until all requests are answered, or the client is gone.
     fn run_rounds<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+        if self.host.requests().routing.is_standalone && self.host.write_rules().has_full_disk {
+            self.router.order_one_by_one();
+        }
         let forms_groups = forms_groups(&*self.host, requests);
         let submits = requests.iter().map(|request| {
             let grouping = if forms_groups { request.grouping() } else { Grouping::Never };

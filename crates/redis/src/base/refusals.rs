@@ -5,6 +5,11 @@ use records::Refusal;
 use crate::base::failure::{CROSS_SLOT, Failure, RESULT_GONE};
 use crate::base::memory_limits::NO_MEMORY;
 
+/// The error for a write or a message behind a write that has failed (R183). No later try in the
+/// same pipeline can succeed.
+pub(crate) const AFTER_FAILURE: &str =
+    "ERR the command was not executed: an earlier write of its pipeline has failed";
+
 /// Returns why a command was refused. Nothing was done.
 #[must_use]
 pub fn refusal_text(refusal: Refusal) -> &'static str {
@@ -40,6 +45,7 @@ pub fn refusal_text(refusal: Refusal) -> &'static str {
             "ERR in a cluster, the values of keys that are used together have at most 64 MiB"
         }
         Refusal::OldRequest => RESULT_GONE,
+        Refusal::AfterFailure => AFTER_FAILURE,
     }
 }
 

@@ -15,6 +15,7 @@ use resp::{Arg, parse_integer};
 
 use crate::base::failure::{NOT_EXECUTED, WRONG_TYPE};
 use crate::base::flag::Group;
+use crate::base::refusals::AFTER_FAILURE;
 use crate::call::Call;
 use crate::commands::keys::EXISTS;
 use crate::connection::session::Session;
@@ -296,7 +297,9 @@ fn try_once(request: Request<'_>, connection: &mut dyn Connection) -> Tried {
 
 /// Returns whether an error says that nothing was done, and that a later try may succeed.
 pub(super) fn is_transient(error: &[u8]) -> bool {
-    error.starts_with(b"TRYAGAIN ") || error.starts_with(NOT_EXECUTED.as_bytes())
+    error.starts_with(b"TRYAGAIN ")
+        || error.starts_with(NOT_EXECUTED.as_bytes())
+            && !error.starts_with(AFTER_FAILURE.as_bytes())
 }
 
 fn is_error(reply: &[u8], beginning: &str) -> bool {

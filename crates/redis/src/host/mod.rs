@@ -220,7 +220,8 @@ pub trait Status {
     fn unavailable_slots(&self) -> (usize, usize);
 
     /// Returns the fewest replicas that any slot has. Only this method may ask the other servers.
-    fn other_copy_count(&self) -> usize;
+    /// A primary that has not answered within `limit` counts as having none.
+    fn other_copy_count(&self, limit: Option<Duration>) -> usize;
 }
 
 /// Eviction, expiry, and the feed of changes for clients' caches and keyspace notifications.

@@ -50,7 +50,7 @@
 //!   Tests: `tests/redis/memory.rs`, `tests/exclusive/client_memory`,
 //!   `crates/net/tests/readers.rs`.
 //! * Which requests run together, and when their replies leave. Code: `execution/src/clients`,
-//!   `execution/src/lines`. Tests: `tests/redis/pipelines.rs`, `tests/server`,
+//!   `execution/src/lines`. Tests: `tests/redis/pipelines`, `tests/server`,
 //!   `bin/kvserver/tests`.
 //! * When a link is read on. Code: `execution/src/forwarded`. Tests: `tests/exclusive/groups.rs`,
 //!   the fault suite.

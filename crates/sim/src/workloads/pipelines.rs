@@ -156,6 +156,7 @@ impl Pipelines {
                 shape: kind as u64,
                 access: if kind == Kind::Read { Access::Read } else { Access::Write },
                 may_run_long: false,
+                may_grow: kind != Kind::Read,
                 way: Way::ShortWrite,
                 exit: None,
             });

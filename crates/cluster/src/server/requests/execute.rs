@@ -92,7 +92,10 @@ impl Server {
                 return None;
             }
             Ok(ran) => ran,
-            Err(refusal) => return Some(Reply::Refused(refusal)),
+            Err(refusal) => {
+                self.divert_request(request.map(RequestId::from));
+                return Some(Reply::Refused(refusal));
+            }
         };
         if storage.is_full()
             && let Err(refusal) =
@@ -255,7 +258,7 @@ impl Server {
         }
         let reply_len = if request.is_some() { ran.reply.len().min(REPLY_LEN_MAX) } else { 0 };
         let claimed = self.claim_space(slot, ran.sizes(key), reply_len, ran.purpose, storage);
-        if claimed.is_err_and(Refusal::is_transient) {
+        if claimed.is_err() {
             self.divert_request(request);
         }
         claimed

@@ -1,7 +1,8 @@
 //! Keeps writes from overtaking one that was refused and will be tried again (R30, R46).
 //!
 //! A router cannot repeat a command once a later write of its slot may have been executed. So the
-//! writes behind a refused one are refused too.
+//! writes behind a refused one are refused too. So are those behind an update that is refused for
+//! good, because the router may have to halt them (R183).
 //!
 //! A write that is refused in this way is *diverted*. A router sends a client's writes in *rounds*,
 //! and a request number divided by `REPLY_COUNT` names the round. A diverted write stops only the
@@ -32,7 +33,7 @@ impl Server {
         self.divert_request(operation.request());
     }
 
-    /// Records that the write with this request id is refused and will be tried again.
+    /// Records that the write with this request id is refused, and must not be overtaken.
     pub(super) fn divert_request(&mut self, request: Option<RequestId>) {
         if let Some(RequestId { client, number }) = request {
             let diverted = Diverted { number, checks_left: DIVERTED_CHECK_COUNT };

@@ -53,6 +53,10 @@ impl Server {
         };
         let update = update.clone();
         let begun = self.update(slot, operation, &*update.0, writable, cx);
+        if begun.as_ref().is_err_and(|refusal| !refusal.is_transient()) {
+            // The router decides which later writes of this round may still be executed (R183).
+            self.divert_request(request);
+        }
         if begun == Err(Refusal::Stopped) {
             self.note_refused_update(slot, cx.now);
             if self.map.forms().closed.is_some() {

@@ -17,7 +17,7 @@ mod info;
 pub(super) mod introspection;
 pub(super) mod modules;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use info::{info, memory_stats, totals};
 use resp::{Writer, parse_integer};
@@ -90,8 +90,8 @@ fn info_of_port(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> 
 /// `WAIT`: all copies have every acknowledged write already.
 fn wait(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.integer(1)?;
-    parse_timeout(call.arg(2))?;
-    out.integer(count(cx.status().other_copy_count()));
+    let timeout = parse_timeout(call.arg(2))?;
+    out.integer(count(cx.status().other_copy_count(timeout)));
     Ok(())
 }
 
@@ -110,10 +110,12 @@ fn waitaof(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
         return Err("ERR WAITAOF needs servers with --sync always".into());
     }
     let limit = if is_waiting { timeout } else { Some(Duration::ZERO) };
+    let begun_at = Instant::now();
     let is_synced = has_syncs && cx.servers().caches().await_relaxed_writes(limit);
+    let left = timeout.map(|timeout| timeout.saturating_sub(begun_at.elapsed()));
     out.array(2);
     out.integer(is_synced.into());
-    out.integer(if is_synced { count(cx.status().other_copy_count()) } else { 0 });
+    out.integer(if is_synced { count(cx.status().other_copy_count(left)) } else { 0 });
     Ok(())
 }
 

@@ -1,5 +1,7 @@
 //! Redis clients that send many commands at once. Servers carry them out in groups, and that must not show.
 
+mod halts;
+
 use crate::redis::replies::start_redis;
 use harness::resp::Resp;
 use harness::{Cluster, Server, has_command, skip};
