@@ -1,12 +1,15 @@
 //! Applications are closed, swapped, rewound, reshaped, restored and lent (R156 to R162).
 
 mod closing;
+mod crowded;
 mod forms;
 mod indexes;
 mod permissions;
 mod restores;
 mod rewinds;
+mod room;
 mod rules;
+mod unused;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

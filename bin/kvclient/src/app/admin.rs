@@ -54,7 +54,7 @@ pub(crate) struct Admin<'c> {
 }
 
 /// The failure of a change that is stored, or may be. `None` if all servers have confirmed it.
-pub(super) type Unconfirmed = Option<Answer>;
+pub(crate) type Unconfirmed = Option<Answer>;
 
 impl<'c> Admin<'c> {
     pub(crate) fn new(client: &'c mut Client) -> Self {
@@ -105,7 +105,7 @@ impl<'c> Admin<'c> {
     ///
     /// # Errors
     /// The change was certainly not made.
-    pub(super) fn change(&mut self, words: &[&str]) -> Result<Unconfirmed, Answer> {
+    pub(crate) fn change(&mut self, words: &[&str]) -> Result<Unconfirmed, Answer> {
         let Err(error) = self.call(words, |_| Some(())) else { return Ok(None) };
         if let Some(why) = error.to_string().strip_prefix(UNCONFIRMED) {
             return Ok(Some(refused(printable(why.trim_start()))));
@@ -142,7 +142,7 @@ impl<'c> Admin<'c> {
     }
 
     /// Runs requests that an earlier Ctrl-C must not prevent, because clients wait for them.
-    pub(super) fn despite_interrupt<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+    pub(crate) fn despite_interrupt<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         let interrupt = self.client.config().interrupt.clone().filter(Interrupt::is_raised);
         interrupt.iter().for_each(Interrupt::clear);
         let outcome = work(self);

@@ -1,6 +1,6 @@
 //! `app close`, `app open` and `app swap` (R157, R158).
 
-use applications::{Description, Milestone, Task};
+use applications::{Description, Milestone, Task, Work};
 use serde_json::json;
 
 use super::admin::Admin;
@@ -30,7 +30,12 @@ pub(super) fn close(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer>
 pub(super) fn open(admin: &mut Admin<'_>, name: &str, is_agreed: bool) -> Result<Report, Answer> {
     let present = admin.get_ready(name)?;
     let work = present.work.as_ref().map(|(_, work)| work);
-    if work.is_some_and(|work| work.milestone == Milestone::FoundEmpty) && !is_agreed {
+    // A rewind in place deletes the keys before the server finds the application empty.
+    let may_lack_keys = |work: &Work| {
+        work.milestone == Milestone::FoundEmpty
+            || work.task.moment().is_some_and(|moment| moment.options.starts_with("--set-aside"))
+    };
+    if work.is_some_and(may_lack_keys) && !is_agreed {
         let lines =
             [format!("the restore of {name} is not finished; the same restore finishes it")];
         confirm(&lines, "Its clients may find only a part of its keys.")?;
@@ -84,10 +89,11 @@ pub(super) fn swap(
     } else {
         format!("{name} and {other} have swapped their data; the same command swaps back")
     };
-    let report = Report::new(
+    let mut report = Report::new(
         vec![line],
         json!({ "name": name, "other": other, "was_swapped_before": was_swapped }),
     );
+    report.notes.extend(worker.align_forms(admin).err().map(|answer| answer.lines.concat()));
     Ok(Report { worker: Some(worker), ..report })
 }
 
@@ -105,7 +111,8 @@ fn risks_for(taker: &Description, giver: &Description) -> Vec<String> {
             giver.name
         ));
     }
-    if giver.databases.len() < taker.databases.len() {
+    // An application keeps its further databases in a swap with one that has no clients (R185).
+    if giver.databases.len() < taker.databases.len() && giver.password_count > 0 {
         risks.push(format!(
             "{name} will have only {} of its {} databases",
             giver.databases.len(),

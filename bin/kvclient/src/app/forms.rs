@@ -135,6 +135,30 @@ pub(super) fn prepare_sibling(
     Ok(())
 }
 
+/// Gives an application's databases its form, except the adopted ones. Each that changes must be
+/// empty.
+pub(super) fn align(admin: &mut Admin<'_>, application: &Description) -> Result<(), Answer> {
+    if !is_cluster(admin.client)? {
+        return Ok(());
+    }
+    let mut ecs = ecs_of(admin.client)?;
+    let pinned = pinned_databases(&mut ecs)?;
+    let is_pinned = application.is_pinned();
+    for (number, database) in application.databases.iter().enumerate() {
+        if *database >= DATABASE_COUNT && pinned.contains(database) != is_pinned {
+            set_form(admin, &mut ecs, *database, is_pinned).map_err(|answer| {
+                let name = &application.name;
+                let form = if is_pinned { "pinned" } else { "spread" };
+                refused(format!(
+                    "database {number} of {name} is not {form} yet: {}; `kvclient app set {name} --{form}` changes that",
+                    answer.lines.concat()
+                ))
+            })?;
+        }
+    }
+    Ok(())
+}
+
 /// Pins those of some empty plain databases that are spread. A standalone server has no forms.
 pub(crate) fn pin_all(admin: &mut Admin<'_>, databases: &[u8]) -> Result<(), Answer> {
     if databases.is_empty() || !is_cluster(admin.client)? {

@@ -25,6 +25,7 @@ mod listing;
 mod passwords;
 pub(crate) mod report;
 mod reshape;
+pub(crate) mod room;
 mod serving;
 pub(crate) mod worker;
 

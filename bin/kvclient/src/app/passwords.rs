@@ -187,6 +187,11 @@ fn add_read_only(
     given: Option<&[String]>,
 ) -> Result<Report, Answer> {
     let name = &present.name;
+    if present.is_closed {
+        return Err(refused(format!(
+            "{name} is closed, so no address can read it; `kvclient app open {name}` opens it, and `kvclient --app {name} keys` reads it as it is"
+        )));
+    }
     let password = match given {
         Some([password]) => password.clone(),
         Some(_) => return Err(refused("the file must have one password")),

@@ -24,7 +24,7 @@ use super::admin::Admin;
 use super::args::Copying;
 use super::report::size;
 use super::worker::{Worker, check_exchangeable, has_swapped, remove_leftovers};
-use super::{forms, listing, refused};
+use super::{forms, listing, refused, room};
 use crate::answer::Answer;
 use crate::cluster::confirmation::confirm;
 
@@ -57,13 +57,22 @@ pub(super) fn run_if_needed(
         remove_leftovers(admin, name)?;
         return Ok(present.clone());
     }
-    if !has_swapped(present, &task) {
+    let was_swapped = has_swapped(present, &task);
+    if !was_swapped {
         ask(admin, present, &task, copying)?;
     }
 
+    // Only the sibling's databases say which servers get the copy. Clients notice nothing yet.
+    let worker = Worker::begin(admin, name, &task)?;
+    if !was_swapped && !copying.empty {
+        room::check_copy(admin, &worker, other_way(present))
+            .map_err(|answer| worker.give_up(admin, answer))?;
+    }
     let fill = |client: &mut Client, worker: &Worker| copy(client, worker, copying);
-    let worker = Worker::run(admin, name, &task, fill)?;
+    let worker = worker.swap(admin, fill)?;
+    let aligned = worker.align_forms(admin);
     worker.end(admin)?;
+    aligned?;
     let sibling = worker.target();
     if !sibling.adopted().is_empty() {
         complain(&format!(
@@ -74,6 +83,15 @@ pub(super) fn run_if_needed(
     admin.get(name)
 }
 
+fn may_begin_empty(present: &Description) -> bool {
+    present.has_own_rule && present.rule.policy.evicts_any_key()
+}
+
+/// Returns the beginning of the advice for an application whose copy does not fit.
+fn other_way(present: &Description) -> &'static str {
+    if may_begin_empty(present) { "add --empty, or " } else { "" }
+}
+
 /// Says how long the clients will wait, and asks the operator.
 fn ask(
     admin: &mut Admin<'_>,
@@ -82,8 +100,7 @@ fn ask(
     copying: Copying,
 ) -> Result<(), Answer> {
     let name = &present.name;
-    let may_begin_empty = present.has_own_rule && present.rule.policy.evicts_any_key();
-    if copying.empty && !may_begin_empty {
+    if copying.empty && !may_begin_empty(present) {
         return Err(refused(format!(
             "--empty is for a cache, and the policy of {name} keeps keys"
         )));
@@ -91,7 +108,7 @@ fn ask(
     let mut lines = Vec::from_iter(check_exchangeable(admin.client, present, task)?);
     let counted = listing::gather(admin)?.items.into_iter().find(|it| it.name == *name);
     if !copying.empty && counted.as_ref().is_some_and(ApplicationStatus::evicts_for_room) {
-        let other_way = if may_begin_empty { "add --empty, or " } else { "" };
+        let other_way = other_way(present);
         return Err(refused(format!(
             "{name} evicts keys for lack of room, so a copy of it would fill its servers; {other_way}first give them more memory or disk"
         )));
@@ -135,11 +152,12 @@ fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), An
     let sibling = Scope::from(worker.target().clone());
     let mut connection = original.beside(client).map_err(failed)?;
     let mut sources = connection.libraries().map_err(failed)?;
-    for database in 0..original.database_count() {
+    // The application keeps the databases that a short sibling lacks (R185).
+    for database in 0..sibling.database_count() {
         let indexes = connection.indexes_of(database).map_err(failed)?;
         sources.extend(indexes.iter().map(|index| index.to_source()));
     }
-    let database_count = if copying.empty { 0 } else { original.database_count() };
+    let database_count = if copying.empty { 0 } else { sibling.database_count() };
     let databases: Vec<u8> = (0..database_count).collect();
     let keys =
         RedisKeys::of_own_databases(connection, &databases, Wanted::All, b"").map_err(failed)?;

@@ -22,6 +22,8 @@ pub(crate) struct Worker {
     /// What the server has last said.
     pub(crate) progress: Progress,
     steps: &'static [Step],
+    /// Whether the application and its partner had different numbers of databases at the beginning.
+    is_uneven: bool,
 }
 
 impl Worker {
@@ -32,7 +34,9 @@ impl Worker {
         let progress: Progress = admin.step(&["BEGIN", name, &json]).map_err(|answer| {
             if answer.status == Status::Unknown { with_advice(answer, name) } else { answer }
         })?;
-        Ok(Self { steps: work::steps(&progress.work), progress })
+        let count = progress.application.databases.len();
+        let is_uneven = progress.partner.as_ref().is_some_and(|it| it.databases.len() != count);
+        Ok(Self { steps: work::steps(&progress.work), progress, is_uneven })
     }
 
     /// Begins a task that ends with a swap, and takes all its steps but the last. `fill` stores
@@ -43,19 +47,27 @@ impl Worker {
         task: &Task,
         fill: impl FnOnce(&mut Client, &Self) -> Result<(), Answer>,
     ) -> Result<Self, Answer> {
-        let mut worker = Self::begin(admin, name, task)?;
-        let outcome = worker.advance(admin).and_then(|is_fill_due| {
+        Self::begin(admin, name, task)?.swap(admin, fill)
+    }
+
+    /// Does the same for a task that is begun.
+    pub(super) fn swap(
+        mut self,
+        admin: &mut Admin<'_>,
+        fill: impl FnOnce(&mut Client, &Self) -> Result<(), Answer>,
+    ) -> Result<Self, Answer> {
+        let outcome = self.advance(admin).and_then(|is_fill_due| {
             if is_fill_due {
                 // Whatever `fill` has stored goes with the sibling, so nothing stays in doubt.
                 let failed = |answer| Answer { status: Status::Refused, ..answer };
-                fill(admin.client, &worker).map_err(failed)?;
-                worker.advance(admin)?;
+                fill(admin.client, &self).map_err(failed)?;
+                self.advance(admin)?;
             }
             Ok(())
         });
         match outcome {
-            Ok(()) => Ok(worker),
-            Err(answer) => Err(worker.give_up(admin, answer)),
+            Ok(()) => Ok(self),
+            Err(answer) => Err(self.give_up(admin, answer)),
         }
     }
 
@@ -88,7 +100,8 @@ impl Worker {
         Ok(false)
     }
 
-    fn flush_sibling(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
+    /// Deletes the keys, indexes and libraries of the [`target`](Self::target).
+    pub(crate) fn flush_target(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         let mut connection = Scope::from(self.target().clone()).beside(admin.client)?;
         for words in [&[&b"FLUSHALL"[..]][..], &[b"FUNCTION", b"FLUSH"]] {
             connection.call(words, |_| Some(())).map_err(explain)?;
@@ -98,9 +111,22 @@ impl Worker {
 
     fn prepare(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         let Progress { work, application, .. } = &self.progress;
-        self.flush_sibling(admin)?;
+        self.flush_target(admin)?;
         let keeps_forms = !matches!(work.task, Task::Reshape { .. });
         forms::prepare_sibling(admin, self.target(), keeps_forms.then_some(application))
+    }
+
+    /// Gives the databases that have stayed with an application through the swap the form of its
+    /// new ones (R185).
+    pub(crate) fn align_forms(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
+        if !self.is_uneven {
+            return Ok(());
+        }
+        forms::align(admin, &self.progress.application)?;
+        match self.progress.work.task {
+            Task::Swap(_) => forms::align(admin, self.target()),
+            _ => Ok(()),
+        }
     }
 
     /// Ends the work, which opens what it has closed, and removes a sibling that is not to stay.
@@ -117,7 +143,7 @@ impl Worker {
     fn end_unfinished(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         if matches!(self.progress.work.task, Task::Rewind { .. } | Task::Reshape { .. }) {
             // After a takeover or a swap the sibling has another id, and refuses this.
-            drop(self.flush_sibling(admin));
+            drop(self.flush_target(admin));
         }
         let began_at = Instant::now();
         loop {

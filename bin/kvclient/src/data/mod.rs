@@ -11,8 +11,8 @@
 //!   backup FOLDER                    `copy_server` has one server do so
 //!   restore --cluster                `restore_backup` ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go,
 //!                                    `restore_settings` sets plain settings, `restore_closing` keeps clients out
-//!   restore --cluster --rewind       `rewind`
 //!   export, restore --cluster        `announcement` tells a server's log of them
+//!   restore --cluster --rewind       `rewind_point` ──▶ `rewind`, or with --set-aside `rewind_in_place`
 //!   compare, verify                  `compare`, `verify_cluster`, `verify_file`
 //! ```
 //!
@@ -46,6 +46,8 @@ mod restore_plan;
 mod restore_settings;
 pub(crate) mod retention;
 mod rewind;
+mod rewind_in_place;
+mod rewind_point;
 pub(crate) mod selection;
 pub(crate) mod ship;
 pub(crate) mod verify_cluster;

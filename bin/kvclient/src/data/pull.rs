@@ -141,7 +141,12 @@ fn pause(interrupt: Option<&Interrupt>) -> bool {
     false
 }
 
-fn replace_file(client: &mut Client, extent: Extent<'_>, path: &Path) -> io::Result<Pulled> {
+/// Pulls a backup to a file, which gets its name when it is complete and synced.
+pub(super) fn replace_file(
+    client: &mut Client,
+    extent: Extent<'_>,
+    path: &Path,
+) -> io::Result<Pulled> {
     let copy = PulledCopy::open_with_any_flaw(client, extent, b"").map_err(io::Error::other)?;
     let mut path = path.to_owned();
     if let Some(flaw) = copy.flaw {

@@ -21,6 +21,8 @@ use applications::{Description, Moment, Options, Restored, Stage};
 use client::Client;
 use terminal::exit_status::complain;
 use transfer::connections::redis_connection::RedisConnection;
+use transfer::connections::scope::Scope;
+use transfer::sinks::omissions;
 
 use super::restore_plan::{Wanted, adopted_first};
 use crate::answer::Answer;
@@ -130,10 +132,14 @@ fn report_passwords(Wanted { saved, name, .. }: &Wanted, passwords: &Passwords) 
     }
 }
 
-/// Returns the plain databases without keys that belong to no application.
+/// Returns the plain databases without keys and indexes that belong to no application.
 pub(super) fn free_databases(client: &mut Client, present: &[Description]) -> io::Result<Vec<u8>> {
     let counts = RedisConnection::beside(client)?.key_counts()?;
     let empty = counts.into_iter().filter(|(_, count)| *count == 0);
     let empty = empty.filter_map(|(database, _)| u8::try_from(database).ok());
-    Ok(empty.filter(|database| present.iter().all(|it| !it.databases.contains(database))).collect())
+    let indexes = omissions::indexes_in(client, &Scope::PLAIN)?;
+    let unused = empty.filter(|database| indexes.iter().all(|index| index.database != *database));
+    Ok(unused
+        .filter(|database| present.iter().all(|it| !it.databases.contains(database)))
+        .collect())
 }

@@ -94,8 +94,8 @@ impl Request<'_> {
         let target = self.selection.new_name.as_deref().or(self.application);
         let concerned = present.iter().filter(|it| target.is_none_or(|name| name == it.name));
         let tasks = concerned.filter_map(|it| it.work.as_ref()).map(|(_, work)| &work.task);
-        let tasks =
-            tasks.filter(|task| matches!(task, Task::Rewind { .. }) == self.selection.rewind);
+        let has_sibling = self.selection.rewind && self.selection.set_aside.is_none();
+        let tasks = tasks.filter(|task| matches!(task, Task::Rewind { .. }) == has_sibling);
         let mut moments = tasks.filter_map(Task::moment);
         moments.find(|moment| moment.at == self.selection.at).map(|moment| moment.time_ms)
     }

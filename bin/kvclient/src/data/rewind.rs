@@ -2,26 +2,29 @@
 
 use std::{io, thread};
 
-use applications::Task;
+use applications::{Description, Task, siblings};
 use client::Client;
 use serde_json::json;
-use terminal::exit_status::{Status, complain};
+use terminal::exit_status::Status;
 use terminal::signals::Signals;
-use transfer::connections::scope::Scope;
-use transfer::formats::backup_contents::SavedApplication;
-use transfer::histories::times::Now;
 use transfer::preflight::admission::MEASURING_TIME;
-use transfer::writer::store::{Rules, store_all};
 
-use super::restore_backup::{Backup, Pass, Request};
-use super::restore_plan::{Plan, Wanted};
-use super::selection::Selected;
+use super::restore_backup::Request;
+use super::rewind_in_place;
+use super::rewind_point::RestorePoint;
 use crate::answer::Answer;
 use crate::app::admin::Admin;
 use crate::app::report::Report;
 use crate::app::worker::{Worker, check_exchangeable, excess_for, has_swapped};
-use crate::app::{conclude, refused};
+use crate::app::{conclude, refused, room};
 use crate::cluster::confirmation::confirm;
+
+/// A part of the servers' refusals of a sibling for which too few databases are free.
+const TOO_FEW_DATABASES: &str = "of the databases for applications are free";
+
+/// What helps if the cluster has no room for a sibling.
+const IN_PLACE_ADVICE: &str =
+    "with --set-aside FILE the rewind needs no second copy, but clients wait until its end";
 
 /// Makes an application what it was at the moment of a backup.
 pub(super) fn run(
@@ -50,50 +53,41 @@ fn rewind(
             "there is no application {name} to rewind; without --rewind the restore adds it"
         )));
     };
-    let present = [present];
-    let mut backup = request.open(admin.client, &present).map_err(refused)?;
-    let plan = Plan::new(backup.contents.clone(), Some(name), &request.selection, &present);
-    let mut plan = plan.map_err(|why| refused(format!("nothing was restored: {why}")))?;
-    let Some(Wanted { saved, .. }) = plan.wanted.pop() else { unreachable!("{name} is wanted") };
-    if saved.databases.iter().any(|database| backup.left_out.has(*database)) {
-        return Err(refused(format!(
-            "nothing was restored: this moment lacks the keys of {name}, so a rewind would empty it"
-        )));
+    let point = RestorePoint::open(admin.client, request, &present)?;
+    if let Some(file) = &request.selection.set_aside {
+        return rewind_in_place::run(admin, &present, point, file, signals);
     }
-
-    let time = Now::local().show(backup.time_ms);
-    let moment = request.moment_of(&backup);
-    let task = Task::Rewind { moment, database_count: saved.databases.len() };
-    let [present] = &present;
-    let accepts_risks = request.selection.accept_risks;
-    if !has_swapped(present, &task) {
-        if saved.policy.protects_more_than(present.rule.policy) && !accepts_risks {
-            return Err(refused(format!(
-                "nothing was restored: {name} had the policy {}, and {} may evict keys that it kept; change that with `kvclient app set {name} --policy`, or add --accept-risks",
-                saved.policy.name(),
-                present.rule.policy.name()
-            )));
+    rewind_by_sibling(admin, &present, point, signals).map_err(|mut answer| {
+        if answer.lines.concat().contains(TOO_FEW_DATABASES) {
+            answer.lines.push(IN_PLACE_ADVICE.to_owned());
         }
+        answer
+    })
+}
+
+fn rewind_by_sibling(
+    admin: &mut Admin<'_>,
+    present: &Description,
+    mut point: RestorePoint<'_>,
+    signals: &Signals,
+) -> Result<Report, Answer> {
+    let name = &present.name;
+    let time = point.time();
+    let time_ms = point.backup.time_ms;
+    let moment = point.request.moment_of(&point.backup);
+    let (database_count, _) = signals.during(|| needed_count(admin, present, &mut point));
+    let task = Task::Rewind { moment, database_count: database_count? };
+    if !has_swapped(present, &task) {
+        point.check_policy(present)?;
         let mut lines = Vec::from_iter(check_exchangeable(admin.client, present, &task)?);
         lines.push(format!(
             "{name} will be as it was at {time}. What has been written since will be only in a closed application beside it"
         ));
-        if !request.selection.yes {
+        if !point.request.selection.yes {
             confirm(&lines, &format!("This rewinds {name}."))?;
         }
     }
-    // Data that had overshot its limit comes back under the same limit, and a cache may lose keys.
-    let must_fit =
-        saved.len_max != present.rule.len_max && !present.is_disposable() && !accepts_risks;
-    let fill = |client: &mut Client, worker: &Worker| {
-        fill(client, request, &mut backup, plan, saved, worker.target().clone().into())?;
-        if !must_fit {
-            return Ok(());
-        }
-        thread::sleep(MEASURING_TIME);
-        let excess = excess_for(client, present, &worker.target().name)?;
-        excess.map_or(Ok(()), |why| Err(refused(format!("{why}, and --accept-risks accepts it"))))
-    };
+    let fill = |client: &mut Client, worker: &Worker| fill(client, present, point, worker.target());
     let (outcome, _) = signals.during(|| Worker::run(admin, name, &task, fill));
     let worker = outcome?;
 
@@ -103,31 +97,48 @@ fn rewind(
         format!("  `kvclient app swap {name} {sibling}` takes the rewind back"),
         format!("  `kvclient app remove {sibling}` deletes what was there"),
     ];
-    let json =
-        json!({ "name": name, "sibling": sibling, "moment": time, "moment_ms": backup.time_ms });
+    let json = json!({ "name": name, "sibling": sibling, "moment": time, "moment_ms": time_ms });
     let mut report = Report::new(lines, json);
+    report.notes.extend(worker.align_forms(admin).err().map(|answer| answer.lines.concat()));
     if worker.progress.application.is_closed {
         report.notes.push(format!("{name} is still closed; `kvclient app open {name}` opens it"));
     }
     Ok(Report { worker: Some(worker), ..report })
 }
 
-/// Stores the keys and libraries of a saved application in the sibling.
+/// Returns how many databases the sibling needs at least. Only while free ones are scarce is it
+/// worth a pass over the backup to learn which of them get keys (R185).
+fn needed_count(
+    admin: &mut Admin<'_>,
+    present: &Description,
+    point: &mut RestorePoint<'_>,
+) -> Result<usize, Answer> {
+    let saved_count = point.saved.databases.len();
+    let held = admin.list()?.into_iter().flat_map(|it| [it.databases, it.reserved]).flatten();
+    let full_count = saved_count.max(present.databases.len());
+    if saved_count > 1 && siblings::is_scarce(held, full_count) {
+        return point.used_database_count(admin.client);
+    }
+    Ok(saved_count)
+}
+
+/// Stores the restore point in the sibling, and checks it against the application's limit.
 fn fill(
     client: &mut Client,
-    request: &Request<'_>,
-    backup: &mut Backup,
-    mut plan: Plan,
-    saved: SavedApplication,
-    sibling: Scope,
+    present: &Description,
+    point: RestorePoint<'_>,
+    sibling: &Description,
 ) -> Result<(), Answer> {
-    let source =
-        (backup.read)(Pass::Storing).map_err(|error| refused(request.unreadable(&error)))?;
-    plan.route(&saved, &sibling, &request.selection);
-    let rules = Rules::for_sibling(client, &sibling, plan.routes.clone(), saved.libraries);
-    let source = Box::new(Selected::new(source, &request.selection, &plan));
-    let summary = store_all(client, source, backup.amount, request.path, rules)
-        .map_err(|status| Answer::failed(status, "not all keys could be restored"))?;
-    complain(&format!("note: {summary}"));
-    Ok(())
+    let must_fit = point.must_fit(present);
+    if let Err(mut answer) = point.store(client, &sibling.clone().into()) {
+        let shortage = room::shortage(&mut Admin::new(client), &sibling.name);
+        answer.lines.extend(shortage.map(|why| format!("{why}; {IN_PLACE_ADVICE}")));
+        return Err(answer);
+    }
+    if !must_fit {
+        return Ok(());
+    }
+    thread::sleep(MEASURING_TIME);
+    let excess = excess_for(client, present, &sibling.name)?;
+    excess.map_or(Ok(()), |why| Err(refused(format!("{why}, and --accept-risks accepts it"))))
 }

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
+use std::path::PathBuf;
 
 use super::restore_plan::Plan;
 use crate::keys::parse_database;
@@ -55,6 +56,9 @@ pub(crate) struct Selection {
     #[arg(long, requires = "cluster")]
     #[arg(conflicts_with_all = ["database", "map_db", "prefix", "keep_existing", "replace", "new_name", "from_part"])]
     pub(super) rewind: bool,
+    /// Rewind in place, when no databases or no space are free for a second copy: close the application, save what it has now to this new file, and replace its keys. Clients wait until the end.
+    #[arg(long, value_name = "FILE", requires = "rewind")]
+    pub(super) set_aside: Option<PathBuf>,
     /// Do not ask before a rewind.
     #[arg(long, requires = "rewind")]
     pub(super) yes: bool,
@@ -90,6 +94,7 @@ impl Selection {
         let pairs =
             self.named_databases().into_iter().map(|(from, to)| format!("--map-db {from}:{to}"));
         let mut words: Vec<String> = pairs.collect();
+        words.extend(self.set_aside.iter().map(|path| format!("--set-aside {}", path.display())));
         let prefix = self.prefix.as_ref().map(|it| it.as_encoded_bytes().escape_ascii());
         words.extend(prefix.map(|prefix| format!("--prefix {prefix}")));
         for (is_given, flag) in

@@ -19,7 +19,8 @@ use crate::sources::source::Source as _;
 /// A key that expires so soon is not compared. The servers of its two copies have different clocks.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(5);
 
-/// Compares each key of `original` that has not expired with its copy.
+/// Compares each key of `original` that has not expired with its copy, in the databases that
+/// `copy` has.
 ///
 /// # Errors
 /// The first key that differs, or why the keys cannot be read.
@@ -29,7 +30,7 @@ pub fn check(client: &mut Client, original: &Scope, copy: &Scope) -> io::Result<
     let mut originals = RedisKeys::of_target(original.beside(client)?);
     let mut copies = RedisKeys::of_target(copy.beside(client)?);
     let bar = progress::bar(progress::KEYS_SO_FAR, "comparing", None);
-    for database in 0..original.database_count() {
+    for database in 0..copy.database_count() {
         let mut next = Some(b"0".to_vec());
         while let Some(cursor) = next {
             if interrupt.is_raised() {

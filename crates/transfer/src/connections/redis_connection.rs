@@ -4,6 +4,7 @@ use std::io::{self, Write as _};
 use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
+use access::application_password::has_shape;
 use client::{Client, Config, Credentials, Tls};
 use cluster::Level;
 use names::DATABASE_COUNT;
@@ -48,6 +49,10 @@ pub struct RedisConnection {
     /// How many bytes of `replies` have been read.
     at: usize,
     database: u32,
+    /// Whether the connection has logged in with an application's password.
+    pub(super) has_application_password: bool,
+    /// How many databases the application has that the connection has entered with `APP USE`.
+    pub(super) entered_count: Option<u8>,
 }
 
 impl RedisConnection {
@@ -60,8 +65,15 @@ impl RedisConnection {
     ) -> io::Result<Self> {
         let stream = Socket::from(connect(address, timeout)?);
         tls.map_or(Ok(()), |tls| tls.connect(&stream, address, timeout))?;
-        let mut connection =
-            Self { stream, requests: Vec::new(), replies: Vec::new(), at: 0, database: 0 };
+        let mut connection = Self {
+            stream,
+            requests: Vec::new(),
+            replies: Vec::new(),
+            at: 0,
+            database: 0,
+            has_application_password: credentials.is_some_and(|it| has_shape(&it.password)),
+            entered_count: None,
+        };
         connection.set_timeout(timeout)?;
         if let Some(Credentials { user, password }) = credentials {
             let user = Some(user.as_bytes()).filter(|user| !user.is_empty());
@@ -229,10 +241,22 @@ impl RedisConnection {
         })
     }
 
+    /// Returns how many of the databases 0 to 15 are worth a `SELECT`. One that an application lacks
+    /// would count as its error, and the log would tell the operator to add that database.
+    pub(crate) fn database_count(&mut self) -> io::Result<u8> {
+        if !self.has_application_password {
+            return Ok(self.entered_count.unwrap_or(DATABASE_COUNT));
+        }
+        let told = self.call(&[b"CONFIG", b"GET", b"databases"], |reply| {
+            str::from_utf8(names_in(reply)?.last()?).ok()?.parse::<u8>().ok()
+        });
+        Ok(unless_refused(told)?.map_or(DATABASE_COUNT, |count| count.min(DATABASE_COUNT)))
+    }
+
     /// Returns databases 0 to 15 with their numbers of keys, up to the first that cannot be selected.
     pub fn key_counts(&mut self) -> io::Result<Vec<(u32, u64)>> {
         let mut counts = Vec::new();
-        for database in 0..u32::from(DATABASE_COUNT) {
+        for database in 0..u32::from(self.database_count()?) {
             match self.select(database) {
                 Err(error) if error.kind() == io::ErrorKind::Other => break,
                 selected => selected?,

@@ -193,7 +193,7 @@ impl Survey {
                 survey.note_unreadable(number, key_count, map);
             }
         }
-        if info.is_ringcask() {
+        if info.is_ringcask() && !connection.has_application_password {
             survey.unchosen.extend(other_applications(connection)?);
         }
         survey.is_cluster_node = info.is_redis_cluster();

@@ -5,7 +5,6 @@
 
 use std::{fmt, io};
 
-use names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use serde::{Deserialize, Serialize};
 use terminal::show;
@@ -58,7 +57,7 @@ impl SourceIndexes {
         map: &DatabaseMap,
     ) -> io::Result<Vec<String>> {
         let mut left_out = Vec::new();
-        for number in 0..DATABASE_COUNT {
+        for number in 0..connection.database_count()? {
             let Some(target) = map.target_of(number.into()).transpose() else { continue };
             for index in connection.visible_indexes_of(number)? {
                 match &target {

@@ -7,7 +7,7 @@
 use std::io;
 use std::sync::Arc;
 
-use applications::{Description, Stage};
+use applications::{Description, Stage, Task};
 use client::{Client, Config};
 use names::DATABASE_COUNT;
 use resp::Reply;
@@ -68,6 +68,13 @@ impl Scope {
         self.application().map_or(DATABASE_COUNT, count)
     }
 
+    /// Returns whether this is the sibling of a change of form, whose application is closed until
+    /// the copy has ended.
+    pub(crate) fn keeps_clients_waiting(&self) -> bool {
+        let work = self.application().and_then(|application| application.work.as_ref());
+        work.is_some_and(|(_, work)| matches!(work.task, Task::Reshape { .. }))
+    }
+
     /// Returns the number under which the servers store one of its databases.
     pub fn stored(&self, database: u8) -> Option<u8> {
         match self.application() {
@@ -105,6 +112,7 @@ impl Scope {
         if let Some(Description { name, id, .. }) = self.application() {
             let words = ["APP", "USE", name, &id.to_string()];
             connection.call(&words.map(str::as_bytes), |_| Some(()))?;
+            connection.entered_count = Some(self.database_count());
         }
         Ok(connection)
     }

@@ -132,8 +132,10 @@ pub(super) fn scale(len: u64, numerator: u64, denominator: u64) -> u64 {
 /// to use. A queue may be empty just now, so that includes those that the user names.
 fn used_databases(redis: &Redis, connection: &mut RedisConnection) -> io::Result<Vec<(u8, u64)>> {
     let mut used = Vec::new();
+    let count = u32::from(connection.database_count()?);
     for (source, target) in redis.databases.pairs() {
-        if unless_refused(connection.select(source))?.is_some() {
+        let may_exist = source < count || redis.databases.is_chosen();
+        if may_exist && unless_refused(connection.select(source))?.is_some() {
             used.push((target, connection.key_count()?));
         }
     }

@@ -173,7 +173,7 @@ fn pools_in(reply: &Reply<'_>) -> Option<Vec<Pool>> {
 /// so each counts as if it were alone with the data that is there now.
 fn read_pools_from_info(connection: &mut RedisConnection) -> io::Result<Vec<Pool>> {
     let mut pools = Vec::new();
-    for database in 0..DATABASE_COUNT {
+    for database in 0..connection.database_count()? {
         if unless_refused(connection.select(database.into()))?.is_none() {
             continue;
         }

@@ -12,6 +12,10 @@ use crate::connections::redis_connection::RedisConnection;
 use crate::connections::retries::Retries;
 use crate::connections::scope::Scope;
 
+/// How long a copy waits for space while an application is closed for it. Its clients get errors
+/// after 4 s.
+const CLOSED_SPACE_WAIT_MAX: Duration = Duration::from_secs(2);
+
 /// A connection to any server of a cluster.
 #[derive(Debug)]
 pub(crate) struct Link {
@@ -117,7 +121,11 @@ impl Link {
             self.parked.clear();
             let is_first_failure = retries == Retries::FOR_RINGCASK;
             let is_interrupted = self.config.interrupt.as_ref().is_some_and(|it| it.is_raised());
-            let may_go_on = !is_interrupted && begun_at.elapsed() < self.time_limit;
+            let mut time_limit = self.time_limit;
+            if error.to_string().starts_with("OOM") && self.scope.keeps_clients_waiting() {
+                time_limit = time_limit.min(CLOSED_SPACE_WAIT_MAX);
+            }
+            let may_go_on = !is_interrupted && begun_at.elapsed() < time_limit;
             let Some(pause) = retries.pause_after(&error).filter(|_| may_go_on) else {
                 return Err(error);
             };

@@ -41,6 +41,7 @@ use crate::connections::redis_address::shown;
 use crate::connections::redis_connection::knows;
 use crate::connections::routes::Routes;
 use crate::connections::scope::Scope;
+use crate::connections::server_info::figure;
 use crate::keys::entry::{End, Entry, Found, Place};
 use crate::keys::piece::Piece;
 
@@ -112,6 +113,15 @@ pub fn store(
     }
 }
 
+/// Returns what the server of `client` has left of its memory for keys or of its disk, whichever is
+/// less.
+fn free_len(client: &mut Client) -> Option<usize> {
+    let info = client.info().ok()?;
+    let number = |name| figure::<usize>(&info, name);
+    let memory_len = number("key_memory_max_bytes")?.saturating_sub(number("key_memory_bytes")?);
+    Some(memory_len.min(number("disk_free_bytes").unwrap_or(usize::MAX)))
+}
+
 /// Stores entries like [`store`], and returns the line that says how many.
 ///
 /// # Errors
@@ -133,6 +143,11 @@ pub fn store_all(
     let takes_strings_as_pieces = allows_string_pieces(&link);
     let mut writer = PieceWriter::new(link.unconnected_copy(), routes.clone(), existing);
     writer.may_ask_for_keys = takes_strings_as_pieces;
+    if scope.application().is_some_and(|it| it.sibling_of.is_some())
+        && let Some(free_len) = free_len(client)
+    {
+        writer.fit_batches_into(free_len);
+    }
     let limits = link.config.limits;
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let pipeline = match routes.allow_lines().then(|| client.pipeline()).transpose() {

@@ -14,7 +14,7 @@ pub(super) const LANE_COUNT: usize = 8;
 const WRITE_COUNT_MAX: usize = 30_000;
 
 /// The memory at which a batch is full.
-const MEMORY_LEN_MAX: usize = 16 << 20;
+pub(super) const MEMORY_LEN_MAX: usize = 16 << 20;
 
 /// About how much memory a word takes besides its bytes.
 const WORD_OVERHEAD_LEN: usize = 64;
@@ -78,8 +78,8 @@ impl Batch {
         std::mem::take(&mut self.write_counts)
     }
 
-    pub(super) fn has_room(&self) -> bool {
-        self.writes.len() < WRITE_COUNT_MAX && self.memory_len < MEMORY_LEN_MAX
+    pub(super) fn has_room(&self, memory_len_max: usize) -> bool {
+        self.writes.len() < WRITE_COUNT_MAX && self.memory_len < memory_len_max
     }
 
     pub(super) fn add(&mut self, place: Place, piece: Piece, streak_slot: Option<SlotId>) {
@@ -274,13 +274,16 @@ mod tests {
     #[test]
     fn a_batch_and_a_flight_end_at_their_limits() {
         let mut batch = batch_of((1..WRITE_COUNT_MAX).map(|n| piece(&n.to_string(), Part::Set, 1)));
-        assert!(batch.has_room());
+        assert!(batch.has_room(MEMORY_LEN_MAX));
         batch.add(Place::Line(1), piece("last", Part::Set, 1), None);
-        assert!(!batch.has_room());
+        assert!(!batch.has_room(MEMORY_LEN_MAX));
         assert_eq!(flight_count(&batch.writes), FLIGHT_COUNT_MAX);
         for (spare_len, has_room) in [(1, true), (0, false)] {
             let rows = vec![vec![vec![0; MEMORY_LEN_MAX - WORD_OVERHEAD_LEN - 1 - spare_len]]];
-            assert_eq!(batch_of([Piece { rows, ..piece("k", Part::Set, 0) }]).has_room(), has_room);
+            assert_eq!(
+                batch_of([Piece { rows, ..piece("k", Part::Set, 0) }]).has_room(MEMORY_LEN_MAX),
+                has_room
+            );
         }
     }
 }

@@ -85,6 +85,8 @@ pub(crate) struct PieceWriter {
     /// as replaced that are in database 0.
     pub(crate) may_ask_for_keys: bool,
     batch: Batch,
+    /// The memory at which a batch is full.
+    batch_len_max: usize,
     /// They are opened for the first piece. A batch that is being stored has them.
     lanes: Vec<Lane>,
     sent: Option<SentBatch>,
@@ -105,9 +107,20 @@ impl PieceWriter {
             existing,
             may_ask_for_keys: false,
             batch: Batch::default(),
+            batch_len_max: batch::MEMORY_LEN_MAX,
             lanes: Vec::new(),
             sent: None,
         }
+    }
+
+    /// Keeps batches small enough for a server that has `free_len` bytes left. A server checks its
+    /// shares only now and then, so it may take a whole batch beyond them (R186).
+    pub(crate) fn fit_batches_into(&mut self, free_len: usize) {
+        /// A copy leaves an eighth of its room free, which is then enough for several batches.
+        const FREE_PART: usize = 64;
+        /// Smaller batches would spend their time waiting for syncs.
+        const LEN_MIN: usize = 128 << 10;
+        self.batch_len_max = (free_len / FREE_PART).clamp(LEN_MIN, batch::MEMORY_LEN_MAX);
     }
 
     /// Returns whether all its pieces have their outcomes.
@@ -127,7 +140,7 @@ impl PieceWriter {
 
     /// Returns whether the batch can take another piece.
     pub(crate) fn has_room(&self) -> bool {
-        self.batch.has_room()
+        self.batch.has_room(self.batch_len_max)
     }
 
     /// Adds a piece for which there is room, and whose database has a route. After an error nothing of it is done.

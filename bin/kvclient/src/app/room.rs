@@ -1,0 +1,60 @@
+//! Finds out whether the servers have room for the copy in a sibling (R186).
+
+use std::time::{Duration, Instant};
+
+use applications::{DISK_FOR_COPY, MEMORY_FOR_COPY};
+use cluster::coordinator::ShareStatus;
+
+use super::admin::Admin;
+use super::report::size;
+use super::worker::Worker;
+use super::{listing, refused};
+use crate::answer::Answer;
+
+/// How long the servers get to measure. They need one round, and those of 0.1.16 never tell.
+const FORECAST_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Returns an application's shares, each at the server where it has used the most of it.
+fn shares_of(admin: &mut Admin<'_>, name: &str) -> Result<Vec<ShareStatus>, Answer> {
+    let status = listing::gather(admin)?.items.into_iter().find(|it| it.name == name);
+    Ok(status.map(|it| it.shares).unwrap_or_default())
+}
+
+fn is_forecast(share: &ShareStatus) -> bool {
+    [MEMORY_FOR_COPY, DISK_FOR_COPY].contains(&share.of.as_str())
+}
+
+/// Checks that the copy for a change of form will fit. `other_way` is advice that ends with "or ".
+pub(super) fn check_copy(
+    admin: &mut Admin<'_>,
+    worker: &Worker,
+    other_way: &str,
+) -> Result<(), Answer> {
+    let sibling = &worker.target().name;
+    let began_at = Instant::now();
+    let mut shares = shares_of(admin, sibling)?;
+    while !shares.iter().any(is_forecast)
+        && began_at.elapsed() < FORECAST_WAIT_MAX
+        && admin.may_retry(began_at)
+    {
+        shares = shares_of(admin, sibling)?;
+    }
+    let Some(share) = shares.iter().find(|it| is_forecast(it) && it.used > it.max) else {
+        return Ok(());
+    };
+    Err(refused(format!(
+        "a copy of {} needs {} of the {} at {}, where it may take {}; {other_way}first delete keys, or give the servers more",
+        worker.progress.application.name,
+        size(share.used),
+        if share.of == MEMORY_FOR_COPY { "memory" } else { "disk" },
+        share.server,
+        size(share.max)
+    )))
+}
+
+/// Says which server has stopped a sibling at its share, if any has.
+pub(crate) fn shortage(admin: &mut Admin<'_>, sibling: &str) -> Option<String> {
+    let shares = shares_of(admin, sibling).ok()?;
+    let ShareStatus { of, server, max, .. } = shares.iter().find(|it| it.used > it.max)?;
+    Some(format!("the copy may take only {} of the {of} at {server}", size(*max)))
+}

@@ -1,0 +1,181 @@
+//! `restore --rewind --set-aside`: rewinds an application for which no sibling fits (R185).
+//!
+//! ```text
+//! read the backup ─▶ close ─▶ save the application to the file ─▶ begin a restore ─▶ flush ─▶ store ─▶ open
+//! ```
+//!
+//! No key is deleted before the file is synced, and no file is ever overwritten. The restore in the
+//! application's entry names the file. So a repeated command knows that the file is complete, and
+//! does not save what is left after the flush (R160).
+
+use std::path::Path;
+
+use applications::{Description, Task};
+use serde_json::json;
+use terminal::exit_status::Status;
+use terminal::signals::Signals;
+use transfer::sources::cluster::pulled_copy::Extent;
+
+use super::pull::{self, Confirming};
+use super::rewind_point::RestorePoint;
+use crate::answer::Answer;
+use crate::app::admin::Admin;
+use crate::app::refused;
+use crate::app::report::Report;
+use crate::app::worker::{Worker, check_exchangeable};
+use crate::cluster::confirmation::confirm;
+
+/// Saves the `present` application to `file`, and replaces its data by that of the restore point.
+pub(super) fn run(
+    admin: &mut Admin<'_>,
+    present: &Description,
+    mut point: RestorePoint<'_>,
+    file: &Path,
+    signals: &Signals,
+) -> Result<Report, Answer> {
+    let name = &present.name;
+    let time = point.time();
+    let time_ms = point.backup.time_ms;
+    let shown = file.display();
+    let moment = point.request.moment_of(&point.backup);
+    let is_repeated = present.work.as_ref().is_some_and(|(_, work)| {
+        matches!(&work.task, Task::Restore(it) if it.time_ms == time_ms && it.options == moment.options)
+    });
+    let task = Task::Restore(moment);
+    if !is_repeated {
+        signals.during(|| check(admin, present, &mut point, &task, file)).0?;
+    }
+    if !is_repeated && !point.request.selection.yes {
+        let line = format!(
+            "{name} will be as it was at {time}, and is closed until then. What has been written since will be only in {shown}"
+        );
+        confirm(&[line], &format!("This rewinds {name}."))?;
+    }
+
+    let rewind = || {
+        let worker = if is_repeated {
+            Worker::begin(admin, name, &task)?
+        } else {
+            set_aside(admin, present, &task, file)?
+        };
+        replace(admin, worker, point, !present.is_closed).map_err(|mut answer| {
+            answer.lines.push(format!(
+                "{name} may be closed and lack keys, and {shown} has what was there; the same command finishes the rewind"
+            ));
+            answer
+        })
+    };
+    signals.during(rewind).0?;
+
+    let lines = vec![
+        format!("{name} is as it was at {time}, and {shown} has what was there"),
+        format!("  a rewind to {shown} takes this one back"),
+    ];
+    let json =
+        json!({ "name": name, "file": shown.to_string(), "moment": time, "moment_ms": time_ms });
+    let mut report = Report::new(lines, json);
+    if present.is_closed {
+        report.notes.push(format!("{name} is still closed; `kvclient app open {name}` opens it"));
+    }
+    Ok(report)
+}
+
+/// Finds all that would fail after the keys are deleted.
+fn check(
+    admin: &mut Admin<'_>,
+    present: &Description,
+    point: &mut RestorePoint<'_>,
+    task: &Task,
+    file: &Path,
+) -> Result<(), Answer> {
+    let name = &present.name;
+    let nothing = |why: String| Err(refused(format!("nothing was restored: {why}")));
+    if let Some(why) = present.busy() {
+        return Err(refused(why.to_string()));
+    }
+    if file == Path::new("-") || file.symlink_metadata().is_ok() {
+        return nothing(format!("--set-aside needs a new file, which {} is not", file.display()));
+    }
+    point.check_policy(present)?;
+    let has_adopted = check_exchangeable(admin.client, present, task)?.is_some();
+    if has_adopted && !point.request.selection.accept_risks {
+        return nothing(format!(
+            "{name} has adopted databases, whose plain clients cannot be closed and may lose writes; stop those, and add --accept-risks"
+        ));
+    }
+    let saved_len_max = point.saved.len_max;
+    let len_max = present.rule.len_max;
+    let is_limit_lower = len_max > 0 && (saved_len_max == 0 || len_max < saved_len_max);
+    if is_limit_lower && point.must_fit(present) {
+        return nothing(format!(
+            "{name} has a lower limit than it had; raise it with `kvclient app set {name} --maxmemory`, or add --accept-risks"
+        ));
+    }
+    let count = point.used_database_count(admin.client)?;
+    if count > present.databases.len() {
+        return nothing(format!(
+            "{name} had data in {count} databases; `kvclient app set {name} --databases {count}` adds the missing ones"
+        ));
+    }
+    Ok(())
+}
+
+/// Closes the application, saves it, and begins the restore. After a failure it is as it was.
+fn set_aside(
+    admin: &mut Admin<'_>,
+    present: &Description,
+    task: &Task,
+    file: &Path,
+) -> Result<Worker, Answer> {
+    let name = &present.name;
+    if let Some(failure) = admin.change(&["CLOSE", name])? {
+        return Err(failure);
+    }
+    let closed_id = match save(admin, name, file) {
+        Ok(id) => id,
+        Err(mut answer) => {
+            if !present.is_closed {
+                let opened = admin.despite_interrupt(|admin| open(admin, name));
+                answer.lines.extend(opened.err().into_iter().flat_map(|it| it.lines));
+            }
+            return Err(answer);
+        }
+    };
+
+    // Each closing gives a new id. From now on an opening does too, so that it stops the flush.
+    let worker = Worker::begin(admin, name, task)?;
+    let application = &worker.progress.application;
+    if !application.is_closed || application.id != closed_id {
+        let why = format!("{name} was opened meanwhile, so {} may lack writes", file.display());
+        return Err(worker.give_up(admin, refused(why)));
+    }
+    Ok(worker)
+}
+
+/// Saves a closed application to a file. Returns the id that it had before.
+fn save(admin: &mut Admin<'_>, name: &str, file: &Path) -> Result<u64, Answer> {
+    let id = admin.get_ready(name)?.id;
+    let pulled = pull::replace_file(admin.client, Extent::Application(name), file);
+    if pull::report(pulled, &file.display().to_string(), Confirming::Later) != Status::Done {
+        return Err(refused(format!("nothing was restored, because {name} could not be saved")));
+    }
+    Ok(id)
+}
+
+/// Replaces the data of an application that is set aside, and ends the restore.
+fn replace(
+    admin: &mut Admin<'_>,
+    mut worker: Worker,
+    point: RestorePoint<'_>,
+    must_open: bool,
+) -> Result<(), Answer> {
+    worker.flush_target(admin)?;
+    worker.advance(admin)?;
+    point.store(admin.client, &worker.own_scope())?;
+    worker.end(admin)?;
+    if must_open { open(admin, &worker.target().name) } else { Ok(()) }
+}
+
+fn open(admin: &mut Admin<'_>, name: &str) -> Result<(), Answer> {
+    admin.change(&["OPEN", name])?.map_or(Ok(()), Err)
+}

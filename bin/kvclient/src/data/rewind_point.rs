@@ -1,0 +1,117 @@
+//! The restore point of a rewind: one application in an open backup.
+
+use applications::Description;
+use client::Client;
+use redis::indexes::SavedIndex;
+use terminal::exit_status::complain;
+use transfer::connections::clock::Clock;
+use transfer::connections::scope::Scope;
+use transfer::formats::backup_contents::SavedApplication;
+use transfer::histories::times::Now;
+use transfer::keys::entry::{End, Found};
+use transfer::writer::store::{Rules, store_all};
+
+use super::restore_backup::{Backup, Pass, Request};
+use super::restore_plan::{Plan, Wanted};
+use super::selection::Selected;
+use crate::answer::Answer;
+use crate::app::refused;
+
+/// What an application was at the moment of a backup.
+pub(super) struct RestorePoint<'r> {
+    pub(super) request: &'r Request<'r>,
+    pub(super) backup: Backup,
+    pub(super) saved: SavedApplication,
+    plan: Plan,
+}
+
+impl<'r> RestorePoint<'r> {
+    /// Opens the backup that `request` names, and finds the `present` application in it.
+    pub(super) fn open(
+        client: &mut Client,
+        request: &'r Request<'r>,
+        present: &Description,
+    ) -> Result<Self, Answer> {
+        let name = &present.name;
+        let present = std::slice::from_ref(present);
+        let backup = request.open(client, present).map_err(refused)?;
+        let plan = Plan::new(backup.contents.clone(), Some(name), &request.selection, present);
+        let mut plan = plan.map_err(|why| refused(format!("nothing was restored: {why}")))?;
+        let Some(Wanted { saved, .. }) = plan.wanted.pop() else {
+            unreachable!("{name} is wanted")
+        };
+        if saved.databases.iter().any(|database| backup.left_out.has(*database)) {
+            return Err(refused(format!(
+                "nothing was restored: this moment lacks the keys of {name}, so a rewind would empty it"
+            )));
+        }
+        Ok(Self { request, backup, saved, plan })
+    }
+
+    /// Returns the moment as the operator reads it.
+    pub(super) fn time(&self) -> String {
+        Now::local().show(self.backup.time_ms)
+    }
+
+    /// Checks that the present policy keeps all keys that the saved one has kept.
+    pub(super) fn check_policy(&self, present: &Description) -> Result<(), Answer> {
+        let Description { name, rule, .. } = present;
+        if !self.saved.policy.protects_more_than(rule.policy) || self.request.selection.accept_risks
+        {
+            return Ok(());
+        }
+        Err(refused(format!(
+            "nothing was restored: {name} had the policy {}, and {} may evict keys that it kept; change that with `kvclient app set {name} --policy`, or add --accept-risks",
+            self.saved.policy.name(),
+            rule.policy.name()
+        )))
+    }
+
+    /// Returns whether the keys must fit under the present limit. Data that had overshot its limit
+    /// comes back under the same limit, and a cache may lose keys.
+    pub(super) fn must_fit(&self, present: &Description) -> bool {
+        self.saved.len_max != present.rule.len_max
+            && !present.is_disposable()
+            && !self.request.selection.accept_risks
+    }
+
+    /// Reads the whole backup. Returns the number of the application's databases up to the last that
+    /// has keys or indexes, and at least 1.
+    pub(super) fn used_database_count(&mut self, client: &mut Client) -> Result<usize, Answer> {
+        let unreadable = |error| refused(self.request.unreadable(&error));
+        let indexes = self.saved.libraries.iter().filter_map(|it| SavedIndex::in_source(it));
+        let mut last_number = indexes.map(|index| index.database.into()).max().unwrap_or(0);
+        let mut source = (self.backup.read)(Pass::Measuring).map_err(unreadable)?;
+        source.set_target_time(End::now_on(Clock::beside(client)));
+        let interrupt = client.config().interrupt.clone().unwrap_or_default();
+        while !interrupt.is_raised() {
+            let found = source.next().map_err(unreadable)?;
+            match &found {
+                Found::End => return Ok(last_number + 1),
+                Found::Hopeless(why) => {
+                    return Err(refused(format!("nothing was restored: {why}")));
+                }
+                _ => {}
+            }
+            let Some((stored, _)) = found.key() else { continue };
+            let number = self.saved.databases.iter().position(|it| *it == stored);
+            last_number = last_number.max(number.unwrap_or(0));
+        }
+        Err(refused("nothing was restored: interrupted"))
+    }
+
+    /// Stores the keys, indexes and libraries in an application that is closed and empty.
+    pub(super) fn store(mut self, client: &mut Client, target: &Scope) -> Result<(), Answer> {
+        let Request { path, selection, .. } = self.request;
+        let source = (self.backup.read)(Pass::Storing);
+        let source = source.map_err(|error| refused(self.request.unreadable(&error)))?;
+        self.plan.route(&self.saved, target, selection);
+        let routes = self.plan.routes.clone();
+        let rules = Rules::for_sibling(client, target, routes, self.saved.libraries);
+        let source = Box::new(Selected::new(source, selection, &self.plan));
+        let summary = store_all(client, source, self.backup.amount, path, rules)
+            .map_err(|status| Answer::failed(status, "not all keys could be restored"))?;
+        complain(&format!("note: {summary}"));
+        Ok(())
+    }
+}
