@@ -22,6 +22,7 @@ use crate::format::record::{Head, Kind};
 use crate::health::Health;
 use crate::keydir::entry::Entry;
 use crate::keydir::{Keydir, Slot};
+use crate::merge::compaction::Compactor;
 use crate::merge::trigger::SPEEDUP_MAX;
 use crate::observer::Observer;
 use crate::slot_id::SlotId;
@@ -60,6 +61,7 @@ pub(crate) struct Engine {
     pub(crate) last_sweep: LastRun,
     /// When the growing file was sealed before its time.
     pub(crate) last_early_seal: LastRun,
+    pub(crate) compactor: Compactor,
     pub(crate) trimmer: Trimmer,
     pub(crate) keeper: Keeper,
     pub(crate) observer: OnceLock<Arc<dyn Observer>>,

@@ -128,6 +128,7 @@ pub use keydir::entry::EntryInfo;
 #[cfg(any(test, feature = "sim"))]
 pub use keydir::limit_parts;
 pub use lsn::Lsn;
+pub use merge::compaction::CompactionStatus;
 pub use merge::run::MergeReport;
 #[cfg(feature = "mutants")]
 pub use mutants::{MUTANTS, Planted};

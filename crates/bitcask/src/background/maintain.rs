@@ -1,5 +1,5 @@
 //! The work that is due now and then: counting the dead bytes of dropped slots, trimming memory, writing hint files, removing
-//! damaged files, merging.
+//! damaged files, merging, and compacting.
 
 use std::sync::PoisonError;
 
@@ -9,6 +9,7 @@ use crate::error::{Error, Result};
 use crate::format::data_file::DataFile;
 use crate::format::hint_file::{self, OnDamage};
 use crate::merge::choice;
+use crate::merge::compaction;
 use crate::merge::mass_deletes::MassDeletes;
 use crate::merge::run;
 
@@ -25,14 +26,26 @@ pub(crate) fn run(engine: &Engine, mut deletes: Option<&mut MassDeletes>) -> Res
         if deletes.as_mut().is_some_and(|deletes| deletes.must_merges_wait(engine)) {
             return outcome;
         }
-        match run::run(engine, false) {
-            Ok(Some(_)) if !engine.is_stopping() => {
-                outcome = outcome.and(write_hints(engine, is_lasting));
-            }
-            merged => break merged,
+        let is_compacting = compact(engine);
+        let merged = run::run(engine, false);
+        let has_more = is_compacting || matches!(merged, Ok(Some(_)));
+        if !has_more || engine.is_stopping() {
+            break merged;
         }
+        outcome = outcome.and(write_hints(engine, is_lasting));
     };
     merged.map(|_| ()).and(outcome).and(write_hints(engine, |_| true))
+}
+
+/// Takes a step of the compaction, if one runs. Returns whether another can follow at once.
+fn compact(engine: &Engine) -> bool {
+    if !engine.compactor.status().is_running {
+        return false;
+    }
+    // The last pass takes the files with dead bytes, so all of these must be counted.
+    count_dropped_as_dead(engine);
+    engine.remove_cleared();
+    compaction::step(engine)
 }
 
 /// Returns whether a file is unlikely to be merged soon: a hint file of one that is would be work for nothing, at a time

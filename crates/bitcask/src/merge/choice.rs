@@ -91,7 +91,11 @@ pub(crate) fn choose(
     take_up_to(&mut small.into_iter(), live_len_max)
 }
 
-fn take_up_to(files: &mut dyn Iterator<Item = &Candidate>, live_len_max: u64) -> Vec<FileId> {
+/// Returns the first of `files` that one merge can take.
+pub(super) fn take_up_to(
+    files: &mut dyn Iterator<Item = &Candidate>,
+    live_len_max: u64,
+) -> Vec<FileId> {
     let (mut live_len, mut chosen) = (0, Vec::new());
     for file in files.take(INPUT_COUNT_MAX) {
         live_len += file.live_len;

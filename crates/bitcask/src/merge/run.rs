@@ -87,7 +87,7 @@ pub(crate) fn salvage(engine: &Engine, file: &DataFile, salvage: Salvage) -> Res
     Ok(merge_if_it_fits(engine, inputs, file.live_len(), salvage)?.is_some())
 }
 
-fn merge_if_it_fits(
+pub(super) fn merge_if_it_fits(
     engine: &Engine,
     inputs: Vec<Arc<DataFile>>,
     live_len: u64,
@@ -139,7 +139,7 @@ fn seal_growing_if_worth(
     }
 }
 
-fn can_be_merged(file: &Arc<DataFile>) -> bool {
+pub(super) fn can_be_merged(file: &Arc<DataFile>) -> bool {
     file.is_sealed() && !file.is_damaged() && !file.has_unpublished()
 }
 

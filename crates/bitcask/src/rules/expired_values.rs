@@ -3,9 +3,14 @@
 /// How long an expired value is kept, in milliseconds, because the clocks of servers differ a little.
 const EXPIRY_GRACE_MS: u64 = 60_000;
 
+/// Returns the time from which a value has expired by the clocks of all servers.
+pub(crate) fn removable_from_ms(expires_at_ms: u64) -> u64 {
+    expires_at_ms.saturating_add(EXPIRY_GRACE_MS)
+}
+
 /// Returns whether a value has expired by the clocks of all servers.
 pub(crate) fn has_expired_everywhere(expires_at_ms: u64, now_ms: u64) -> bool {
-    expires_at_ms.saturating_add(EXPIRY_GRACE_MS) <= now_ms
+    removable_from_ms(expires_at_ms) <= now_ms
 }
 
 /// Returns whether a value counts as live when dead bytes are counted: until it has expired everywhere. Otherwise merges run that gain

@@ -9,6 +9,7 @@
 //! | `history` | records as they were at a recorder's moment |
 //! | `repairs` | scrubs, and the repair of damaged records |
 //! | `upkeep` | merges, backups and room on the disk |
+//! | `compaction` | merges of all files, which erase what was deleted |
 //! | `memory` | what keys take, and how tight memory is |
 //! | `uses` | what databases take, and which keys are used least |
 //!
@@ -18,6 +19,7 @@
 //! `recovery/` and `rules/`.
 
 mod client_requests;
+mod compaction;
 pub(crate) mod history;
 mod listing;
 mod memory;
@@ -54,6 +56,7 @@ use crate::file_table::FileTable;
 use crate::format::manifest::Manifest;
 use crate::health::Health;
 use crate::keydir::{CommitPoint, Keydir};
+use crate::merge::compaction::Compactor;
 use crate::recovery::open::{self, Recovery};
 use crate::recovery::passes::Loading;
 use crate::slot_id::SlotId;
@@ -150,6 +153,7 @@ impl Store {
             background: Background::default(),
             last_sweep: LastRun::default(),
             last_early_seal,
+            compactor: Compactor::default(),
             trimmer: Trimmer::default(),
             keeper: Keeper::default(),
             observer: Default::default(),

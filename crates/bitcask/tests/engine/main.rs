@@ -3,6 +3,7 @@
 
 mod basics;
 mod clearings;
+mod compactions;
 mod copies;
 mod corpus;
 mod damage;

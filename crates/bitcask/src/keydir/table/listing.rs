@@ -3,6 +3,7 @@
 use super::layout::{Placed, read_entry};
 use super::{ScanHash, Table};
 use crate::keydir::entry::Entry;
+use crate::lsn::Lsn;
 use crate::reserved::Space;
 
 impl Table {
@@ -22,6 +23,13 @@ impl Table {
     /// Returns the keys and entries of one part from a scan hash on.
     pub(crate) fn entries(&self, from: ScanHash) -> impl Iterator<Item = (&[u8], Entry)> {
         self.placed_from(from).map(|(_, placed)| (placed.key, placed.entry))
+    }
+
+    /// Returns the key, lsn and deadline of each value that has a deadline, in one part from a scan
+    /// hash on.
+    pub(crate) fn expiring(&self, from: ScanHash) -> impl Iterator<Item = (&[u8], Lsn, u64)> {
+        let expiring = self.placed_from(from).filter(|(_, placed)| placed.entry.has_expiry);
+        expiring.filter_map(|(_, it)| Some((it.key, it.entry.lsn, it.lives_until_ms()?)))
     }
 
     /// Returns all entries that files count as live, cleared ones too.

@@ -107,6 +107,21 @@ impl Table {
         swept
     }
 
+    /// Notes that no data file has a value which a part's tombstones below `floor` hide.
+    pub(crate) fn forget_hidden_values(&mut self, at: ScanHash, floor: Lsn) {
+        let mut editor = self.editor_at(at);
+        let mut place = 0;
+        while let Some(placed) = read_entry(&editor.part.arena, place) {
+            let len = placed.len();
+            let entry = placed.entry;
+            let is_hiding = entry.is_tombstone && !placed.is_vacant && placed.older_count > 0;
+            if is_hiding && entry.lsn < floor {
+                editor.change(place, &entry, 0);
+            }
+            place += len;
+        }
+    }
+
     /// Returns whether, since this was last asked, there is a tombstone more that hides nothing.
     pub(crate) fn take_has_unneeded(&mut self) -> bool {
         std::mem::take(&mut self.sums.has_unneeded)

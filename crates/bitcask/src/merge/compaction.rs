@@ -1,0 +1,241 @@
+//! A compaction merges all data files, however few of their bytes are dead (R187).
+//!
+//! 1. **Begin**: note below which lsn each slot's tombstones may go, and seal the growing file.
+//! 2. **Remove values**: merge every file that exists now. The counts of dead bytes play no part,
+//!    because they can be too low, as those of expired values are.
+//! 3. **Remove tombstones**: those below the noted lsns now hide no value. Sweep them, and merge the
+//!    files that have dead bytes again, because a tombstone has the name of its key.
+//!
+//! The thread for merges takes one step at a time, between its other work. An ordinary merge may
+//! take a file first, and does as well. A crash ends the compaction, and harms nothing (R7).
+//!
+//! A compaction never uses the disk's reserve. If a file cannot be merged, the others still are,
+//! but step 3 is left out: the tombstones may hide values in that file (R5).
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::engine::Engine;
+use crate::error::{Context, Error, Result};
+use crate::format::data_file::DataFile;
+use crate::format::file_id::FileId;
+use crate::keydir::Walk;
+use crate::lsn::Lsn;
+use crate::merge::choice::{Candidate, take_up_to};
+use crate::merge::copy::Salvage;
+use crate::merge::run::{can_be_merged, merge_if_it_fits};
+use crate::slot_id::{Generation, SlotId};
+
+/// One merge takes at most half of the free space beside the reserve. The rest is for the writes
+/// that arrive meanwhile.
+const FREE_PART: u64 = 2;
+
+/// The ends of the names of the files that have keys.
+const SUFFIXES: [&str; 3] = [".data", ".hint", ".hint.new"];
+
+/// How far the last compaction is.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct CompactionStatus {
+    /// Whether the compaction has work left.
+    pub is_running: bool,
+    /// The bytes of the files that its present pass has yet to merge.
+    pub left_len: u64,
+    /// The first reason why a file was not compacted.
+    pub failure: Option<Arc<Error>>,
+}
+
+/// A store's compaction.
+#[derive(Debug, Default)]
+pub(crate) struct Compactor(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// Whether a new compaction must begin, in place of a running one.
+    is_requested: bool,
+    /// The running pass. A step takes it out while it works.
+    pass: Option<Pass>,
+    status: CompactionStatus,
+}
+
+/// One pass over the data files.
+#[derive(Debug)]
+struct Pass {
+    /// The files that the pass has yet to merge.
+    files: BTreeSet<FileId>,
+    /// Each slot with the lsn below which its tombstones go after this pass; `None` in the last pass.
+    floors: Option<Vec<(Generation, Lsn)>>,
+    failure: Option<Arc<Error>>,
+}
+
+impl Compactor {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn request(&self) {
+        let status = CompactionStatus { is_running: true, ..CompactionStatus::default() };
+        *self.lock() = State { is_requested: true, pass: None, status };
+    }
+
+    pub(crate) fn status(&self) -> CompactionStatus {
+        self.lock().status.clone()
+    }
+
+    /// Stores the outcome of a step, unless a new compaction was requested meanwhile.
+    fn note_step(&self, pass: Option<Pass>, status: CompactionStatus) {
+        let mut state = self.lock();
+        if !state.is_requested {
+            state.pass = pass;
+            state.status = status;
+        }
+    }
+}
+
+/// Takes the next step of the compaction. Returns whether another step can follow at once.
+pub(crate) fn step(engine: &Engine) -> bool {
+    let _no_other_merge = engine.lock_merging();
+    let mut state = engine.compactor.lock();
+    let is_requested = std::mem::take(&mut state.is_requested);
+    let running = state.pass.take();
+    drop(state);
+    let Some(mut pass) = running.or_else(|| is_requested.then(|| Pass::first(engine))) else {
+        return false;
+    };
+
+    let has_merged = pass.merge_next(engine);
+    let has_pass_ended = pass.files.is_empty();
+    if has_pass_ended {
+        pass.finish(engine);
+    }
+    let is_running = !pass.files.is_empty();
+    let left_len = pass.files.iter().filter_map(|id| engine.files.with(*id, DataFile::data_end));
+    let failure = pass.failure.clone();
+    let status = CompactionStatus { is_running, left_len: left_len.sum(), failure };
+    engine.compactor.note_step(is_running.then_some(pass), status);
+    is_running && (has_merged || has_pass_ended)
+}
+
+impl Pass {
+    /// Begins a compaction. The caller keeps other merges out.
+    fn first(engine: &Engine) -> Self {
+        // Note the floors before the seal, so that all records below them are in sealed files.
+        // After unnamed damage, a repair may still bring such records (R81).
+        let floor_of = |slot| {
+            let slot = engine.keydir.lock(slot);
+            Some((slot.generation?, slot.unneeded_below()))
+        };
+        let is_whole = !engine.damage.has_unnamed.load(Ordering::Acquire);
+        let floors = is_whole.then(|| SlotId::all().filter_map(floor_of).collect());
+        let failure = seal(engine).err().map(Arc::new);
+        let sealed = engine.files.all().into_iter().filter(|file| file.is_sealed());
+        Self { files: sealed.map(|file| file.id).collect(), floors, failure }
+    }
+
+    fn note_failure(&mut self, error: Error) {
+        self.failure.get_or_insert_with(|| Arc::new(error));
+    }
+
+    /// Merges the next files: those with the fewest live bytes, which free the most space. Returns
+    /// whether any file was ready for that.
+    fn merge_next(&mut self, engine: &Engine) -> bool {
+        let mut files = engine.files.all();
+        files.retain(|file| self.files.contains(&file.id));
+        for damaged in files.extract_if(.., |file| file.is_damaged()) {
+            let what = "the file waits for its repair";
+            self.note_failure(Error::Missing { path: damaged.path(), what });
+        }
+        self.files = files.iter().map(|file| file.id).collect();
+        files.retain(can_be_merged);
+        if files.is_empty() {
+            return false;
+        }
+
+        // A disk that does not tell its free space counts as full.
+        let free_len = engine.disk.free_len().unwrap_or(0);
+        let copy_len_max = free_len.saturating_sub(engine.config.reserve_len) / FREE_PART;
+        let inputs = smallest(files, copy_len_max.min(engine.config.file_len_max));
+        self.files.retain(|id| inputs.iter().all(|file| file.id != *id));
+        let live_len = inputs.iter().map(|file| file.live_len()).sum();
+        let merged = if live_len <= copy_len_max {
+            merge_if_it_fits(engine, inputs, live_len, Salvage::default())
+        } else {
+            Ok(None)
+        };
+        match merged {
+            Ok(Some(_)) => {}
+            Ok(None) => {
+                self.note_failure(Error::Full { folder: engine.disk.path().to_owned(), free_len });
+            }
+            Err(error) => self.note_failure(error),
+        }
+        true
+    }
+
+    /// Ends a pass that has no file left. After the first pass, this becomes the second.
+    fn finish(&mut self, engine: &Engine) {
+        // Otherwise a power cut could bring the removed files back.
+        if let Err(error) = engine.disk.sync_folder().context("sync", || folder(engine)) {
+            self.note_failure(error);
+        }
+        let Some(floors) = self.floors.take().filter(|_| self.failure.is_none()) else { return };
+        for (generation, floor) in floors {
+            remove_tombstones(engine, generation, floor);
+        }
+        let files = engine.files.all().into_iter();
+        let with_dead = files.filter(|file| file.is_sealed() && file.dead_len() > 0);
+        self.files = with_dead.map(|file| file.id).collect();
+    }
+}
+
+fn folder(engine: &Engine) -> std::path::PathBuf {
+    engine.disk.path().to_owned()
+}
+
+/// Seals the growing file, and checks that the store knows every file with keys in its folder. A
+/// file stays behind if its removal fails.
+fn seal(engine: &Engine) -> Result<()> {
+    engine.health.check()?;
+    // List first: a file that the log is creating now is in the table after the seal.
+    let names = engine.disk.list().context("list", || folder(engine))?;
+    engine.log.seal(&engine.log_context())?;
+    let is_unknown = |name: &&String| {
+        let id = SUFFIXES.iter().find_map(|suffix| FileId::from_name(name, suffix));
+        id.is_some_and(|id| engine.files.get(id).is_none())
+    };
+    names.iter().find(is_unknown).map_or(Ok(()), |name| {
+        let what = "the file is left over, and the next start removes it";
+        Err(Error::Missing { path: engine.disk.path().join(name), what })
+    })
+}
+
+/// Returns the files with the fewest live bytes, up to `live_len_max` of them, and at least one.
+fn smallest(mut files: Vec<Arc<DataFile>>, live_len_max: u64) -> Vec<Arc<DataFile>> {
+    let candidate = |file: &Arc<DataFile>| Candidate {
+        id: file.id,
+        len: file.data_end(),
+        live_len: file.live_len(),
+    };
+    let mut candidates: Vec<_> = files.iter().map(candidate).collect();
+    candidates.sort_by_key(|file| file.live_len);
+    let chosen = take_up_to(&mut candidates.iter(), live_len_max);
+    files.retain(|file| chosen.contains(&file.id));
+    files
+}
+
+/// Takes a slot's tombstones below `floor` out of the keydir. No file has a value that they hide,
+/// whatever their counts of older values say: a count that has overflowed never falls.
+fn remove_tombstones(engine: &Engine, generation: Generation, floor: Lsn) {
+    let keydir = &engine.keydir;
+    let mut walk = Walk::of(generation);
+    while let Some((mut locked, at)) = walk.step(keydir) {
+        if locked.table.tombstone_count() == 0 {
+            return;
+        }
+        locked.table.forget_hidden_values(at, floor);
+        let swept = locked.table.sweep(at, floor, keydir.hasher());
+        drop(locked);
+        engine.count_dead(swept);
+    }
+}
