@@ -191,11 +191,11 @@ impl<'d> Collection<'d> {
         }
         let Some(key) = self.key_of(member) else { return false };
         self.clear_deadline(member);
-        let key = match self.kind {
-            Kind::SortedSet => self.second.remove(&key).map(|score| key_with(&score, member)),
-            _ => Some(key),
-        };
-        key.and_then(|key| self.main.remove(&key)).is_some()
+        if self.kind != Kind::SortedSet {
+            return self.main.remove(&key).is_some();
+        }
+        let Some(score) = self.second.remove(&key) else { return false };
+        self.main.erase(&key_with(&score, member), score.len())
     }
 
     /// Shows the members and their values to `visit` in the order of the map, until it has seen

@@ -59,7 +59,7 @@ impl Collection<'_> {
         });
         let Some(new) = new else { return };
         if let Some(old) = old {
-            self.main.remove(&key_with(&encode(old), member));
+            self.main.erase(&key_with(&encode(old), member), size_of::<f64>());
         }
         self.main.put(&key_with(&new, member), &[]);
         let is_large = self.len() > COMPACT_COUNT_MAX || member.len() > COMPACT_ITEM_LEN_MAX;
@@ -93,6 +93,6 @@ impl Collection<'_> {
         for key in keys {
             self.second.remove(&key);
         }
-        self.main.remove_read(ranks);
+        self.main.erase_read(ranks, size_of::<f64>());
     }
 }

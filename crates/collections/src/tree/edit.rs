@@ -230,7 +230,7 @@ impl Tree<'_> {
     }
 
     /// Removes the entry at the end of a path.
-    fn remove_at(&mut self, path: Path) {
+    pub(super) fn remove_at(&mut self, path: Path) {
         let Step { node: ref leaf, index } = path.leaf;
         if index >= leaf.entry_count() {
             return self.pages.source.note_damage();

@@ -8,6 +8,7 @@
 //! | `mod` | finds a key |
 //! | `scan` | reads ranges |
 //! | `edit` | inserts and removes, and splits and joins nodes |
+//! | `separators` | removes keys so that no inner node keeps their bytes |
 //! | `node` | the bytes of a node |
 //! | `node_cache` | keeps inner nodes ready for a search |
 //! | `head` | the bytes of a collection's head, which has the roots |
@@ -31,6 +32,7 @@ mod node_cache;
 mod page_map;
 mod pages;
 mod scan;
+mod separators;
 #[cfg(test)]
 mod tests;
 

@@ -272,3 +272,46 @@ fn a_page_that_is_missing_or_contradicts_its_parent_is_reported_and_panics_nothi
         }
     }
 }
+
+#[test]
+fn no_page_keeps_the_bytes_of_an_erased_key_r187() {
+    const ORDER_LEN: usize = 2;
+    // Neighbours differ only in their last byte, so most separators are whole keys.
+    let key_of = |number: usize| format!("==member{number:03}").into_bytes();
+    for seed in 0..6 {
+        let stored = Stored::new(64 << (seed % 3));
+        let mut rng = Rng::with_seed(seed);
+        let mut kept: Vec<Vec<u8>> = Vec::new();
+        for _ in 0..600 {
+            let key = key_of(rng.usize(..300));
+            match kept.binary_search(&key) {
+                Err(rank) => {
+                    stored.with(|tree| tree.put(&key, &[]));
+                    kept.insert(rank, key);
+                }
+                Ok(rank) if rng.u8(..4) == 0 => {
+                    let ranks = rank..kept.len().min(rank + rng.usize(1..12));
+                    stored.with(|tree| tree.erase_read(ranks.clone(), ORDER_LEN));
+                    kept.drain(ranks);
+                }
+                Ok(rank) => {
+                    assert!(stored.with(|tree| tree.erase(&key, ORDER_LEN)));
+                    kept.remove(rank);
+                }
+            }
+            let pages = stored.pages.borrow();
+            let root = stored.root.borrow().to_bytes();
+            let all = pages.values().chain([&root]).flat_map(|page| page.windows(key_of(0).len()));
+            let is_key = |bytes: &&[u8]| {
+                bytes.starts_with(b"==member") && bytes[8..].iter().all(u8::is_ascii_digit)
+            };
+            for key in all.filter(is_key) {
+                assert!(kept.iter().any(|it| it == key), "{} stays", key.escape_ascii());
+            }
+        }
+        for (rank, key) in kept.iter().enumerate() {
+            assert_eq!(stored.with(|tree| tree.find(key)), (rank, Some(Vec::new())));
+        }
+        stored.check(kept.into_iter().map(|key| (key, Vec::new())).collect());
+    }
+}
