@@ -98,7 +98,8 @@ pub(crate) fn reply_key(request: RequestId) -> Bytes {
 }
 
 /// Returns whether a name is that of a reply's record.
-pub(crate) fn is_reply(name: &[u8]) -> bool {
+#[must_use]
+pub fn is_reply(name: &[u8]) -> bool {
     matches!(name.strip_prefix(&PREFIX), Some([REPLY, ..]))
 }
 

@@ -63,7 +63,7 @@ pub(crate) mod vote_parts;
 pub use codec::Wire;
 pub use event::{Names, Need, Plan, StepId, Supply, TxnAction, TxnEvent, TxnView};
 pub use gathering::Gathered;
-pub use ledger::FIRST_VOTE;
+pub use ledger::{FIRST_VOTE, is_reply};
 pub use listings::Pattern;
 pub use machine::Transaction;
 pub use run::{CopyCheck, HeadLock, Ran, RunHost, Runner};

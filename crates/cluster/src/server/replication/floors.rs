@@ -27,6 +27,9 @@
 //! is shorter while any server is known to be full. The primary then also appends a *filler*, a
 //! record that changes nothing, so that the floor can pass the slot's last write (R79).
 //!
+//! A compaction gets the shorter age and the filler too, but only in slots that have all their
+//! copies and no marked one. It never shortens the wait for a missing copy or a recorder (R188).
+//!
 //! A floor applies at once on the primary, and on the secondaries with the next commit point. A
 //! crash may undo the rise, and bring back what was forgotten because of it. Then the floor rises
 //! again with the next age.
@@ -59,6 +62,11 @@ impl Server {
         self.replication.is_memory_short = is_short;
     }
 
+    /// Shortens the tombstones' present age, because a compaction waits for them (R188).
+    pub fn hurry_floors(&mut self) {
+        self.replication.is_floor_awaited = true;
+    }
+
     /// Raises the floors whose age has passed.
     pub(crate) fn raise_floors(&mut self, cx: &mut Context<'_>) {
         self.age_tombstones(cx);
@@ -69,10 +77,14 @@ impl Server {
     fn age_tombstones(&mut self, cx: &mut Context<'_>) {
         // Wait for the end of the age, which is shorter while any server lacks space.
         let passed = cx.now.since(self.replication.floors_at);
-        let is_urgent = passed >= self.config.tombstone_age / FULL_SPEEDUP
+        let has_short_age_passed = passed >= self.config.tombstone_age / FULL_SPEEDUP;
+        let is_urgent = has_short_age_passed
             && (cx.storage.is_full() || self.has_full_peer() || self.replication.is_memory_short)
             && !mutant!("tombstones keep their age on a full server");
-        if passed < self.config.tombstone_age && !is_urgent {
+        let is_due = passed >= self.config.tombstone_age || is_urgent;
+        let is_hurried =
+            has_short_age_passed && std::mem::take(&mut self.replication.is_floor_awaited);
+        if !is_due && !is_hurried {
             return;
         }
         self.replication.floors_at = cx.now;
@@ -89,10 +101,19 @@ impl Server {
         for local in &mut self.local_slots {
             let slot = local.slot;
             let commit = local.commit;
-            let epoch_start = local.epoch.lsn(0);
             let next_floor = if has_copy_marks { local.highest_floor(cx.storage) } else { commit };
             let Some(primary) = local.primary_mut() else { continue };
-            if is_urgent && commit > primary.last_filler.max(epoch_start) {
+            let is_missing = 1 + primary.secondaries.keys().count() < copy_count;
+            // A filler is a write, after which a copy that is ahead cannot take over (R101).
+            let may_hurry =
+                is_hurried && !is_missing && self.map.slot(slot).marks.copies.is_empty();
+            if !is_due && !may_hurry {
+                continue;
+            }
+            // The start of a term lies behind all records already. A new epoch alone does not move
+            // the commit point.
+            let ends_with_write = commit.counter() > 0 && commit > primary.last_filler;
+            if (is_urgent || may_hurry) && ends_with_write {
                 written.push(slot);
             }
             // Hold the floor while a learner copies the slot: a copy that ends below the floor must
@@ -103,7 +124,6 @@ impl Server {
             }
 
             // Wait for a missing copy, whose server needs the tombstones when it returns.
-            let is_missing = 1 + primary.secondaries.keys().count() < copy_count;
             primary.floor_wait_count = if is_missing { primary.floor_wait_count + 1 } else { 0 };
             if (1..=WAITS_MAX).contains(&primary.floor_wait_count) {
                 continue;

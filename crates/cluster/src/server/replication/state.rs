@@ -20,6 +20,8 @@ pub(crate) struct Replication {
     pub(super) floors_at: Time,
     /// Whether a server that evicts keys needs the memory of their tombstones soon (R93).
     pub(super) is_memory_short: bool,
+    /// Whether a compaction waits for the end of the tombstones' present age (R188).
+    pub(super) is_floor_awaited: bool,
     /// When request floors were raised last.
     pub(super) request_floors_at: Time,
     /// When request floors were last raised in slots with many clients.

@@ -2,6 +2,7 @@
 
 mod delayed_syncs;
 mod early_replies;
+mod hurried_floors;
 mod listings;
 mod moments;
 
