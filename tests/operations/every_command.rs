@@ -11,6 +11,7 @@ use std::process::Command;
 const SCRIPT: &[(&str, &str)] = &[
     ("ping", "pong from"),
     ("deploy new prod a b c", "Wrote prod"),
+    ("cluster compact", "deleted data has left all servers"),
     ("put a:1 one", "stored a:1"),
     ("put a:2 two words --ttl 1h", "stored a:2"),
     ("put a* star", "stored a*"),

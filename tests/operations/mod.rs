@@ -13,6 +13,7 @@ mod data_in_and_out;
 mod dead_worker;
 mod deploy;
 mod encryption;
+mod erasure;
 mod every_command;
 pub(crate) mod history;
 mod json_collections;

@@ -18,6 +18,7 @@
 //! | `storage/` | the storage engine, syncs, metadata and backups |
 //! | `history/` | takes moments, and reads records for a recorder |
 //! | `scrub/` | reads all files now and then, and logs damage |
+//! | `compaction/` | erases from the files what was deleted, when an operator asks |
 //! | `feed/` | keyspace notifications: their setting, their way to all servers, and expiry |
 //! | `cache/` | evicts keys, holds up writes at a limit, and finds hot keys |
 //! | `metrics/` | counts and times, and what operators can ask |
@@ -30,6 +31,7 @@ extern crate mutant;
 
 mod cache;
 mod clock;
+mod compaction;
 mod ecs;
 mod feed;
 mod history;
@@ -44,6 +46,7 @@ mod storage;
 pub mod wall_clock;
 
 pub use cache::hot_keys::HotKey;
+pub use compaction::{CompactionRefused, CompactionReport, CompactionStage};
 pub use ecs::address::EcsAddress;
 pub use ecs::old_programs::find_old_node;
 #[doc(inline)]

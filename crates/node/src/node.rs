@@ -12,6 +12,7 @@ use cluster::{Permits, ServerId, SlotId};
 use hashring::{Ring, Token};
 
 use crate::cache::Cache;
+use crate::compaction::Compactions;
 use crate::ecs::connection::EcsConnector;
 use crate::feed::Notifications;
 use crate::host::Host;
@@ -46,6 +47,7 @@ pub struct Node {
     pub(crate) ecs: Option<Arc<EcsConnector>>,
     pub(crate) disk: Disk,
     pub(crate) scrub: Scrub,
+    pub(crate) compactions: Compactions,
     pub(crate) notifications: Notifications,
     pub(crate) cache: Cache,
     pub(crate) ranges: RangeCache,

@@ -24,7 +24,7 @@ REASONS = {
     "It does to each database what FLUSHDB does, and would remove the data of the other cases.": ("FLUSHALL",),
     "It needs an eviction policy by frequency, which no form has.": ("OBJECT FREQ",),
     "An operator sends it, to end what another client does.": ("CLIENT KILL", "CLIENT UNBLOCK", "FUNCTION KILL", "SCRIPT KILL"),
-    "An operator sends it, to change or watch a server.": ("CONFIG SET", "CONFIG RESETSTAT", "LATENCY RESET", "MONITOR", "SLOWLOG RESET"),
+    "An operator sends it, to change or watch a server.": ("BGREWRITEAOF", "CONFIG SET", "CONFIG RESETSTAT", "LATENCY RESET", "MONITOR", "SLOWLOG RESET"),
     "An operator sends it, to see or move all users or libraries.": ("ACL GETUSER", "ACL LIST", "ACL USERS", "FUNCTION DUMP", "FUNCTION RESTORE"),
 }
 

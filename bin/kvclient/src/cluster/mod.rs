@@ -9,6 +9,7 @@
 
 mod activity;
 pub(crate) mod cache;
+mod compact;
 pub(crate) mod confirmation;
 mod discard;
 mod health;
@@ -165,6 +166,8 @@ pub(crate) enum Verb {
     },
     /// Have all servers read all their files now, repair damage, and compare the copies of each slot. Exit code: 0 all are whole and equal, 1 otherwise.
     Verify,
+    /// Erase from all servers' files what was deleted, replaced or expired, and wait until that is done. Exit code: 0 nothing of it is left, 1 otherwise.
+    Compact,
     /// Name the wrong server where copies differ: it keeps its files aside, and copies those slots anew. Shows who differs from whom, and asks before it acts.
     Discard {
         /// Do not ask.
@@ -255,6 +258,7 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
             order(&mut find(args, session)?, "raise_level", done)
         }
         Verb::Verify => verify::run(args, session),
+        Verb::Compact => compact::run(args, session),
         Verb::Discard { yes, server } => discard::run(&mut find(args, session)?, server, *yes),
         Verb::Recover { yes, lost } => recover::run(&mut find(args, session)?, lost, *yes),
         Verb::Rebalance { by } => {

@@ -52,6 +52,7 @@ const CLUSTER_VERBS: &[&str] = &[
     "leave",
     "rebalance",
     "spread",
+    "compact",
     "discard",
     "nodes",
     "remove-node",

@@ -139,7 +139,7 @@ impl ForwardedSession {
                 let about_cache = || cache::questions::answer(&self.context, &self.node, words);
                 let about_activity = || gathering::answer(&self.context, &self.node, words);
                 let other = self.node.hear_feed(words).or_else(about_cache).or_else(about_activity);
-                other.unwrap_or(answer)
+                other.or_else(|| self.node.hear_compaction(words)).unwrap_or(answer)
             }
             None => error("ERR a server has sent a request without a tag"),
         };

@@ -9,6 +9,7 @@
 //! | `pulls` | sends the keys of a backup that a client pulls |
 //! | `history` | answers a recorder |
 //! | `audit` | logs who scans, pulls, records, exports and restores |
+//! | `compaction` | starts a compaction, and reports its progress |
 //! | `multi_key` | finds `txn` and `snapshot`, which the node executes |
 //! | `permissions` | what each request needs, and `auth` |
 //! | `unsettled_keys` | lets a connection see its own writes |
@@ -19,6 +20,7 @@
 
 mod audit;
 mod backups;
+mod compaction;
 mod history;
 pub mod info;
 mod multi_key;

@@ -31,7 +31,7 @@ use super::requests::{
 };
 use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
-use super::{backups, multi_key, permissions, read_replies};
+use super::{backups, compaction, multi_key, permissions, read_replies};
 use crate::activity::{write_applications, write_databases};
 use crate::context::server_context::ServerContext;
 use crate::recycle::recycle;
@@ -63,6 +63,9 @@ const SAVING_REQUESTS: [&[u8]; 4] = [b"cut pull", b"cut prepare ", b"cut saved",
 
 /// Begins the request for a step of `kvclient cluster verify`.
 const VERIFY_REQUEST: &[u8] = b"verify ";
+
+/// Begins the request for a step of `kvclient cluster compact`.
+const COMPACT_REQUEST: &[u8] = b"compact ";
 
 /// The request for this server's view of the others; operators use it while the ECS is down.
 const MEMBERS_REQUEST: &[u8] = b"members";
@@ -278,6 +281,7 @@ impl LineSession {
             || step.starts_with(HISTORY_REQUEST)
             || step.starts_with(VERIFY_REQUEST)
             || step.starts_with(ANNOUNCE_REQUEST)
+            || step.starts_with(COMPACT_REQUEST)
             || !commands.is_empty() && step.starts_with(PROMISE_REQUEST)
         {
             self.submit(requests, replies);
@@ -365,7 +369,7 @@ impl LineSession {
         self.node.map().level().admit_client(stated)
     }
 
-    /// Executes the request `cut`, `history`, `verify`, `announce` or `promise`.
+    /// Executes the request `cut`, `history`, `compact`, `verify`, `announce` or `promise`.
     fn administer(&mut self, line: &[u8], replies: &mut Replies) -> Result<String, String> {
         // Backups and histories check the permissions of each step themselves.
         if let Some(step) = line.strip_prefix(CUT_REQUEST) {
@@ -385,6 +389,9 @@ impl LineSession {
         }
         if let Some(words) = line.strip_prefix(ANNOUNCE_REQUEST) {
             return audit::announce(words, &self.login, &self.context);
+        }
+        if let Some(step) = line.strip_prefix(COMPACT_REQUEST) {
+            return compaction::answer(step, &self.login, &self.node);
         }
         if let Some(step) = line.strip_prefix(VERIFY_REQUEST) {
             self.login.check(Need::Admin).map_err(|denial| denial.to_string())?;

@@ -1,4 +1,5 @@
-//! Implements what Redis's commands need from the servers: [`Servers`], [`Status`] and [`Caches`].
+//! Implements what Redis's commands need from the servers: [`Servers`], [`Status`],
+//! [`Compactions`] and [`Caches`].
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use cluster::feed::Classes;
 use names::{Pinned, token_of};
 use node::request_counts::Kind;
 use redis::cache::HotKey;
-use redis::host::{Caches, MemoryUsage, Servers, Status};
+use redis::host::{Caches, Compactions, MemoryUsage, Servers, Status};
 use redis::{Exchange, Facts, Failure, KeyPage, KeySearch, Request};
 
 use super::handle::ServerHandle;
@@ -119,6 +120,10 @@ impl Status for ServerHandle {
         !store.is_full() && store.poison_cause().is_none()
     }
 
+    fn compactions(&self) -> &dyn Compactions {
+        self
+    }
+
     fn settings(&self) -> redis::ServerSettings {
         let ServerContext { facts, idle_timeouts, .. } = &*self.context;
         redis::ServerSettings {
@@ -155,6 +160,20 @@ impl Status for ServerHandle {
 
     fn other_copy_count(&self, limit: Option<Duration>) -> usize {
         copy_counts::replica_count(self, limit)
+    }
+}
+
+impl Compactions for ServerHandle {
+    fn request_all(&self) -> redis::Outcome<()> {
+        self.node.request_all_compactions().map_err(|refusal| format!("ERR {refusal}").into())
+    }
+
+    fn is_running(&self) -> bool {
+        self.node.is_compacting()
+    }
+
+    fn has_failed(&self) -> bool {
+        self.node.has_compaction_failed()
     }
 }
 

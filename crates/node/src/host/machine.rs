@@ -166,6 +166,10 @@ impl Core {
         self.machine.note_evictable(can_evict);
     }
 
+    pub(crate) fn hurry_floors(&mut self) {
+        self.machine.hurry_floors();
+    }
+
     pub(crate) fn note_memory_short(&mut self, is_short: bool) {
         self.machine.note_memory_short(is_short);
     }

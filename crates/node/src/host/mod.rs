@@ -19,7 +19,7 @@
 //! threads.
 //!
 //! **May call** `ecs/`, `peer/`, `request/` and `storage/` to execute actions; `metrics/` for the
-//! times of syncs; `feed/`, `cache/` and `scrub/` to start them.
+//! times of syncs; `feed/`, `cache/`, `scrub/` and `compaction/` to start them.
 
 mod accept_watch;
 mod effects;

@@ -18,6 +18,7 @@ use net::Counters;
 
 use crate::cache::Cache;
 use crate::clock;
+use crate::compaction::Compactions;
 use crate::ecs::address::EcsAddress;
 use crate::ecs::connection::{EcsConnections, EcsConnector};
 use crate::ecs::outage::EcsOutage;
@@ -196,6 +197,7 @@ impl Start {
             ecs: self.ecs_address.map(EcsConnector::new),
             disk: Disk::new(self.dir.clone(), metadata, unsynced_replies),
             scrub: Scrub::new(self.dir.clone(), self.scrub),
+            compactions: Compactions::default(),
             notifications: Notifications::new(self.dir, setting),
             cache: Cache::default(),
             ranges: RangeCache::default(),

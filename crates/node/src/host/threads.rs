@@ -11,6 +11,7 @@
 //! | `pages` | reads the records that learners lack, so that no connection waits for them |
 //! | `sweep` | deletes the pages of collections that are gone |
 //! | `scrub` | reads all files at a limited rate, and logs damage |
+//! | `compact` | erases what was deleted, when an operator asks |
 //! | `feed`, `expire` | send the events of keyspace notifications; delete expired values for them |
 //! | `clients` | serves the inbox when clients' threads are busy |
 //! | `sync` | syncs while others wait: with `--sync always`, or for a forced sync |
@@ -21,6 +22,7 @@ use std::thread::{self, JoinHandle};
 use cluster::{Delta, Event, PageTicket};
 use crossbeam_channel::{Receiver, Sender, bounded};
 
+use crate::compaction::stages;
 use crate::feed::expirer;
 use crate::host::accept_watch::AcceptWatch;
 use crate::host::{file_changes, ticker};
@@ -72,6 +74,7 @@ impl Threads {
             all.spawn("feed", Node::run_feed)?;
             all.spawn("expire", expirer::run)?;
             all.spawn("scrub", passes::run)?;
+            all.spawn("compact", stages::run)?;
         }
         if !node.is_standalone() {
             all.spawn("keep", move |node, stopped| persist_maps(node, &deltas, stopped))?;

@@ -24,7 +24,8 @@ pub fn list(dir: &Path) -> String {
     if described.is_empty() { "-".to_owned() } else { described.join(",") }
 }
 
-fn is_aside(name: &str) -> bool {
+/// Returns whether a name is that of such a folder.
+pub(crate) fn is_aside(name: &str) -> bool {
     name.strip_prefix("aside-").is_some_and(|seconds| seconds.parse::<u64>().is_ok())
 }
 

@@ -46,7 +46,7 @@ pub(crate) mod sweeper;
 pub(crate) mod sync;
 pub(crate) mod unsynced_replies;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -91,6 +91,11 @@ impl Disk {
             page_sizes: Mutex::default(),
             field_remover: OnceLock::new(),
         }
+    }
+
+    /// Returns the data folder.
+    pub(crate) fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// Returns whether writes are committed before their sync, so that their replies wait for it.

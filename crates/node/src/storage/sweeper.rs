@@ -34,7 +34,7 @@ const ROUND_PAUSE: Duration = Duration::from_secs(2);
 const CHECK_PAUSE: Duration = Duration::from_micros(10);
 
 /// The pause for a live collection whose anchor and head were read: 5,000 a second.
-const READ_PAUSE: Duration = Duration::from_micros(200);
+pub(crate) const READ_PAUSE: Duration = Duration::from_micros(200);
 
 /// The pause for walking over one part of a slot, which has up to 16,384 entries.
 const WALK_PAUSE: Duration = Duration::from_micros(500);
@@ -137,6 +137,41 @@ pub fn sweep_pause(store: &Store, tombstone_count: usize) -> Duration {
 
 fn sweep_of(id: PagesId, pages: Vec<Vec<u8>>, is_last: bool) -> Sweep {
     Sweep { id, pages, is_last, now_ms: wall_clock::now_ms() }
+}
+
+/// Reads an anchor and its owner, which expires by `now_ms`.
+fn read_owner(store: &Store, slot: SlotId, id: PagesId, now_ms: u64) -> bitcask::Result<Anchored> {
+    let read = |key: &[u8]| store.record(engine_slot(slot), key);
+    let Some(owner) = read(&id.anchor())?.and_then(|anchor| anchor.value) else {
+        return Ok(Anchored::Gone);
+    };
+    if Cut::parse(&owner).is_some() {
+        return Ok(Anchored::Cut);
+    }
+    let Some(head) = read(&owner)? else { return Ok(Anchored::Gone) };
+    Ok(match Owner::of(id, head.value.as_deref(), head.expires_at_ms, now_ms) {
+        Owner::Live { until_ms } => {
+            let expiry = head.value.as_deref().and_then(FieldExpiry::in_head);
+            let first_field_ms = expiry.map(|expiry| expiry.first_ms);
+            let summary = head.value.as_deref().and_then(names::summarize_head);
+            let page_count = summary.map_or(0, |summary| summary.page_count);
+            Anchored::Live(Live { owner, version: head.lsn, until_ms, first_field_ms, page_count })
+        }
+        Owner::Expired | Owner::Gone => Anchored::Gone,
+    })
+}
+
+/// Returns whether an anchor stands for unused pages, or for a hash with expired fields, as of
+/// `now_ms`. A damaged record does not count, because no sweep gets past it.
+pub(crate) fn awaits_sweep(store: &Store, slot: SlotId, id: PagesId, now_ms: u64) -> bool {
+    let is_anchored =
+        store.entry(engine_slot(slot), &id.anchor()).is_some_and(|it| !it.is_tombstone);
+    is_anchored
+        && match read_owner(store, slot, id, now_ms) {
+            Ok(Anchored::Live(live)) => live.first_field_ms.is_some_and(|at_ms| at_ms <= now_ms),
+            Ok(Anchored::Gone | Anchored::Cut) => true,
+            Err(_) => false,
+        }
 }
 
 impl Sweeper<'_> {
@@ -255,7 +290,7 @@ impl Sweeper<'_> {
             };
             let (found, pause) = match known.remove(&id).filter(is_unchanged) {
                 Some(live) => (Ok(Anchored::Live(live)), CHECK_PAUSE),
-                None => (self.read_owner(slot, id), READ_PAUSE),
+                None => (read_owner(store, slot, id, wall_clock::now_ms()), READ_PAUSE),
             };
             match found {
                 Ok(Anchored::Live(live)) => {
@@ -276,34 +311,6 @@ impl Sweeper<'_> {
             self.pause(pause)?;
         }
         Some(garbage)
-    }
-
-    /// Reads an anchor and its owner.
-    fn read_owner(&self, slot: SlotId, id: PagesId) -> bitcask::Result<Anchored> {
-        let read = |key: &[u8]| self.node.store.record(engine_slot(slot), key);
-        let Some(owner) = read(&id.anchor())?.and_then(|anchor| anchor.value) else {
-            return Ok(Anchored::Gone);
-        };
-        if Cut::parse(&owner).is_some() {
-            return Ok(Anchored::Cut);
-        }
-        let Some(head) = read(&owner)? else { return Ok(Anchored::Gone) };
-        Ok(match Owner::of(id, head.value.as_deref(), head.expires_at_ms, wall_clock::now_ms()) {
-            Owner::Live { until_ms } => {
-                let expiry = head.value.as_deref().and_then(FieldExpiry::in_head);
-                let first_field_ms = expiry.map(|expiry| expiry.first_ms);
-                let summary = head.value.as_deref().and_then(names::summarize_head);
-                let page_count = summary.map_or(0, |summary| summary.page_count);
-                Anchored::Live(Live {
-                    owner,
-                    version: head.lsn,
-                    until_ms,
-                    first_field_ms,
-                    page_count,
-                })
-            }
-            Owner::Expired | Owner::Gone => Anchored::Gone,
-        })
     }
 
     /// Deletes the pages that a large removal has detached, and then their anchor (R64), unless an

@@ -6,10 +6,11 @@
 //! | [`Servers`] | commands that ask all servers, also from inside a script: `SCAN`, `DBSIZE`, `PUBSUB` |
 //! | [`Status`] | commands that describe this server: `INFO`, `CLUSTER`, `WAIT` |
 //! | [`Caches`] | eviction, tracking and keyspace notifications |
+//! | [`Compactions`] | `BGREWRITEAOF`, and its fields of `INFO` |
 //! | [`Indexes`] | `FT.SEARCH` and `FT.INFO` |
 //! | [`Ports`] | Sentinel and logins, which need to know how many connections still fit |
 //!
-//! The crate `execution` implements all six. `facts` has the values that they return.
+//! The crate `execution` implements all of them. `facts` has the values that they return.
 //!
 //! **Owns** nothing.
 //!
@@ -199,6 +200,9 @@ pub trait Status {
     /// Returns whether the disk has neither failed nor filled up.
     fn is_disk_writable(&self) -> bool;
 
+    /// Returns the compactions of the server's files.
+    fn compactions(&self) -> &dyn Compactions;
+
     /// Returns how the server was set up.
     fn settings(&self) -> ServerSettings;
 
@@ -222,6 +226,21 @@ pub trait Status {
     /// Returns the fewest replicas that any slot has. Only this method may ask the other servers.
     /// A primary that has not answered within `limit` counts as having none.
     fn other_copy_count(&self, limit: Option<Duration>) -> usize;
+}
+
+/// Compactions, which erase deleted data from the servers' files (R187).
+pub trait Compactions {
+    /// Has each server that can be reached compact its files.
+    ///
+    /// # Errors
+    /// The cluster's format level is too low.
+    fn request_all(&self) -> Outcome<()>;
+
+    /// Returns whether a compaction of this server is requested or running.
+    fn is_running(&self) -> bool;
+
+    /// Returns whether this server's last compaction has left anything behind.
+    fn has_failed(&self) -> bool;
 }
 
 /// Eviction, expiry, and the feed of changes for clients' caches and keyspace notifications.

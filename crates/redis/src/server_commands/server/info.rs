@@ -228,6 +228,10 @@ fn write_clients(facts: &Facts, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
 fn write_persistence(cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     fields.add_zeros(&["loading", "async_loading", "rdb_bgsave_in_progress", "rdb_saves"]);
     fields.add("aof_enabled", 1);
+    let compactions = cx.status().compactions();
+    fields.add("aof_rewrite_in_progress", u8::from(compactions.is_running()));
+    fields.add_zeros(&["aof_rewrite_scheduled"]);
+    fields.add("aof_last_bgrewrite_status", if compactions.has_failed() { "err" } else { "ok" });
     fields.add("aof_last_write_status", if cx.status().is_disk_writable() { "ok" } else { "err" });
 }
 

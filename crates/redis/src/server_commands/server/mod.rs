@@ -38,6 +38,7 @@ use crate::connection::{monitors, slow_log};
 pub(super) static COMMANDS: &[Command] = &[
     command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info_of_port), Group::Server.since("1.0.0"), "Describes the server").query(|view, call, keyspace, out| view.reply(info, call, keyspace, out)),
     command("lastsave", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(lastsave), Group::Server.since("1.0.0"), "Returns the time of the last write to disk"),
+    command("bgrewriteaof", 1, &[Admin, NoScript], (0, 0, 0), Session(bgrewriteaof), Group::Server.since("1.0.0"), "Starts to erase deleted data from the files of all servers"),
     command("config|resetstat", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(resetstat), Group::Server.since("2.0.0"), "Resets the statistics of INFO"),
     command("latency|history", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(nothing), Group::Server.since("2.8.13"), "Returns no samples, because the latency monitor is off").with_all(&[Flag::Confined, Flag::Inspects]),
     command("latency|latest", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(nothing), Group::Server.since("2.8.13"), "Returns no events, because the latency monitor is off").with_all(&[Flag::Confined, Flag::Inspects]),
@@ -77,6 +78,18 @@ fn number(value: impl TryInto<i64>) -> i64 {
 /// `LASTSAVE`: every acknowledged write is on the disk, or will be within the interval of `--sync`.
 fn lastsave(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     out.integer(number(call.cx.now_ms / 1000));
+    Ok(())
+}
+
+/// `BGREWRITEAOF` starts a compaction (R187). It is not confined, because it keeps the disks of all
+/// applications busy.
+fn bgrewriteaof(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let compactions = cx.status().compactions();
+    if compactions.is_running() {
+        return Err("ERR Background append only file rewriting already in progress".into());
+    }
+    compactions.request_all()?;
+    out.simple("Background append only file rewriting started");
     Ok(())
 }
 

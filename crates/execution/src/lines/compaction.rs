@@ -1,0 +1,19 @@
+//! The request `compact`, with which `kvclient cluster compact` has a server erase what was deleted
+//! (R187). Both steps are answered by `compact_success` and a [`node::CompactionReport`] in JSON.
+
+use access::{Login, Need};
+use node::Node;
+
+/// Executes a step, and returns the line of its reply.
+pub(super) fn answer(step: &[u8], login: &Login, node: &Node) -> Result<String, String> {
+    // A compaction keeps the disks of all applications busy.
+    login.check(Need::Admin).map_err(|denial| denial.to_string())?;
+    login.check(Need::Command("bgrewriteaof")).map_err(|denial| denial.to_string())?;
+    match step {
+        b"start" => node.request_compaction().map_err(|refusal| refusal.to_string())?,
+        b"status" => {}
+        _ => return Err("usage: compact start|status".into()),
+    }
+    let json = serde_json::to_string(&node.compaction_report()).map_err(|it| it.to_string())?;
+    Ok(format!("compact_success {json}"))
+}

@@ -1,0 +1,110 @@
+//! What a compaction asks of the other servers, by broadcasts. They need format level 10.
+//!
+//! | words | the receiver |
+//! |---|---|
+//! | `compact start` | requests its own compaction |
+//! | `compact commits <server and token>` | answers with a commit point for each slot that it leads |
+//! | `compact floors` | shortens the present age of its slots' tombstones (R188) |
+//!
+//! Such a commit point covers all writes that were acknowledged before the token first arrived.
+//! So a slot is left out while an older vote or early reply is open, as from a list of keys (R77).
+//! An answer never waits for that, because clients' messages share its link. The asking server
+//! repeats its question instead.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError};
+
+use cluster::txn::Wire as _;
+use cluster::{ListMark, ListState, Lsn, ServerId, SlotId};
+use resp::{Arg, Protocol, Reply, Writer, read_reply};
+
+use crate::clock;
+use crate::host::machine::Core;
+use crate::node::Node;
+
+const COMPACT: &[u8] = b"compact";
+const START: &[u8] = b"start";
+const COMMITS: &[u8] = b"commits";
+const FLOORS: &[u8] = b"floors";
+
+/// A compaction that asks: its server, and a random number.
+pub(super) type Token = (ServerId, u64);
+
+/// The moments since which this primary's commit points cover all acknowledged writes.
+#[derive(Debug, Default)]
+pub(super) struct CommitMarks {
+    /// The last token of each server.
+    tokens: BTreeMap<ServerId, u64>,
+    /// Each mark is younger than all of these tokens.
+    marks: BTreeMap<SlotId, ListMark>,
+}
+
+pub(super) fn request_compactions(node: &Arc<Node>) {
+    node.broadcast(&[COMPACT, START], false);
+}
+
+/// Has all primaries, this server too, raise their tombstone floors soon.
+pub(super) fn hurry_floors(node: &Arc<Node>) {
+    node.with_core(Core::hurry_floors);
+    node.broadcast(&[COMPACT, FLOORS], false);
+}
+
+/// Asks all primaries, this server too, for their commit points.
+pub(super) fn commit_points(node: &Arc<Node>, token: Token) -> Vec<(SlotId, Lsn)> {
+    let mut points = node.led_commit_points(token);
+    for answer in node.broadcast(&[COMPACT, COMMITS, &token.to_bytes()], false) {
+        if let Ok(Some((Reply::Bulk(bytes), _))) = read_reply(&answer) {
+            points.extend(Vec::<(SlotId, Lsn)>::from_bytes(bytes).unwrap_or_default());
+        }
+    }
+    points
+}
+
+impl Node {
+    /// Handles a broadcast and returns the answer, if its words belong to a compaction.
+    pub fn hear_compaction(&self, words: &[Arg<'_>]) -> Option<Vec<u8>> {
+        let ([name, step], rest) = words.split_first_chunk()?;
+        let mut points = Vec::new();
+        match (&**name, &**step, rest) {
+            (COMPACT, START, []) => self.compactions.request(),
+            (COMPACT, FLOORS, []) => self.with_core(Core::hurry_floors),
+            (COMPACT, COMMITS, [token]) => {
+                points = self.led_commit_points(Token::from_bytes(token)?)
+            }
+            _ => return None,
+        }
+        let mut answer = Vec::new();
+        Writer::new(&mut answer, Protocol::Resp2).bulk(points.to_bytes());
+        Some(answer)
+    }
+
+    /// Returns the commit points of this primary's slots that cover all writes which were
+    /// acknowledged before the token first came.
+    fn led_commit_points(&self, (server, number): Token) -> Vec<(SlotId, Lsn)> {
+        let map = self.map();
+        let led = map.slots().filter(|(_, listed)| listed.primary_id() == Some(self.id));
+        let led: Vec<SlotId> = led.map(|(slot, _)| slot).collect();
+        let mut known =
+            self.compactions.commit_marks.lock().unwrap_or_else(PoisonError::into_inner);
+        if known.tokens.insert(server, number) != Some(number) {
+            known.marks.clear();
+        }
+        self.inspect_stored(|machine, storage| {
+            let now = clock::now();
+            let mut points = Vec::new();
+            for slot in led {
+                let mark = known.marks.remove(&slot);
+                let Some(mark) = mark.or_else(|| machine.mark_list(now, slot, storage)) else {
+                    continue;
+                };
+                match machine.list_state(now, &mark) {
+                    ListState::Ready => points.push((slot, machine.slot_status(now, slot).commit)),
+                    ListState::Waits => {}
+                    ListState::Refused => continue,
+                }
+                known.marks.insert(slot, mark);
+            }
+            points
+        })
+    }
+}
