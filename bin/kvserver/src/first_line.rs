@@ -90,7 +90,9 @@ impl net::Session for Session {
             Accepted::Client => {
                 (Box::new(LineSession::new(context, node, *number, peer, replies)), input)
             }
-            Accepted::Forwarder => (Box::new(ForwardedSession::new(context, node, replies)), rest),
+            Accepted::Forwarder(from) => {
+                (Box::new(ForwardedSession::new(context, node, from, replies)), rest)
+            }
             Accepted::Peer(connection) => (connection, rest),
             Accepted::Refused => return Next::Close,
         };

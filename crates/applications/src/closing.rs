@@ -13,19 +13,15 @@
 //! The first wait finds a silent server before any client is disturbed. After any failure the host
 //! stores [`Undo`](ClosingChange::Undo).
 //!
-//! A silent server is waited for even if it holds no slot. It may return with its old connections,
-//! and only forwarded requests are checked for their revision: not the steps of a transaction, nor
-//! what it executes itself once it is a member again.
-//!
-//! Limits: a server that has left the map is not asked, and neither is one whose port a firewall
-//! answers with refusals. A write whose sender has died or given up may be committed after a swap,
-//! and counts as earlier.
+//! A silent server that holds no slot is not waited for. The wait after `Fence` shuts it out until
+//! it has read the settings, and its old connections have ended (R177). A cluster whose format
+//! level has no fences yet waits for every server that may be running.
 
 use settings::{Application, Milestone, Settings, Task};
 
 use crate::changes::{Facts, entry_mut};
+use crate::confirmation::{Confirmation, Needed};
 use crate::error::Error;
-use crate::logins::Needed;
 use crate::siblings::exchange_databases;
 use crate::work::{check_is_free, end, fence, members, reopen, work_mut};
 
@@ -47,12 +43,12 @@ pub enum ClosingChange {
 }
 
 /// What the host of a closing does next.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClosingStep {
     /// The host [applies](Closing::apply) this to the stored settings.
     pub change: ClosingChange,
-    /// It then waits until these servers have confirmed the settings.
-    pub needed: Option<Needed>,
+    /// It then has the servers confirm the settings.
+    pub confirmations: Vec<Confirmation>,
 }
 
 /// One attempt to close an application, or to swap it with its partner.
@@ -81,18 +77,29 @@ impl Closing {
         Self { is_swap: true, ..Self::close(name, Some(work_id)) }
     }
 
+    /// Returns the servers that must confirm a closing.
+    #[must_use]
+    pub fn needed(has_fences: bool) -> Needed {
+        Needed::Running.given(has_fences)
+    }
+
     /// Returns the steps, each of which must succeed before the next.
     #[must_use]
-    pub fn steps(&self) -> Vec<ClosingStep> {
+    pub fn steps(&self, has_fences: bool) -> Vec<ClosingStep> {
         use ClosingChange::{Check, Close, Exchange, Fence, FindEmpty};
         let is_hasty = self.is_swap && mutant!("a swap before all servers have confirmed");
-        let needed = if is_hasty { None } else { Some(Needed::Running) };
-        let mut steps = [Check, Close, Fence].map(|change| ClosingStep { change, needed }).to_vec();
-        steps.push(match self.is_swap {
-            true => ClosingStep { change: Exchange, needed: Some(Needed::Serving) },
-            false => ClosingStep { change: FindEmpty, needed: None },
-        });
-        steps
+        let needed = Self::needed(has_fences);
+        let step = |change| {
+            let confirmations = match change {
+                Exchange => Needed::Serving.steps(has_fences),
+                _ if is_hasty => Vec::new(),
+                Check | Close => vec![Confirmation::Await(needed)],
+                Fence => needed.steps(has_fences),
+                FindEmpty | ClosingChange::Undo => Vec::new(),
+            };
+            ClosingStep { change, confirmations }
+        };
+        [Check, Close, Fence, if self.is_swap { Exchange } else { FindEmpty }].map(step).into()
     }
 
     /// Makes a change. After an error the settings may be half changed, and must not be stored.

@@ -13,6 +13,7 @@
 //! | `options`, `description` | what an operator asks for, and is told |
 //! | `changes` | adds and changes entries, and chooses their databases |
 //! | `logins` | knows a server's connections of applications, and which must end |
+//! | `confirmation` | which servers must confirm a change, and when the others are shut out |
 //! | `removal` | the steps of a removal |
 //! | `closing` | the steps by which a server closes and swaps applications |
 //! | `work` | the steps of a swap, a rewind, a change of form and a restore, which outlast a crash |
@@ -24,6 +25,7 @@ extern crate mutant;
 
 pub mod changes;
 mod closing;
+mod confirmation;
 mod description;
 mod error;
 mod logins;
@@ -34,9 +36,10 @@ pub mod siblings;
 pub mod work;
 
 pub use closing::{Closing, ClosingChange, ClosingStep};
+pub use confirmation::{Confirmation, Needed, raise_fence};
 pub use description::Description;
 pub use error::Error;
-pub use logins::{ConnectionId, Grant, Logins, Needed};
+pub use logins::{ConnectionId, Grant, Logins};
 pub use options::{LEN_MAX_DEFAULT, NAME_LEN_MAX, Options, Restored, check_name};
 pub use removal::{Removal, RemovalStep};
 pub use settings::{Application, Kind, Milestone, Moment, Stage, Task, Work};

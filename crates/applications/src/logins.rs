@@ -7,9 +7,8 @@
 //! A forwarded request can outlast its connection, if its sender gives up or crashes. So it carries
 //! the revision that gave it its databases, and the server that gets it checks that too (R126).
 //!
-//! Limits: a server that has left the map is not asked, and one that has never read the settings
-//! refuses nothing. After a loss of the settings the revisions begin at zero again, so a server
-//! that is cut off meanwhile confirms changes that it has not read.
+//! A server that has not confirmed a change in time is behind the fence (R177). It lets no new
+//! connection in until the old ones have ended, because these could hear its messages.
 
 use std::collections::BTreeMap;
 
@@ -31,25 +30,14 @@ pub struct Grant {
     pub digest: Option<String>,
 }
 
-/// The servers that must confirm a change of the settings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Needed {
-    /// Those that answer or lead a slot. That is enough for a change that takes nothing away.
-    Serving,
-    /// The members of slots besides. That is enough for a change to an entry that has no clients.
-    Members,
-    /// Besides, every server that may be running. Only one whose process is known to have ended
-    /// has no connections, and reads the settings before its next login (R157).
-    Running,
-    /// Every server that has not left. One that seems to be down may still have connections.
-    All,
-}
-
 /// The connections of applications at one server.
 #[derive(Debug, Default)]
 pub struct Logins {
     /// The revision of the settings that the server has read last; `None` before its first read.
     revision: Option<u64>,
+    /// The highest revision that it has ever read. The stored one falls if the settings are lost.
+    highest_revision: u64,
+    fence: u64,
     entries: BTreeMap<String, Application>,
     /// The id of the entry whose requests may use each stored database.
     owner_ids: BTreeMap<u8, u64>,
@@ -69,6 +57,8 @@ impl Logins {
     /// Takes the settings that the server has just read. Returns the connections that must be closed.
     pub fn apply(&mut self, settings: &Settings) -> Vec<ConnectionId> {
         let earlier_revision = self.revision.replace(settings.revision).unwrap_or_default();
+        self.highest_revision = self.highest_revision.max(settings.revision);
+        self.fence = settings.fence;
         if self.entries == settings.applications {
             return Vec::new();
         }
@@ -101,6 +91,24 @@ impl Logins {
         self.revision
     }
 
+    /// Returns the highest revision of the settings that the server has read, or 0.
+    #[must_use]
+    pub fn highest_revision(&self) -> u64 {
+        self.highest_revision
+    }
+
+    /// Returns whether a connection is left that has missed the fence.
+    #[must_use]
+    pub fn is_behind_fence(&self) -> bool {
+        self.ending.values().any(|revision| *revision < self.fence)
+    }
+
+    /// Returns whether a stored database belongs to an entry that is newer than a revision.
+    #[must_use]
+    pub fn has_newer_owner(&self, database: u8, revision: u64) -> bool {
+        self.owner_ids.get(&database).is_some_and(|id| *id > revision)
+    }
+
     /// Returns whether a forwarded request comes too late: its sender had these databases at
     /// `revision`, and a later revision has taken one away.
     #[must_use]
@@ -123,10 +131,13 @@ impl Logins {
     }
 
     /// Lets a connection use an application, in place of any earlier one. Returns `false` if the
-    /// grant no longer holds, or if the connection was told to end.
+    /// grant no longer holds, if the connection was told to end, or if the server is behind the
+    /// fence.
     #[must_use]
     pub fn open(&mut self, connection: ConnectionId, grant: Grant) -> bool {
-        let is_admitted = self.admits(&grant) && !self.ending.contains_key(&connection);
+        let is_admitted = self.admits(&grant)
+            && !self.ending.contains_key(&connection)
+            && !self.is_behind_fence();
         if is_admitted {
             self.open.insert(connection, grant);
         }
@@ -224,6 +235,15 @@ mod tests {
             assert_eq!(logins.is_outdated(numbering, 5), is_outdated, "{known:?}");
             assert!(!logins.is_outdated(Numbering::PLAIN, 0));
         }
+    }
+
+    #[test]
+    fn a_server_behind_the_fence_lets_nobody_in_until_its_old_connections_have_ended_r177() {
+        let mut logins = server();
+        logins.apply(&Settings { fence: 6, ..settings(7, 1, &[16, 17], &["new"]) });
+        assert!(!logins.open(ConnectionId(4), logins.grant_for("new").unwrap()));
+        logins.close(ConnectionId(1));
+        assert!(logins.open(ConnectionId(4), logins.grant_for("new").unwrap()));
     }
 
     #[test]

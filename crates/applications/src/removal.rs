@@ -7,16 +7,13 @@
 //! The host stops at the first step that fails, and a later removal begins again. The removing
 //! connection [enters](RemovalStep::Enter) the application like any other. So the new id of a later
 //! removal ends it, and that one waits for it: no slow removal deletes the next owner's keys.
-//!
-//! Limit: a write that is still not committed when its client's time limit ends may appear after
-//! the removal. Its database then gets no new owner, unless the write is still open at that moment
-//! too.
 
 use settings::{Settings, Stage};
 
 use crate::changes::check_has_no_partner;
+use crate::confirmation::Needed;
 use crate::error::Error;
-use crate::logins::{Grant, Needed};
+use crate::logins::Grant;
 use crate::options::check_name;
 
 /// What the host of a removal does next.
@@ -77,7 +74,7 @@ impl Removal {
     pub fn steps(&self) -> Vec<RemovalStep> {
         let mut steps = Vec::new();
         if !mutant!("a number freed before all servers have confirmed") {
-            let needed = if self.has_no_clients { Needed::Members } else { Needed::All };
+            let needed = if self.has_no_clients { Needed::Holders } else { Needed::All };
             steps.push(RemovalStep::AwaitServers(needed));
         }
         steps.push(RemovalStep::Enter(Grant {

@@ -49,6 +49,7 @@ mod config;
 pub mod coordinator;
 mod event;
 pub mod feed;
+pub mod fence;
 pub mod gossip;
 mod heartbeats;
 pub mod history;

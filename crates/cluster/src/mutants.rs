@@ -444,6 +444,8 @@ pub const APPLICATION_MUTANTS: &[(&str, &str)] = &[
     ("the ids stay at a closing and a swap", "R158"),
     ("a repeated command swaps again", "R160"),
     ("an application opens before its last key", "R162"),
+    ("a server behind the fence admitted", "R177"),
+    ("a learner that has not read the settings again", "R178"),
 ];
 
 /// Every defect of group commit that can be planted, with the rule that it breaks.

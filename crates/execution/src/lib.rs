@@ -50,6 +50,7 @@ pub use context::memory::{MemoryFigures, MemoryGauge};
 pub use context::server_context::ServerContext;
 pub use context::shared_rounds::SharedRounds;
 pub use field_remover::FieldRemover;
+pub use forwarded::admission::Admission;
 pub use forwarded::session::ForwardedSession;
 pub use indexes::registry::LocalIndexes;
 pub use indexes::thread::Indexer;

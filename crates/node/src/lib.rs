@@ -60,6 +60,7 @@ pub use metrics::{aside_folders, failed_requests, latencies, request_counts, syn
 pub use node::Node;
 pub use peer::accept::{Accepted, PeerConnection};
 pub use peer::broadcast::Broadcast;
+pub use peer::fence::read_stamp;
 pub use request::front_end::{Attempt, Client};
 pub use request::key_pages::{CURSOR_END, KeyQuery, SlotKeys};
 pub use request::multi_key::{COLLECTION_REASON, MultiKey};

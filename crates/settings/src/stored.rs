@@ -16,6 +16,9 @@ use crate::work::Work;
 pub struct Settings {
     /// Rises with each change.
     pub revision: u64,
+    /// A server that has confirmed only an earlier revision is shut out (R177).
+    #[serde(skip_serializing_if = "is_zero")]
+    pub fence: u64,
     /// The rule of `CONFIG SET`, for all plain databases without their own.
     pub cluster: Rule,
     /// The databases that have their own. The cluster's limit does not count their data.
@@ -49,8 +52,8 @@ pub struct Settings {
     pub next_database: u8,
 }
 
-fn is_zero(number: &u8) -> bool {
-    *number == 0
+fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }
 
 impl Settings {

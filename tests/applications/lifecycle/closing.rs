@@ -3,7 +3,6 @@
 use std::thread;
 
 use harness::{Server, Setup, eventually};
-use rustix::process::Signal;
 
 use super::{Site, load_library, push_during, pushed, write};
 use crate::applications::assert_closed;
@@ -145,34 +144,6 @@ fn a_dead_server_prevents_no_rewind_of_a_pinned_application_r157() {
     site.run("restore --cluster file --app shop --rewind --yes");
     assert_eq!(site.log_in(&password).last_of("LLEN jobs"), ":2");
     site.run("app remove shop-before --yes");
-}
-
-#[test]
-fn a_swap_waits_for_a_silent_server_until_it_has_left_and_its_subscriber_hears_nothing_r158() {
-    let site = Site::of(Setup::of(3).with_servers(&["--sync=never"]).start_with_past());
-    let [shop, next] = ["shop", "next"].map(|name| site.add(&format!("{name} --store")));
-    write(&mut site.log_in(&shop), "SET owner shop");
-    let cluster = site.cluster.as_ref().unwrap();
-    let paused = &cluster.servers[2];
-    let address = paused.address();
-    let subscriber = &mut harness::applications::log_in(address, &shop);
-    write(subscriber, "SUBSCRIBE room");
-    paused.pause();
-    // This write waits for the failover, after which the server holds no slots.
-    let keys: Vec<_> = (0..200).map(|number| format!("{number} x")).collect();
-    let mset = format!("MSET {}", keys.join(" "));
-    eventually("the others serve all slots", || site.plain().last_of(&mset) == "+OK");
-
-    site.refuses("app swap shop next", &format!("have not confirmed the closing: {address}"));
-    assert_eq!(site.log_in(&shop).last_of("GET owner"), "shop");
-    site.run(&format!("cluster leave {address} --yes"));
-    eventually("they are swapped", || {
-        harness::run(&mut site.command("app swap shop next")).code() == 0
-    });
-    assert_eq!(site.log_in(&next).last_of("GET owner"), "shop");
-    write(&mut site.log_in(&next), "PUBLISH room secret");
-    paused.signal(Signal::CONT);
-    assert_closed(subscriber);
 }
 
 #[test]

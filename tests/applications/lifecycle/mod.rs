@@ -2,6 +2,7 @@
 
 mod closing;
 mod crowded;
+mod fences;
 mod forms;
 mod indexes;
 mod permissions;

@@ -75,7 +75,7 @@ impl Site {
     }
 
     fn run(&mut self, mut closing: Closing) -> Result<(), Error> {
-        let mut changes = closing.steps().into_iter().map(|step| step.change);
+        let mut changes = closing.steps(true).into_iter().map(|step| step.change);
         changes.try_for_each(|change| self.change(|it, facts| closing.apply(change, it, facts)))
     }
 

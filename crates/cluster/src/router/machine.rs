@@ -179,6 +179,11 @@ impl Router {
         self.is_brief = true;
     }
 
+    /// Ends the pipeline's time now, because no further try can succeed (R177).
+    pub fn give_up(&mut self) {
+        self.is_late = true;
+    }
+
     /// Makes the commands that are submitted next the parts of one command. Those of different
     /// slots may then overlap.
     pub fn order_by_slot(&mut self) {

@@ -161,6 +161,9 @@ pub enum Step {
     Vote(Name, SlotId, Vec<Edit>),
     /// Commits an attempt, if it still has its locks in this slot, its home.
     Commit(Commit),
+    /// Ends an attempt's locks in its home slot, and answers like a `Commit` that comes too late. A
+    /// receiver puts it in the place of a commit from behind the fence (R177).
+    Recall(Commit),
     /// Ends an attempt's locks, and applies its vote if it is committed. *Yes* says that it had locks.
     /// Of a vote in parts it ends the next one.
     Resolve(Name, bool),
@@ -224,6 +227,7 @@ wire!(enum Purpose { 0 => Any, 1 => Drain, });
 wire!(enum Step {
     0 => Look(read), 1 => Lock(lock), 2 => Renew(name), 3 => Vote(name, home, edits),
     4 => Commit(commit), 5 => Resolve(name, is_committed), 6 => Decide(name), 7 => Forget(name),
+    31 => Recall(commit),
     8 => Prolong(name), 9 => Stage(name, owner, pages), 10 => Drain(step),
     11 => Timed(shown_us, purpose, step), 12 => Wait(report), 13 => EndWait(report),
     14 => VotePart(name, home, part), 15 => RelaxedCommit(database, shown_us, purpose, commit),

@@ -5,16 +5,16 @@
 //! | `eviction-report` | the server's report, or nothing while it makes no rounds. It then begins |
 //! | `eviction-changed` | nothing. The server reads the settings now |
 //! | `eviction-paused <time 8> <databases 8>` | nothing. The server evicts no key of these before that time, in milliseconds. Both are one word |
-//! | `settings-confirmed` | the server's id 16, and the revision 8 that it confirms (R117) |
+//! | `settings-confirmed` | the server's id 16, the revision 8 that it confirms (R117), and from format level 10 on the id 16 of each holder of a slot |
 //! | `coldness { <slot 2> <length 2> <name> } …` | four bytes for each: its coldness there, or all ones |
 //! | `hot-key` | nothing, or the share 1, the length of the server's address 1, that, and a name |
 //! | `tracking-used` | `1` if a client has lately tracked keys there |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use applications::Needed;
-use cluster::ServerId;
+use cluster::{Feature, Level, Map, ServerId};
 use eviction::{Databases, Report};
 use names::token_of;
 use node::{Node, engine_slot};
@@ -64,7 +64,7 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
             note_pause(context, word)?;
             Vec::new()
         }
-        (CONFIRMED, [_]) => confirmation(context, node),
+        (CONFIRMED, [_]) => Confirmed::of_this_server(context, node).to_bytes(node.map().level()),
         (COLDNESS, [_, names]) => coldness_of_all(context, names)?,
         (HOT_KEY, [_]) => {
             own_hot_key(context, node).map_or_else(Vec::new, |hot| encode_hot_key(&hot))
@@ -97,11 +97,55 @@ pub(crate) fn wake_all(context: &ServerContext, node: &Arc<Node>) {
     context.rounds.wake();
 }
 
-/// Returns this server's id, and the revision of the settings that it confirms. No change has
-/// revision 0, so that stands for none.
-fn confirmation(context: &ServerContext, node: &Node) -> Vec<u8> {
-    let revision = context.redis.applications.confirmed_revision().unwrap_or(0);
-    [&node.identity().0.0.to_be_bytes()[..], &revision.to_be_bytes()].concat()
+/// Returns whether the words are a question that passes the fence, because it is about the
+/// settings themselves (R177).
+pub(crate) fn is_about_settings(words: &[Arg<'_>]) -> bool {
+    words.first().is_some_and(|word| [CHANGED, PAUSED, CONFIRMED].contains(&&**word))
+}
+
+/// Renews this server's stamp, and returns the revision of the settings that it confirms. No change
+/// has revision 0, so that stands for none.
+pub(super) fn confirm(context: &ServerContext, node: &Node) -> u64 {
+    node.confirm_settings(|| context.redis.applications.confirmed_revision()).unwrap_or(0)
+}
+
+/// Returns the members and learners of all slots.
+fn holders_in(map: &Map) -> BTreeSet<ServerId> {
+    let mut holders = BTreeSet::new();
+    map.slots().for_each(|(_, slot)| holders.extend(slot.holders()));
+    holders
+}
+
+/// A server's answer to `settings-confirmed`.
+struct Confirmed {
+    server: ServerId,
+    revision: u64,
+    /// The holders of slots in its map. The asker's map may lack a new learner (R178).
+    holders: BTreeSet<ServerId>,
+}
+
+impl Confirmed {
+    fn of_this_server(context: &ServerContext, node: &Node) -> Self {
+        // The map comes last, so that it is from after the read that is confirmed.
+        let revision = confirm(context, node);
+        Self { server: node.identity().0, revision, holders: holders_in(&node.map()) }
+    }
+
+    fn to_bytes(&self, level: Level) -> Vec<u8> {
+        let mut bytes = [&self.server.0.to_be_bytes()[..], &self.revision.to_be_bytes()].concat();
+        if level.allows(Feature::Fence) {
+            bytes.extend(self.holders.iter().flat_map(|holder| holder.0.to_be_bytes()));
+        }
+        bytes
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let id_of = |bytes: &[u8; 16]| ServerId(u128::from_be_bytes(*bytes));
+        let (server, rest) = bytes.split_first_chunk()?;
+        let (revision, rest) = rest.split_first_chunk()?;
+        let holders = rest.as_chunks().0.iter().map(id_of).collect();
+        Some(Self { server: id_of(server), revision: u64::from_be_bytes(*revision), holders })
+    }
 }
 
 /// Returns the addresses of the needed servers that do not confirm a revision of the settings.
@@ -111,27 +155,31 @@ pub(crate) fn unconfirmed(
     revision: u64,
     needed: Needed,
 ) -> Vec<String> {
-    let mut answers = ask(node, &[CONFIRMED]);
-    answers.push(confirmation(context, node));
-    let parse = |answer: &Vec<u8>| {
-        let (id, rest) = answer.split_first_chunk()?;
-        Some((ServerId(u128::from_be_bytes(*id)), u64::from_be_bytes(*rest.first_chunk()?)))
-    };
-    let confirmed: BTreeMap<_, _> = answers.iter().filter_map(parse).collect();
+    let others = ask(node, &[CONFIRMED]);
+    let mut answers: Vec<_> = others.iter().filter_map(|it| Confirmed::from_bytes(it)).collect();
+    answers.push(Confirmed::of_this_server(context, node));
+    let confirmed: BTreeMap<_, _> = answers.iter().map(|it| (it.server, it.revision)).collect();
+    let holders: BTreeSet<_> = answers.into_iter().flat_map(|it| it.holders).collect();
+
     let primaries = node.live_primaries();
     let map = node.map();
-    let behind = map.servers().filter(|(id, _)| confirmed.get(id).is_none_or(|it| *it < revision));
-    let has_slots = |id| map.slots().any(|(_, slot)| slot.is_member(id));
-    let is_needed = |id| {
-        let is_serving = confirmed.contains_key(&id) || primaries.contains_key(&id);
+    let listed: BTreeSet<_> = map.servers().map(|(id, _)| id).collect();
+    let is_needed = |id: &ServerId| {
+        let is_serving =
+            listed.contains(id) && (confirmed.contains_key(id) || primaries.contains_key(id));
         match needed {
             Needed::Serving => is_serving,
-            Needed::Members => is_serving || has_slots(id),
-            Needed::Running => is_serving || has_slots(id) || !node.has_ended(id),
+            Needed::Holders => is_serving || holders.contains(id),
+            Needed::Running => is_serving || holders.contains(id) || !node.has_ended(*id),
             Needed::All => true,
         }
     };
-    behind.filter(|(id, _)| is_needed(*id)).map(|(_, server)| server.address.clone()).collect()
+    let address_of = |id: &ServerId| match map.known_servers().get(id) {
+        Some(server) => server.address.clone(),
+        None => id.to_string(),
+    };
+    let is_behind = |id: &&ServerId| confirmed.get(id).is_none_or(|it| *it < revision);
+    listed.union(&holders).filter(is_behind).filter(|id| is_needed(id)).map(address_of).collect()
 }
 
 /// Has all servers evict nothing from these databases before `until_ms`.

@@ -8,11 +8,13 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use cluster::Time;
+use cluster::fence::SettingsRead;
 use crossbeam_channel::{Sender, bounded};
 use eviction::{Admissions, Databases, Plan, Planner, Tightness};
 use names::{Numbering, SYSTEM_DATABASE};
 use node::{Node, wall_clock};
-use redis::{EVICTION_KEY, LocalApplication, OwnChannels};
+use redis::{EVICTION_KEY, OwnChannels};
 use settings::{LEASE, Settings};
 
 use super::application_events::ApplicationEvents;
@@ -120,11 +122,16 @@ impl Rounds {
 
         let lease_ms = u64::try_from(LEASE.saturating_sub(LEASE_MARGIN).as_millis()).unwrap_or(0);
         let until_ms = wall_clock::now_ms() + lease_ms;
+        let begun_at = self.node.now();
         let stored = peek(&self.context, &self.node, SYSTEM_DATABASE, EVICTION_KEY);
         let settings =
             stored.as_ref().ok().and_then(|it| Settings::from_stored(it.as_deref()).ok());
         if let (Some(settings), Ok(stored)) = (&settings, &stored) {
-            self.apply_applications(settings);
+            self.apply_applications(settings, begun_at);
+            if self.node.is_behind_fence() {
+                // Other servers refuse all else until the old connections have ended (R177).
+                return ENDING_PAUSE;
+            }
             let has_limit = settings.pools().iter().any(|pool| pool.rule.len_max > 0);
             self.node.note_limit_of_data(has_limit);
             completion::complete(&self.context, &self.node, settings, stored.as_deref());
@@ -145,19 +152,20 @@ impl Rounds {
     }
 
     /// Lets the applications, the channels and the durability of writes go by the settings.
-    fn apply_applications(&mut self, settings: &Settings) {
+    fn apply_applications(&mut self, settings: &Settings, begun_at: Time) {
         // The events and the durability come first, because the server then confirms the settings.
         self.application_events.follow(settings, &self.node);
         self.node.set_relaxed_databases(settings.relaxed_databases());
         self.node.set_disposable_databases(settings.disposable_databases());
-        let has_other_databases = |application: &Arc<LocalApplication>| {
-            let entry = settings.applications.get(&application.name);
-            entry.is_some_and(|entry| entry.home() != application.entry().home())
-        };
-        if self.context.redis.applications.all().iter().any(has_other_databases) {
-            self.node.end_subscribers_of_servers_without_slots();
-        }
+        // The stamp comes before the logins, so that no request of theirs leaves without it (R177).
+        self.node.note_settings_read(SettingsRead {
+            begun_at,
+            revision: settings.revision,
+            fence: settings.fence,
+            has_applications: !settings.applications.is_empty(),
+        });
         self.context.redis.apply_settings(settings, OwnChannels::of(settings));
+        questions::confirm(&self.context, &self.node);
     }
 
     fn end_rounds(&mut self, settings: &Settings) {

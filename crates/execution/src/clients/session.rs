@@ -84,11 +84,16 @@ impl RespSession {
         // Until its login, a connection gets little memory and time.
         replies.limit_stranger(login.is_pending());
         replies.mark_client();
+        let end = replies.ender();
+        let own_node = Arc::clone(node);
         let endpoints = Endpoints {
             remote: peer.remote,
             local: peer.local,
             close: Arc::new(replies.closer()),
-            end: Arc::new(replies.ender()),
+            end: Arc::new(move || {
+                own_node.note_outdated_connection(number);
+                end();
+            }),
         };
         let mut session =
             redis::Session::new(&context.redis, login, context.call_context, endpoints);

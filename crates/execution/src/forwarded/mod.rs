@@ -3,11 +3,13 @@
 //! | file | what it does |
 //! |---|---|
 //! | `session` | reads the requests, and gives them to the node |
+//! | `admission` | refuses those of an application that is gone, or from behind the fence |
 //! | `in_flight` | replies in the order of the requests |
 //!
 //! **Owns** these links.
 //!
 //! **May call** `activity/` for reports, `request/`, `servers/`, `cache/`, `wire/` and `context/`.
 
+pub(crate) mod admission;
 mod in_flight;
 pub(crate) mod session;

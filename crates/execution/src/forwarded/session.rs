@@ -7,11 +7,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::ServerId;
+use cluster::fence::{Pass, Stamp};
 use net::{Next, Replies};
-use node::{Attempt, Broadcast, Node, Outcomes};
-use redis::{CallContext, Failure, Request, UNKNOWN_SOURCE};
+use node::{Attempt, Broadcast, Node, Outcomes, read_stamp};
+use redis::{CallContext, Failure, OUTDATED, Request, UNKNOWN_SOURCE};
 use resp::{Arg, Limits, RequestReader};
 
+use super::admission::Admission;
 use super::in_flight::{Expected, InFlight};
 use crate::activity::gathering;
 use crate::cache;
@@ -86,13 +89,25 @@ pub struct ForwardedSession {
     spare_batch: Option<Arc<Outcomes>>,
     /// Whether a request of the round that is arriving was postponed or refused.
     is_cut: bool,
-    /// Whether one was refused because its script's hash is unknown. Its next try has the source.
-    lacks_source: bool,
+    /// Whether one was refused before the node had it, as for an unknown hash of a script.
+    is_round_refused: bool,
+    /// The other server, and its last stamp (R177).
+    from: ServerId,
+    stamp: Stamp,
+    /// Whether the requests that arrive now are admitted. They are not from behind the fence.
+    has_pass: bool,
+    /// The passes of the requests that have arrived, until the node has these.
+    passes: Vec<Pass>,
 }
 
 impl ForwardedSession {
     /// Returns the session of a link that has just been opened.
-    pub fn new(context: &Arc<ServerContext>, node: &Arc<Node>, replies: &mut Replies) -> Self {
+    pub fn new(
+        context: &Arc<ServerContext>,
+        node: &Arc<Node>,
+        from: ServerId,
+        replies: &mut Replies,
+    ) -> Self {
         replies.frame_by_session();
         replies.limit_idle(None);
         replies.limit_lines(REQUEST_LEN_MAX);
@@ -112,8 +127,19 @@ impl ForwardedSession {
             in_flight: VecDeque::new(),
             spare_batch: None,
             is_cut: false,
-            lacks_source: false,
+            is_round_refused: false,
+            from,
+            stamp: Stamp::UNSTATED,
+            has_pass: false,
+            passes: Vec::new(),
         }
+    }
+
+    /// Decides whether the requests that follow come from behind the fence.
+    fn check_stamp(&mut self) {
+        let pass = self.node.admit_stamp(self.from, self.stamp);
+        self.has_pass = pass.is_some();
+        self.passes.extend(pass);
     }
 
     /// Returns what commands need to know of this server; `None` before the first map, which has the
@@ -133,17 +159,35 @@ impl ForwardedSession {
             args.remove(0);
             return self.accept_command(tag, args, cx);
         }
-        let reply = match Broadcast::read(&args) {
-            Some(Broadcast { has_gap, hints, words }) => {
-                let answer = self.context.redis.hear(has_gap, hints, words);
-                let about_cache = || cache::questions::answer(&self.context, &self.node, words);
-                let about_activity = || gathering::answer(&self.context, &self.node, words);
-                let other = self.node.hear_feed(words).or_else(about_cache).or_else(about_activity);
-                other.or_else(|| self.node.hear_compaction(words)).unwrap_or(answer)
-            }
+        Incoming::Heard(match Broadcast::read(&args) {
+            Some(broadcast) => self.hear(&broadcast),
             None => error("ERR a server has sent a request without a tag"),
+        })
+    }
+
+    /// Takes a broadcast, and returns the answer.
+    fn hear(&self, &Broadcast { has_gap, hints, words }: &Broadcast<'_, '_>) -> Vec<u8> {
+        let Self { context, node, .. } = self;
+        let about_cache = || cache::questions::answer(context, node, words);
+        let is_behind = node.stamp().is_behind(self.stamp);
+        if self.has_pass && !is_behind {
+            let answer = context.redis.hear(has_gap, hints, words);
+            let about_activity = || gathering::answer(context, node, words);
+            let other = node.hear_feed(words).or_else(about_cache).or_else(about_activity);
+            return other.or_else(|| node.hear_compaction(words)).unwrap_or(answer);
+        }
+
+        // One of the two servers may have clients of a database's former owner (R177). Events that
+        // are dropped here show as a gap in their sender's next frame (R70).
+        let answer = if is_behind {
+            context.rounds.wake();
+            context.redis.hear(has_gap || redis::has_messages(words), &[], &[])
+        } else {
+            let revision = self.stamp.confirmed.unwrap_or_default();
+            context.redis.hear_from_behind_fence(revision, has_gap, words)
         };
-        Incoming::Heard(reply)
+        let is_about_settings = cache::questions::is_about_settings(words);
+        if is_about_settings { about_cache().unwrap_or(answer) } else { answer }
     }
 
     fn accept_command<'a>(
@@ -152,29 +196,47 @@ impl ForwardedSession {
         args: Vec<Arg<'a>>,
         cx: Option<CallContext>,
     ) -> Incoming<'a> {
-        match answer_question(&self.context, &self.node, &args) {
-            Some(PeerAnswer::Given(answer)) => return Incoming::Answered(answer),
-            Some(PeerAnswer::NotReady) => return Incoming::NotReady,
-            None => {}
+        if self.has_pass {
+            match answer_question(&self.context, &self.node, &args) {
+                Some(PeerAnswer::Given(answer)) => return Incoming::Answered(answer),
+                Some(PeerAnswer::NotReady) => return Incoming::NotReady,
+                None => {}
+            }
         }
         let Some(cx) = cx else { return Incoming::NotReady };
         // The rest of a round must not overtake a refused request (R30).
-        self.lacks_source &= !tag.attempt.is_first;
-        if self.lacks_source {
+        self.is_round_refused &= !tag.attempt.is_first;
+        if self.is_round_refused {
             return Incoming::NotReady;
         }
-        match Request::read_forwarded(args, cx.with_protocol(tag.protocol), &self.context.redis) {
-            Ok((request, is_update)) => {
-                let mut job = Job::new(&self.node, None, request);
-                job.durability = tag.durability;
-                Incoming::Job(job, Attempt { is_update, ..tag.attempt })
-            }
-            Err(Failure(text)) if text == UNKNOWN_SOURCE => {
-                self.lacks_source = true;
-                Incoming::NotReady
-            }
-            Err(Failure(text)) => Incoming::Answered(error(&text)),
+        let shared = &self.context.redis;
+        let (request, is_update) =
+            match Request::read_forwarded(args, cx.with_protocol(tag.protocol), shared) {
+                Ok(read) => read,
+                Err(Failure(text)) if self.has_pass && text != UNKNOWN_SOURCE => {
+                    return Incoming::Answered(error(&text));
+                }
+                // The next try has the script's source, or it is a question from behind the fence.
+                Err(_) => return self.refuse_round(),
+            };
+        let is_outdated = match Admission::of(&request, tag.attempt, self.has_pass, shared) {
+            Admission::Admitted => false,
+            Admission::Recalled => true,
+            Admission::Outdated => return Incoming::Answered(error(OUTDATED)),
+            Admission::Postponed => return self.refuse_round(),
+        };
+        let mut job = Job::new(&self.node, None, request);
+        job.durability = tag.durability;
+        if is_outdated {
+            job.mark_outdated();
         }
+        Incoming::Job(job, Attempt { is_update, ..tag.attempt })
+    }
+
+    /// Has the sender try a request again, and all behind it in its round.
+    fn refuse_round<'a>(&mut self) -> Incoming<'a> {
+        self.is_round_refused = true;
+        Incoming::NotReady
     }
 
     /// Gives the jobs to the node together.
@@ -186,6 +248,7 @@ impl ForwardedSession {
         // In a cluster, request ids keep the order of each connection, so any number will do.
         let connection_number = 0;
         Outcomes::renew(&mut batch, tries.len(), connection_number);
+        self.passes.drain(..).for_each(|pass| batch.keep_pass(pass));
         self.node.try_here(tries.iter().copied(), &batch, &mut self.is_cut);
         let requests = arrivals.into_iter().map(Incoming::into_expected);
         let since = self.node.now();
@@ -218,12 +281,18 @@ impl net::Session for ForwardedSession {
     fn handle(&mut self, mut input: &[u8], replies: &mut Replies) -> Next {
         let cx = self.call_context();
         let mut arrivals = Vec::new();
+        self.check_stamp();
         let next = loop {
             let mut args = Vec::new();
             match self.reader.read(input, &mut args) {
                 Ok(Some(len)) => {
                     input = input.get(len..).unwrap_or_default();
-                    arrivals.push(self.accept(args, cx));
+                    if let Some(stamp) = read_stamp(&args) {
+                        self.stamp = stamp;
+                        self.check_stamp();
+                    } else {
+                        arrivals.push(self.accept(args, cx));
+                    }
                 }
                 Ok(None) => break Next::Continue,
                 Err(error) => {

@@ -30,6 +30,7 @@ use redis::{Notices, PresentValue, Request, RunTime, Tally};
 use super::budget::{STRING_READ, budget};
 use super::run_time;
 use super::way::route_of;
+use crate::wire::errors::error;
 use crate::wire::link_requests::{Tag, write_request};
 use crate::wire::reply_codes::read_outcome;
 
@@ -62,6 +63,8 @@ pub struct Job<'a> {
     pub request: Request<'a>,
     pub(crate) route: Route,
     is_retry: bool,
+    /// Whether it may only get the reply of an earlier try, because its application is gone (R126).
+    is_outdated: bool,
     /// Whether a try has gone to another server, which may not have known a script's hash (R107).
     was_forwarded: AtomicBool,
     /// How the request is executed.
@@ -167,6 +170,7 @@ impl<'a> Job<'a> {
             refused,
             disposable,
             is_retry: false,
+            is_outdated: false,
             was_forwarded: false.into(),
             choice,
             budget,
@@ -195,6 +199,13 @@ impl<'a> Job<'a> {
         self.route.access == Access::Write
     }
 
+    /// Makes its run fail at once. If an earlier try was executed, the job does not run, and gets
+    /// that try's reply (R24).
+    pub fn mark_outdated(&mut self) {
+        self.is_outdated = true;
+        self.may_put_blindly = false;
+    }
+
     /// Returns a copy that has its own arguments, and has not been tried.
     fn to_owned(&self) -> Job<'static> {
         let Self { route, choice, may_split, may_put_blindly, text_end, is_silent, .. } = *self;
@@ -202,6 +213,7 @@ impl<'a> Job<'a> {
             request: self.request.to_owned(),
             route,
             is_retry: false,
+            is_outdated: self.is_outdated,
             was_forwarded: false.into(),
             choice,
             budget: self.budget,
@@ -341,6 +353,9 @@ impl<'a> Job<'a> {
     /// Runs the request on records, and returns its reply.
     #[inline(always)]
     fn run_on(&self, records: &mut dyn Records) -> Vec<u8> {
+        if self.is_outdated {
+            return error(redis::OUTDATED);
+        }
         let is_short = self.route.access == Access::Write && !self.may_run_long();
         let mut reply =
             Vec::with_capacity(if is_short { SHORT_REPLY_LEN } else { ELEMENT_REPLY_LEN });

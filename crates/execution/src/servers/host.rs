@@ -202,6 +202,10 @@ impl Caches for ServerHandle {
         cache::questions::unconfirmed(&self.context, &self.node, revision, needed)
     }
 
+    fn has_fences(&self) -> bool {
+        !self.node.is_standalone() && self.node.map().allows(cluster::Feature::Fence)
+    }
+
     fn announce_pause(&self, databases: eviction::Databases, until_ms: u64) {
         cache::questions::pause_all(&self.context, &self.node, databases, until_ms);
     }

@@ -162,6 +162,10 @@ impl Core {
         self.machine.note_recorder_hung_up(id);
     }
 
+    pub(crate) fn follow_fence(&mut self, fence: &cluster::fence::Fence) {
+        self.machine.follow_fence(fence);
+    }
+
     pub(crate) fn note_evictable(&mut self, can_evict: bool) {
         self.machine.note_evictable(can_evict);
     }

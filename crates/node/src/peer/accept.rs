@@ -24,8 +24,8 @@ const WARNING_EVERY: Duration = Duration::from_secs(10);
 pub enum Accepted {
     /// A client's connection. The line is its first request.
     Client,
-    /// A connection on which another server forwards its clients' requests.
-    Forwarder,
+    /// A connection on which this other server forwards its clients' requests.
+    Forwarder(ServerId),
     /// Any other connection of a server.
     Peer(Box<PeerConnection>),
     /// A server's connection that is refused. The reply says why.
@@ -104,8 +104,8 @@ impl Node {
             Opening::Heartbeats { .. } => {
                 Kind::Heartbeats(HeartbeatSession::accepted(self, from, replies))
             }
-            Opening::Steps { .. } => Kind::Steps(StepSession::accepted(self, replies)),
-            Opening::Redis { .. } => return Accepted::Forwarder,
+            Opening::Steps { .. } => Kind::Steps(StepSession::accepted(self, from, replies)),
+            Opening::Redis { .. } => return Accepted::Forwarder(from),
         })))
     }
 

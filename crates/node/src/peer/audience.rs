@@ -88,11 +88,6 @@ impl Audience {
         self.0.entry(server).and_modify(|recipient| recipient.is_silent = true);
     }
 
-    /// Has the next request to a server report a gap, although no message may be lost.
-    pub fn note_gap(&mut self, server: ServerId) {
-        self.0.entry(server).or_default().has_gap = true;
-    }
-
     /// Returns whether a server is expected to answer.
     #[must_use]
     pub fn is_awaited(&self, server: ServerId) -> bool {

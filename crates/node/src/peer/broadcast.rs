@@ -157,20 +157,6 @@ impl Node {
         replies
     }
 
-    /// Has each other server that holds no slot disconnect its subscribers, before it gets this
-    /// server's next message. Such a server need not have confirmed a swap, and its subscribers
-    /// would get the messages of their databases' next owner (R158).
-    ///
-    /// Keyspace events have no such guard, so its subscribers can get the next owner's events until
-    /// it has read the settings.
-    pub fn end_subscribers_of_servers_without_slots(&self) {
-        let map = self.map();
-        let has_slots = |id| map.slots().any(|(_, slot)| slot.is_member(id));
-        for id in self.others(&map).filter(|id| !has_slots(*id)) {
-            lock(&self.peers.broadcasts.audience).note_gap(id);
-        }
-    }
-
     /// Queues a hint for the other servers: clients that wait for this name may try again.
     pub fn hint(&self, name: &[u8]) {
         if self.others(&self.borrow_map()).next().is_none() {

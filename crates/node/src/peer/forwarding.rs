@@ -13,13 +13,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use cluster::fence::Stamp;
 use cluster::{Map, ServerId};
 use net::{Next, Replies, Sender};
 use resp::{Reply, read_reply};
 
 use crate::node::Node;
 use crate::peer::dialer::{Purpose, TUM_GREETING, Target};
-use crate::peer::step_link::{StepTag, read_frame};
+use crate::peer::fence::stamp_request;
+use crate::peer::step_link::{StepTag, read_frame, stamp_frame};
 use crate::request::outcomes::{OperationOutcome, ReplyTo};
 
 /// Links to each server for each [`Lane`], except the lanes of broadcasts and steps, which use one.
@@ -108,6 +110,8 @@ struct LinkState {
     sender: Option<Sender>,
     /// Requests that wait until the other server has accepted the connection.
     queued: Vec<u8>,
+    /// The last stamp that was sent (R177).
+    stamp: Option<Stamp>,
     /// Where the replies go, in the order of the requests.
     waiting: VecDeque<ReplyTo>,
     /// Where the replies to steps go.
@@ -126,7 +130,13 @@ impl Link {
 
     /// Sends requests, or queues them until the link is open. If the link has ended, refuses them
     /// and returns `false`.
-    fn send(&self, requests: &[u8], reply_to: ReplyTo, matching: Matching) -> bool {
+    fn send(
+        &self,
+        requests: &[u8],
+        stamp: Option<Stamp>,
+        reply_to: ReplyTo,
+        matching: Matching,
+    ) -> bool {
         let mut state = self.lock();
         if state.ended_until.is_some() {
             drop(state);
@@ -139,13 +149,23 @@ impl Link {
                 state.tagged.insert(tag, reply_to);
             }
         }
+        // A changed stamp goes first.
+        let stamp = stamp.filter(|stamp| state.stamp.replace(*stamp) != Some(*stamp));
+        let stamp = stamp.map_or_default(|stamp| match matching {
+            Matching::InOrder => stamp_request(stamp),
+            Matching::ByTag(_) => stamp_frame(stamp),
+        });
+        let append = |out: &mut Vec<u8>| {
+            out.extend_from_slice(&stamp);
+            out.extend_from_slice(requests);
+        };
         if let Some(sender) = state.sender.clone() {
             // Queued under the lock, so that the requests have the order of `waiting`.
-            sender.queue(|out| out.extend_from_slice(requests));
+            sender.queue(append);
             drop(state);
             sender.flush();
         } else {
-            state.queued.extend_from_slice(requests);
+            append(&mut state.queued);
         }
         true
     }
@@ -284,7 +304,7 @@ impl Node {
         let Some(server) = map.known_servers().get(&to) else { return reply_to.refuse() };
         let name = LinkName { to, lane, index: connection_number % LINKS_PER_LANE };
         let FoundLink { link, is_new } = self.peers.links.find_or_add(name, server.life);
-        let is_taken = link.send(requests, reply_to, matching);
+        let is_taken = link.send(requests, self.stamp_to_send(map), reply_to, matching);
         if is_new && is_taken {
             self.dial_link(link, server.address.clone());
         }

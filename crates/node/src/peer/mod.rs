@@ -8,12 +8,14 @@
 //! | `gossip` | carries suspicions, loads and maps |
 //! | `forwarding` | carries clients' requests to their primaries; a front end serves its other end |
 //! | `step_link` | carries the steps of transactions |
+//! | `fence` | stamps both, and shuts out a server that has missed a change of the applications |
 //! | `moment_links` | pause and release the primaries, to take all commit points at one instant |
 //! | `broadcast`, `audience` | carry messages and hints to all servers |
 //! | `moved` | finds a server whose IP address has changed |
 //! | `unreachable` | logs which servers cannot be reached |
 //!
-//! **Owns** these connections, what waits on them, and the state machines of heartbeats and gossip.
+//! **Owns** these connections, what waits on them, and the state machines of heartbeats, gossip
+//! and the fence.
 //!
 //! **May call** `host/` to step the server's state machine, `request/` to deliver outcomes and
 //! steps, and `history/` to pause for a moment.
@@ -22,6 +24,7 @@ pub(crate) mod accept;
 pub mod audience;
 pub(crate) mod broadcast;
 pub(crate) mod dialer;
+pub(crate) mod fence;
 pub(crate) mod forwarding;
 pub(crate) mod gossip;
 pub(crate) mod heartbeats;
@@ -31,8 +34,8 @@ pub(crate) mod replication;
 pub(crate) mod step_link;
 pub(crate) mod unreachable;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 
 use crate::peer::broadcast::Broadcasts;
 use crate::peer::forwarding::Links;
@@ -52,6 +55,7 @@ pub(crate) struct Peers {
     heartbeats: Arc<HeartbeatState>,
     gossip: GossipState,
     links: Links,
+    fence: Mutex<fence::FenceState>,
     broadcasts: Broadcasts,
     unreachable: UnreachablePeers,
     moved: moved::MovedPeers,
@@ -65,6 +69,7 @@ impl Peers {
             heartbeats,
             gossip: GossipState::default(),
             links: Links::default(),
+            fence: Mutex::default(),
             broadcasts: Broadcasts::default(),
             moved: moved::MovedPeers::default(),
             unreachable: UnreachablePeers::default(),

@@ -4,6 +4,7 @@
 //! opened by the sender:  `steps 1 <me> <peer> [<secret>]`, and the reply `+OK`
 //! request:               a bulk string of Redis's protocol: a number, and steps with their slots
 //! reply:                 the same with that number, and the steps' replies
+//! stamp:                 the same with a reserved number, and the sender's stamp (R177)
 //! ```
 //!
 //! Replies come in any order, because a request for locks may wait for a step that was sent after
@@ -12,6 +13,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use cluster::fence::Stamp;
 use cluster::txn::Wire;
 use cluster::{Map, Reply, ServerId};
 use net::{Next, Replies, Sender};
@@ -35,6 +37,14 @@ pub(super) struct StepTag(u64);
 /// The tag of the requests for a [moment](super::moment_links). The counter of ordinary tags never
 /// reaches this value.
 pub(super) const MOMENT_TAG: StepTag = StepTag(u64::MAX);
+
+/// The tag of a [stamp](super::fence).
+const STAMP_TAG: StepTag = StepTag(u64::MAX - 1);
+
+/// Returns the frame that carries a stamp.
+pub(super) fn stamp_frame(stamp: Stamp) -> Vec<u8> {
+    frame_of(STAMP_TAG, stamp)
+}
 
 pub(super) fn frame_of(tag: StepTag, message: impl Wire) -> Vec<u8> {
     let bytes = (tag.0, message).to_bytes();
@@ -70,10 +80,13 @@ impl Node {
 pub(crate) struct StepSession {
     node: Arc<Node>,
     sender: Sender,
+    /// The other server, and its last stamp.
+    from: ServerId,
+    stamp: Stamp,
 }
 
 impl StepSession {
-    pub(crate) fn accepted(node: &Arc<Node>, replies: &mut Replies) -> Self {
+    pub(crate) fn accepted(node: &Arc<Node>, from: ServerId, replies: &mut Replies) -> Self {
         replies.frame_by_session();
         replies.limit_idle(None);
         replies.limit_lines(REQUEST_LEN_MAX);
@@ -81,7 +94,7 @@ impl StepSession {
         replies.exempt_input();
         let sender = replies.sender();
         sender.queue(|out| out.extend_from_slice(b"+OK\r\n"));
-        Self { node: Arc::clone(node), sender }
+        Self { node: Arc::clone(node), sender, from, stamp: Stamp::UNSTATED }
     }
 
     /// Executes `frame` and returns `true` if it is a request for a moment.
@@ -99,7 +112,7 @@ impl StepSession {
 
     /// Queues a request's steps in the state machine's inbox. The thread that finishes the last of
     /// them sends the reply.
-    fn begin(&self, tag: StepTag, steps: &Steps) {
+    fn begin(&self, tag: StepTag, steps: Steps) {
         let batch = Outcomes::unordered(steps.len());
         let sender = self.sender.clone();
         batch.then(Box::new(move |outcomes, _| {
@@ -109,8 +122,19 @@ impl StepSession {
             sender.queue(|out| out.append(&mut frame));
             sender.flush();
         }));
-        self.node.fetch_for(steps);
-        self.node.queue_steps(steps, &batch, 0);
+        if let Some(pass) = self.node.admit_stamp(self.from, self.stamp) {
+            batch.keep_pass(pass);
+            self.node.fetch_for(&steps);
+            return self.node.queue_steps(&steps, &batch, 0);
+        }
+
+        // The sender is behind the fence, so it may only end its transactions (R177).
+        for (index, (slot, step)) in steps.into_iter().enumerate() {
+            match step.behind_fence() {
+                Some(step) => self.node.queue_steps(&[(slot, step)], &batch, index),
+                None => ReplyTo::new(&batch, index..index + 1).refuse(),
+            }
+        }
     }
 }
 
@@ -125,13 +149,17 @@ impl net::Session for StepSession {
             if request.is_some_and(|frame| self.answer_moment(frame)) {
                 continue;
             }
+            if let Some((STAMP_TAG, stamp)) = request.and_then(read_frame::<Stamp>) {
+                self.stamp = stamp;
+                continue;
+            }
             let Some((tag, steps)) = request.and_then(read_frame::<Steps>) else {
                 log::warn!(
                     "closed a connection on which a server sent invalid steps of transactions"
                 );
                 break Next::Close;
             };
-            self.begin(tag, &steps);
+            self.begin(tag, steps);
         };
         replies.keep_rest(input.len());
         // This thread must not sync the disk, because later requests for locks on this link would

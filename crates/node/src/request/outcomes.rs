@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use cluster::fence::Pass;
 use cluster::{Refusal, Reply};
 use spare::HeldValue;
 
@@ -87,6 +88,8 @@ struct OutcomesState {
     then: Option<Then>,
     /// The memory of large values, which is counted until all outcomes are there.
     held: Vec<HeldValue>,
+    /// The passes of another server's operations, which are kept for as long.
+    passes: Vec<Pass>,
 }
 
 impl fmt::Debug for Outcomes {
@@ -119,6 +122,7 @@ impl Outcomes {
         state.left_count = count;
         state.unsynced = None;
         state.waiter = None;
+        state.passes.clear();
     }
 
     /// Returns the number of the connection whose order the operations keep.
@@ -142,6 +146,14 @@ impl Outcomes {
     /// Keeps the memory of a large value counted until all outcomes are there (R78).
     pub fn keep(&self, value: HeldValue) {
         self.lock().held.push(value);
+    }
+
+    /// Keeps the pass of another server's operations until all outcomes are there (R179).
+    pub fn keep_pass(&self, pass: Pass) {
+        let mut state = self.lock();
+        if state.left_count > 0 {
+            state.passes.push(pass);
+        }
     }
 
     /// Adds outcomes. Each position must get only one. No client may learn of them before
@@ -169,6 +181,7 @@ impl Outcomes {
             return;
         }
         state.held.clear();
+        state.passes.clear();
         if let Some(waiter) = state.waiter.take() {
             drop(state);
             unpark(&waiter);

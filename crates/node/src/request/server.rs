@@ -89,6 +89,12 @@ pub trait RequestHost: ServerView {
         ask();
     }
 
+    /// Returns whether other servers will refuse all requests of the connection with this number
+    /// (R177).
+    fn is_shut_out(&self, _connection_number: u64) -> bool {
+        false
+    }
+
     /// Returns how many more bytes may be written before the disk counts as full.
     fn free_len(&self) -> u64 {
         0
@@ -222,6 +228,10 @@ impl RequestHost for Node {
                 server.read_busy_copy(clock::now(), slot, read, head, storage)
             }),
         }
+    }
+
+    fn is_shut_out(&self, connection_number: u64) -> bool {
+        self.is_outdated_behind_fence(connection_number)
     }
 
     fn free_len(&self) -> u64 {

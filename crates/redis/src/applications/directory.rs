@@ -13,6 +13,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use applications::{ConnectionId, Grant, Logins};
+use eviction::Databases;
 use resp::Arg;
 use settings::{Application, Settings};
 
@@ -178,6 +179,22 @@ impl Directory {
         self.lock().logins.confirmed_revision()
     }
 
+    /// Returns the highest revision of the settings that the server has read, or 0.
+    pub(crate) fn highest_revision(&self) -> u64 {
+        self.lock().logins.highest_revision()
+    }
+
+    /// Returns whether a connection is left that has missed the fence (R177).
+    pub(super) fn is_behind_fence(&self) -> bool {
+        self.lock().logins.is_behind_fence()
+    }
+
+    /// Returns whether any of these databases belongs to an entry that is newer than a revision.
+    pub(crate) fn has_newer_owner(&self, databases: Databases, revision: u64) -> bool {
+        let state = self.lock();
+        databases.iter().any(|database| state.logins.has_newer_owner(database, revision))
+    }
+
     /// Returns whether the application of a forwarded request has lost one of its databases (R126).
     #[inline]
     pub(crate) fn is_outdated(&self, cx: &CallContext) -> bool {
@@ -197,12 +214,13 @@ impl Directory {
         waited.unwrap_or_else(PoisonError::into_inner).0.was_read()
     }
 
-    /// Waits at most for `limit` while a password is that of a closed application.
+    /// Waits at most for `limit` while a password is that of a closed application, or the server is
+    /// behind the fence.
     pub(super) fn await_opening(&self, digest: &str, limit: Duration) {
         let is_closed = |state: &mut State| {
             let grant = state.logins.grant_for(digest);
             let application = grant.and_then(|grant| state.known.by_name.get(&grant.name));
-            application.is_some_and(|application| application.entry().is_closed)
+            application.is_some_and(|it| it.entry().is_closed || state.logins.is_behind_fence())
         };
         drop(self.read.wait_timeout_while(self.lock(), limit, is_closed));
     }

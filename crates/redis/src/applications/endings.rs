@@ -65,7 +65,11 @@ impl Shared {
             self.blocked.lock().ending.retain(|id| !batch.clients.contains(id));
             return false;
         }
-        if batch.told_at.is_some() || !left.iter().any(|client| self.has_open_pop(client, now)) {
+        // Behind the fence no worker can record its job, and all other clients wait for it (R177).
+        if batch.told_at.is_some()
+            || self.applications.is_behind_fence()
+            || !left.iter().any(|client| self.has_open_pop(client, now))
+        {
             batch.told_at.get_or_insert(now);
             left.iter().for_each(|client| (client.endpoints.end)());
         }

@@ -35,17 +35,21 @@ pub(crate) fn try_change(
     mut change: impl FnMut(&mut Settings, &dyn Servers) -> Outcome<()>,
 ) -> Outcome<Settings> {
     let call_cx = cx.session.cx;
+    // After a loss of the settings the revisions go on where they were. Otherwise a server that is
+    // cut off would seem to have confirmed later changes (R177).
+    let revision_min = cx.session.shared.applications.highest_revision();
     let (old, new) = system_keys::until_written(|| {
         let stored = system_keys::read(cx.connection, call_cx, EVICTION_KEY)?;
         let old = parse(stored.as_deref())?;
-        let mut new = old.clone();
+        let mut new = Settings { revision: old.revision.max(revision_min), ..old.clone() };
         // No change of the plain rules may reach an application (R156).
         new.give_own_rules();
         change(&mut new, cx.servers())?;
+        let revision = std::mem::replace(&mut new.revision, old.revision);
         if new == old {
             return Ok(Some((old, new)));
         }
-        new.revision += 1;
+        new.revision = revision + 1;
         // All servers read the settings again within the lease.
         new.is_lease_open |=
             new.protects_more_than(&old, call_cx.now_ms) || new.own_channels != old.own_channels;

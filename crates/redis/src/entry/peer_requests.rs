@@ -5,7 +5,7 @@ use resp::{Arg, Protocol, Writer};
 
 use crate::base::digits::count;
 use crate::connection::reach::{Reach, WITHIN};
-use crate::peers::exchange::{COUNT, NAMES, PUBLISH};
+use crate::peers::exchange::{COUNT, NAMES, PUBLISH, has_messages};
 use crate::peers::receivers::SubscriptionList;
 use crate::peers::requests::{
     ADDRESSES, CANDIDATE, CLIENT_KILL, CLIENT_LIST, CLIENT_UNBLOCK, KEY_COUNTS, PASSWORD_COUNTS,
@@ -32,6 +32,32 @@ impl Shared {
         if self.answer(words, &mut out).is_none() {
             out.array(0);
         }
+        answer
+    }
+
+    /// Takes what a server behind the fence has sent to all, whose connections go by `revision` or
+    /// a later one (R177). Its questions get empty answers. Its messages are delivered, except to
+    /// applications that have ended their connections since.
+    pub fn hear_from_behind_fence(
+        &self,
+        revision: u64,
+        has_gap: bool,
+        words: &[Arg<'_>],
+    ) -> Vec<u8> {
+        let nothing = self.hear(has_gap, &[], &[]);
+        let Some(messages) = words.get(1..).filter(|_| has_messages(words)) else { return nothing };
+        let deliver = |[space, channel, payload]: &[Arg<'_>; 3]| match ChannelSpace::of_word(space)
+        {
+            Some(space) if !self.applications.has_newer_owner(space.databases, revision) => {
+                self.deliver(&[Message { space, channel, payload }]).into_iter().sum()
+            }
+            _ => 0,
+        };
+        let counts: Vec<i64> = messages.as_chunks().0.iter().map(deliver).collect();
+        let mut answer = Vec::new();
+        let mut out = Writer::new(&mut answer, Protocol::Resp2);
+        out.array(counts.len());
+        counts.into_iter().for_each(|count| out.integer(count));
         answer
     }
 

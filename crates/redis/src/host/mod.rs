@@ -268,6 +268,11 @@ pub trait Caches {
         Vec::new()
     }
 
+    /// Returns whether servers shut out one that has missed a change of the applications (R177).
+    fn has_fences(&self) -> bool {
+        false
+    }
+
     /// Has all servers evict nothing from these databases before `until_ms`, whatever the settings
     /// become. A server that restarts forgets that.
     fn announce_pause(&self, _databases: eviction::Databases, _until_ms: u64) {}

@@ -40,6 +40,12 @@ pub struct Exchange {
     pub(crate) peers: Arc<dyn Peers>,
 }
 
+/// Returns whether the words of a broadcast are clients' messages.
+#[must_use]
+pub fn has_messages(words: &[Arg<'_>]) -> bool {
+    words.first().is_some_and(|verb| **verb == *PUBLISH)
+}
+
 pub(crate) fn items_of(answer: &[u8]) -> Vec<Reply<'_>> {
     if let Ok(Some((Reply::Array(items), _))) = read_reply(answer) { items } else { Vec::new() }
 }

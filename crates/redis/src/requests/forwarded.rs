@@ -59,7 +59,7 @@ const UNKNOWN: &str = "ERR the key's server has another version and does not kno
 pub const UNKNOWN_SOURCE: &str = "ERR the key's server does not know the script's hash";
 
 /// The error for a request whose application was closed or removed, or has lost a database, on its way.
-const OUTDATED: &str = "ERR the application has been closed or removed, or has lost a database";
+pub const OUTDATED: &str = "ERR the application has been closed or removed, or has lost a database";
 
 /// The last mark of a call that has a hash in the place of its source.
 const HASH_MARK: &[u8] = b",h";
@@ -195,9 +195,6 @@ fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext, shared: &Shared) -> Ou
     let name = name.strip_suffix(HASH_MARK).unwrap_or(name);
     let (name, marks) = name.split_at(memchr::memchr(b'@', name).unwrap_or(name.len()));
     let cx = marks.get(1..).map_or(Some(cx), |it| marked_context(it, cx)).ok_or(Failure::SYNTAX)?;
-    if shared.applications.is_outdated(&cx) {
-        return Err(OUTDATED.into());
-    }
 
     // Find the command.
     if name == CLEAR.name.as_bytes() && CLEAR.has_right_arity(args.len()) {
@@ -295,11 +292,16 @@ impl<'a> Request<'a> {
         });
     }
 
+    /// Returns whether the application of a forwarded request has lost one of its databases (R126).
+    #[must_use]
+    pub fn is_outdated(&self, shared: &Shared) -> bool {
+        self.calls().any(|call| shared.applications.is_outdated(&call.cx))
+    }
+
     /// Returns the request that another server has sent, and whether it must keep its place among writes.
     ///
     /// # Errors
-    /// This version does not know it, it passes this server's limits, its application is gone, or
-    /// [`UNKNOWN_SOURCE`].
+    /// This version does not know it, it passes this server's limits, or [`UNKNOWN_SOURCE`].
     pub fn read_forwarded(
         args: Vec<Arg<'a>>,
         cx: CallContext,

@@ -17,6 +17,8 @@ const FOUND: &[(&str, u64, &[&str])] = &[
     ("the ids stay at a closing and a swap", 8, STRAY_REQUEST),
     ("a repeated command swaps again", 10, &["R160"]),
     ("an application opens before its last key", 2, &["R162"]),
+    ("a server behind the fence admitted", 1, STRAY_REQUEST),
+    ("a learner that has not read the settings again", 1, STRAY_REQUEST),
 ];
 
 /// The rules that a request can break after its application has been removed or closed.

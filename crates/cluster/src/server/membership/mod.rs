@@ -15,6 +15,7 @@
 //! | `loads`, `load_report` | reports each slot's bytes and operations |
 //! | `wait_report` | reports the slots in which this server waits for other copies |
 //! | `closed_database` | counts the keys of a database whose form is about to change |
+//! | `fence_waits` | holds a learner back until it has read the settings again |
 //! | `state` | the state, and what other folders may ask of it |
 //!
 //! **Owns** `Membership`, each primary's `Moves` and each copy's `Damage`. Only this folder changes
@@ -28,6 +29,7 @@ mod closed_database;
 mod damage;
 mod ecs_link;
 mod ecs_requests;
+mod fence_waits;
 mod leaving;
 mod load_report;
 mod loads;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ecs_link::Ecs;
+use super::fence_waits::FenceWaits;
 use super::leaving::Leaving;
 use super::stopping::Stopping;
 use crate::map::Delta;
@@ -52,6 +53,7 @@ pub(crate) struct Membership {
     /// `None` unless a signal has asked this server to leave.
     pub(super) leaving: Option<Leaving>,
     pub(super) stopping: Stopping,
+    pub(super) fence_waits: FenceWaits,
 }
 
 #[derive(Clone, Copy, Debug)]

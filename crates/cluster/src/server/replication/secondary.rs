@@ -51,11 +51,13 @@ impl Server {
         // An outdated replica, which lacks committed records, refuses too. It would be sent those
         // records, but not the deletes below the tombstone floor (R100). A learner may be told to
         // drop its copy, so it refuses until the files of a copy that has lost against another
-        // history are set aside (R103).
+        // history are set aside (R103). It also refuses until it has read the settings again, because
+        // its clients may be those of a closed application (R178).
         let is_new_learner = matches!(body, SlotMessage::Open { is_learner: true, .. });
         if !is_taken
             || self.is_outdated(slot, cx)
             || is_new_learner && self.awaits_folder_aside(slot, cx)
+            || is_new_learner && self.awaits_settings(slot, epoch, cx.now)
         {
             return self.answer_primary(from, at, SlotMessage::Refused { known }, cx);
         }

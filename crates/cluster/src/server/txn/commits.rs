@@ -75,6 +75,22 @@ impl Server {
         }
     }
 
+    /// Answers a commit that must not take effect any more, but may have done so before (R177).
+    pub(super) fn recall_attempt(
+        &mut self,
+        slot: SlotId,
+        commit: Commit,
+        cx: &mut Context<'_>,
+    ) -> Result<Outcome, Refusal> {
+        // Without its locks, or the right of its vote in this slot, an attempt cannot commit.
+        let table = self.transactions.tables.get_mut(&slot);
+        match table.and_then(|table| table.vote_of_mut(commit.name)) {
+            Some(open) => open.commit_right = None,
+            None => self.revoke_locks(slot, commit.name),
+        }
+        self.commit_attempt(slot, commit, Purpose::Any, cx)
+    }
+
     /// Returns whether the other slots of a commit have voted, which in a cluster is taken for
     /// granted. On a standalone server the first one stands for all: either all have voted or none,
     /// and a vote is dropped only when its attempt can no longer commit.

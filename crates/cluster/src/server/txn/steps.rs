@@ -122,6 +122,7 @@ impl Server {
                 self.vote_part(slot, Vote { name, home, read, edits }, purpose, cx)
             }
             Step::Commit(commit) => self.commit_attempt(slot, commit, purpose, cx),
+            Step::Recall(commit) => self.recall_attempt(slot, commit, cx),
             // Steps that add a purpose, a time or a durability to another step.
             Step::Drain(step) => self.execute_step(slot, op, *step, Purpose::Drain, cx),
             Step::Timed(shown_us, purpose, step) => {

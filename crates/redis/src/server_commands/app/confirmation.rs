@@ -3,9 +3,10 @@
 use std::thread;
 use std::time::Duration;
 
-use applications::{Needed, UNCONFIRMED};
+use applications::{Confirmation, Needed, UNCONFIRMED, raise_fence};
 
 use crate::base::failure::Outcome;
+use crate::cache::stored;
 use crate::connection::session::Context;
 
 /// How long a change waits. A connection that must end may be in a script. Few scripts take longer,
@@ -22,20 +23,51 @@ pub(super) const ADVICE: &str =
     "start them, or run `kvclient cluster leave` for each that will never come back";
 
 /// Waits until the needed servers confirm a revision of the settings, or names those that do not.
+/// The others are shut out until they have read it (R177).
 pub(crate) fn await_servers(revision: u64, needed: Needed, cx: &mut Context<'_>) -> Outcome<()> {
-    let Some(addresses) = lacking_servers(revision, needed, cx) else { return Ok(()) };
-    Err(format!(
-        "{UNCONFIRMED} the change is stored, but these servers have not confirmed it: {addresses}; {ADVICE}"
-    )
-    .into())
+    let steps = needed.steps(cx.servers().caches().has_fences());
+    let why = match confirm(revision, &steps, cx) {
+        Ok(None) => return Ok(()),
+        Ok(Some(addresses)) => {
+            format!("these servers have not confirmed it: {addresses}; {ADVICE}")
+        }
+        Err(failure) => format!("the servers have not confirmed it ({}); repeat it", failure.0),
+    };
+    Err(format!("{UNCONFIRMED} the change is stored, but {why}").into())
 }
 
-/// Waits likewise, and returns the addresses of the servers that do not confirm, if there are any.
-pub(super) fn lacking_servers(
-    revision: u64,
-    needed: Needed,
+/// Takes the steps that confirm a revision. Returns the addresses of the servers that do not
+/// confirm, if there are any.
+///
+/// # Errors
+/// The fence cannot be stored.
+pub(super) fn confirm(
+    mut revision: u64,
+    steps: &[Confirmation],
     cx: &mut Context<'_>,
-) -> Option<String> {
+) -> Outcome<Option<String>> {
+    for step in steps {
+        match *step {
+            Confirmation::Await(needed) => {
+                if let Some(addresses) = lacking_servers(revision, needed, cx) {
+                    return Ok(Some(addresses));
+                }
+            }
+            Confirmation::RaiseFence => {
+                let fence = revision;
+                let raised = stored::try_change(cx, |settings, _| {
+                    raise_fence(settings, fence);
+                    Ok(())
+                });
+                revision = raised?.revision;
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Waits until the needed servers confirm a revision. Returns the addresses of those that do not.
+fn lacking_servers(revision: u64, needed: Needed, cx: &mut Context<'_>) -> Option<String> {
     let begun_at = cx.connection.now();
     let mut pause = PAUSE_MIN;
     loop {

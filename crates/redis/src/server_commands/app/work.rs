@@ -4,13 +4,14 @@
 //! operator's program, and its crash leaves no swap half done.
 
 use applications::work::{self, Progress};
-use applications::{Closing, ClosingChange, ClosingStep, Needed, Task};
+use applications::{Closing, ClosingChange, ClosingStep, Confirmation, Needed, Task};
 use resp::Writer;
 use settings::Settings;
 
 use super::commands::{change, id_in, log_change, name_in, write_json};
-use super::confirmation::{ADVICE, await_servers, lacking_servers};
+use super::confirmation::{ADVICE, await_servers, confirm};
 use crate::base::failure::{Failure, Outcome};
+use crate::cache::stored;
 use crate::call::Call;
 use crate::connection::session::Context;
 
@@ -18,9 +19,15 @@ use crate::connection::session::Context;
 pub(super) fn begin(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let name = name_in(call)?;
     let task: Task = serde_json::from_slice(call.arg(2)).or(Err("ERR the task cannot be read"))?;
+
+    // Every task has a closing. If that would fail, no key is copied first.
+    let revision = stored::read(cx.connection, call.cx)?.revision;
+    let needed = Closing::needed(cx.servers().caches().has_fences());
+    confirm_closing(revision, &[Confirmation::Await(needed)], cx)?;
+
     let settings = change(cx, |settings, facts| work::begin(settings, name, &task, facts))?;
     log_change(name, &format!("begins a {}", task.name()), cx);
-    await_servers(settings.revision, Needed::Members, cx)?;
+    await_servers(settings.revision, Needed::Holders, cx)?;
     write_progress(name, &settings, out);
     Ok(())
 }
@@ -71,8 +78,8 @@ fn write_progress(name: &str, settings: &Settings, out: &mut Writer<'_>) {
 /// Takes all steps of a closing, and returns the last settings. After a failure it takes back what
 /// it can.
 fn run(mut closing: Closing, cx: &mut Context<'_>) -> Outcome<Settings> {
-    let steps = closing.steps().into_iter();
-    let mut steps = steps.map(|step| take_step(&mut closing, step, cx));
+    let steps = closing.steps(cx.servers().caches().has_fences()).into_iter();
+    let mut steps = steps.map(|step| take_step(&mut closing, &step, cx));
     let outcome = steps.try_fold(Settings::default(), |_, settings| settings);
     if outcome.is_err() {
         // If this fails too, the status names the closed application.
@@ -81,14 +88,20 @@ fn run(mut closing: Closing, cx: &mut Context<'_>) -> Outcome<Settings> {
     outcome
 }
 
-fn take_step(closing: &mut Closing, step: ClosingStep, cx: &mut Context<'_>) -> Outcome<Settings> {
+fn take_step(closing: &mut Closing, step: &ClosingStep, cx: &mut Context<'_>) -> Outcome<Settings> {
     let settings = change(cx, |settings, facts| closing.apply(step.change, settings, facts))?;
-    let Some(needed) = step.needed else { return Ok(settings) };
-    if step.change == ClosingChange::Exchange {
-        await_servers(settings.revision, needed, cx)?;
-    } else if let Some(addresses) = lacking_servers(settings.revision, needed, cx) {
-        let why = format!("these servers have not confirmed the closing: {addresses}");
-        return Err(format!("ERR {why}; {ADVICE}").into());
+    match (step.change, &step.confirmations[..]) {
+        // The swap is done, whatever the servers say.
+        (ClosingChange::Exchange, [Confirmation::Await(needed)]) => {
+            await_servers(settings.revision, *needed, cx)?;
+        }
+        (_, steps) => confirm_closing(settings.revision, steps, cx)?,
     }
     Ok(settings)
+}
+
+/// Has the servers confirm a revision, or names those that prevent the closing.
+fn confirm_closing(revision: u64, steps: &[Confirmation], cx: &mut Context<'_>) -> Outcome<()> {
+    let Some(addresses) = confirm(revision, steps, cx)? else { return Ok(()) };
+    Err(format!("ERR these servers have not confirmed the closing: {addresses}; {ADVICE}").into())
 }

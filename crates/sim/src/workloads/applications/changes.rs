@@ -1,7 +1,7 @@
 //! An operator's changes of the stored settings, by the shipped functions.
 
 use applications::changes::{self, Facts};
-use applications::{ClosingChange, Error, Grant, Options, Removal, Task, work};
+use applications::{ClosingChange, Error, Grant, Options, Removal, Task, raise_fence, work};
 use settings::Settings;
 
 use super::FIRST_FREE_DATABASE;
@@ -20,6 +20,8 @@ pub(super) enum Change {
     /// Ends the work that has this id.
     End(u64),
     Open,
+    /// Raises the fence to the revision of the operation's last change.
+    RaiseFence,
     /// Changes nothing, and fails if the grant's application has another id.
     Use(Grant),
     /// A plain client's `CONFIG SET maxmemory-policy allkeys-lru`.
@@ -64,6 +66,10 @@ impl World {
             }
             Change::End(work_id) => work::end(settings, name, *work_id, new_id),
             Change::Open => work::open(settings, name, new_id),
+            Change::RaiseFence => {
+                raise_fence(settings, operation.settings.revision);
+                Ok(())
+            }
             Change::Use(grant) => {
                 work::id_to_enter(settings, &grant.name, Some(grant.id)).map(drop)
             }

@@ -97,7 +97,7 @@ pub(super) fn removal() -> Vec<Step> {
 
 /// `APP BEGIN`, and then the task.
 fn beginning(task: Task) -> Vec<Step> {
-    vec![Step::Change(Change::Begin(task)), Step::Await(Needed::Members), Step::PlanWork]
+    vec![Step::Change(Change::Begin(task)), Step::Confirm(Needed::Holders), Step::PlanWork]
 }
 
 /// `APP OPEN`.
@@ -107,13 +107,16 @@ fn opening() -> Vec<Step> {
 
 /// `APP CLOSE` or `APP SWAP`.
 fn closing(closing: Closing) -> Vec<Step> {
-    let shipped = closing.steps();
-    let mut steps = vec![Step::BeginClosing(closing)];
-    for step in shipped {
+    vec![Step::BeginClosing(closing), Step::EndClosing]
+}
+
+/// Returns what a server does between the beginning and the end of a closing.
+pub(super) fn steps_of_closing(closing: &Closing, has_fences: bool) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for step in closing.steps(has_fences) {
         steps.push(Step::Change(Change::Closing(step.change)));
-        steps.extend(step.needed.map(Step::Await));
+        steps.extend(step.confirmations.into_iter().map(Step::from));
     }
-    steps.push(Step::EndClosing);
     steps
 }
 

@@ -1,9 +1,24 @@
-//! How servers learn of a change of the settings, and which of them must confirm it (R117, R157).
+//! How servers learn of a change of the settings, which of them must confirm it, and the absences
+//! that make a server miss one (R117, R157, R177).
+
+use std::collections::BTreeSet;
 
 use applications::Needed;
+use cluster::{Feature, ServerId};
 
 use super::Server;
+use crate::queue::{Nanos, SECOND};
 use crate::world::World;
+
+/// A server falls silent at one in so many beginnings of a task.
+const ABSENCE_EVERY: u8 = 4;
+
+/// How long it stands still: long enough to lose its slots, and to miss a swap.
+const ABSENCE_MIN: Nanos = 2 * SECOND;
+const ABSENCE_MAX: Nanos = 4 * SECOND;
+
+/// How long it may then go on with its old settings: long enough to become a member again.
+const READ_DELAY_MAX: Nanos = 3 * SECOND;
 
 impl World {
     /// Returns whether `other` answers a question of `node` now.
@@ -11,6 +26,11 @@ impl World {
         self.servers[other].machine.is_some()
             && self.faults.paused_until[other] <= self.now
             && !self.net.is_cut(node, other)
+    }
+
+    /// Returns whether a server's map allows fences.
+    pub(super) fn has_fences(&self, node: usize) -> bool {
+        self.servers[node].machine.as_ref().unwrap().map().allows(Feature::Fence)
     }
 
     /// Tells the servers to read the settings now. Some miss that, and read at their usual time.
@@ -22,32 +42,69 @@ impl World {
         }
     }
 
-    /// Returns whether the needed servers in a server's map answer it now, and confirm a revision.
+    /// Now and then makes another server than `node` stand still, and read the settings late.
+    pub(super) fn risk_absence(&mut self, node: usize) {
+        let rng = &mut self.applications.rng.fork();
+        let other = rng.usize(..self.servers.len());
+        if other == node || rng.u8(..ABSENCE_EVERY) > 0 {
+            return;
+        }
+        self.pause_node(other);
+        let until = &mut self.faults.paused_until[other];
+        *until = (*until).max(self.now + rng.u64(ABSENCE_MIN..ABSENCE_MAX));
+        let reads_from = *until + rng.u64(..READ_DELAY_MAX);
+        self.application_server(other).reads_from = reads_from;
+    }
+
+    /// Renews a server's stamp, and returns the revision that it confirms.
+    pub(super) fn confirm(&mut self, node: usize) -> Option<u64> {
+        self.application_server(node);
+        let host = &self.servers[node];
+        let server = &mut self.applications.servers[node];
+        server.passes.retain(|attempt, _| host.ops.contains(attempt));
+        let confirmed = server.fence.confirm(server.logins.confirmed_revision()?);
+        let has_write = host.machine.as_ref()?.has_write_from_before_fence();
+        Some(if has_write { confirmed.min(server.settings.fence) } else { confirmed })
+    }
+
+    /// Returns the members and learners of slots in the maps of the servers that answer `node`.
+    fn known_holders(&self, node: usize) -> BTreeSet<ServerId> {
+        let answering = (0..self.servers.len()).filter(|other| self.answers(node, *other));
+        let maps = answering.map(|other| self.servers[other].machine.as_ref().unwrap().map());
+        maps.flat_map(|map| map.slots().flat_map(|(_, slot)| slot.holders())).collect()
+    }
+
+    /// Returns whether the needed servers answer a server now, and confirm a revision.
     pub(super) fn is_confirmed(&mut self, node: usize, revision: u64, needed: Needed) -> bool {
         let map = self.servers[node].machine.as_ref().unwrap().shared_map();
-        let (asked, others): (Vec<_>, Vec<_>) = (0..self.servers.len()).partition(|other| {
-            *other == node || map.servers().any(|(id, _)| id == self.servers[*other].id)
-        });
-        let is_confirmed = asked.into_iter().all(|other| {
-            if self.answers(node, other) {
-                return self.application_server(other).logins.confirmed_revision()
-                    >= Some(revision);
-            }
+        let holders = self.known_holders(node);
+        let mut unasked = Vec::new();
+        let is_confirmed = (0..self.servers.len()).all(|other| {
             let id = self.servers[other].id;
-            let has_no_slots = || map.slots().all(|(_, slot)| !slot.is_member(id));
+            let is_listed = other == node || map.servers().any(|(listed, _)| listed == id);
+            if !is_listed && !holders.contains(&id) {
+                unasked.push(other);
+                return true;
+            }
+            if self.answers(node, other) {
+                return self.confirm(other) >= Some(revision);
+            }
             // Any host without a process counts as one whose port refuses, which covers more cases.
             let has_ended = self.servers[other].machine.is_none() && !self.net.is_cut(node, other);
             match needed {
                 Needed::Serving => map.slots().all(|(_, slot)| slot.primary_id() != Some(id)),
-                Needed::Members => has_no_slots(),
-                Needed::Running => has_no_slots() && has_ended,
+                Needed::Holders => !holders.contains(&id),
+                Needed::Running => !holders.contains(&id) && has_ended,
                 Needed::All => false,
             }
         });
-        // A server outside the map is not asked, which is the limit of R126. So it starts anew.
-        for other in others.into_iter().filter(|_| is_confirmed && needed == Needed::All) {
-            let boot = self.servers[other].boot;
-            self.applications.servers[other] = Server { boot, ..Server::default() };
+
+        // Without fences, nothing stops a server that has left. Its operator must restart it.
+        if is_confirmed && needed != Needed::Serving && !self.has_fences(node) {
+            for other in unasked {
+                let boot = self.servers[other].boot;
+                self.applications.servers[other] = Server { boot, ..Server::default() };
+            }
         }
         is_confirmed
     }

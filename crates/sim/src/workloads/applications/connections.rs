@@ -16,6 +16,9 @@ use crate::world::World;
 const WAIT_EVERY: u8 = 12;
 const WAIT_MAX: Nanos = 3 * SECOND;
 
+/// One in so many requests is a transaction.
+const TRANSACTION_EVERY: u8 = 3;
+
 /// Swaps a value in the database that its client calls `ARGV[1]`.
 const SWAP: &str =
     "redis.call('SELECT', ARGV[1]) return redis.call('SET', KEYS[1], ARGV[2], 'GET')";
@@ -36,6 +39,8 @@ pub(super) struct Connection {
 enum Request {
     WaitsUntil(Nanos),
     Sent(Pending),
+    /// A transaction waits for its lock.
+    Locks(Pending),
 }
 
 impl World {
@@ -45,6 +50,8 @@ impl World {
             self.application_server(node).connections[index] = self.log_in(node);
             return;
         };
+        // Before the cluster has fences, nothing refuses a late step.
+        let has_fences = self.has_fences(node);
         let rng = &mut self.applications.rng;
         connection.request = match connection.request {
             None if connection.must_end || rng.u8(..100) == 0 => {
@@ -55,9 +62,21 @@ impl World {
                 Some(Request::WaitsUntil(self.now + rng.u64(..WAIT_MAX)))
             }
             Some(Request::WaitsUntil(at)) if self.now < at => connection.request,
+            None | Some(Request::WaitsUntil(_))
+                if has_fences && rng.u8(..TRANSACTION_EVERY) == 0 =>
+            {
+                let key = KEYS[rng.usize(..KEYS.len())];
+                self.send_lock(node, connection.origin, 0, key).map(Request::Locks)
+            }
             None | Some(Request::WaitsUntil(_)) => {
                 self.send_drawn(node, &connection).map(Request::Sent)
             }
+            Some(Request::Locks(lock)) => match self.take_outcome(node, lock) {
+                None => connection.request,
+                Some(reply) => self
+                    .send_commit(node, &connection.owner, connection.origin, lock, &reply)
+                    .map(Request::Sent),
+            },
             Some(Request::Sent(pending)) => match self.take_outcome(node, pending) {
                 None => connection.request,
                 Some(Reply::Updated { reply, .. }) => {

@@ -1,5 +1,5 @@
 //! Operators add, remove, close, swap, rewind, reshape and restore applications while their clients
-//! write and read (R121, R126, R156 to R160, R162).
+//! write and read (R121, R126, R156 to R160, R162, R177 to R179).
 //!
 //! | file | what |
 //! |---|---|
@@ -10,6 +10,7 @@
 //! | `confirmations` | which servers must confirm a change |
 //! | `connections` | clients, which log in at the shipped `Logins` |
 //! | `requests` | the way of real commands to their primaries, in the bytes of forwarded requests |
+//! | `transactions` | their transactions, as the steps of a coordinator |
 //! | `ledger`, `checks` | who has written and owned what, and what must hold |
 //!
 //! The settings lie in their real key. Only five databases are free, so each soon has its next
@@ -29,10 +30,12 @@ mod connections;
 mod ledger;
 mod operators;
 mod requests;
+mod transactions;
 
 use std::collections::BTreeMap;
 
 use applications::Logins;
+use cluster::fence::{Fence, Pass, SettingsRead};
 use cluster::{Ask, Bytes, Reply};
 use fastrand::Rng;
 use names::SYSTEM_DATABASE;
@@ -83,6 +86,11 @@ struct Server {
     shared: redis::Shared,
     read: Option<Pending>,
     next_read_at: Nanos,
+    /// It begins no read before this time, whoever wakes it.
+    reads_from: Nanos,
+    fence: Fence,
+    /// The passes of other servers' attempts that it executes.
+    passes: BTreeMap<usize, Pass>,
     /// The attempts that it waits for, with their replies once these have arrived.
     outcomes: BTreeMap<usize, Option<Reply>>,
     connections: [Option<Connection>; CONNECTION_COUNT],
@@ -143,6 +151,10 @@ impl World {
     /// Gives a turn to a server's read of the settings, its connections and its operators.
     pub fn run_applications(&mut self, node: usize) {
         if self.healed_at > 0 {
+            // Its clients have gone, so it may become a member without another read.
+            if let Some(machine) = &mut self.servers[node].machine {
+                machine.follow_fence(&Fence::default());
+            }
             return;
         }
         let pause = self.applications.rng.u64(1..TURN_PAUSE_MAX);
@@ -152,6 +164,7 @@ impl World {
             return;
         }
         self.read_settings(node);
+        self.confirm(node);
         (0..CONNECTION_COUNT).for_each(|index| self.run_connection(node, index));
         (0..OPERATOR_COUNT).for_each(|index| self.run_operator(node, index));
     }
@@ -170,19 +183,28 @@ impl World {
     fn read_settings(&mut self, node: usize) {
         let now = self.now;
         let Some(read) = self.application_server(node).read else {
-            if now >= self.application_server(node).next_read_at {
+            let server = self.application_server(node);
+            if now >= server.next_read_at.max(server.reads_from) {
                 self.application_server(node).read = self.send_ask(node, settings_name(), Ask::Get);
             }
             return;
         };
         let Some(reply) = self.take_outcome(node, read) else { return };
         let pause = self.applications.rng.u64(..READ_PAUSE_MAX) >> self.applications.rng.u8(..4);
-        let server = self.application_server(node);
+        let begun_at = self.servers[node].local(self.attempts[read.attempt].sent_at);
+        let server = &mut self.applications.servers[node];
         server.read = None;
         server.next_read_at = now + pause;
 
         let Reply::Value(stored) = reply else { return };
         server.settings = Settings::from_stored(stored.as_ref().map(|it| &*it.0)).unwrap();
+        server.fence.note_read(SettingsRead {
+            begun_at,
+            revision: server.settings.revision,
+            fence: server.settings.fence,
+            has_applications: !server.settings.applications.is_empty(),
+        });
+        self.servers[node].machine.as_mut().unwrap().follow_fence(&server.fence);
         server.shared.apply_settings(&server.settings, redis::OwnChannels::NONE);
         let outdated = server.logins.apply(&server.settings);
         for connection in server.connections.iter_mut().flatten() {

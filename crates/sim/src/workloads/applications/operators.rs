@@ -8,7 +8,8 @@ use std::collections::VecDeque;
 
 use applications::work::{self, Progress};
 use applications::{
-    Closing, ClosingChange, ConnectionId, Grant, Needed, Removal, RemovalStep, Stage, Task,
+    Closing, ClosingChange, Confirmation, ConnectionId, Grant, Needed, Removal, RemovalStep, Stage,
+    Task,
 };
 use cluster::{Ask, Bytes, Condition, Lsn, Reply};
 use names::Numbering;
@@ -50,8 +51,10 @@ pub(super) struct Operation {
     /// The attempt of its first step.
     pending: Option<Pending>,
     /// The settings as its last change has left them, and when.
-    settings: Settings,
+    pub settings: Settings,
     changed_at: Nanos,
+    /// The revision that servers must confirm: that of its last change, or of the fence after it.
+    awaited_revision: u64,
     /// The revision of the settings that it has read first.
     first_revision: Option<u64>,
 }
@@ -63,6 +66,8 @@ pub(super) enum Step {
     Change(Change),
     /// Waits until these servers have confirmed the last change.
     Await(Needed),
+    /// Adds the steps that confirm the last change, and shut the other servers out.
+    Confirm(Needed),
     /// Lets a further connection enter an application.
     Enter(Grant),
     /// Closes all connections.
@@ -93,6 +98,15 @@ pub(super) enum Step {
     RemoveLeftover,
 }
 
+impl From<Confirmation> for Step {
+    fn from(confirmation: Confirmation) -> Self {
+        match confirmation {
+            Confirmation::Await(needed) => Self::Await(needed),
+            Confirmation::RaiseFence => Self::Change(Change::RaiseFence),
+        }
+    }
+}
+
 /// What has become of a step.
 enum Outcome {
     Waits,
@@ -108,6 +122,14 @@ impl Operation {
     fn origin(&self, database: u8) -> Origin {
         let numbering = Numbering::of_application(&[database]).unwrap();
         Origin { numbering, revision: self.settings.revision }
+    }
+
+    /// Takes the settings after a change. Those after a fence may show another command's work.
+    fn note_settings(&mut self, settings: Settings, change: &Change) {
+        self.awaited_revision = settings.revision;
+        if !matches!(change, Change::RaiseFence) {
+            self.settings = settings;
+        }
     }
 
     fn await_attempt(&mut self, pending: Option<Pending>) -> Outcome {
@@ -202,13 +224,17 @@ impl World {
             Step::Change(_) => {
                 operation.await_attempt(self.send_ask(node, settings_name(), Ask::Get))
             }
-            Step::Await(needed) if self.is_confirmed(node, operation.settings.revision, needed) => {
+            Step::Await(needed) if self.is_confirmed(node, operation.awaited_revision, needed) => {
                 DONE
             }
             Step::Await(_) if self.now < operation.changed_at + CONFIRMATION_WAIT_MAX => {
                 Outcome::Waits
             }
             Step::Await(_) => Outcome::Failed,
+            Step::Confirm(needed) => {
+                let steps = needed.steps(self.has_fences(node));
+                Outcome::Done(steps.into_iter().map(Step::from).collect())
+            }
             Step::Enter(grant) => self.enter_application(node, operation, grant),
             Step::Leave => {
                 self.leave_applications(node, operation);
@@ -239,6 +265,7 @@ impl World {
                 Outcome::Done(steps.into_iter().flat_map(steps_of_removal).collect())
             }
             Step::PlanWork => {
+                self.risk_absence(node);
                 operation.progress = Progress::of(&operation.name, &operation.settings);
                 let steps = work::steps(&operation.progress.as_ref().unwrap().work);
                 Outcome::Done(steps.iter().copied().map(Step::Work).collect())
@@ -248,8 +275,9 @@ impl World {
                 Outcome::Done(commands::steps_of(step, progress, &mut self.applications.rng))
             }
             Step::BeginClosing(closing) => {
+                let steps = commands::steps_of_closing(&closing, self.has_fences(node));
                 operation.closing = Some(closing);
-                DONE
+                Outcome::Done(steps)
             }
             Step::EndClosing => {
                 self.end_closing(operation);
@@ -312,7 +340,7 @@ impl World {
             // The step begins again.
             (Step::Change(_), Reply::ConditionFailed(_)) => Outcome::Waits,
             (Step::Change(change), _) => {
-                let revision = operation.settings.revision;
+                let revision = operation.awaited_revision;
                 tell!(self, "{}: {change:?} is revision {revision}", operation.name);
                 operation.changed_at = self.now;
                 self.announce_change(node);
@@ -343,7 +371,7 @@ impl World {
             return Outcome::Failed;
         }
         if new == old {
-            operation.settings = new;
+            operation.note_settings(new, change);
             operation.changed_at = self.now;
             return DONE;
         }
@@ -356,7 +384,7 @@ impl World {
         let condition = Some(stored.map_or(Condition::Absent, |(_, lsn)| Condition::Version(lsn)));
         let value = new.to_stored().into();
         let put = Ask::Put { value, expires_at_ms: None, condition, request: None };
-        operation.settings = new;
+        operation.note_settings(new, change);
         operation.await_attempt(self.send_ask(node, settings_name(), put))
     }
 }
@@ -364,7 +392,7 @@ impl World {
 /// Returns what a server does for a step of the shipped removal.
 fn steps_of_removal(step: RemovalStep) -> Vec<Step> {
     match step {
-        RemovalStep::AwaitServers(needed) => vec![Step::Await(needed)],
+        RemovalStep::AwaitServers(needed) => vec![Step::Confirm(needed)],
         RemovalStep::Enter(grant) => vec![Step::Enter(grant)],
         RemovalStep::DeleteKeys(database) => KEYS.map(|key| Step::Delete { database, key }).into(),
         RemovalStep::DeleteLibraries(_) => Vec::new(),

@@ -7,9 +7,10 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use cluster::fence::Stamp;
 use cluster::ways::{Allowance, Budget};
 use cluster::{Ask, Bytes, Map, Permits, Reply, SlotId, Time, router};
-use execution::{Job, Tag};
+use execution::{Admission, Job, Tag};
 use hashring::Token;
 use names::Numbering;
 use node::Attempt;
@@ -53,6 +54,8 @@ pub(super) struct Pending {
 pub(super) struct InTransit {
     /// The incarnation of the server that it is sent to. A link does not outlast a restart.
     boot: u32,
+    /// Its sender's stamp when it was sent.
+    stamp: Stamp,
     /// Its bytes, if it is a forwarded request.
     bytes: Option<Vec<u8>>,
 }
@@ -128,7 +131,9 @@ impl World {
         let to = self.servers.iter().position(|host| host.id == primary)?;
         let attempt = self.attempts.len();
         self.application_server(node).outcomes.insert(attempt, None);
-        let in_transit = InTransit { boot: self.servers[to].boot, bytes: None };
+        let own = self.application_server(node).fence.stamp();
+        let stamp = if self.has_fences(node) { own } else { Stamp::UNSTATED };
+        let in_transit = InTransit { boot: self.servers[to].boot, stamp, bytes: None };
         self.applications.in_transit.insert(attempt, in_transit);
         self.ask(Owner::Applications(node), 0, to, slot, name, ask);
         let until = if to == node { Nanos::MAX } else { self.now + TIME_LIMIT };
@@ -193,36 +198,56 @@ impl World {
 
     /// Has a server read an attempt that `sender` has sent. Returns whether the server executes it.
     pub fn receive_for_application(&mut self, sender: usize, attempt: usize) -> bool {
-        let InTransit { boot, bytes } = self.applications.in_transit.remove(&attempt).unwrap();
+        let InTransit { boot, stamp, bytes } =
+            self.applications.in_transit.remove(&attempt).unwrap();
         let node = self.attempts[attempt].node;
         let is_awaited = self.application_server(sender).outcomes.contains_key(&attempt);
-        // A server that has never read the settings cannot tell a late request: the limit of R126.
-        let has_read = self.application_server(node).logins.revision().is_some();
-        if boot != self.servers[node].boot || !is_awaited && (node == sender || !has_read) {
+        // Without fences, a server that has never read the settings cannot tell a late request.
+        let is_blind =
+            !self.has_fences(node) && self.application_server(node).logins.revision().is_none();
+        if boot != self.servers[node].boot || !is_awaited && (node == sender || is_blind) {
             return false;
         }
         self.applications.ledger.note_taken(attempt, self.now);
-        let Some(bytes) = bytes else { return true };
+        if node == sender {
+            return true;
+        }
 
+        let sender_id = self.servers[sender].id;
+        let map = self.servers[node].machine.as_ref().unwrap().shared_map();
+        let server = self.application_server(node);
+        let pass = server.fence.admit(sender_id, stamp, &map);
+        let has_pass = pass.is_some();
+        server.passes.extend(pass.map(|pass| (attempt, pass)));
+        let ask = match (bytes, self.attempts[attempt].ask.clone()) {
+            (Some(bytes), _) => self.read_command(node, &bytes, has_pass),
+            (None, ask) if has_pass => Some(ask),
+            (None, Ask::Step(step)) => step.behind_fence().map(|step| Ask::Step(Box::new(step))),
+            // The others read and change the settings.
+            (None, ask) => (ask == Ask::Get).then_some(ask),
+        };
+        let Some(ask) = ask else {
+            tell!(self, "s{} refuses op {attempt} with {stamp:?}", node + 1);
+            self.tally.late_requests += 1;
+            return false;
+        };
+        self.attempts[attempt].ask = ask;
+        true
+    }
+
+    /// Returns the operation for the bytes of a forwarded request, if a server admits it.
+    fn read_command(&mut self, node: usize, bytes: &[u8], has_pass: bool) -> Option<Ask> {
         let limits = resp::Limits { arg_count_max: bytes.len(), arg_len_max: bytes.len() };
         let mut args = Vec::new();
-        resp::RequestReader::new(limits).read(&bytes, &mut args).unwrap();
-        Tag::read(&args.remove(0)).unwrap();
+        resp::RequestReader::new(limits).read(bytes, &mut args).unwrap();
+        let tag = Tag::read(&args.remove(0)).unwrap();
         let view = View::of(&self.servers[node]);
         let shared = &self.application_server(node).shared;
-        match redis::Request::read_forwarded(args, view.context(), shared) {
-            Ok((request, _)) => {
-                self.attempts[attempt].ask =
-                    ask_of(&Job::with_budget(&view, &BUDGET, None, request));
-                true
-            }
-            Err(redis::Failure(why)) => {
-                assert!(why.contains("application"), "{why}");
-                tell!(self, "s{} refuses op {attempt}: {why}", node + 1);
-                self.tally.late_requests += 1;
-                false
-            }
+        let (request, _) = redis::Request::read_forwarded(args, view.context(), shared).unwrap();
+        if Admission::of(&request, tag.attempt, has_pass, shared) != Admission::Admitted {
+            return None;
         }
+        Some(ask_of(&Job::with_budget(&view, &BUDGET, None, request)))
     }
 
     /// Notes how an attempt of a server has ended.

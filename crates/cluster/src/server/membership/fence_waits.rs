@@ -1,0 +1,65 @@
+//! What waits because of the [fence](crate::fence): a learner that may have missed one (R178), and
+//! the confirmation of one while earlier writes are not committed (R179).
+//!
+//! A member executes its own clients' requests without any check. That is safe because every
+//! member has confirmed every fence, or has read it before it became a member.
+
+use std::collections::BTreeMap;
+
+use crate::fence::Fence;
+use crate::map::feature::Feature;
+use crate::server::server_machine::Server;
+use crate::types::{Epoch, Lsn, SlotId, Time};
+
+/// What the state machine knows of the fence.
+#[derive(Debug, Default)]
+pub(super) struct FenceWaits {
+    fence: Option<u64>,
+    /// A time at which this server was behind no fence; `None` if it has no applications.
+    current_at: Option<Time>,
+    /// When each slot's primary first asked this learner for a report, and in which epoch.
+    asked_at: BTreeMap<SlotId, (Epoch, Time)>,
+    /// The last record of each led slot that was pending when the fence rose.
+    earlier_writes: Vec<(SlotId, Lsn)>,
+}
+
+impl Server {
+    /// Takes the state of the fence, after each read of the settings.
+    pub fn follow_fence(&mut self, fence: &Fence) {
+        let waits = &mut self.membership.fence_waits;
+        waits.current_at = fence.current_at();
+        if std::mem::replace(&mut waits.fence, fence.stamp().fence) != waits.fence {
+            let led = self.local_slots.iter().filter(|local| local.primary().is_some());
+            let last_pending = led.filter_map(|local| Some((local.slot(), local.pending.last()?)));
+            waits.earlier_writes = last_pending.collect();
+        }
+    }
+
+    /// Returns whether a write from before the fence is still pending here. Its client may have
+    /// given up, so no connection waits for it. The next primary commits it before it serves (R18).
+    #[must_use]
+    pub fn has_write_from_before_fence(&self) -> bool {
+        let mut writes = self.membership.fence_waits.earlier_writes.iter();
+        writes.any(|(slot, lsn)| self.primary(*slot).is_some() && !self.has_committed(*slot, *lsn))
+    }
+
+    /// Returns whether this server must read the settings again before it learns a slot.
+    ///
+    /// The read must begin after the primary's first request. If the primary has confirmed a fence
+    /// before that request, the read finds the fence. If it confirms one later, it names this
+    /// learner as a server that must confirm too.
+    pub(crate) fn awaits_settings(&mut self, slot: SlotId, epoch: Epoch, now: Time) -> bool {
+        let me = self.me();
+        let waits = &mut self.membership.fence_waits;
+        let Some(current_at) = waits.current_at else { return false };
+        if !self.map.allows(Feature::Fence) || self.map.slots().any(|(_, it)| it.is_member(me)) {
+            waits.asked_at.clear();
+            return false;
+        }
+        let asked = waits.asked_at.entry(slot).or_insert((epoch, now));
+        if asked.0 != epoch {
+            *asked = (epoch, now);
+        }
+        current_at <= asked.1 && !mutant!("a learner that has not read the settings again")
+    }
+}

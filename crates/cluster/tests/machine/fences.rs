@@ -1,0 +1,84 @@
+//! The fence at one server: whom it admits, what it confirms, and what becomes of a late commit.
+
+use cluster::Time;
+use cluster::fence::{Fence, SettingsRead, Stamp};
+use cluster::txn::{Answer, Commit, Edit, Step};
+
+use crate::host::{B, ME, put, slot};
+use crate::votes::{alone, ask, lock, name, replicated, take, vote};
+
+/// Returns the fence of a server that has read revision 7, whose fence is 5.
+fn at_five() -> Fence {
+    let mut fence = Fence::default();
+    fence.note_read(read_of(7, 5));
+    fence
+}
+
+fn read_of(revision: u64, fence: u64) -> SettingsRead {
+    SettingsRead { begun_at: Time(1), revision, fence, has_applications: true }
+}
+
+fn stamp(confirmed: u64) -> Stamp {
+    Stamp { confirmed: Some(confirmed), fence: Some(confirmed) }
+}
+
+fn commit(number: u64) -> Step {
+    let edit = Edit { key: (*b"k").into(), value: Some((*b"new").into()), expires_at_ms: None };
+    Step::Commit(Commit {
+        name: name(number),
+        request: Some((1, number)),
+        others: Vec::new(),
+        edits: vec![(slot(0), edit)],
+        reply: None,
+    })
+}
+
+#[test]
+fn only_a_server_that_has_confirmed_the_fence_or_has_no_applications_is_admitted_r177() {
+    let host = alone();
+    for (stamp, is_admitted) in
+        [(stamp(5), true), (stamp(4), false), (Stamp::default(), true), (Stamp::UNSTATED, false)]
+    {
+        let pass = at_five().admit(B, stamp, host.machine.map());
+        assert_eq!(pass.is_some(), is_admitted, "{stamp:?}");
+    }
+}
+
+#[test]
+fn a_server_that_has_not_read_the_settings_takes_the_fence_from_a_member_r177() {
+    let host = alone();
+    let mut fence = Fence::default();
+    let admitted = [(B, 9), (ME, 5), (B, 4), (B, 5)].map(|(sender, confirmed)| {
+        fence.admit(sender, stamp(confirmed), host.machine.map()).is_some()
+    });
+    assert_eq!(admitted, [false, true, false, true]);
+}
+
+#[test]
+fn a_commit_from_behind_the_fence_has_no_effect_and_its_repetition_gets_the_truth_r177() {
+    let mut host = alone();
+    take(&mut host, [lock(1, "k"), commit(1), lock(2, "k")]);
+    let [repeated, first] = [1, 2].map(|it| ask(&mut host, commit(it).behind_fence().unwrap()));
+    assert_eq!([repeated, first], [Some(Answer::Repeated(None)), Some(Answer::No)]);
+    assert_eq!(ask(&mut host, commit(2)), Some(Answer::No));
+
+    assert_eq!([lock(3, "k"), vote(3, "k")].map(Step::behind_fence), [None, None]);
+    let resolution = Step::Resolve(name(3), true);
+    assert_eq!(resolution.clone().behind_fence(), Some(resolution));
+}
+
+#[test]
+fn a_fence_is_confirmed_only_when_the_requests_from_before_it_have_ended_r179() {
+    let mut host = replicated();
+    let mut fence = at_five();
+    let [old, current] = [7, 8].map(|it| fence.admit(B, stamp(it), host.machine.map()));
+    host.ask("k", put(b"v"));
+    fence.note_read(read_of(9, 8));
+    host.machine.follow_fence(&fence);
+    assert_eq!((fence.confirm(9), host.machine.has_write_from_before_fence()), (8, true));
+
+    drop(old);
+    host.ack(host.out(B));
+    assert_eq!((fence.confirm(9), host.machine.has_write_from_before_fence()), (9, false));
+    drop(current);
+}
