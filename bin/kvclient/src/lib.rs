@@ -22,6 +22,7 @@
 //! No input causes a panic. Writing to a closed pipe (`kvclient export - | head`) ends the program without a message,
 //! and with exit code 1 if work was left.
 
+mod announcement;
 mod answer;
 mod app;
 mod args;

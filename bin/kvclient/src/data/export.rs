@@ -32,9 +32,9 @@ use clap::{Parser, ValueEnum as _};
 use client::{Client, Error};
 use indicatif::ProgressBar;
 
-use super::announcement::announce;
 use super::details::Details;
 use super::export_dump;
+use crate::announcement::announce;
 use crate::answer::{self, Answer};
 use terminal::exit_status::{Status, complain};
 use terminal::progress;

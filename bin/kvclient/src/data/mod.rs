@@ -11,7 +11,6 @@
 //!   backup FOLDER                    `copy_server` has one server do so
 //!   restore --cluster                `restore_backup` ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go,
 //!                                    `restore_settings` sets plain settings, `restore_closing` keeps clients out
-//!   export, restore --cluster        `announcement` tells a server's log of them
 //!   restore --cluster --rewind       `rewind_point` ──▶ `rewind`, or with --set-aside `rewind_in_place`
 //!   compare, verify                  `compare`, `verify_cluster`, `verify_file`
 //! ```
@@ -21,7 +20,6 @@
 //! **May call** the crates `transfer`, `history` and `remote`, `app/` to add, close and swap the applications of a
 //! restore, and `cluster/` for questions and the settings of plain databases.
 
-mod announcement;
 pub(crate) mod audit;
 pub(crate) mod compare;
 pub(crate) mod copy_cluster;

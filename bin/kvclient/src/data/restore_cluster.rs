@@ -24,13 +24,13 @@ use transfer::writer::libraries::Libraries;
 use transfer::writer::pieces::Existing;
 use transfer::writer::store::{Rules, store};
 
-use super::announcement::announce;
 use super::restore_backup::{Backup, Pass, Request};
 use super::restore_closing::{self, Closed};
 use super::restore_plan::Plan;
 use super::restore_settings::PlainRestore;
 use super::selection::Selected;
 use super::{restore_applications, rewind};
+use crate::announcement::announce;
 use crate::answer;
 use crate::cluster::history_note;
 
