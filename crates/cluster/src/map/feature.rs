@@ -13,23 +13,19 @@ use super::level::Level;
 /// Something that servers may use only when all of them know it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// Locks, reads, votes and messages carry their sender's revision of the settings.
+    /// Links between servers carry their sender's revision of the settings (R177).
     Fence,
-    /// A request that lists keys and may write locks its pattern.
+    /// A request that lists keys and may write locks its pattern (R193).
     ListingLocks,
     /// A returning copy offers its last pending records to a restarted primary (R181).
     TailsSetAside,
-    /// Placeholder of the helper `router`.
-    RouterNews,
     /// A sibling may have fewer databases than its application, which keeps the others in a swap.
     SpareDatabases,
-    /// Servers compact their files on request.
+    /// Servers compact their files on request (R187).
     Compaction,
-    /// Placeholder of the helper `ops`.
-    OpsNews,
-    /// Programs state their versions, and those that are too old for a store are refused.
+    /// Programs state their versions, and those that are too old for a store are refused (R191).
     StatedVersions,
-    /// Placeholder of the helper `answers`.
+    /// A hit of a search can have JSON's `null` as a value (R176).
     SearchAnswers,
 }
 
@@ -49,10 +45,8 @@ impl Level {
             Feature::Fence
             | Feature::ListingLocks
             | Feature::TailsSetAside
-            | Feature::RouterNews
             | Feature::SpareDatabases
             | Feature::Compaction
-            | Feature::OpsNews
             | Feature::StatedVersions
             | Feature::SearchAnswers => Self::FENCES,
         }

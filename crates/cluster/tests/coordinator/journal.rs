@@ -118,7 +118,7 @@ fn an_entry_is_one_line_of_known_text() {
         r#""ring":{"changed":1,"slots":1,"tokens":[[0,"000000000000000000000000000000ab"]],"#,
         r#""zones":{"copies":3,"names":{"000000000000000000000000000000ab":"127.0.0.1"}}},"#,
         r#""slots":[[0,{"epoch":1,"term":1,"changed":1,"#,
-        r#""primary":["000000000000000000000000000000ab",1],"backups":[],"learner":null}]],"level":9}],"#,
+        r#""primary":["000000000000000000000000000000ab",1],"backups":[],"learner":null}]],"level":10}],"#,
         r#""why":"000000000000000000000000000000ab registered, complete, as life 1: begun 1, format level 10"}"#
     );
     assert_eq!(play.log[0].to_line(), expected);
