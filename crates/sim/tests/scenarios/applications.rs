@@ -50,12 +50,6 @@ fn applications_keep_their_data_and_meet_no_other_r126_r156_to_r162() {
 }
 
 #[test]
-fn a_server_that_was_cut_off_during_a_swap_writes_into_no_other_application_r158() {
-    let violation = run::run(&Plan::with_applications(2_642_335_876_293_592_328)).violation;
-    assert!(violation.is_none(), "{violation:?}");
-}
-
-#[test]
 fn every_planted_defect_of_applications_is_found() {
     assert!(FOUND.iter().map(|it| it.0).eq(APPLICATION_MUTANTS.iter().map(|it| it.0)));
     for (name, first, rules) in FOUND {

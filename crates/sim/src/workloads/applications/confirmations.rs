@@ -11,11 +11,11 @@ use crate::queue::{Nanos, SECOND};
 use crate::world::World;
 
 /// A server falls silent at one in so many beginnings of a task.
-const ABSENCE_EVERY: u8 = 4;
+const ABSENCE_EVERY: u8 = 2;
 
 /// How long it stands still: long enough to lose its slots, and to miss a swap.
-const ABSENCE_MIN: Nanos = 2 * SECOND;
-const ABSENCE_MAX: Nanos = 4 * SECOND;
+const ABSENCE_MIN: Nanos = 3 * SECOND;
+const ABSENCE_MAX: Nanos = 5 * SECOND;
 
 /// How long it may then go on with its old settings: long enough to become a member again.
 const READ_DELAY_MAX: Nanos = 3 * SECOND;
@@ -46,7 +46,9 @@ impl World {
     pub(super) fn risk_absence(&mut self, node: usize) {
         let rng = &mut self.applications.rng.fork();
         let other = rng.usize(..self.servers.len());
-        if other == node || rng.u8(..ABSENCE_EVERY) > 0 {
+        let are_all_there = (0..self.servers.len()).all(|it| self.answers(node, it));
+        if other == node || self.servers.len() < 3 || !are_all_there || rng.u8(..ABSENCE_EVERY) > 0
+        {
             return;
         }
         self.pause_node(other);

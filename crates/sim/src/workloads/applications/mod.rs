@@ -41,7 +41,7 @@ use fastrand::Rng;
 use names::SYSTEM_DATABASE;
 use settings::Settings;
 
-use crate::plan::{Plan, Policy};
+use crate::plan::{Kind, Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::world::World;
 use connections::Connection;
@@ -104,9 +104,19 @@ fn settings_name() -> Bytes {
 impl Plan {
     /// Returns the plan of a seed with applications. Every third has a replicated ECS, and in every
     /// second the last database is pinned. Without syncs, a committed delete could be lost.
+    ///
+    /// Every fourth has hardly any fault but the absences of servers, so that many tasks get to
+    /// their end while a server misses them (R177).
     pub fn with_applications(seed: u64) -> Self {
-        let mut plan =
-            if seed.is_multiple_of(3) { Self::with_group(seed) } else { Self::new(seed) };
+        let mut plan = if seed % 4 == 1 {
+            let kinds = vec![(Kind::Pause, 1)];
+            let fault_every = 30 * SECOND;
+            Self { servers: 4, kinds, fault_every, faulty_for: 30 * SECOND, ..Self::calm(seed) }
+        } else if seed.is_multiple_of(3) {
+            Self::with_group(seed)
+        } else {
+            Self::new(seed)
+        };
         plan.has_applications = true;
         plan.policy = Policy::Always;
         plan.clients = 1;
