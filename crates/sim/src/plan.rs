@@ -230,7 +230,6 @@ impl Plan {
         let slots = if kind < 2 { SLOT_COUNT_MAX } else { slots };
         let config = if is_slow { slow_moves(&mut rng) } else { config(&mut rng) };
         let window_len_min = [100, 2_000, 1 << 20][stream(seed, 12).usize(0..3)];
-        let config = Config { window_len_min, ..config };
         let rejoin = [1_500, 3_000, 3_000, 10_000][rng.usize(0..4)];
         let push_count_max = [None, Some(1), Some(3), Some(3)][stream(seed, 8).usize(0..4)];
         Self {
@@ -250,7 +249,7 @@ impl Plan {
             fault_every: rng.u64(250..=900) * MS,
             faulty_for: rng.u64(10..=30) * SECOND,
             heal_max: if is_slow || slots == SLOT_COUNT_MAX { 4 * HEAL_MAX } else { HEAL_MAX },
-            config,
+            config: Config { window_len_min, ..config },
             settings: Settings {
                 slot_count: slots,
                 replica_count,

@@ -273,17 +273,23 @@ fn slots_line(status: &Status) -> String {
     if slots.refusing_writes > 0 {
         line += &format!("; writes to {} are refused", count(slots.refusing_writes, "slot"));
     }
+    line + &zones_clause(status)
+}
+
+/// Returns what the summary says about the zone whose loss would do the most harm.
+fn zones_clause(status: &Status) -> String {
     let riskiest = status.zones.iter().max_by_key(|zone| zone.slots_at_risk);
     if let Some(zone) = riskiest.filter(|zone| zone.slots_at_risk > 0) {
         let lost = count(zone.slots_at_risk, "slot");
-        line += &format!("; losing zone {} would lose {lost}", printable(&zone.name));
-    } else if let Some(zone) = status.zones.iter().max_by_key(|zone| zone.slots_not_ready)
+        return format!("; losing zone {} would lose {lost}", printable(&zone.name));
+    }
+    if let Some(zone) = status.zones.iter().max_by_key(|zone| zone.slots_not_ready)
         && let Some(slot_count @ 1..) = zone.slots_not_ready
     {
         let slots = count(slot_count, "slot");
-        line += &format!("; losing zone {} would stop writes to {slots}", printable(&zone.name));
+        return format!("; losing zone {} would stop writes to {slots}", printable(&zone.name));
     }
-    line
+    String::new()
 }
 
 /// Returns a sentence about two servers whose copies differ.

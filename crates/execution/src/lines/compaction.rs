@@ -1,7 +1,7 @@
 //! The request `compact`, with which `kvclient cluster compact` has a server erase what was deleted
 //! (R187). Both steps are answered by `compact_success` and a [`node::CompactionReport`] in JSON.
 
-use access::{Login, Need};
+use access::{Act, Login, Need};
 use node::Node;
 
 /// Executes a step, and returns the line of its reply.
@@ -10,7 +10,10 @@ pub(super) fn answer(step: &[u8], login: &Login, node: &Node) -> Result<String, 
     login.check(Need::Admin).map_err(|denial| denial.to_string())?;
     login.check(Need::Command("bgrewriteaof")).map_err(|denial| denial.to_string())?;
     match step {
-        b"start" => node.request_compaction().map_err(|refusal| refusal.to_string())?,
+        b"start" => {
+            node.request_compaction().map_err(|refusal| refusal.to_string())?;
+            login.log(Act::new("compaction requested"));
+        }
         b"status" => {}
         _ => return Err("usage: compact start|status".into()),
     }

@@ -11,7 +11,8 @@ use crate::connection::session::Session;
 fn is_logged_by_name(name: &str) -> bool {
     matches!(
         name,
-        "client|kill"
+        "bgrewriteaof"
+            | "client|kill"
             | "config|resetstat"
             | "function|flush"
             | "function|kill"

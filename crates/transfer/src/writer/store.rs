@@ -157,11 +157,6 @@ pub fn store_all(
             return Err(Status::Refused);
         }
     };
-    let (form, len) = match amount {
-        Amount::Bytes(len) => (progress::BYTES, Some(len)),
-        Amount::Keys(count) => (progress::RECORDS, Some(count)),
-        Amount::Unknown => (progress::BYTES_SO_FAR, None),
-    };
     let mut import = Import {
         source,
         pipeline,
@@ -170,7 +165,7 @@ pub fn store_all(
         streak: SlotStreak::default(),
         limits,
         is_key_dropped: false,
-        progress: progress::bar(form, "storing", len),
+        progress: progress_of(amount),
         keep_going: rules.keep_going,
         existing,
         kept: KeptKeys::new(routes.clone()),
@@ -208,6 +203,15 @@ pub fn store_all(
         complain(&format!("note: indexes ready: {index_count}"));
     }
     import.finish(path, read, failures)
+}
+
+fn progress_of(amount: Amount) -> ProgressBar {
+    let (form, len) = match amount {
+        Amount::Bytes(len) => (progress::BYTES, Some(len)),
+        Amount::Keys(count) => (progress::RECORDS, Some(count)),
+        Amount::Unknown => (progress::BYTES_SO_FAR, None),
+    };
+    progress::bar(form, "storing", len)
 }
 
 /// Returns whether the user may ask for any key in a transaction, as the piece of a string does.

@@ -5,14 +5,14 @@
 //! slots, and belongs to the attempt's locks in one of them, its *anchor*.
 //!
 //! ```text
-//! asked ─▶ no other listing of this pattern ─▶ in force ─▶ no other lock on a match ─▶ granted
+//! asked ─▶ no other listing in its database ─▶ in force ─▶ no other lock on a match ─▶ granted
 //! ```
 //!
 //! The lock is in force before it is granted, so that busy writers cannot starve it. Open votes and
 //! pending records are left to the listing itself, which waits for them (`requests/listing.rs`).
 //!
-//! Listings of one pattern exclude each other. Most go on to write what they have listed, so with
-//! shared locks all but one would have to begin again.
+//! Listings in one database exclude each other, whatever their patterns. Otherwise overlapping ones
+//! could keep a key locked without a gap, and starve its plain writes.
 
 use super::lock_grants::must_yield;
 use super::lock_table::{Candidate, Holder};
@@ -75,8 +75,10 @@ impl Server {
     pub(super) fn rivals_of_listing(&self, request: &ListingRequest) -> Vec<HolderId> {
         match request {
             ListingRequest::Asked { lock, .. } => {
+                let database = lock.pattern.database;
                 let listings = self.transactions.listings.iter();
-                listings.filter(|it| it.lock.pattern == lock.pattern).map(|it| it.holder).collect()
+                let rivals = listings.filter(|it| it.lock.pattern.database == database);
+                rivals.map(|it| it.holder).collect()
             }
             ListingRequest::InForce(holders) => {
                 let is_unvoted =

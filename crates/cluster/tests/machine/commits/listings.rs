@@ -76,6 +76,16 @@ fn a_listing_that_waits_for_an_older_lock_lets_no_younger_writer_pass_r193() {
 }
 
 #[test]
+fn a_write_that_waits_runs_between_two_listings_with_different_patterns_r193() {
+    let mut host = alone();
+    take(&mut host, [lock_listing(1, "", 1), lock_listing(2, "job:", 1)]);
+    assert_eq!(host.ask("job:1", put(b"v")), None);
+    let waiting = host.last_op();
+    ask(&mut host, Step::Resolve(name(1), false));
+    assert!(host.reply(waiting).is_some() && is_locked(&mut host, 2));
+}
+
+#[test]
 fn a_locked_listing_waits_for_the_pending_writes_of_its_keys_alone_r193() {
     assert_caught(&["a locked listing passes pending records"], || {
         let states = ["lock:1", "other"].map(|key| {

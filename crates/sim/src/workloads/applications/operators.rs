@@ -118,6 +118,19 @@ enum Outcome {
 const DONE: Outcome = Outcome::Done(Vec::new());
 
 impl Operation {
+    /// Goes on with the removal of a sibling that an earlier operation has left half removed.
+    fn turn_to_leftover(&mut self) -> Outcome {
+        let mut entries = self.settings.applications.iter();
+        let leftover = entries.find(|(_, it)| {
+            it.stage == Stage::Removing && it.sibling_of.as_ref() == Some(&self.name)
+        });
+        let Some((name, _)) = leftover else { return DONE };
+        let name = name.clone();
+        let steps = std::mem::take(&mut self.steps);
+        *self = Self { name, steps, ..Self::default() };
+        Outcome::Done(commands::removal())
+    }
+
     /// Returns how a request of this operation names a stored database.
     fn origin(&self, database: u8) -> Origin {
         let numbering = Numbering::of_application(&[database]).unwrap();
@@ -283,17 +296,7 @@ impl World {
                 self.end_closing(operation);
                 DONE
             }
-            Step::RemoveLeftover => {
-                let mut entries = operation.settings.applications.iter();
-                let leftover = entries.find(|(_, it)| {
-                    it.stage == Stage::Removing && it.sibling_of.as_ref() == Some(&operation.name)
-                });
-                let Some((name, _)) = leftover else { return DONE };
-                let name = name.clone();
-                let steps = std::mem::take(&mut operation.steps);
-                *operation = Operation { name, steps, ..Operation::default() };
-                Outcome::Done(commands::removal())
-            }
+            Step::RemoveLeftover => operation.turn_to_leftover(),
         }
     }
 
