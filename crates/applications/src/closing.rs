@@ -163,6 +163,7 @@ fn apply_for_work(
         return Ok(());
     }
     let has_begun_to_fill = work.milestone == Milestone::FoundEmpty;
+    let may_lack_keys = work.may_lack_keys();
     match change {
         ClosingChange::Close => close(settings, name, work_id),
         ClosingChange::Fence => fence(settings, name, facts.new_id),
@@ -179,7 +180,7 @@ fn apply_for_work(
             reopen(settings, name)
         }
         // Clients must not find the half of a restore.
-        ClosingChange::Undo if has_begun_to_fill => Ok(()),
+        ClosingChange::Undo if may_lack_keys => Ok(()),
         // A copy is outdated once clients write again, so its command must not go on.
         ClosingChange::Undo => end(settings, name, work_id, facts.new_id),
         ClosingChange::Check | ClosingChange::FindEmpty => Ok(()),

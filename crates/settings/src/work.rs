@@ -101,6 +101,14 @@ pub struct Work {
 }
 
 impl Work {
+    /// Returns whether the application may have only a part of its keys. A rewind in place deletes
+    /// them before the servers find the application empty (R185).
+    #[must_use]
+    pub fn may_lack_keys(&self) -> bool {
+        let is_in_place = |moment: &Moment| moment.options.split(' ').any(|it| it == "--set-aside");
+        self.milestone == Milestone::FoundEmpty || self.task.moment().is_some_and(is_in_place)
+    }
+
     /// Returns whether the `partner` is removed if the work ends now. Plain clients may still use
     /// adopted databases, so those stay after a change of form.
     #[must_use]

@@ -30,12 +30,7 @@ pub(super) fn close(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer>
 pub(super) fn open(admin: &mut Admin<'_>, name: &str, is_agreed: bool) -> Result<Report, Answer> {
     let present = admin.get_ready(name)?;
     let work = present.work.as_ref().map(|(_, work)| work);
-    // A rewind in place deletes the keys before the server finds the application empty.
-    let may_lack_keys = |work: &Work| {
-        work.milestone == Milestone::FoundEmpty
-            || work.task.moment().is_some_and(|moment| moment.options.starts_with("--set-aside"))
-    };
-    if work.is_some_and(may_lack_keys) && !is_agreed {
+    if work.is_some_and(Work::may_lack_keys) && !is_agreed {
         let lines =
             [format!("the restore of {name} is not finished; the same restore finishes it")];
         confirm(&lines, "Its clients may find only a part of its keys.")?;

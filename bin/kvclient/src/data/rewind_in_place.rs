@@ -58,12 +58,13 @@ pub(super) fn run(
         } else {
             set_aside(admin, present, &task, file)?
         };
-        replace(admin, worker, point, !present.is_closed).map_err(|mut answer| {
+        replace(admin, worker, point).map_err(|mut answer| {
             answer.lines.push(format!(
                 "{name} may be closed and lack keys, and {shown} has what was there; the same command finishes the rewind"
             ));
             answer
-        })
+        })?;
+        if present.is_closed { Ok(()) } else { open(admin, name) }
     };
     signals.during(rewind).0?;
 
@@ -94,7 +95,10 @@ fn check(
         return Err(refused(why.to_string()));
     }
     if file == Path::new("-") || file.symlink_metadata().is_ok() {
-        return nothing(format!("--set-aside needs a new file, which {} is not", file.display()));
+        return nothing(format!(
+            "--set-aside needs a new file, which {} is not; choose another name",
+            file.display()
+        ));
     }
     point.check_policy(present)?;
     let has_adopted = check_exchangeable(admin.client, present, task)?.is_some();
@@ -131,19 +135,16 @@ fn set_aside(
     if let Some(failure) = admin.change(&["CLOSE", name])? {
         return Err(failure);
     }
-    let closed_id = match save(admin, name, file) {
-        Ok(id) => id,
-        Err(mut answer) => {
-            if !present.is_closed {
-                let opened = admin.despite_interrupt(|admin| open(admin, name));
-                answer.lines.extend(opened.err().into_iter().flat_map(|it| it.lines));
-            }
-            return Err(answer);
+    // Each closing gives a new id. Once the work is begun an opening does too, so that it stops
+    // the flush.
+    let begun = save(admin, name, file).and_then(|id| Ok((id, Worker::begin(admin, name, task)?)));
+    let (closed_id, worker) = begun.map_err(|mut answer| {
+        if !present.is_closed && answer.status != Status::Unknown {
+            let opened = admin.despite_interrupt(|admin| open(admin, name));
+            answer.lines.extend(opened.err().into_iter().flat_map(|it| it.lines));
         }
-    };
-
-    // Each closing gives a new id. From now on an opening does too, so that it stops the flush.
-    let worker = Worker::begin(admin, name, task)?;
+        answer
+    })?;
     let application = &worker.progress.application;
     if !application.is_closed || application.id != closed_id {
         let why = format!("{name} was opened meanwhile, so {} may lack writes", file.display());
@@ -167,15 +168,19 @@ fn replace(
     admin: &mut Admin<'_>,
     mut worker: Worker,
     point: RestorePoint<'_>,
-    must_open: bool,
 ) -> Result<(), Answer> {
     worker.flush_target(admin)?;
     worker.advance(admin)?;
     point.store(admin.client, &worker.own_scope())?;
-    worker.end(admin)?;
-    if must_open { open(admin, &worker.target().name) } else { Ok(()) }
+    worker.end(admin)
 }
 
 fn open(admin: &mut Admin<'_>, name: &str) -> Result<(), Answer> {
-    admin.change(&["OPEN", name])?.map_or(Ok(()), Err)
+    let opened = admin.change(&["OPEN", name]).and_then(|failure| failure.map_or(Ok(()), Err));
+    opened.map_err(|mut answer| {
+        answer
+            .lines
+            .push(format!("{name} may still be closed; `kvclient app open {name}` opens it"));
+        answer
+    })
 }

@@ -193,6 +193,18 @@ fn a_restore_needs_an_application_that_is_empty_after_its_closing_r162() {
 }
 
 #[test]
+fn a_rewind_in_place_outlives_a_closing_that_fails_r185() {
+    let mut site = Site::new();
+    site.run(Closing::close("shop", None)).unwrap();
+    let options = "--map-db 0:0 --set-aside today.backup".to_owned();
+    let work = site.begin("shop", &Task::Restore(Moment { options, ..Moment::default() })).unwrap();
+    let mut closing = Closing::close("shop", Some(work.id));
+    site.change(|settings, facts| closing.apply(ClosingChange::Undo, settings, facts)).unwrap();
+    assert!(site.entry("shop").work.as_ref().is_some_and(Work::may_lack_keys));
+    assert!(site.entry("shop").is_closed);
+}
+
+#[test]
 fn a_closing_that_fails_opens_the_application_unless_another_has_succeeded_r157() {
     use ClosingChange::{Close, Fence, Undo};
     // The changes of the closing that fails, and before which of them the other one runs.

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use applications::{Application, Kind, Milestone, Stage};
+use applications::{Application, Kind, Stage, Work};
 use eviction::Policy;
 use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
@@ -96,10 +96,7 @@ impl SavedApplication {
                 denied: entry.denied.clone(),
                 read_only_digest: entry.read_only_password.clone(),
                 is_closed: entry.is_closed && !is_closed_for_a_while,
-                is_half_restored: entry
-                    .work
-                    .as_ref()
-                    .is_some_and(|it| it.milestone == Milestone::FoundEmpty),
+                is_half_restored: entry.work.as_ref().is_some_and(Work::may_lack_keys),
                 sibling_of: entry.sibling_of.clone(),
             },
             libraries: Vec::new(),
