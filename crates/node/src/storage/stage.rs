@@ -271,6 +271,11 @@ impl Stage {
     /// the slots again.
     pub(super) fn forget(&mut self, slots: &[SlotId]) {
         self.records.retain(|staged| !slots.contains(&staged.slot));
+        self.len = self.records.iter().map(|staged| staged.record.byte_len()).sum();
+        if self.records.is_empty() {
+            // Only a write ends the wait for space, and none is left.
+            self.retry_at = None;
+        }
         self.published.retain(|(slot, ..)| !slots.contains(slot));
         self.points.retain(|slot, _| !slots.contains(slot));
         self.points_to_persist.retain(|slot| !slots.contains(slot));
