@@ -9,7 +9,8 @@
 //! | `FewCopies` | are refused | the same |
 //! | any other refusal, or an unknown outcome | are refused | `AfterFailure` |
 //!
-//! An error of the command itself, such as `WRONGTYPE`, halts nothing. Reads are never refused.
+//! An error of the command itself, such as `WRONGTYPE`, halts nothing. Reads go on until the
+//! pipeline's time is over.
 
 use super::event::{Access, Route};
 use super::routed::{RouteState, Routed};

@@ -602,8 +602,16 @@ impl Router {
     /// that many threads share may never run out of input while its reads are served, and would
     /// then never write again.
     fn limit_halt(&mut self, now: Time) {
-        if self.halt != Halt::None && self.order != Order::BySlot {
-            self.is_late |= now.since(*self.halted_since.get_or_insert(now)) >= Self::RETRY_MAX;
+        let is_halted = self.halt != Halt::None && self.order != Order::BySlot;
+        if !is_halted || now.since(*self.halted_since.get_or_insert(now)) < Self::RETRY_MAX {
+            return;
+        }
+        self.is_late = true;
+        // Nothing is wrong with the slots of the remaining commands, so their error names the halt.
+        for routed in self.commands.iter_mut().skip(self.answered_count) {
+            if let RouteState::Open(refusal @ Refusal::Stopped) = &mut routed.state {
+                *refusal = Refusal::AfterFailure;
+            }
         }
     }
 
