@@ -5,7 +5,7 @@
 //! | first commands | the client | what is refused |
 //! |---|---|---|
 //! | `PING "level 10"` | states its format level | that `PING`, if the store's level is higher |
-//! | `PING`, `APP …` | is a `kvclient` before 0.1.17 | each `APP`, from level 10 on |
+//! | `PING`, then `APP LIST` or `APP USE` | is a `kvclient` before 0.1.17 | each `APP`, from level 10 on |
 //! | any others | is no `kvclient` | nothing |
 //!
 //! Restores and exports of those older programs list the applications before they move a key.
@@ -22,7 +22,7 @@ pub(super) enum Opening {
     Awaited,
     /// It has begun with a `PING` that states nothing.
     Pinged,
-    /// It has gone on with `APP`.
+    /// It has gone on as those programs do.
     OldKvclient,
     /// No further command is checked.
     Over,
@@ -38,6 +38,7 @@ impl Opening {
     ) -> Option<String> {
         let (name, args) = args.split_first()?;
         let is = |wanted: &str| name.eq_ignore_ascii_case(wanted.as_bytes());
+        let is_first_of_kvclient = |word: &Arg<'_>| [&b"LIST"[..], b"USE"].contains(&&**word);
         let stated = match (*self, args) {
             (Self::Awaited, _) if is("auth") => return None,
             (Self::Awaited, []) if is("ping") => {
@@ -48,10 +49,11 @@ impl Opening {
                 *self = Self::Over;
                 Some(Level::split_statement(text).0?)
             }
-            (Self::Pinged | Self::OldKvclient, _) if is("app") => {
+            (Self::Pinged, [word, ..]) if is("app") && is_first_of_kvclient(word) => {
                 *self = Self::OldKvclient;
                 None
             }
+            (Self::OldKvclient, _) if is("app") => None,
             (Self::OldKvclient, _) => return None,
             _ => {
                 *self = Self::Over;
