@@ -1,5 +1,5 @@
 //! Implements what Redis's commands need from the servers: [`Servers`], [`Status`],
-//! [`Compactions`] and [`Caches`].
+//! [`Tenancy`], [`Compactions`] and [`Caches`].
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use cluster::feed::Classes;
 use names::{Pinned, token_of};
 use node::request_counts::Kind;
 use redis::cache::HotKey;
-use redis::host::{Caches, Compactions, MemoryUsage, Servers, Status};
+use redis::host::{Caches, Compactions, MemoryUsage, Servers, Status, Tenancy};
 use redis::{Exchange, Facts, Failure, KeyPage, KeySearch, Request};
 
 use super::handle::ServerHandle;
@@ -31,16 +31,12 @@ impl Servers for ServerHandle {
         self
     }
 
+    fn tenancy(&self) -> &dyn Tenancy {
+        self
+    }
+
     fn is_cluster(&self) -> bool {
         self.node.cluster().is_some()
-    }
-
-    fn allows_short_siblings(&self) -> bool {
-        self.node.map().level().allows(cluster::Feature::SpareDatabases)
-    }
-
-    fn knows_of_full_server(&self) -> bool {
-        self.node.knows_of_full_disk()
     }
 
     fn pinned(&self) -> Pinned {
@@ -72,10 +68,6 @@ impl Servers for ServerHandle {
         let mut reads: Vec<_> = requests.into_iter().map(job_of).collect();
         let replies = run_apart(&self.node, self.number, &mut reads).into_iter();
         replies.map(|reply| reply.unwrap_or_else(|Failure(text)| error(&text))).collect()
-    }
-
-    fn report(&self, report: redis::host::Report<'_>) -> redis::Outcome<Vec<u8>> {
-        Ok(gathering::report(&self.context, &self.node, report))
     }
 
     fn spread_script(&self, source: &[u8], application: Option<&str>) {
@@ -163,6 +155,28 @@ impl Status for ServerHandle {
     }
 }
 
+impl Tenancy for ServerHandle {
+    fn allows_short_siblings(&self) -> bool {
+        self.node.map().level().allows(cluster::Feature::SpareDatabases)
+    }
+
+    fn has_fences(&self) -> bool {
+        !self.node.is_standalone() && self.node.map().allows(cluster::Feature::Fence)
+    }
+
+    fn unconfirmed(&self, revision: u64, needed: applications::Needed) -> Vec<String> {
+        cache::questions::unconfirmed(&self.context, &self.node, revision, needed)
+    }
+
+    fn knows_of_full_server(&self) -> bool {
+        self.node.knows_of_full_disk()
+    }
+
+    fn report(&self, report: redis::host::Report<'_>) -> Vec<u8> {
+        gathering::report(&self.context, &self.node, report)
+    }
+}
+
 impl Compactions for ServerHandle {
     fn request_all(&self) -> redis::Outcome<()> {
         self.node.request_all_compactions().map_err(|refusal| format!("ERR {refusal}").into())
@@ -196,14 +210,6 @@ impl Caches for ServerHandle {
 
     fn wake_evictors(&self) {
         cache::questions::wake_all(&self.context, &self.node);
-    }
-
-    fn unconfirmed(&self, revision: u64, needed: applications::Needed) -> Vec<String> {
-        cache::questions::unconfirmed(&self.context, &self.node, revision, needed)
-    }
-
-    fn has_fences(&self) -> bool {
-        !self.node.is_standalone() && self.node.map().allows(cluster::Feature::Fence)
     }
 
     fn announce_pause(&self, databases: eviction::Databases, until_ms: u64) {

@@ -5,6 +5,7 @@
 //! | [`Connection`] | commands that run on their connection's thread: `WATCH`, `SUBSCRIBE`, `BRPOP` |
 //! | [`Servers`] | commands that ask all servers, also from inside a script: `SCAN`, `DBSIZE`, `PUBSUB` |
 //! | [`Status`] | commands that describe this server: `INFO`, `CLUSTER`, `WAIT` |
+//! | [`Tenancy`] | `APP`, which changes and describes applications |
 //! | [`Caches`] | eviction, tracking and keyspace notifications |
 //! | [`Compactions`] | `BGREWRITEAOF`, and its fields of `INFO` |
 //! | [`Indexes`] | `FT.SEARCH` and `FT.INFO` |
@@ -114,18 +115,11 @@ pub trait Servers {
     /// Returns the cluster's settings and statistics for caches.
     fn caches(&self) -> &dyn Caches;
 
+    /// Returns what the command `APP` needs from the servers.
+    fn tenancy(&self) -> &dyn Tenancy;
+
     /// Returns whether this server belongs to a cluster, or is standalone.
     fn is_cluster(&self) -> bool;
-
-    /// Returns whether the format level allows a sibling with fewer databases than its application.
-    fn allows_short_siblings(&self) -> bool {
-        false
-    }
-
-    /// Returns whether this server, or one that shares slots with it, is out of memory or disk.
-    fn knows_of_full_server(&self) -> bool {
-        false
-    }
 
     /// Returns the databases that are pinned now.
     fn pinned(&self) -> names::Pinned {
@@ -164,14 +158,6 @@ pub trait Servers {
 
     /// Gives an application's script, or a plain client's, to the other servers that can be reached.
     fn spread_script(&self, source: &[u8], application: Option<&str>);
-
-    /// Returns what the servers that answer in time report of applications, as JSON.
-    ///
-    /// # Errors
-    /// This host keeps no such figures.
-    fn report(&self, _report: Report<'_>) -> Outcome<Vec<u8>> {
-        Err("ERR this server has no reports of applications".into())
-    }
 }
 
 impl fmt::Debug for dyn Servers + Send + Sync + '_ {
@@ -228,6 +214,25 @@ pub trait Status {
     fn other_copy_count(&self, limit: Option<Duration>) -> usize;
 }
 
+/// The servers' part in changes and reports of applications.
+pub trait Tenancy {
+    /// Returns whether the format level allows a sibling with fewer databases than its application.
+    fn allows_short_siblings(&self) -> bool;
+
+    /// Returns whether servers shut out one that has missed a change of the applications (R177).
+    fn has_fences(&self) -> bool;
+
+    /// Asks all servers once, and returns the addresses of the needed ones that do not confirm
+    /// this revision of the settings (R117).
+    fn unconfirmed(&self, revision: u64, needed: applications::Needed) -> Vec<String>;
+
+    /// Returns whether this server, or one that shares slots with it, is out of memory or disk.
+    fn knows_of_full_server(&self) -> bool;
+
+    /// Returns what the servers that answer in time report of applications, as JSON.
+    fn report(&self, report: Report<'_>) -> Vec<u8>;
+}
+
 /// Compactions, which erase deleted data from the servers' files (R187).
 pub trait Compactions {
     /// Has each server that can be reached compact its files.
@@ -261,17 +266,6 @@ pub trait Caches {
 
     /// Makes all servers read the settings of eviction now.
     fn wake_evictors(&self);
-
-    /// Asks all servers once, and returns the addresses of the needed ones that do not confirm
-    /// this revision of the settings (R117).
-    fn unconfirmed(&self, _revision: u64, _needed: applications::Needed) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns whether servers shut out one that has missed a change of the applications (R177).
-    fn has_fences(&self) -> bool {
-        false
-    }
 
     /// Has all servers evict nothing from these databases before `until_ms`, whatever the settings
     /// become. A server that restarts forgets that.

@@ -124,7 +124,7 @@ pub(super) fn change(
             event_letters: &event_letters,
             is_empty,
             has_indexes,
-            allows_short_siblings: servers.allows_short_siblings(),
+            allows_short_siblings: servers.tenancy().allows_short_siblings(),
         };
         let changed = change(settings, facts);
         let unread = catalog.into_inner().and_then(Result::err);

@@ -25,7 +25,7 @@ pub(super) const ADVICE: &str =
 /// Waits until the needed servers confirm a revision of the settings, or names those that do not.
 /// The others are shut out until they have read it (R177).
 pub(crate) fn await_servers(revision: u64, needed: Needed, cx: &mut Context<'_>) -> Outcome<()> {
-    let steps = needed.steps(cx.servers().caches().has_fences());
+    let steps = needed.steps(cx.servers().tenancy().has_fences());
     let why = match confirm(revision, &steps, cx) {
         Ok(None) => return Ok(()),
         Ok(Some(addresses)) => {
@@ -71,7 +71,7 @@ fn lacking_servers(revision: u64, needed: Needed, cx: &mut Context<'_>) -> Optio
     let begun_at = cx.connection.now();
     let mut pause = PAUSE_MIN;
     loop {
-        let lacking = cx.servers().caches().unconfirmed(revision, needed);
+        let lacking = cx.servers().tenancy().unconfirmed(revision, needed);
         if lacking.is_empty() {
             return None;
         }

@@ -83,7 +83,9 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
 /// the servers win back pages, and the space on their disks, only in the background.
 fn await_space(cx: &mut Context<'_>) {
     let begun_at = cx.connection.now();
-    while cx.servers().knows_of_full_server() && cx.connection.now() - begun_at < SPACE_WAIT_MAX {
+    while cx.servers().tenancy().knows_of_full_server()
+        && cx.connection.now() - begun_at < SPACE_WAIT_MAX
+    {
         cx.connection.wait(&mut || thread::sleep(SPACE_PAUSE));
     }
 }

@@ -22,18 +22,18 @@ fn known_name_in<'c>(call: &'c Call<'_>, cx: &Context<'_>) -> Outcome<&'c str> {
 
 /// `APP STATS`.
 pub(super) fn stats(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.bulk(cx.servers().report(Report::Stats)?);
+    out.bulk(cx.servers().tenancy().report(Report::Stats));
     Ok(())
 }
 
 /// `APP SLOWLOG name`.
 pub(super) fn slow_log(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.bulk(cx.servers().report(Report::SlowCommands(known_name_in(call, cx)?))?);
+    out.bulk(cx.servers().tenancy().report(Report::SlowCommands(known_name_in(call, cx)?)));
     Ok(())
 }
 
 /// `APP LARGEST name`.
 pub(super) fn largest(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.bulk(cx.servers().report(Report::Largest(known_name_in(call, cx)?))?);
+    out.bulk(cx.servers().tenancy().report(Report::Largest(known_name_in(call, cx)?)));
     Ok(())
 }

@@ -22,7 +22,7 @@ pub(super) fn begin(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>)
 
     // Every task has a closing. If that would fail, no key is copied first.
     let revision = stored::read(cx.connection, call.cx)?.revision;
-    let needed = Closing::needed(cx.servers().caches().has_fences());
+    let needed = Closing::needed(cx.servers().tenancy().has_fences());
     confirm_closing(revision, &[Confirmation::Await(needed)], cx)?;
 
     let settings = change(cx, |settings, facts| work::begin(settings, name, &task, facts))?;
@@ -78,7 +78,7 @@ fn write_progress(name: &str, settings: &Settings, out: &mut Writer<'_>) {
 /// Takes all steps of a closing, and returns the last settings. After a failure it takes back what
 /// it can.
 fn run(mut closing: Closing, cx: &mut Context<'_>) -> Outcome<Settings> {
-    let steps = closing.steps(cx.servers().caches().has_fences()).into_iter();
+    let steps = closing.steps(cx.servers().tenancy().has_fences()).into_iter();
     let mut steps = steps.map(|step| take_step(&mut closing, &step, cx));
     let outcome = steps.try_fold(Settings::default(), |_, settings| settings);
     if outcome.is_err() {

@@ -223,6 +223,10 @@ impl Servers for Host<'_> {
         unreachable!("{UNUSED}")
     }
 
+    fn tenancy(&self) -> &dyn redis::host::Tenancy {
+        unreachable!("{UNUSED}")
+    }
+
     fn keys_from(&self, _: redis::KeySearch<'_>) -> Outcome<KeyPage> {
         unreachable!("{UNUSED}")
     }
