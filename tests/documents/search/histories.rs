@@ -39,7 +39,10 @@ fn check(question: &Question, items: &BTreeMap<String, Item>, reply: &Reply<'_>)
     let [Reply::Integer(total), hits @ ..] = &parts[..] else { panic!("{parts:?}") };
     let row_of = |[key, score, content]: &[Reply<'_>; 3]| -> Row {
         let Reply::Array(content) = content else { panic!("{content:?}") };
-        let number = content.last().map(|number| text_of(number).parse().unwrap());
+        let number = content.as_chunks().0.iter().find_map(|[name, value]| {
+            let is_number = text_of(name) == "number" && !matches!(value, Reply::Null);
+            is_number.then(|| text_of(value).parse().unwrap())
+        });
         (text_of(key), text_of(score).parse().unwrap(), number)
     };
     let rows: Vec<_> = hits.as_chunks().0.iter().map(row_of).collect();

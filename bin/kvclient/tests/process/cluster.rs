@@ -236,7 +236,7 @@ fn differing(count: usize) -> String {
         &ID[2..]
     );
     let fields = format!(r#""differences":[{}]"#, vec![difference; count].join(","));
-    two_servers(&[(r#""later":1"#, &fields)])
+    two_servers(&[(r#""later":1"#, &fields), (r#""is_seen":false"#, r#""is_seen":true"#)])
 }
 
 const DIFFERENCE: &str = "10.0.0.2:5153 differs from the primary 10.0.0.1:5153 in 5 slots";

@@ -99,6 +99,8 @@ impl Transaction {
         let map = cx.view.map;
         let needs_lock = self.plan.is_write && map.allows(Feature::ListingLocks);
         let Some(name) = self.attempt.name.filter(|_| needs_lock) else { return Ok(()) };
+
+        // An earlier pattern may cover this one. After too many, lock the whole database.
         let listings = self.attempt.listings.get_or_insert_default();
         if listings.patterns.iter().any(|it| it.matches(pattern.database, &pattern.needle)) {
             return Ok(());
@@ -107,6 +109,7 @@ impl Transaction {
             pattern.needle = Bytes::default();
         }
 
+        // Send one step to each primary, for all the slots that it leads.
         let mut unlocked = pattern.slots(map);
         listings.slots.add_all(&unlocked);
         for (primary, anchor) in map.primaries_of(&unlocked) {

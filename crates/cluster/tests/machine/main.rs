@@ -19,7 +19,6 @@ mod credit;
 mod damage;
 mod deferred;
 mod expiry;
-mod fences;
 mod full_disks;
 mod group_commit;
 mod groups;

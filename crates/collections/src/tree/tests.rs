@@ -301,11 +301,11 @@ fn no_page_keeps_the_bytes_of_an_erased_key_r187() {
             }
             let pages = stored.pages.borrow();
             let root = stored.root.borrow().to_bytes();
-            let all = pages.values().chain([&root]).flat_map(|page| page.windows(key_of(0).len()));
-            let is_key = |bytes: &&[u8]| {
-                bytes.starts_with(b"==member") && bytes[8..].iter().all(u8::is_ascii_digit)
-            };
-            for key in all.filter(is_key) {
+            // An entry begins with the lengths of its key and its value.
+            let key_len = key_of(0).len();
+            let all = pages.values().chain([&root]).flat_map(|page| page.windows(2 + key_len));
+            let whole = all.filter(|bytes| usize::from(bytes[0]) == key_len).map(|it| &it[2..]);
+            for key in whole.filter(|key| key.starts_with(b"==member")) {
                 assert!(kept.iter().any(|it| it == key), "{} stays", key.escape_ascii());
             }
         }

@@ -19,6 +19,7 @@ pub(super) fn shares_with_copy(
     sibling: &Application,
     shares: &Shares,
 ) -> Option<Vec<(&'static str, Share)>> {
+    // Only a change of form that has not begun to copy has a forecast.
     let original = context.redis.applications.by_name(sibling.sibling_of.as_deref()?)?.entry();
     let work = original.work.as_ref().filter(|work| work.partner.as_deref() == Some(name))?;
     let (Task::Reshape { is_pinned }, Milestone::Begun) = (&work.task, work.milestone) else {
@@ -30,6 +31,7 @@ pub(super) fn shares_with_copy(
     let slot_count = u64::from(map.slot_count());
     let held_count = map.slots().filter(|(_, slot)| slot.is_member(id)).count() as u64;
 
+    // This server gets its share of a spread database, and all or nothing of a pinned one.
     let mut memory_len = 0;
     let mut disk_len = 0;
     for (from, to) in original.databases.iter().zip(&sibling.databases) {

@@ -155,12 +155,14 @@ pub(crate) fn unconfirmed(
     revision: u64,
     needed: Needed,
 ) -> Vec<String> {
+    // Collect what each server confirms, and whom it names as holders of its slots.
     let others = ask(node, &[CONFIRMED]);
     let mut answers: Vec<_> = others.iter().filter_map(|it| Confirmed::from_bytes(it)).collect();
     answers.push(Confirmed::of_this_server(context, node));
     let confirmed: BTreeMap<_, _> = answers.iter().map(|it| (it.server, it.revision)).collect();
     let holders: BTreeSet<_> = answers.into_iter().flat_map(|it| it.holders).collect();
 
+    // Keep the servers that are behind and needed.
     let primaries = node.live_primaries();
     let map = node.map();
     let listed: BTreeSet<_> = map.servers().map(|(id, _)| id).collect();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use cluster::{Reply, Write};
+use cluster::{Refusal, Reply, Write};
 use node::simulation::Environment;
 use node::{Client, KeyRead, Node, Operation, OperationOutcome, Outcomes, Pipeline, Task};
 
@@ -62,8 +62,14 @@ impl Clients {
                 check_permit(world, node, one);
                 world.tell(|| format!("c{index} sends request {}: {:?}", one.number, one.request));
             }
-            let mut output =
-                Output { world, drawn: &drawn, position: None, replies: Vec::new(), sent_count: 0 };
+            let mut output = Output {
+                world,
+                drawn: &drawn,
+                position: None,
+                replies: Vec::new(),
+                sent_count: 0,
+                has_failure: false,
+            };
             match &drawn[..] {
                 [put] if put.request.kind == Kind::Put => put_by_line(node, put, &mut output),
                 _ => world.workload.execute(&**node, &mut pipeline, &drawn, &mut output),
@@ -139,6 +145,8 @@ struct Output<'a> {
     /// The held replies, and how many came before them.
     replies: Vec<Reply>,
     sent_count: usize,
+    /// Whether one of the sent replies was a failure, which may halt the pipeline (R183).
+    has_failure: bool,
 }
 
 impl Output<'_> {
@@ -163,7 +171,9 @@ impl Output<'_> {
             // A request with an id of its own may come after a later one of its client.
             let may_fail =
                 state.faults.has_begun || request.own_id.is_some() || request.is_abandoned;
-            assert!(may_fail, "without a fault, request {number} got {reply:?}");
+            let is_halted = self.has_failure && reply == Reply::Refused(Refusal::AfterFailure);
+            assert!(may_fail || is_halted, "without a fault, request {number} got {reply:?}");
+            self.has_failure = true;
         } else {
             state.report.routed += 1;
             state.report.permitted += u64::from(matches!(reply, Reply::Value(_)));

@@ -142,6 +142,8 @@ impl Server {
         if listing.slots.iter().any(|slot| self.primary(slot).is_none()) {
             return Err(Refusal::Stopped);
         }
+
+        // Find the attempts that have locked matching keys, and decide who yields (R44).
         let mut yielding = Vec::new();
         let mut remaining = Vec::new();
         let tables = self.transactions.tables.iter();
@@ -160,6 +162,8 @@ impl Server {
         for HolderId { slot, name } in yielding {
             self.revoke_locks(slot, name);
         }
+
+        // The lock lives as long as the attempt's entry in the anchor's table.
         self.transactions.tables.get_or_add(anchor).grant(lock, std::iter::empty(), now);
         let holder = HolderId { slot: anchor, name: lock.name };
         self.transactions.listings.push(LockedListing { holder, lock: listing });

@@ -1,10 +1,13 @@
 //! The fence at one server: whom it admits, what it confirms, and what becomes of a late commit.
 
-use cluster::Time;
+use std::time::Duration;
+
 use cluster::fence::{Fence, SettingsRead, Stamp};
 use cluster::txn::{Answer, Commit, Edit, Step};
+use cluster::{Epoch, Lsn, SlotMessage, Time};
 
-use crate::host::{B, ME, put, slot};
+use crate::host::{B, Host, ME, held, put, slot};
+use crate::repairs::assert_holds_unless_planted;
 use crate::votes::{alone, ask, lock, name, replicated, take, vote};
 
 /// Returns the fence of a server that has read revision 7, whose fence is 5.
@@ -81,4 +84,26 @@ fn a_fence_is_confirmed_only_when_the_requests_from_before_it_have_ended_r179() 
     host.ack(host.out(B));
     assert_eq!((fence.confirm(9), host.machine.has_write_from_before_fence()), (9, false));
     drop(current);
+}
+
+#[test]
+fn a_server_without_slots_reads_the_settings_again_before_it_learns_one_r178() {
+    assert_holds_unless_planted("a learner that has not read the settings again", || {
+        let mut host = Host::new(vec![(slot(0), held(1, B, &[], Some(ME)))]);
+        let mut fence = at_five();
+        host.machine.follow_fence(&fence);
+        host.wait(Duration::from_millis(20));
+        let link = host.greet(B);
+        let has_reported = |host: &mut Host| {
+            let commit = Epoch(1).lsn(0);
+            host.tell(link, 1, SlotMessage::Open { commit, is_learner: true, above: Lsn(0) });
+            host.sent().iter().any(|message| matches!(message, SlotMessage::State(_)))
+        };
+        let has_waited = !has_reported(&mut host);
+
+        host.wait(Duration::from_millis(20));
+        fence.note_read(SettingsRead { begun_at: host.now, ..read_of(7, 5) });
+        host.machine.follow_fence(&fence);
+        has_waited && has_reported(&mut host)
+    });
 }

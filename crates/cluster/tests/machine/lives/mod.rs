@@ -1,5 +1,6 @@
 //! Lives of servers: who is leaving, who is new, who is not known, and what they report to the ECS.
 
+mod fences;
 mod leaving;
 mod upgrades;
 

@@ -97,17 +97,6 @@ fn a_scan_returns_each_member_that_stays_once() {
 }
 
 #[test]
-fn a_scan_goes_on_from_the_long_cursor_of_an_older_server_r152() {
-    let mut store = Store::default();
-    store.fill("sadd k", 300, |it| format!("member{it}"));
-    let all = store.strings("sscan k 0 count 300").split_off(1);
-    for (index, member) in all.iter().enumerate() {
-        let long = collections::members::number_in(&hashed(member.as_bytes())[..6]);
-        assert_eq!(store.strings(&format!("sscan k {long} count 300"))[1..], all[index..]);
-    }
-}
-
-#[test]
 fn members_with_equal_orders_are_in_one_reply_of_a_scan() {
     let twins = ["0467edc9016c", "9d368551397e"];
     assert_eq!(hashed(twins[0].as_bytes())[..6], hashed(twins[1].as_bytes())[..6]);

@@ -117,6 +117,10 @@ impl Plan {
         } else {
             Self::new(seed)
         };
+        if seed % 8 == 1 {
+            // Below level 10 no fence stops a late request, so the other checks must.
+            plan.settings.level_max = Some(cluster::Level::OLDEST);
+        }
         plan.has_applications = true;
         plan.policy = Policy::Always;
         plan.clients = 1;
