@@ -189,7 +189,7 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
         &format!("has maxmemory {}, {policy} and the databases {databases:?}", rule.len_max),
         cx,
     );
-    await_servers(settings.revision, Needed::All, cx)?;
+    await_servers(settings.revision, Needed::Running, cx)?;
 
     // No connection can write into the databases that were given up any more.
     if options.database_count.is_some() && !reserved.is_empty() {
