@@ -43,6 +43,7 @@ pub(super) fn answer(
     }
     if line == END_REQUEST.as_bytes() {
         context.history.end().map_err(|error| format!("cannot forget the history: {error}"))?;
+        node.forget_recorder_positions();
         login.log(Act::new("end of the history"));
         return Ok(Reply::Done.to_line());
     }

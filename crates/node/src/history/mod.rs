@@ -50,6 +50,11 @@ impl Node {
         self.with_core(|core| core.note_recorder_hung_up(id));
     }
 
+    /// Stops keeping tombstones for a recorder, until it reports again.
+    pub fn forget_recorder_positions(&self) {
+        self.with_core(|core| core.forget_recorder_positions());
+    }
+
     /// Returns what a recorder has last told this server.
     pub fn history_status(&self) -> Status {
         self.inspect(|core| core.machine().history_status())

@@ -162,6 +162,10 @@ impl Core {
         self.machine.note_recorder_hung_up(id);
     }
 
+    pub(crate) fn forget_recorder_positions(&mut self) {
+        self.machine.forget_recorder_positions();
+    }
+
     pub(crate) fn follow_fence(&mut self, fence: &cluster::fence::Fence) {
         self.machine.follow_fence(fence);
     }

@@ -120,6 +120,13 @@ impl Server {
         }
     }
 
+    /// Forgets the positions of a recorder that was stopped for good, so that no floor waits for it.
+    pub fn forget_recorder_positions(&mut self) {
+        if let Some(recorder) = &mut self.history.recorder {
+            recorder.holds.clear();
+        }
+    }
+
     /// Frees the kept records of a slow recorder, and the lists of changes of an absent one.
     pub(super) fn forget_silent_recorder(&mut self, now: Time, storage: &mut dyn Storage) {
         let history = &mut self.history;

@@ -186,6 +186,20 @@ fn the_floor_waits_for_a_position_that_does_not_advance_only_for_a_time_r132() {
 }
 
 #[test]
+fn the_floor_does_not_wait_for_a_history_that_was_ended_r132() {
+    let mut host = alone(Config { tombstone_age: ms(100), ..Config::default() });
+    for _ in 0..5 {
+        host.ask("k", put(b"v"));
+    }
+    ask(&mut host, stored(1, Epoch(1).lsn(2)));
+    host.wait(ms(300));
+    assert_eq!(host.storage.tombstone_floor(slot(0)), Epoch(1).lsn(3));
+    host.machine.forget_recorder_positions();
+    host.wait(ms(300));
+    assert_eq!(host.storage.tombstone_floor(slot(0)), Epoch(1).lsn(5));
+}
+
+#[test]
 fn a_position_from_before_a_loss_or_of_another_cluster_is_refused_r133() {
     let mut host = alone(Config::default());
     let marks = Marks { lost_in: Epoch(2), ..Marks::NONE };
