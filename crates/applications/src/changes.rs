@@ -342,8 +342,11 @@ fn set_database_count(
 /// Frees those of `given_up` that are still reserved. All servers must have ended the connections
 /// that could use them, so that an empty one stays empty.
 ///
+/// If one has got keys or indexes meanwhile, none is freed. The application then gets that one back
+/// with those before it, because neither clients nor backups reach a reserved database.
+///
 /// # Errors
-/// One has got keys or indexes meanwhile. All then stay reserved, and come back with a higher count.
+/// There is no such application.
 pub fn release_reserved(
     settings: &mut Settings,
     name: &str,
@@ -351,12 +354,11 @@ pub fn release_reserved(
     facts: &mut Facts<'_>,
 ) -> Result<(), Error> {
     let entry = entry_mut(settings, name)?;
-    for (number, database) in (entry.databases.len()..).zip(&entry.reserved) {
-        if given_up.contains(database) {
-            facts.check_unused(name, number, *database)?;
-        }
+    let is_used = |database: &u8| given_up.contains(database) && !facts.is_unused(*database);
+    match entry.reserved.iter().rposition(is_used) {
+        Some(last_index) => entry.databases.extend(entry.reserved.drain(..=last_index)),
+        None => entry.reserved.retain(|database| !given_up.contains(database)),
     }
-    entry.reserved.retain(|database| !given_up.contains(database));
     Ok(())
 }
 

@@ -74,7 +74,7 @@ impl Removal {
     pub fn steps(&self) -> Vec<RemovalStep> {
         let mut steps = Vec::new();
         if !mutant!("a number freed before all servers have confirmed") {
-            let needed = if self.has_no_clients { Needed::Holders } else { Needed::All };
+            let needed = if self.has_no_clients { Needed::Holders } else { Needed::Running };
             steps.push(RemovalStep::AwaitServers(needed));
         }
         steps.push(RemovalStep::Enter(Grant {

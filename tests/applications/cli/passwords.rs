@@ -113,14 +113,27 @@ fn an_unconfirmed_change_exits_with_1_names_the_server_and_prints_its_password_r
     let new = password_in(&changed);
     eventually("it logs in", || logs_in(cluster.servers[1].address(), &new));
 
-    // The removal stops after its first step, and its server is killed too.
-    assert_fails(&run(server, "app remove pages --yes"), 1, &absent);
-    assert!(run(server, "app list").stdout.contains("`app remove pages` finishes"));
-    assert_fails(&run(server, "app add pages --cache"), 1, "being removed");
-    cluster.servers[0].kill();
-    cluster.servers[0].start_again();
+    // A removal gives no password, so the fence lets it end without that server.
+    eventually("it is removed", || run(server, "app remove pages --yes").code() == 0);
     cluster.servers[2].start_again();
     let server = &cluster.servers[2];
+    eventually("it has read the settings", || logs_in(server.address(), &new));
+    assert!(!logs_in(server.address(), &pages));
+}
+
+#[test]
+fn before_fences_a_removal_waits_for_a_silent_server_and_is_finished_later_r126() {
+    let cluster = Setup::of(3).with_ecs(&["--max-format-level=9"]).start();
+    let server = &cluster.servers[0];
+    let pages = add(server, "pages --cache");
+    let silent = &cluster.servers[2];
+    silent.pause();
+    eventually("the others serve", || run(server, "app list").code() == 0);
+
+    assert_fails(&run(server, "app remove pages --yes"), 1, &silent.address().to_string());
+    assert!(run(server, "app list").stdout.contains("`app remove pages` finishes"));
+    assert_fails(&run(server, "app add pages --cache"), 1, "being removed");
+    silent.resume();
     eventually("it is removed", || run(server, "app remove pages --yes").code() == 0);
-    assert!(logs_in(server.address(), &new) && !logs_in(server.address(), &pages));
+    assert!(!logs_in(silent.address(), &pages));
 }

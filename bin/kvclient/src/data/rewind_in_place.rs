@@ -75,6 +75,9 @@ pub(super) fn run(
     let json =
         json!({ "name": name, "file": shown.to_string(), "moment": time, "moment_ms": time_ms });
     let mut report = Report::new(lines, json);
+    if !file.exists() {
+        report.notes.push(format!("{shown} is no longer there; only it can take this rewind back"));
+    }
     if present.is_closed {
         report.notes.push(format!("{name} is still closed; `kvclient app open {name}` opens it"));
     }

@@ -135,8 +135,10 @@ fn a_database_with_keys_is_never_given_up_r126() {
     // A connection writes before its server has ended it.
     let release: Change = |settings, name, _, it| release_reserved(settings, name, &[17, 18], it);
     site.filled = vec![18];
-    assert_eq!(site.change(release, "a", Options::default()), has_keys);
+    site.change(release, "a", Options::default()).unwrap();
+    assert_eq!(site.settings.applications["a"].databases, [16, 17, 18]);
     site.filled.clear();
+    site.change(set, "a", with_count(1)).unwrap();
     site.change(release, "a", Options::default()).unwrap();
     assert_eq!(site.settings.applications["a"].reserved, [0; 0]);
 }
@@ -199,5 +201,6 @@ fn a_database_with_indexes_is_neither_given_up_nor_given_to_another_r126() {
     site.change(set, "a", with_count(1)).unwrap();
     site.indexed = vec![19];
     let release: Change = |settings, name, _, it| release_reserved(settings, name, &[19], it);
-    assert_eq!(site.change(release, "a", Options::default()), has_indexes);
+    site.change(release, "a", Options::default()).unwrap();
+    assert!(site.settings.applications["a"].databases.contains(&19));
 }

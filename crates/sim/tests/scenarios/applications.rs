@@ -11,13 +11,13 @@ const FOUND: &[(&str, u64, &[&str])] = &[
     ("a confirmation while a request is open", 2, STRAY_REQUEST),
     ("a forwarded script without its numbering", 1, &["R126"]),
     ("a number freed before all servers have confirmed", 2, &["R126"]),
-    ("a late forwarded request executed", 9, STRAY_REQUEST),
-    ("an adopted database with the cluster's policy", 3, &["R156"]),
-    ("a swap before all servers have confirmed", 5, STRAY_REQUEST),
-    ("the ids stay at a closing and a swap", 8, STRAY_REQUEST),
-    ("a repeated command swaps again", 10, &["R160"]),
-    ("an application opens before its last key", 2, &["R162"]),
-    ("a server behind the fence admitted", 1, STRAY_REQUEST),
+    ("a late forwarded request executed", 1, STRAY_REQUEST),
+    ("an adopted database with the cluster's policy", 4, &["R156"]),
+    ("a swap before all servers have confirmed", 1, STRAY_REQUEST),
+    ("the ids stay at a closing and a swap", 1, STRAY_REQUEST),
+    ("a repeated command swaps again", 1, &["R160"]),
+    ("an application opens before its last key", 3, &["R162"]),
+    ("a server behind the fence admitted", 54, STRAY_REQUEST),
 ];
 
 /// The defect that `tests/machine` of the crate `cluster` finds, because seeds do so too rarely.

@@ -194,6 +194,16 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     // No connection can write into the databases that were given up any more.
     if options.database_count.is_some() && !reserved.is_empty() {
         settings = change(cx, |it, facts| changes::release_reserved(it, name, &reserved, facts))?;
+        let kept_count = describe(name, &settings)?.databases.len();
+        if kept_count > databases.len() {
+            await_servers(settings.revision, Needed::Serving, cx)?;
+            return Err(format!(
+                "ERR a client has written into database {} of {name} meanwhile, so {name} keeps it; \
+                 flush it first",
+                kept_count - 1
+            )
+            .into());
+        }
     }
     write_json(serde_json::to_vec(&describe(name, &settings)?), out);
     Ok(())
