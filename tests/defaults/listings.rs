@@ -127,3 +127,39 @@ fn a_script_deletes_all_keys_of_a_pattern_beside_busy_writers_r193() {
         });
     }
 }
+
+#[test]
+fn a_script_that_deletes_until_no_key_is_left_ends_without_a_copy_to_guess_by_r60() {
+    let purge = "for pass = 1, math.huge do
+            local keys = redis.call('KEYS', 'job:*')
+            if #keys == 0 then return pass end
+            redis.call('DEL', unpack(keys))
+        end";
+    let cluster = Setup::steady(3).with_ecs(&["--replicas", "1"]).start();
+    let mut client = Resp::connect(cluster.servers[0].address());
+    let pairs: String = (0..100).map(|number| format!(" job:{number} v")).collect();
+    assert_eq!(client.words(&format!("MSET{pairs}")), "+OK\r\n");
+    assert_eq!(eval(&mut client, purge, &[]), ":2");
+    assert_eq!(client.number("DBSIZE"), Some(0));
+}
+
+#[test]
+fn a_blocking_pop_waits_for_a_slow_script_that_has_listed_its_key_r193() {
+    let slow = "redis.call('KEYS', 'high*')
+        local start = os.clock()
+        while os.clock() - start < 1.2 do end
+        return redis.call('SET', 'other', 1)";
+    let stores = Stores::start();
+    for place in &stores.places()[1..] {
+        let [mut lister, mut worker] = [0, 1].map(|index| place.connect(index));
+        assert_eq!(worker.number("RPUSH low late"), Some(1));
+        thread::scope(|scope| {
+            assert_eq!(worker.number(&format!("RPUSH high{}", " job".repeat(5000))), Some(5000));
+            let script = scope.spawn(|| eval(&mut lister, slow, &[]));
+            for _ in (0..5000).take_while(|_| !script.is_finished()) {
+                assert_eq!(worker.words("BLPOP high low 0.1"), "*2\r\n$4\r\nhigh\r\n$3\r\njob\r\n");
+            }
+            assert_eq!(script.join().unwrap(), "+OK");
+        });
+    }
+}

@@ -6,6 +6,7 @@ use std::thread;
 
 use harness::oracle::End;
 use harness::{Cluster, Server, Setup, eventually, folder};
+use rustix::process::Signal;
 
 use super::{FIRST, SECOND, add, assert_fails, json, log_in, logs_in, password_in, run};
 
@@ -133,7 +134,7 @@ fn before_fences_a_removal_waits_for_a_silent_server_and_is_finished_later_r126(
     assert_fails(&run(server, "app remove pages --yes"), 1, &silent.address().to_string());
     assert!(run(server, "app list").stdout.contains("`app remove pages` finishes"));
     assert_fails(&run(server, "app add pages --cache"), 1, "being removed");
-    silent.resume();
+    silent.signal(Signal::CONT);
     eventually("it is removed", || run(server, "app remove pages --yes").code() == 0);
     assert!(!logs_in(silent.address(), &pages));
 }

@@ -22,7 +22,7 @@ use hashring::Ring;
 use names::{PagesId, cached_token_of};
 
 use super::event::{Need, Supply};
-use super::keys::{KeyNeed, Keys, Origin};
+use super::keys::{Key, KeyNeed, Keys, Origin};
 use super::limits::Setting;
 use super::listings::Pattern;
 use super::page_cache::PageCache;
@@ -45,6 +45,9 @@ pub(super) const FETCHED_COUNT_MAX: usize = 16;
 
 /// A run that has used so many keys may be looping because of a wrong guess.
 const DOUBTED_COUNT: usize = 4096;
+
+/// So may a run that has listed keys so often, such as one that deletes until none is left.
+const DOUBTED_LISTING_COUNT: usize = 256;
 
 /// A reply and the changes are each copied once on their way.
 const COPY_COUNT: usize = 2;
@@ -147,6 +150,7 @@ struct TxnRun<'a> {
     /// The reads of pages, in the order in which they are tried. The last that worked is first.
     page_checks: [CopyCheck; 2],
     used_count: usize,
+    listing_count: usize,
     /// Its work since the coordinator last heard that it is long.
     read_count: usize,
     reserved_len: usize,
@@ -172,6 +176,7 @@ impl Runner {
             ahead: Vec::new(),
             page_checks: [CopyCheck::Permit, CopyCheck::Busy(head)],
             used_count: 0,
+            listing_count: 0,
             read_count: 0,
             reserved_len: 0,
         };
@@ -246,19 +251,23 @@ impl TxnRun<'_> {
         self.used_count += usize::from(is_new);
         key.used = key.used.max(used);
         if is_new && self.used_count == DOUBTED_COUNT {
-            self.check_blind_guesses()?;
+            // A search that has missed a key would go on until it passes a limit.
+            self.check_guesses(|key, host| !host.has_copy(key.slot))?;
         }
         Ok(index)
     }
 
-    /// Fetches the first keys that were taken for absent because this server has no copy. A search
-    /// that has missed one of them would otherwise go on until it passes a limit.
+    /// Fetches the first guessed keys that are doubtful. The run fails if one of them was wrong.
     #[cold]
-    fn check_blind_guesses(&mut self) -> Result<(), Refusal> {
+    fn check_guesses(
+        &mut self,
+        is_doubtful: impl Fn(&Key, &mut dyn RunHost) -> bool,
+    ) -> Result<(), Refusal> {
         let keys = self.runner.keys.all().iter().enumerate();
-        let blind =
-            keys.filter(|(_, key)| key.origin == Origin::Guessed && !self.host.has_copy(key.slot));
-        let indexes: Vec<usize> = blind.map(|(index, _)| index).take(FETCHED_COUNT_MAX).collect();
+        let doubtful =
+            keys.filter(|(_, key)| key.origin == Origin::Guessed && is_doubtful(key, self.host));
+        let indexes: Vec<usize> =
+            doubtful.map(|(index, _)| index).take(FETCHED_COUNT_MAX).collect();
         indexes.into_iter().try_for_each(|index| self.fetch(index, Vec::new()))
     }
 
@@ -495,7 +504,14 @@ impl Records for TxnRun<'_> {
 
     fn lock_listing(&mut self, database: u8, needle: &[u8]) -> Result<Option<u64>, Refusal> {
         let need = Need::Listing(Pattern { database, needle: needle.into() });
-        self.unless_failed(|run| Ok(run.wait(need)?.listing_attempt))
+        self.listing_count += 1;
+        self.unless_failed(|run| {
+            if run.listing_count.is_multiple_of(DOUBTED_LISTING_COUNT) {
+                // A delete does nothing to a key that is taken for absent, so that is listed again.
+                run.check_guesses(|key, _| !key.found.is_live)?;
+            }
+            Ok(run.wait(need)?.listing_attempt)
+        })
     }
 
     fn ask_servers(&mut self, _: Exit, ask: &mut dyn FnMut()) -> Result<(), Refusal> {

@@ -10,6 +10,9 @@ use crate::base::memory_limits::NO_MEMORY;
 pub(crate) const AFTER_FAILURE: &str =
     "ERR the command was not executed: an earlier write of its pipeline has failed";
 
+/// The error for a key that long work has, which makes progress and will end.
+pub(crate) const OCCUPIED: &str = "TRYAGAIN a long transaction keeps a key locked";
+
 /// Returns why a command was refused. Nothing was done.
 #[must_use]
 pub fn refusal_text(refusal: Refusal) -> &'static str {
@@ -18,9 +21,10 @@ pub fn refusal_text(refusal: Refusal) -> &'static str {
         Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
             "TRYAGAIN the key's server is changing"
         }
-        Refusal::Locked | Refusal::NeedsLocks | Refusal::Left(_) | Refusal::Occupied => {
+        Refusal::Locked | Refusal::NeedsLocks | Refusal::Left(_) => {
             "TRYAGAIN a transaction keeps a key locked"
         }
+        Refusal::Occupied => OCCUPIED,
 
         // The request is too large for a cluster.
         Refusal::CrossSlot => CROSS_SLOT,

@@ -9,13 +9,13 @@
 //! pop from the second of two keys that one transaction fills (R57).
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use resp::{Arg, parse_integer};
 
 use crate::base::failure::{NOT_EXECUTED, WRONG_TYPE};
 use crate::base::flag::Group;
-use crate::base::refusals::AFTER_FAILURE;
+use crate::base::refusals::{AFTER_FAILURE, OCCUPIED};
 use crate::call::Call;
 use crate::commands::keys::EXISTS;
 use crate::connection::session::Session;
@@ -25,6 +25,9 @@ use crate::waiters::queues::{Leaving, Wanted};
 
 /// Most keys that a server reads in one round. An unavailable one would fail all later rounds.
 const PROBED_COUNT_MAX: usize = 128;
+
+/// How long a try waits for a long transaction. Other commands wait for as long.
+const OCCUPIED_MAX: Duration = Duration::from_secs(60);
 
 impl Call<'_> {
     pub(super) fn wanted(&self) -> Wanted {
@@ -110,12 +113,12 @@ impl Session {
     ) -> Tried {
         let is_pop = call.command.origin.group != Group::Stream;
         if !is_pop || call.awaited_keys().nth(1).is_none() || !connection.servers().is_cluster() {
-            return try_once(self.request_of(call.clone(), None), connection);
+            return try_once(|| self.request_of(call.clone(), None), connection);
         }
         let keys: Vec<_> = awaited(call).collect();
         let probed = probe(&keys, call, ends_at, connection);
         pop_first(probed, call, ends_at, connection, |from, connection| {
-            try_once(self.request_of(call.for_key(from.key), None), connection)
+            try_once(|| self.request_of(call.for_key(from.key), None), connection)
         })
     }
 
@@ -128,7 +131,7 @@ impl Session {
         connection: &mut dyn Connection,
     ) -> Tried {
         if call.command.origin.group == Group::Stream {
-            return try_once(self.request_of(call.clone(), None), connection);
+            return try_once(|| self.request_of(call.clone(), None), connection);
         }
         if call.is_move() {
             return self.pop_and_count(
@@ -160,9 +163,13 @@ impl Session {
             unreachable!("{name} has a row")
         };
         let cx = pop.cx;
-        let steps = vec![MultiStep::Call(pop), MultiStep::Call(Call::of(command, [from.key], cx))];
-        let both = Box::new(Multi { watched: Vec::new(), steps });
-        let tried = try_once(self.request_of(Call::of(&EXEC, [], cx), Some(both)), connection);
+        let both = || {
+            let steps =
+                [pop.clone(), Call::of(command, [from.key], cx)].map(MultiStep::Call).into();
+            let multi = Box::new(Multi { watched: Vec::new(), steps });
+            self.request_of(Call::of(&EXEC, [], cx), Some(multi))
+        };
+        let tried = try_once(both, connection);
         let Tried::Reply(mut reply, _) = tried else { return tried };
         let leaving = match take_count(&mut reply) {
             Some(rest_count) => Leaving::Popped { index: from.index, rest_count },
@@ -281,18 +288,28 @@ fn probe_after_hint<'k>(
     }
 }
 
-fn try_once(request: Request<'_>, connection: &mut dyn Connection) -> Tried {
+/// Makes one try. As in Redis it waits for a slow script that has its key, also past the client's
+/// time-out. Otherwise the client would take that key for empty.
+fn try_once<'r>(request: impl Fn() -> Request<'r>, connection: &mut dyn Connection) -> Tried {
     if connection.has_client_ended() && !mutant!("a pop for a client that has gone") {
         return Tried::Gone;
     }
-    let reply = connection.execute(vec![request], Retries::Brief).pop().unwrap_or_default();
-    if reply.strip_prefix(b"-").is_some_and(is_transient) {
+    let ends_at = connection.now() + OCCUPIED_MAX;
+    loop {
+        let reply = connection.execute(vec![request()], Retries::Brief).pop().unwrap_or_default();
+        if !reply.strip_prefix(b"-").is_some_and(is_transient) {
+            return Tried::of(reply, Leaving::Served);
+        }
         // Nothing was done, and the client is willing to wait. Its other keys may be served.
         connection.wait(&mut || {});
         // A group refuses the try of a client that has gone (R67), which must pass its turn on.
-        return if connection.has_client_ended() { Tried::Gone } else { Tried::Refused };
+        if connection.has_client_ended() {
+            return Tried::Gone;
+        }
+        if !is_error(&reply, OCCUPIED) || connection.now() >= ends_at {
+            return Tried::Refused;
+        }
     }
-    Tried::of(reply, Leaving::Served)
 }
 
 /// Returns whether an error says that nothing was done, and that a later try may succeed.
