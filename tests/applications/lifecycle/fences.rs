@@ -109,8 +109,10 @@ impl OldConnections {
     fn assert_refused(self) {
         for (mut connection, request) in self.0 {
             for reply in replies_until_end(&mut connection) {
-                let is_empty = request.starts_with("PUBSUB") && reply == b"*0\r\n";
-                assert!(reply.starts_with(b"-") || is_empty, "{request}: {}", reply.escape_ascii());
+                // It may list the channel of its own application's old subscriber.
+                let own_channels = [&b"*0\r\n"[..], b"*1\r\n$4\r\nroom\r\n"];
+                let is_own = request.starts_with("PUBSUB") && own_channels.contains(&&reply[..]);
+                assert!(reply.starts_with(b"-") || is_own, "{request}: {}", reply.escape_ascii());
             }
         }
     }
@@ -137,6 +139,8 @@ fn old_connections_of_a_server_that_has_left_reach_nothing_after_a_swap_r177() {
     write(subscriber, "SUBSCRIBE room");
     write(&mut site.log_in(&next), "PUBLISH room secret");
     assert!(subscriber.gist().ends_with("secret"));
+    let other_subscriber = &mut site.log_in(&next);
+    write(other_subscriber, "SUBSCRIBE hidden");
     old.send();
     publisher.send(&["PUBLISH", "room", "stray"]);
     absent.resume();
@@ -190,7 +194,8 @@ fn old_connections_reach_nothing_after_a_removal_or_with_a_dropped_password_r177
     absent.leave(&site);
     site.run("app remove shop --yes");
     write(&mut site.plain(), "APP DROPOLD mail");
-    let heir = site.add(&format!("heir --adopt {database}"));
+    let heir = site.add("heir --store");
+    assert_eq!(site.entry("heir")["databases"][0], database);
     write(&mut site.log_in(&heir), &set_all("own"));
 
     old.iter_mut().for_each(OldConnections::send);

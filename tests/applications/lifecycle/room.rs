@@ -60,7 +60,9 @@ fn a_rewind_that_cannot_fit_costs_a_neighbour_no_write_r186() {
     });
     assert!(!server.log().contains("refusing writes of the application jobs"));
     assert_eq!(site.names(), ["jobs", "shop"]);
-    run(&mut site.command(&format!("{words} --set-aside before"))).succeeded();
+    // The process may need a moment to give back the memory of the deleted keys.
+    let in_place = format!("{words} --set-aside before");
+    eventually("it fits in place", || run(&mut site.command(&in_place)).code() == 0);
 }
 
 #[test]

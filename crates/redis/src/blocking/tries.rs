@@ -306,7 +306,7 @@ fn try_once<'r>(request: impl Fn() -> Request<'r>, connection: &mut dyn Connecti
         if connection.has_client_ended() {
             return Tried::Gone;
         }
-        if !is_error(&reply, OCCUPIED) || connection.now() >= ends_at {
+        if !is_occupied(&reply) || connection.now() >= ends_at {
             return Tried::Refused;
         }
     }
@@ -317,6 +317,11 @@ pub(super) fn is_transient(error: &[u8]) -> bool {
     error.starts_with(b"TRYAGAIN ")
         || error.starts_with(NOT_EXECUTED.as_bytes())
             && !error.starts_with(AFTER_FAILURE.as_bytes())
+}
+
+/// Returns whether a refusal names a long transaction as its cause, with whatever first words.
+fn is_occupied(reply: &[u8]) -> bool {
+    reply.trim_ascii_end().ends_with(OCCUPIED.trim_start_matches("TRYAGAIN").as_bytes())
 }
 
 fn is_error(reply: &[u8], beginning: &str) -> bool {
