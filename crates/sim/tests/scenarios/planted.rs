@@ -22,7 +22,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a read that waited served without a look at the leases", 13),
     ("dirty read at the primary", 1),
     ("dirty read at a backup", 3),
-    ("read lease granted without own lease", 854),
+    ("read lease granted without own lease", 561),
     ("a pair's grant used for a slot that changed since", 41),
     ("a grant of a newer map used", 91),
     ("epoch unchecked in prepares", 294),
@@ -70,7 +70,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a lost write sent with a new number", 45),
     ("a run that overlaps the one before it", 3),
     ("a series across slots", 3),
-    ("an overtaken command tried again", 102),
+    ("an overtaken command tried again", 63),
     ("a pipeline called repeatable after a write", 24),
 ];
 
@@ -139,6 +139,7 @@ const FOUND_BY_HAND: &[&str] = &[
     "a retry without a change leaves no record",
     "reads of one key tried at two places",
     "a read that passes a waiting read",
+    "a write executed behind a failed one",
 ];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
