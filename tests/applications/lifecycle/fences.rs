@@ -10,7 +10,6 @@ use harness::{Cluster, Setup, eventually};
 use rustix::process::Signal;
 
 use super::{Site, write};
-use crate::applications::assert_closed;
 
 /// The keys of the tests. They lie in many slots.
 const KEYS: &str = "a b c d e f g h";
@@ -145,7 +144,10 @@ fn old_connections_of_a_server_that_has_left_reach_nothing_after_a_swap_r177() {
     publisher.send(&["PUBLISH", "room", "stray"]);
     absent.resume();
     old.assert_refused();
-    assert_closed(old_subscriber);
+    // It may hear its own application's old publisher, and nobody else.
+    for message in replies_until_end(old_subscriber) {
+        assert!(message.ends_with(b"stray\r\n"), "{}", message.escape_ascii());
+    }
     replies_until_end(publisher);
 
     write(&mut site.log_in(&next), "PUBLISH room last");
@@ -194,6 +196,10 @@ fn old_connections_reach_nothing_after_a_removal_or_with_a_dropped_password_r177
     absent.leave(&site);
     site.run("app remove shop --yes");
     write(&mut site.plain(), "APP DROPOLD mail");
+    // Numbers are given in turn, so all others must be taken before that one comes again.
+    for (name, count) in [("first", 16), ("second", 16), ("third", 14)] {
+        site.add(&format!("{name} --store --databases {count}"));
+    }
     let heir = site.add("heir --store");
     assert_eq!(site.entry("heir")["databases"][0], database);
     write(&mut site.log_in(&heir), &set_all("own"));

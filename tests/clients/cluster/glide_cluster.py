@@ -3,7 +3,15 @@ import sys
 from unittest import TestCase
 from urllib.parse import urlsplit
 
-from glide_sync import GlideClient, GlideClientConfiguration, GlideClusterClient, GlideClusterClientConfiguration, NodeAddress, ReadFrom, ServerCredentials
+from glide_sync import (
+    GlideClient,
+    GlideClientConfiguration,
+    GlideClusterClient,
+    GlideClusterClientConfiguration,
+    NodeAddress,
+    ReadFrom,
+    ServerCredentials,
+)
 from redis import Redis
 
 expect = TestCase()
