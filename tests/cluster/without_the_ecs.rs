@@ -88,7 +88,8 @@ fn health_is_told_by_the_exit_code_and_the_status_without_the_ecs_is_a_result() 
     eventually("the ring has shrunk", || cluster.status().ring_server_count() == 2);
     cluster.wait_until_level();
     let after = ask(&["health", "--wait", "2"]);
-    assert!(after.code() == 1 && after.stderr.contains("should have 3 copies"), "{after:?}");
+    let is_named = after.stderr.contains("fewer than 3 copies") && after.stderr.contains("again");
+    assert!(after.code() == 1 && is_named, "{after:?}");
 }
 
 #[test]
