@@ -195,7 +195,7 @@ fn a_halt_lasts_until_its_pipeline_ends_and_ends_a_pipeline_that_goes_on_r183() 
     played.step(RouterEvent::PipelineEnded);
     played.submit("SET b");
     played.finish(done);
-    assert_eq!(failures(&played), "FewCopies FewCopies . Stopped .");
+    assert_eq!(failures(&played), "FewCopies FewCopies . AfterFailure .");
 }
 
 #[test]
