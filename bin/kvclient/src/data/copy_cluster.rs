@@ -13,8 +13,7 @@ use terminal::progress;
 use transfer::connections::server_info;
 use transfer::formats::backup_manifest::{Manifest, NAME, ServerCopy};
 use transfer::keys::entry::End;
-use transfer::sources::cluster::flaw::Flaw;
-use transfer::sources::cluster::linked_copies::{LinkedCopies, path_in};
+use transfer::sources::cluster::linked_copies::LinkedCopies;
 
 /// When a backup began.
 #[derive(Clone, Copy)]
@@ -35,16 +34,8 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
         return finish(folder, began, vec![copy_standalone::copy(client, folder, &info)?], &[]);
     }
 
-    let mut copies = LinkedCopies::of_all(client, folder).map_err(refused)?;
-    let flaw = copies.flaw();
-    // In a whole backup, only damaged copies are set aside.
-    let aside = flaw.unwrap_or(Flaw::Partial(0)).folder_for(folder);
-    let lesser = copies.set_lesser_aside(|server| path_in(&aside, server));
-    if let Some(flaw) = flaw {
-        return Err(failure(copies.problems, flaw, &lesser));
-    }
-    let mut answer = finish(folder, began, copies.undamaged(), &copies.problems)?;
-    answer.lines.extend(lesser.iter().map(|copy| format!("damaged, and left out: {copy}")));
+    let mut copies = LinkedCopies::of_all(client, folder).map_err(|why| no_backup(folder, &why))?;
+    let answer = finish(folder, began, copies.list(), &copies.problems)?;
     copies.confirm();
     Ok(answer)
 }
@@ -88,17 +79,10 @@ fn finish(
     Ok(Answer { complaint, ..Answer::table(lines, None) })
 }
 
-/// Returns why there is no backup, and what is left of the try. `made` has no folder that was there
-/// before.
-pub(super) fn failure(mut problems: Vec<String>, flaw: Flaw, made: &[String]) -> Answer {
-    problems.push(format!("there is no backup: {flaw}"));
-    problems.push(match made {
-        [] => "no server has reported a copy".to_owned(),
-        _ => format!("this run made only these folders, which you can delete: {}", made.join(", ")),
-    });
-    refused(problems.join("\n"))
+pub(super) fn no_backup(folder: &str, why: &str) -> Answer {
+    refused(format!("no backup was saved to {folder}: {why}"))
 }
 
-pub(super) fn refused(message: String) -> Answer {
+fn refused(message: String) -> Answer {
     Answer::failed(Status::Refused, message)
 }

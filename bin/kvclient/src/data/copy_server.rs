@@ -1,5 +1,5 @@
-//! `backup FOLDER`: has one server copy its data to its own disk. That is a backup only if the server
-//! holds all slots (R154).
+//! `backup FOLDER`: has one server copy its data to its own disk. The server must hold all slots
+//! (R154).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,13 +7,12 @@ use std::time::Duration;
 use client::{Client, Error};
 use indicatif::HumanBytes;
 
-use super::copy_cluster::{failure, refused};
+use super::copy_cluster::no_backup;
 use crate::answer::Answer;
 use crate::ask::done;
 use terminal::progress;
 use terminal::show;
 use transfer::formats::backup_manifest::{are_all, held};
-use transfer::sources::cluster::flaw::Flaw;
 use transfer::sources::cluster::linked_copies::LinkedCopies;
 
 /// How long a server may take for the request `backup`. A standalone one reads all its files.
@@ -30,34 +29,21 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     }
 }
 
-/// Has a server of a cluster make its copy: at a moment if it can have all slots, and otherwise by
-/// itself, under another name.
+/// Has a server of a cluster make its copy at a moment.
 fn copy_member(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
+    let failed = |why: &str| {
+        let advice = "`backup --cluster` and `backup --to` make a backup of all servers";
+        no_backup(folder, &format!("{why}\n{advice}"))
+    };
     let ranges = client.keyrange_read()?;
     let servers: BTreeSet<String> = ranges.iter().map(|range| range.server.to_string()).collect();
     // The map may know this server by another address. If another one holds all slots, it is tried.
-    let why = if servers.iter().any(|server| are_all(&held(&ranges, server))) {
-        match LinkedCopies::of_one(client, folder) {
-            Ok(copies) => return finish(copies, folder),
-            Err(why) => why,
-        }
-    } else {
-        "there is no backup: no server of this cluster holds all slots".to_owned()
-    };
-    let copied = copy_alone(client, &Flaw::Partial(0).folder_for(folder))?;
-    Err(refused(format!(
-        "{why}\nthis server's part was {copied}\n`backup --cluster` and `backup --to` make a backup of all servers"
-    )))
-}
-
-/// Reports a copy that should have all slots. The server notes it if it has.
-fn finish(mut copies: LinkedCopies, folder: &str) -> Result<Answer, Answer> {
-    if let Some(flaw) = copies.flaw() {
-        let lesser = copies.set_lesser_aside(|_| flaw.folder_for(folder));
-        return Err(failure(copies.problems, flaw, &lesser));
+    if !servers.iter().any(|server| are_all(&held(&ranges, server))) {
+        return Err(failed("no server of this cluster holds all slots"));
     }
+    let mut copies = LinkedCopies::of_one(client, folder).map_err(|why| failed(&why))?;
     copies.confirm();
-    let len = HumanBytes(copies.undamaged().iter().map(|copy| copy.bytes).sum());
+    let len = HumanBytes(copies.list().iter().map(|copy| copy.bytes).sum());
     Ok(Answer::done(format!("copied to {folder} on the server's machine: all slots, {len}")))
 }
 
@@ -67,7 +53,7 @@ pub(super) fn backup(client: &mut Client, folder: &str) -> Result<client::Backup
     done(client.backup(folder.as_bytes(), BACKUP_TIMEOUT), advice)
 }
 
-/// Has the server copy its data by itself, and returns what was copied, in words.
+/// Has a standalone server copy its data, and returns what was copied, in words.
 fn copy_alone(client: &mut Client, folder: &str) -> Result<String, Answer> {
     let backup = backup(client, folder)?;
     let files = show::count(backup.file_count, "file");

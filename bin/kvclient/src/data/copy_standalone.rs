@@ -1,4 +1,4 @@
-//! `backup --cluster` of a standalone server. Its one copy has all slots, so it needs no cut.
+//! `backup --cluster` of a standalone server. Its one copy has all slots, and is of one moment.
 
 use client::Client;
 use transfer::connections::server_info;

@@ -1,10 +1,9 @@
 //! `backup --to`: pulls a backup over the network into one file, or to standard output.
 //!
-//! A backup that is not of one moment gets another name. A pipe has no name, so it gets no such
-//! backup (R154).
+//! A backup is of one moment, or fails and leaves no file (R154).
 //!
 //! Servers refuse this command, and an export as a Redis dump, of a `kvclient` before 0.1.15. A
-//! file from servers before 0.1.15 has the libraries of functions as they were just after its cut.
+//! file from servers before 0.1.15 has the libraries of functions as they were just after its moment.
 //! `backup --confirm` exits with 1 if no server has noted the backup.
 
 use std::fs::{self, File};
@@ -120,7 +119,7 @@ pub(super) fn with_retries<T>(
         if !pause(client.config().interrupt.as_ref()) {
             break;
         }
-        complain(&format!("{error}; the backup begins again"));
+        complain(&format!("{error}; the command begins again"));
         error = match attempt(client) {
             Err(error) => error,
             pulled => return pulled,
@@ -147,13 +146,9 @@ pub(super) fn replace_file(
     extent: Extent<'_>,
     path: &Path,
 ) -> io::Result<Pulled> {
-    let copy = PulledCopy::open_with_any_flaw(client, extent, b"").map_err(io::Error::other)?;
-    let mut path = path.to_owned();
-    if let Some(flaw) = copy.flaw {
-        path.as_mut_os_string().push(flaw.suffix());
-    }
+    let copy = PulledCopy::open(client, extent, b"").map_err(io::Error::other)?;
     // A symbolic link stays, and its target is replaced.
-    let path = fs::canonicalize(&path).unwrap_or(path);
+    let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let (part, file) = Part::create_file(&path, 0o600)?;
     let pulled = pull(copy, &file)?;
     part.finish()?;
@@ -192,7 +187,7 @@ pub(super) fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirm
         }
     };
     // The backup of one application must not silence the alert for an old backup of all.
-    if confirming == Confirming::AtOnce && !copy.contents.is_partial && copy.flaw.is_none() {
+    if confirming == Confirming::AtOnce && !copy.contents.is_partial {
         copy.confirm();
     }
     for note in copy.notes() {
@@ -207,11 +202,6 @@ pub(super) fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirm
         all => keys += &format!(" and {}", show::count(all.len(), "application")),
     }
     let len = HumanBytes(len);
-    if let Some(flaw) = copy.flaw {
-        complain(&format!("no backup was saved to {name}: {flaw}"));
-        complain(&format!("what was pulled is kept as {name}{}: {keys}, {len}", flaw.suffix()));
-        return Status::Refused;
-    }
     drop(writeln!(io::stderr(), "saved {keys} of {} to {name}: {len}", copy.cut_at));
     Status::Done
 }

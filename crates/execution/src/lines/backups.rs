@@ -62,15 +62,22 @@ fn copy_alone(
             Err(damage) => break damage,
         }
     };
-    let mut name = folder.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".partial-{}", now_ms() / 1000));
-    Err(match rename(&mut copy, folder.with_file_name(name), context) {
-        Ok(()) => format!("{damage}; it is kept as {}", copy.folder.display()),
+    Err(match discard(&copy) {
+        Ok(()) => damage,
         Err(why) => format!("{damage}; {why}"),
     })
 }
 
-/// Gives a copy that is no whole backup a name that says so.
+/// Deletes a copy that is damaged, or is part of a backup that has failed.
+fn discard(copy: &LinkedCopy) -> Result<(), String> {
+    let folder = escaped(&copy.folder);
+    fs::remove_dir_all(&copy.folder).map_err(|error| format!("cannot delete {folder}: {error}"))?;
+    log::warn!("deleted the copy in {folder}, which is no whole backup");
+    Ok(())
+}
+
+/// Gives a copy that is no whole backup a name that says so. Only a `kvclient` of 0.1.16 asks for
+/// that.
 fn rename(copy: &mut LinkedCopy, to: PathBuf, context: &ServerContext) -> Result<(), String> {
     admit(context, &to)?;
     copy.rename(to)?;
@@ -136,14 +143,18 @@ impl Backup {
                 let progress = cut.step(step)?;
                 return Ok(self.advance(progress));
             }
-            // A folder that is made can still be checked, and get the name of a lesser backup.
+            // A folder that is made can still be checked, and deleted.
             (b"verify", Self::Linked(copy)) => {
                 return at_low_priority(|| copy.check_next(&context.store))?
                     .map(|it| it.to_string());
             }
+            (b"discard", Self::Linked(copy)) => {
+                discard(copy)?;
+                *self = Self::None;
+            }
             (_, Self::Linked(copy)) => {
                 let path = step.strip_prefix(b"rename ");
-                let path = path.ok_or("the next step was verify, rename, saved or end")?;
+                let path = path.ok_or("the next step was verify, discard, saved or end")?;
                 rename(copy, path_in(path)?, context)?;
             }
         }

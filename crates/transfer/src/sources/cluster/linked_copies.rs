@@ -1,25 +1,31 @@
 //! Has servers link their files into folders on their own disks, at one [`moment`] (R154).
 //!
 //! ```text
-//! seal ─▶ link ─▶ verify, file by file ─┬─▶ saved     the backup is whole and of one moment
-//!                                       └─▶ rename    otherwise
+//! prepare ─▶ moment ─▶ link ─▶ verify, file by file ─┬─▶ saved     the backup is whole
+//!                                                    └─▶ discard   otherwise
 //! ```
+//!
+//! * `cut prepare <path>` waits for a running merge, and begins no other. The path is a JSON string.
+//! * `cut link` makes the folder, and returns its bytes.
+//! * `cut verify` checks the next file of that folder, and answers `error` if it is damaged. It
+//!   returns whether all files are checked.
+//! * `cut discard` deletes that folder. A server of 0.1.16 refuses it, and the user is then told
+//!   which folder to delete.
 
 use client::Client;
+use terminal::show;
 
-use super::cut::Part;
-use super::flaw::{Flaw, NoMoment};
 use super::moment::{self, Purpose, Sealed};
+use super::steps::Part;
 use crate::connections::server_info;
-use crate::formats::backup_manifest::{ServerCopy, runs};
+use crate::formats::backup_manifest::{ServerCopy, missing, runs};
 use crate::threads::at_once;
 
-/// The folders that servers have made for one backup.
+/// The folders that servers have made for one backup. They are undamaged, and have all slots.
 pub struct LinkedCopies {
     copies: Vec<LinkedCopy>,
     /// Why other servers have made no copy, or a damaged one.
     pub problems: Vec<String>,
-    no_moment: Option<NoMoment>,
 }
 
 struct LinkedCopy {
@@ -46,23 +52,23 @@ impl LinkedCopies {
     /// Has every server make its copy inside `folder`.
     ///
     /// # Errors
-    /// Why some slot can be in no copy. No folder is made then.
+    /// Why some slot is in no undamaged copy. No copy stays then.
     pub fn of_all(client: &mut Client, folder: &str) -> Result<Self, String> {
         let sealed = moment::seal(client, Purpose::AllFolders(folder))?;
-        Ok(Self::link(sealed, |server| path_in(folder, server)))
+        Self::link(sealed, |server| path_in(folder, server)).keep_if_whole()
     }
 
     /// Has the server that the client talks to make its copy in `folder`.
     ///
     /// # Errors
-    /// Why it cannot copy all slots. No folder is made then.
+    /// Why it cannot copy all slots. No copy stays then.
     pub fn of_one(client: &mut Client, folder: &str) -> Result<Self, String> {
         let sealed = moment::seal(client, Purpose::OneFolder(folder))?;
-        Ok(Self::link(sealed, |_| folder.to_owned()))
+        Self::link(sealed, |_| folder.to_owned()).keep_if_whole()
     }
 
     fn link(sealed: Sealed, path_of: impl Fn(&str) -> String) -> Self {
-        let Sealed { mut parts, infos, mut problems, no_moment } = sealed;
+        let Sealed { mut parts, infos, mut problems } = sealed;
         let lens = at_once(&mut parts, |part| part.ask::<u64>("link"));
         // All servers are asked in each round, so that no connection ends as idle.
         let mut is_done = false;
@@ -74,18 +80,30 @@ impl LinkedCopies {
             let key_count = server_info::figure(&info, "keys").unwrap_or_default();
             Some(LinkedCopy { path: path_of(part.address()), part, len: len?, key_count })
         });
-        Self { copies: copies.collect(), problems, no_moment }
+        Self { copies: copies.collect(), problems }
     }
 
-    /// Returns what keeps the copies from being a whole backup of one moment.
-    #[must_use]
-    pub fn flaw(&self) -> Option<Flaw> {
-        Flaw::of(self.copies.iter().flat_map(|copy| &copy.part.slots), self.no_moment)
+    /// Deletes the damaged copies, and all copies if the others lack a slot.
+    fn keep_if_whole(mut self) -> Result<Self, String> {
+        let missing_count = missing(self.copies.iter().flat_map(|copy| &copy.part.slots)).len();
+        let is_useless = |copy: &mut LinkedCopy| missing_count > 0 || copy.part.slots.is_err();
+        for LinkedCopy { mut part, path, .. } in self.copies.extract_if(.., is_useless) {
+            if let Err(why) = part.discard() {
+                let server = part.address();
+                self.problems.push(format!("delete {path} on the machine of {server} ({why})"));
+            }
+        }
+        if missing_count == 0 {
+            return Ok(self);
+        }
+        let slots = show::count(missing_count, "slot");
+        self.problems.push(format!("no complete copy was made of {slots}"));
+        Err(self.problems.join("\n"))
     }
 
-    /// Returns the copies that have no damage.
+    /// Describes the copies.
     #[must_use]
-    pub fn undamaged(&self) -> Vec<ServerCopy> {
+    pub fn list(&self) -> Vec<ServerCopy> {
         let describe = |copy: &LinkedCopy| {
             Some(ServerCopy {
                 server: copy.part.address().to_owned(),
@@ -97,24 +115,6 @@ impl LinkedCopies {
             })
         };
         self.copies.iter().filter_map(describe).collect()
-    }
-
-    /// Moves all copies of a backup with a flaw, and the damaged ones of any other, to the path that
-    /// `path_of` gives for their server. Returns where each of them is then.
-    pub fn set_lesser_aside(&mut self, path_of: impl Fn(&str) -> String) -> Vec<String> {
-        let has_flaw = self.flaw().is_some();
-        let lesser = self.copies.iter_mut().filter(|copy| has_flaw || copy.part.slots.is_err());
-        let set_aside = |copy: &mut LinkedCopy| {
-            let path = path_of(copy.part.address());
-            let server = copy.part.address().to_owned();
-            match copy.part.rename(&path) {
-                Ok(()) => format!("{path} on the machine of {server}"),
-                Err(why) => {
-                    format!("{} on the machine of {server} (not renamed: {why})", copy.path)
-                }
-            }
-        };
-        lesser.map(set_aside).collect()
     }
 
     /// Tells the servers that the backup is saved, for their time of the last backup.

@@ -6,10 +6,7 @@
 //!                       ▲─ a longer pause ─┘
 //! ```
 //!
-//! If no try succeeds, the servers make a [`cut`] instead (R49). A cut is
-//! of one moment only if a single copy has all slots.
-//!
-//! These requests stand in place of the steps from `cut pause` to `cut check`, and may be repeated:
+//! If no try succeeds, the backup fails. These steps may be repeated:
 //!
 //! * `cut at <moment>` seals the server's files, and returns the slots that it has led at that
 //!   moment. The argument is the whole reply that gave the moment, and may exceed the limit of
@@ -24,10 +21,9 @@ use client::{Client, Error};
 use cluster::history::{MomentId, PAUSE_MAX, PAUSE_USUAL, Reply, Request, Take};
 use terminal::advice::explain;
 
-use super::cut::{self, Part};
-use super::flaw::{Flaw, NoMoment};
 use super::linked_copies::path_in;
 use super::pulled_share::Holder;
+use super::steps::{PULL, Part};
 use crate::connections::server_info;
 use crate::formats::backup_manifest::missing;
 use crate::keys::entry::End;
@@ -56,8 +52,6 @@ pub(super) struct Sealed {
     pub(super) infos: Vec<Vec<(String, String)>>,
     /// Why the others have not.
     pub(super) problems: Vec<String>,
-    /// Set if they have made a cut.
-    pub(super) no_moment: Option<NoMoment>,
 }
 
 /// The copies that the servers hold.
@@ -65,8 +59,6 @@ pub(super) struct Held {
     pub(super) holders: Vec<Holder>,
     /// Why other servers have not taken part.
     pub(super) problems: Vec<String>,
-    /// Set if the copies are not of one moment.
-    pub(super) flaw: Option<Flaw>,
 }
 
 /// A backup whose servers have not sealed their files yet.
@@ -80,38 +72,46 @@ struct Sealing<'a> {
 /// Has the servers of `client` seal their files.
 ///
 /// # Errors
-/// Why some slot is in no copy.
+/// Why they have no moment with all slots.
 pub(super) fn seal(client: &mut Client, purpose: Purpose<'_>) -> Result<Sealed, String> {
     let mut sealing = Sealing { purpose, asked: BTreeSet::new(), servers: Sealed::default() };
     sealing.add_new(client).map_err(|error| explain(&error))?;
-    let no_moment = sealing.seal_at_moment(client).err();
-    let mut sealed = Sealed { no_moment, ..sealing.servers };
-    if no_moment.is_some() {
-        // A server that has sealed for a moment takes no step of a cut.
-        at_once(&mut sealed.parts, |part| part.ask::<()>("end"));
-        cut::begin(&mut sealed.parts);
-        if let Err(why) = cut::seal(&mut sealed.parts) {
-            sealed.problems.push(why);
-            return Err(sealed.problems.join("\n"));
-        }
+    if sealing.seal_at_moment(client) {
+        Ok(sealing.servers)
+    } else {
+        Err(sealing.servers.give_up())
     }
-    Ok(sealed)
 }
 
 /// Has the servers of `client` seal their files and hold them.
 ///
 /// # Errors
-/// Why some slot is in no copy.
+/// Why they have no moment with all slots.
 pub(super) fn hold(client: &mut Client) -> Result<Held, String> {
-    let Sealed { mut parts, mut problems, no_moment, .. } = seal(client, Purpose::Pull)?;
+    let Sealed { mut parts, mut problems, .. } = seal(client, Purpose::Pull)?;
     let times = at_once(&mut parts, |part| part.ask("hold").map(End));
     problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
-    let flaw = Flaw::of(parts.iter().flat_map(|part| &part.slots), no_moment);
     let holders = parts
         .into_iter()
         .zip(times)
         .filter_map(|(part, time)| Some(Holder { part, cut_at: time? }));
-    Ok(Held { holders: holders.collect(), problems, flaw })
+    Ok(Held { holders: holders.collect(), problems })
+}
+
+impl Sealed {
+    /// Ends the servers' parts, and returns why there is no moment.
+    fn give_up(self) -> String {
+        let Self { mut parts, mut problems, .. } = self;
+        problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
+        if parts.iter().any(|part| part.slots.is_ok()) {
+            problems.push(format!(
+                "{TRY_COUNT} tries found no snapshot of all slots, because a server was slow, changing or out of reach; try again when `kvclient cluster health` exits with 0"
+            ));
+        }
+        // The next backup need not wait until the servers see these connections end.
+        at_once(&mut parts, |part| part.ask::<()>("end"));
+        problems.join("\n")
+    }
 }
 
 impl Sealing<'_> {
@@ -133,33 +133,28 @@ impl Sealing<'_> {
                 client.config().clone(),
             )) {
                 Ok(info) => {
-                    parts.push(Part::new(
-                        &server,
-                        self.first_step(&server),
-                        client.config(),
-                        &info,
-                    ));
+                    parts.push(Part::new(&server, self.first_step(&server), client.config()));
                     self.servers.infos.push(info);
                 }
                 Err(why) => self.servers.problems.push(why),
             }
         }
-        cut::begin(&mut parts);
+        at_once(&mut parts, Part::begin);
         self.servers.parts.append(&mut parts);
         Ok(())
     }
 
     fn first_step(&self, server: &str) -> String {
         let path = match self.purpose {
-            Purpose::Pull => return cut::PULL.to_owned(),
+            Purpose::Pull => return PULL.to_owned(),
             Purpose::AllFolders(folder) => path_in(folder, server),
             Purpose::OneFolder(folder) => folder.to_owned(),
         };
         format!("prepare {}", serde_json::Value::from(path))
     }
 
-    /// Takes moments until the servers have sealed all slots of one.
-    fn seal_at_moment(&mut self, client: &mut Client) -> Result<(), NoMoment> {
+    /// Takes moments until the servers have sealed all slots of one. Returns whether they have.
+    fn seal_at_moment(&mut self, client: &mut Client) -> bool {
         for (try_index, pause) in pauses().enumerate() {
             let step = self.moment_step();
             let parts = &mut self.servers.parts;
@@ -171,7 +166,7 @@ impl Sealing<'_> {
                     let step = format!("{step} {}", Reply::Moment(moment).to_line());
                     at_once(parts, |it| it.ask(&step).map(|slots| it.slots = Ok(slots)));
                     if missing(parts.iter().flat_map(|part| &part.slots)).is_empty() {
-                        return Ok(());
+                        return true;
                     }
                 }
                 _ => {}
@@ -183,7 +178,7 @@ impl Sealing<'_> {
                 self.add_new(client).unwrap_or_default();
             }
         }
-        Err(NoMoment { try_count: TRY_COUNT })
+        false
     }
 
     /// Returns the step that names a moment. A pull reads only primaries while all take part,

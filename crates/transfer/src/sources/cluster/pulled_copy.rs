@@ -1,16 +1,15 @@
 //! Reads all keys of a cluster or a standalone server as they were at one [`moment`] (R75, R128).
 //!
-//! Each slot comes from one server, and all are read at the same time. After a cut (R49), a server
-//! that has all slots is read alone, because only one copy keeps the order of all writes. A server
-//! holds its copy for as long as its connection lasts.
+//! Each slot comes from one server, and all are read at the same time. A server holds its copy for
+//! as long as its connection lasts.
 //!
 //! A pull begins with `cut pull` in place of `cut prepare`, and takes these steps in place of
 //! `cut link`. They also need `read` for all keys and databases. Arguments and JSON strings are in
 //! Base64. Keys, commands and replies in them are in Redis's protocol.
 //!
-//! * `cut hold` keeps the sealed files open, and lets merges go on. It returns the time of the cut,
+//! * `cut hold` keeps the sealed files open, and lets merges go on. It returns the moment's time,
 //!   in ms since 1970.
-//! * `cut system <keys>` reads system keys as they were at the cut. It returns an array with the
+//! * `cut system <keys>` reads system keys as they were at the moment. It returns an array with the
 //!   first keys' values, or `null` for a missing one. A user with `db=` gets only the plain
 //!   clients' libraries, and settings without applications.
 //! * `cut databases <number>` chooses the stored databases whose bits are set in this number. Those
@@ -42,12 +41,11 @@ use terminal::advice::explain;
 use terminal::progress;
 
 use super::bodies::Bodies;
-use super::cut::{self, Part};
-use super::flaw::Flaw;
 use super::moment::{self, Held, servers_of};
 use super::pulled_share::{Delivery, Holder, Share};
 use super::saved_applications;
 use super::shares::{bits_of, share_out};
+use super::steps::{PULL, Part};
 use crate::formats::backup_manifest::Slots;
 
 /// Whose keys a copy has.
@@ -70,20 +68,18 @@ pub struct PulledCopy {
     delivered: VecDeque<Found>,
     /// Whether the last piece was not its key's last, so that the same server must deliver again.
     is_within_key: bool,
-    /// The other servers that have taken part in the cut.
+    /// The other servers that have taken part in the backup.
     released: Vec<Part>,
     /// Only the keys that begin with this are read.
     prefix: Vec<u8>,
-    /// The time of the cut.
+    /// The time of the moment.
     pub cut_at: End,
     /// About how many keys the store has.
     pub key_count: u64,
     position: u64,
     /// Why servers have not taken part.
     problems: Vec<String>,
-    /// Set if the copy is not of one moment.
-    pub flaw: Option<Flaw>,
-    /// The owners of its databases at the cut. The keys have the numbers that it names.
+    /// The owners of its databases at the moment. The keys have the numbers that it names.
     pub contents: Contents,
     /// The plain clients' libraries of functions, if all keys are read.
     libraries: Vec<Vec<u8>>,
@@ -95,34 +91,7 @@ impl PulledCopy {
     /// # Errors
     /// Why there is no copy of all slots, or none of one moment.
     pub fn open(client: &mut Client, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
-        let mut held = hold(client)?;
-        let Some(flaw) = held.flaw else { return Self::of(held, client, extent, prefix) };
-        // The next backup need not wait until the servers see these connections end.
-        at_once(&mut held.holders, |holder| holder.part.ask::<()>("end"));
-        held.problems.push(flaw.to_string());
-        Err(held.problems.join("\n"))
-    }
-
-    /// Opens a copy like [`open`](Self::open), but takes a cut with a [`flaw`](Self::flaw) too.
-    ///
-    /// # Errors
-    /// Why there is no copy of all slots.
-    pub fn open_with_any_flaw(
-        client: &mut Client,
-        extent: Extent<'_>,
-        prefix: &[u8],
-    ) -> Result<Self, String> {
-        Self::of(hold(client)?, client, extent, prefix)
-    }
-
-    /// Begins to read the copies that the servers hold.
-    fn of(
-        held: Held,
-        client: &mut Client,
-        extent: Extent<'_>,
-        prefix: &[u8],
-    ) -> Result<Self, String> {
-        let Held { mut holders, problems, flaw } = held;
+        let Held { mut holders, problems } = hold(client)?;
         let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
         let shares = share_out(&whole).ok_or_else(|| problems.join("\n"))?;
         let contents = read_contents(&mut holders, &shares, extent)?;
@@ -143,7 +112,6 @@ impl PulledCopy {
             key_count: 0,
             position: 0,
             problems,
-            flaw,
             contents,
             libraries,
         };
@@ -244,7 +212,7 @@ fn hold(client: &mut Client) -> Result<Held, String> {
     moment::hold(client)
 }
 
-/// Reads whose keys the cut has, as far as they are wanted.
+/// Reads whose keys the copy has, as far as they are wanted.
 fn read_contents(
     holders: &mut [Holder],
     shares: &[Slots],
@@ -285,9 +253,8 @@ pub fn confirm_backup(client: &mut Client) -> Result<Vec<String>, String> {
     let config = client.config();
     let confirm = |server: &mut String| {
         // A step has minutes, which a server that hangs would take.
-        let info = Client::new(vec![server.clone()], config.clone()).info();
-        let info = info.map_err(|error| explain(&error))?;
-        Part::new(server, cut::PULL.to_owned(), config, &info).demand::<()>("saved")
+        Client::new(vec![server.clone()], config.clone()).info().map_err(|error| explain(&error))?;
+        Part::new(server, PULL.to_owned(), config).demand::<()>("saved")
     };
     let outcomes = at_once(&mut Vec::from_iter(servers), confirm);
     let problems: Vec<String> = outcomes.iter().filter_map(|it| it.clone().err()).collect();

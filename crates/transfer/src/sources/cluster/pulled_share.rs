@@ -1,4 +1,4 @@
-//! Reads one server's share of a cut, on a thread of its own. So all servers work at the same time,
+//! Reads one server's share of a backup, on a thread of its own. So all servers work at the same time,
 //! and while the keys of their last answers are written.
 
 use std::collections::VecDeque;
@@ -11,8 +11,8 @@ use client::Limits;
 use crossbeam_channel::{Receiver, SendTimeoutError, Sender, bounded};
 
 use super::bodies::Bodies;
-use super::cut::Part;
 use super::pulled_keys::{Next, PulledKeys};
+use super::steps::Part;
 use crate::keys::entry::{End, Found};
 
 /// How often a server that waits for its turn gets a request. It waits eleven minutes for one.
@@ -21,7 +21,7 @@ const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(60);
 /// The kind of error when a server has failed while it was read.
 pub const SERVER_LOST: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
-/// A server that holds a cut.
+/// A server that holds its copy.
 pub(super) struct Holder {
     pub(super) part: Part,
     pub(super) cut_at: End,

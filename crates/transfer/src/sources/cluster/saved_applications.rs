@@ -13,7 +13,7 @@ use redis::indexes::{SavedIndex, definitions_key};
 use redis::{EVICTION_KEY, LibraryKeys};
 use settings::Settings;
 
-use super::cut::Part;
+use super::steps::Part;
 use super::stored;
 use crate::formats::backup_contents::Contents;
 use crate::formats::backup_manifest::{Slots, slot_of};
@@ -24,7 +24,7 @@ const KEY_COUNT_MAX: usize = 16;
 /// The values of those system keys that exist.
 type Values = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Reads the contents of a held cut, or their part that belongs to one application. Each server
+/// Reads the contents of a held copy, or their part that belongs to one application. Each server
 /// comes with the slots for which it is read.
 pub(super) fn of_cut(
     parts: &mut [(&mut Part, &Slots)],
@@ -33,7 +33,7 @@ pub(super) fn of_cut(
     read(only, |keys| ask_all(parts, keys))
 }
 
-/// Reads the sources of the plain clients' libraries from a held cut.
+/// Reads the sources of the plain clients' libraries from a held copy.
 pub(super) fn plain_libraries(parts: &mut [(&mut Part, &Slots)]) -> Result<Vec<Vec<u8>>, String> {
     match ask_all(parts, &[LibraryKeys::of(None).libraries])?.values().next() {
         Some(value) => sources_of(value).ok_or_else(|| "they are damaged".to_owned()),
@@ -41,7 +41,7 @@ pub(super) fn plain_libraries(parts: &mut [(&mut Part, &Slots)]) -> Result<Vec<V
     }
 }
 
-/// Reads the indexes of some plain databases from a held cut.
+/// Reads the indexes of some plain databases from a held copy.
 pub(super) fn plain_indexes(
     parts: &mut [(&mut Part, &Slots)],
     databases: &[u8],

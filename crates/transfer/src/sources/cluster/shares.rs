@@ -8,16 +8,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use hashring::SLOT_COUNT;
 
-use crate::formats::backup_manifest::{Slots, all_slots, are_all};
+use crate::formats::backup_manifest::Slots;
 
-/// Gives all slots to one copy if it has them whole. Otherwise each block goes to the copy with the
-/// fewest so far. Returns `None` if a slot is in no copy.
+/// Gives each block to the copy with the fewest so far. Returns `None` if a slot is in no copy.
 pub(super) fn share_out(whole: &[&Slots]) -> Option<Vec<Slots>> {
     let mut shares = vec![Slots::new(); whole.len()];
-    if let Some((share, _)) = shares.iter_mut().zip(whole).find(|(_, slots)| are_all(slots)) {
-        *share = all_slots();
-        return Some(shares);
-    }
     let block_len = block_len(whole);
     for first in (0..SLOT_COUNT).step_by(block_len.into()) {
         let holders = shares.iter_mut().zip(whole).filter(|(_, slots)| slots.contains(&first));
@@ -45,6 +40,7 @@ pub(super) fn bits_of(slots: &Slots) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::formats::backup_manifest::all_slots;
 
     #[test]
     fn each_slot_is_read_once_and_all_servers_share_the_work() {
@@ -73,12 +69,6 @@ mod tests {
                 assert_eq!(share.len(), read_count * 256);
             }
         }
-    }
-
-    #[test]
-    fn a_copy_with_all_slots_is_read_alone_r49() {
-        let most = Slots::from_iter(1..SLOT_COUNT);
-        assert_eq!(shares_len(&[&most, &all_slots(), &all_slots()]), [0, 4096, 0]);
     }
 
     fn shares_len(whole: &[&Slots]) -> Vec<usize> {
