@@ -44,11 +44,14 @@ fn a_flush_in_a_failover_leaves_no_acknowledged_key_r77() {
 
 #[test]
 fn an_export_in_a_failover_has_every_acknowledged_key_r77() {
-    // Strings of database 0 are listed in the line protocol, and all other keys in Redis's.
-    for (database, command) in [(0, "SET"), (1, "SADD")] {
+    // Without a snapshot, strings of database 0 are listed in the line protocol, and all other keys
+    // in Redis's.
+    let live = &["--without", "snapshot"][..];
+    for (database, command, options) in [(0, "SET", live), (1, "SADD", live), (1, "SADD", &[])] {
         let (cluster, _) = store_and_kill(database, command);
         let export = eventually_some("an export succeeds", || {
-            let ended = kvclient(&cluster.servers[2], &["export", "-", "--format", "jsonl"]);
+            let words = [&["export", "-", "--format", "jsonl"], options].concat();
+            let ended = kvclient(&cluster.servers[2], &words);
             ended.status.success().then_some(ended.stdout)
         });
         let key_of =

@@ -62,7 +62,7 @@ fn a_cluster_that_lost_three_of_five_disks_serves_what_is_left_and_takes_writes_
     });
 
     // It waits so long for the lost slots.
-    let exported = client(&cluster, &["--timeout", "3", "export", "-"]);
+    let exported = client(&cluster, &["--timeout", "3", "export", "-", "--without", "snapshot"]);
     assert_eq!(sorted(&exported.stdout), lines(&left), "{}", exported.stderr);
     assert!(exported.code() == 1 && exported.stderr.contains("not exported: slot"), "{exported:?}");
 

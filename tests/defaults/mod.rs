@@ -2,6 +2,7 @@
 
 mod access;
 mod backups;
+mod exports;
 mod listings;
 mod logins;
 mod members;

@@ -44,7 +44,10 @@ fn each_command_of_an_operator_leaves_a_line_with_user_and_address_and_no_key_r1
         ("--app shop get own-key", format!("APP USE {inside}")),
         ("--app shop export a.jsonl", "export of the application shop by user root".into()),
         ("export --without applications b.jsonl", "export by user root".into()),
-        ("export --format put c", "scan of the values of database 0 by user root".into()),
+        (
+            "export --format put --without snapshot c",
+            "scan of the values of database 0 by user root".into(),
+        ),
         ("--app shop backup --to d", "backup pulled of the application shop by user root".into()),
         (
             "backup --to e",

@@ -21,7 +21,7 @@ fn obedient(server: &Server, words: &[&str]) -> Ended {
 }
 
 #[test]
-fn a_backup_that_fails_names_its_cause_and_only_the_folders_that_it_made() {
+fn a_backup_that_fails_names_its_cause_and_deletes_only_the_folders_that_it_made() {
     let cluster = Setup::steady(2).with_ecs(&["--replicas", "1"]).start();
     let home = folder();
     let backup = home.path().join("monday");
@@ -34,21 +34,17 @@ fn a_backup_that_fails_names_its_cause_and_only_the_folders_that_it_made() {
     fs::create_dir_all(&copies[0]).unwrap();
     fs::write(format!("{}/precious", copies[0]), "data").unwrap();
     let first = kvclient(&cluster.servers[0], &["backup", "--cluster", backup]);
-    let advice = first.stderr.lines().filter(|line| line.contains("delete")).collect::<String>();
-    let kept =
-        format!("{} on the machine of {}", &copies[1][backup.len()..], cluster.addresses()[1]);
-    let is_renamed = advice.contains(&format!("delete: {backup}.partial-"));
-    assert!(is_renamed && advice.ends_with(&kept) && !advice.contains(", /"), "{first:?}");
+    assert_eq!(names(home.path()), ["monday"]);
     assert!(!fs::exists(&copies[1]).unwrap());
     fs::create_dir(&copies[1]).unwrap();
     fs::write(format!("{}/precious", copies[1]), "data").unwrap();
     let second = kvclient(&cluster.servers[0], &["backup", "--cluster", backup]);
-    assert!(!second.stderr.contains("delete"), "{second:?}");
+    assert!(copies.iter().all(|copy| fs::exists(format!("{copy}/precious")).unwrap()));
     for ended in [first, second] {
         assert!(
             ended.code() == 1
                 && ended.stderr.contains("exists and is not empty")
-                && !ended.stderr.contains("moved"),
+                && !ended.stderr.contains("delete"),
             "{ended:?}"
         );
     }

@@ -169,7 +169,7 @@ fn a_vote_that_stays_open_is_named_and_no_backup_or_restore_takes_it_r49() {
     let restored = kvclient(&Server::start(&[]), &["restore", "--cluster", backup]);
     assert!(restored.code() == 1 && restored.stderr.contains("half a transaction"), "{restored:?}");
     let failed = kvclient(server, &["backup", "--cluster", &format!("{backup}/new")]);
-    assert!(failed.code() == 1 && failed.stderr.contains("3 tries"), "{failed:?}");
+    assert!(failed.code() == 1 && failed.stderr.contains("8 tries"), "{failed:?}");
     assert!(!home.path().join("new").exists());
     other.signal(Signal::CONT);
     eventually("it ends", || figure(&server.ask("info"), "votes_open") == 0);

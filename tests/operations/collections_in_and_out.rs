@@ -168,7 +168,7 @@ fn json_lines_hold_everything_also_if_imported_twice_and_other_formats_say_what_
     let exported = kvclient(&old, &["export", text(&file)]).succeeded();
     assert!(exported.stderr.starts_with(&format!("exported {} ", 2 * KEY_COUNT)), "{exported:?}");
     let lines = fs::read_to_string(&file).expect("it was written");
-    assert!(lines.starts_with(r#"{"key":"text","value":"a","expires_at":"2"#));
+    assert!(lines.contains(r#"{"key":"text","value":"a","expires_at":"2"#));
     assert_eq!(lines.matches(r#""value""#).count(), 1, "earlier versions refuse all other lines");
     for _ in 0..2 {
         kvclient(&new, &["import", text(&file)]).succeeded();
@@ -315,11 +315,14 @@ fn a_missing_or_wrong_page_is_named_and_costs_only_its_key() {
         assert!(verified.stdout.ends_with(": 1 damaged collection\n"), "{verified:?}");
 
         old.start_again();
-        let exported = kvclient(&old, &["export", "-", "--format", "jsonl"]);
+        let live = "--without=snapshot";
+        let exported = kvclient(&old, &["export", "-", "--format", "jsonl", live]);
         assert_refused(&exported, &[said, "exported 1 record"]);
         let file = home.path().join("all.jsonl");
         fs::write(&file, "good").expect("it is written");
-        assert_refused(&kvclient(&old, &["export", text(&file)]), &[said, "all.incomplete.jsonl"]);
+        assert_refused(&kvclient(&old, &["export", text(&file)]), &[said, "--without snapshot"]);
+        let salvaged = kvclient(&old, &["export", text(&file), live]);
+        assert_refused(&salvaged, &[said, "all.incomplete.jsonl"]);
         assert_eq!(fs::read_to_string(&file).expect("it is there"), "good");
         let rest = fs::read_to_string(file.with_extension("incomplete.jsonl"));
         assert_eq!(rest.expect("it is there"), exported.stdout);

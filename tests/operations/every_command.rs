@@ -169,7 +169,7 @@ fn a_user_with_a_prefix_lists_and_exports_its_keys_and_a_file_keeps_its_mode() {
     );
     let file = secrets.path("plain");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
-    kvclient("shop", "export plain --format csv").succeeded();
+    kvclient("shop", "export plain --format csv --prefix cart:").succeeded();
     assert_eq!(fs::read_to_string(&file).unwrap().lines().count(), 2);
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o640);
 

@@ -122,7 +122,6 @@ done
 touch stop
 wait "$writer" || fail 'a write was not acknowledged'
 count=$(wc -l <replies)
-# An export may list a key twice while its slot changes hands.
-kvclient export - | sort -u >found
+kvclient export - | sort >found
 seq "$count" | sed 's/.*/put key& value&/' | sort | diff - found || fail 'acknowledged writes are lost'
 echo "$count writes are all there"

@@ -320,7 +320,7 @@ fn a_user_who_is_limited_to_databases_exports_these_and_no_others() {
                 .last_of(&format!("SELECT {number},SET text in-{number}.,RPUSH list in-{number}."));
         }
         for (user, databases) in [("one", &[3][..]), ("gaps", &[0, 2, 15])] {
-            let words = "export - --format jsonl";
+            let words = "export - --format jsonl --without hidden";
             let line = format!("kvclient -s {} --user {user} {words}", server.address());
             let password = format!("{user}-word");
             let exported = run(secrets.command(&line).env("RINGCASK_PASSWORD", password));

@@ -158,7 +158,7 @@ fn only_a_user_of_all_databases_gets_the_applications_r127() {
         let ended = kvclient("plain", words);
         assert!(ended.code() == 1 && ended.stderr.contains("without db="), "{ended:?}");
     }
-    kvclient("plain", "export a.rdb").succeeded();
+    kvclient("plain", "export a.rdb --without applications").succeeded();
     kvclient("root", "backup --to file").succeeded();
 
     let mut line = server.connect();

@@ -9,7 +9,7 @@ use harness::binaries::binary;
 use harness::resp::Resp;
 use harness::{Launch, Server, Setup, eventually, figure, folder, kvclient, run};
 
-use super::{has_noted, only_entry, path_in};
+use super::{assert_is_empty, has_noted, path_in};
 use crate::cluster::cut_files::{NO_MERGES, accepting, kill_when_noted, refused_loss};
 
 const KEY_COUNT: usize = 200;
@@ -166,13 +166,10 @@ fn damage_behind_a_hint_file_gives_no_old_value_and_fails_every_kind_of_backup_r
         let failed = kvclient(&server, &[how, &[&path_in(home.path(), "monday")]].concat());
         assert!(failed.code() == 1 && failed.stderr.contains("damaged"), "{failed:?}");
         assert!(!has_noted(&server));
-        if how.contains(&"--to") {
-            assert_eq!(fs::read_dir(&home).unwrap().count(), 0);
-        } else if how.contains(&"--cluster") {
-            let name = format!("127.0.0.1-{}.partial-", server.address().port());
-            assert!(failed.stderr.contains(&only_entry(&home.path().join("monday"), &name)));
+        if how.contains(&"--cluster") {
+            assert_is_empty(&home.path().join("monday"));
         } else {
-            assert!(failed.stderr.contains(&only_entry(home.path(), "monday.partial-")));
+            assert_is_empty(home.path());
         }
         let (new_count, failed_count) = read(&server, "new");
         assert!(failed_count > 1 && new_count + failed_count == KEY_COUNT, "{new_count}");
@@ -188,7 +185,7 @@ fn a_copy_with_a_lost_key_is_no_backup_until_that_key_is_written_r154() {
     let home = folder();
     let backup = path_in(home.path(), "monday");
     assert_eq!(kvclient(&server, &["backup", &backup]).code(), 1);
-    only_entry(home.path(), "monday.partial-");
+    assert_is_empty(home.path());
     assert!(!has_noted(&server));
 
     write(&server, "later");

@@ -3,12 +3,13 @@
 use std::fs;
 use std::path::Path;
 
+use harness::line::stated;
 use harness::resp::Resp;
 use harness::tool::kvclient_succeeds;
 use harness::{Cluster, Launch, Server, Setup, folder, kvclient};
 
 use super::damage::zero_within;
-use super::{has_noted, only_entry, path_in};
+use super::{assert_is_empty, has_noted, path_in};
 use crate::operations::backups_of_transactions::{Bank, addresses, balances};
 
 const FLAGS: [&str; 1] = ["--sync=never"];
@@ -34,15 +35,17 @@ fn is_noted(cluster: &Cluster) -> bool {
 }
 
 #[test]
-fn the_copy_of_one_of_five_servers_fails_is_not_noted_and_is_named_partial_r154() {
+fn the_copy_of_one_of_five_servers_is_refused_and_one_made_by_request_says_what_it_lacks_r154() {
     let cluster = Setup::steady(5).with_servers(&FLAGS).start();
     let server = &cluster.servers[0];
     fill(server);
     let home = folder();
     let failed = kvclient(server, &["backup", &path_in(home.path(), "monday")]);
-    let kept = only_entry(home.path(), "monday.partial-");
-    assert!(failed.code() == 1 && failed.stderr.contains(&kept), "{failed:?}");
-    assert!(failed.stderr.contains("`backup --cluster`"), "{failed:?}");
+    assert!(failed.code() == 1 && failed.stderr.contains("`backup --cluster`"), "{failed:?}");
+    assert_is_empty(home.path());
+    // A `kvclient` of 0.1.16 has made such folders.
+    let kept = path_in(home.path(), "monday.partial-1");
+    assert!(server.ask(&format!("backup {kept}")).starts_with("backup_success"));
     assert!(!is_noted(&cluster));
     assert!(kvclient(server, &["verify", &kept]).succeeded().stdout.contains("lacks about"));
     let made = kvclient(server, &["restore", &kept, &path_in(home.path(), "made")]);
@@ -62,6 +65,25 @@ fn the_copy_of_one_of_five_servers_fails_is_not_noted_and_is_named_partial_r154(
     fs::rename(Path::new(&backup).join(copy.file_name().unwrap()), &copy).unwrap();
     let mixed = kvclient(&Server::start(&FLAGS), &["restore", "--cluster", &later]);
     assert!(mixed.code() == 1 && mixed.stderr.contains("different moments"), "{mixed:?}");
+}
+
+#[test]
+fn the_folders_of_a_cut_by_an_older_kvclient_still_restore_r49() {
+    let cluster = Setup::steady(3).with_servers(&FLAGS).with_ecs(&["--replicas=2"]).start();
+    fill(&cluster.servers[0]);
+    let home = folder();
+    let backup = path_in(home.path(), "monday.inconsistent-1");
+    let mut lines: Vec<_> = cluster.servers.iter().map(Server::connect).collect();
+    for (index, line) in lines.iter_mut().enumerate() {
+        let prepare = stated(&format!("cut prepare \"{backup}/{index}\""));
+        assert_eq!(line.ask(&prepare), "cut_success null");
+    }
+    for step in ["pause", "mark", "seal", "check", "link"] {
+        for line in &mut lines {
+            assert!(line.ask(&format!("cut {step}")).starts_with("cut_success"), "{step}");
+        }
+    }
+    assert_eq!(restored_count(&backup), 100);
 }
 
 #[test]
@@ -123,7 +145,9 @@ fn a_damaged_copy_is_left_out_of_a_backup_that_the_others_make_whole_r154() {
     let home = folder();
     let backup = path_in(home.path(), "tuesday");
     let made = kvclient_succeeds(server, &["backup", "--cluster", &backup]);
-    assert!(made.stdout.contains(&format!("left out: {backup}.partial-")), "{made:?}");
+    assert!(made.stderr.contains("the copy is damaged"), "{made:?}");
+    assert_eq!(fs::read_dir(&home).unwrap().count(), 1);
+    assert_eq!(fs::read_dir(&backup).unwrap().count(), 3, "two copies and their list");
     assert_eq!(
         kvclient_succeeds(server, &["verify", &backup]).stdout.matches("no damage").count(),
         2

@@ -25,7 +25,7 @@ const MOMENT_TAG: &[u8] = b"\r\n\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
 /// The writes that are acknowledged before a late server hears a step.
 const WRITES_PER_STEP: usize = 20;
 
-const NOTE: &str = "not of one moment";
+const NO_SNAPSHOT: &str = "8 tries found no snapshot";
 
 /// A relay in front of a server, which notes the steps of a backup and may delay them.
 struct Relay {
@@ -34,7 +34,7 @@ struct Relay {
     /// The first words of the steps, such as `cut hold`.
     steps: Mutex<Vec<String>>,
     is_late: AtomicBool,
-    /// Whether it garbles the requests for moments, so that a backup falls back to a cut.
+    /// Whether it garbles the requests for moments, so that a backup gets none.
     spoils_moments: AtomicBool,
     /// How many writes the test's client has made.
     write_count: Arc<AtomicUsize>,
@@ -160,8 +160,7 @@ fn back_up_while_writing<T>(
         });
         await_writes(&write_count);
         let earlier_count = write_count.load(Ordering::Relaxed);
-        let said = site.run(server, &format!("backup {how} {}", site.path("file").display()));
-        assert!(!said.stderr.contains(NOTE), "{said:?}");
+        site.run(server, &format!("backup {how} {}", site.path("file").display()));
         earlier_count
     });
     drop(cluster);
@@ -179,7 +178,7 @@ fn back_up_while_writing<T>(
 
 fn assert_all_are_read_at_one_moment(server_count: usize) {
     let relays = back_up_with_late_server(Setup::steady(0), server_count, "--to");
-    assert!(relays.iter().all(|it| it.count("cut values") > 0 && it.count("cut seal") == 0));
+    assert!(relays.iter().all(|it| it.count("cut values") > 0));
     let try_count: usize = relays.iter().map(|relay| relay.count("history ")).sum();
     assert!(try_count > 1, "the first pause is too short for the late server");
 }
@@ -197,7 +196,7 @@ fn a_backup_of_six_servers_is_in_order_and_read_from_all_although_one_is_late_r1
 #[test]
 fn the_folders_of_five_servers_are_in_order_although_one_is_late_r154() {
     let relays = back_up_with_late_server(Setup::steady(0), 5, "--cluster");
-    assert!(relays.iter().all(|it| it.count("cut link") == 1 && it.count("cut seal") == 0));
+    assert!(relays.iter().all(|it| it.count("cut link") == 1));
 }
 
 #[test]
@@ -207,68 +206,33 @@ fn a_backup_of_five_servers_is_in_order_although_one_takes_no_part_r154() {
         assert_eq!(other_backup.ask(&stated("cut pull")), "cut_success null");
         other_backup
     });
-    assert!(relays.iter().all(|it| it.count("cut seal") == 0));
     assert_eq!(relays[1].count("cut values"), 0);
 }
 
-/// Starts three servers with 100 keys, whose relays spoil each request for a moment.
-fn start_without_moments(replicas: &str) -> Cluster {
+#[test]
+#[ignore = "heavy: waits for all tries"]
+fn without_a_moment_backups_and_exports_fail_are_not_noted_and_leave_no_file_r154() {
     let relays: Vec<_> = (0..3).map(|_| Relay::start(&Arc::default())).collect();
-    let cluster = start_relayed(Setup::steady(0).with_ecs(&[replicas]), &relays);
+    let cluster = start_relayed(Setup::steady(0), &relays);
     relays.iter().for_each(|relay| relay.spoils_moments.store(true, Ordering::Relaxed));
-    let pairs: String = (0..100).map(|number| format!(" k{number} v")).collect();
-    execute(&cluster.servers[0], &format!("MSET{pairs}"));
-    cluster
-}
-
-fn is_noted(cluster: &Cluster) -> bool {
-    cluster.running().any(|server| !server.ask("info").contains("last_backup_at_s none"))
-}
-
-fn assert_restores_all_keys(site: &Site, backup: &str) {
-    let target = &Server::start(&FLAGS);
-    site.run(target, &format!("restore --cluster {backup}"));
-    assert_eq!(execute(target, "DBSIZE"), [":100\r\n"]);
-}
-
-#[test]
-#[ignore = "heavy: waits for all tries"]
-fn a_backup_without_a_moment_is_whole_if_one_server_has_all_slots_r49() {
-    let (cluster, site) = (start_without_moments("--replicas=3"), Site::new());
-    site.run(&cluster.servers[0], "backup --to file");
-    assert!(is_noted(&cluster));
-    assert_restores_all_keys(&site, "file");
-}
-
-#[test]
-#[ignore = "heavy: waits for all tries"]
-fn folders_that_are_not_of_one_moment_fail_are_not_noted_and_get_another_name_r154() {
-    let (cluster, site) = (start_without_moments("--replicas=2"), Site::new());
-    let words = format!("backup --cluster {}", site.path("monday").display());
-    site.fails(&cluster.servers[0], &words, 1, &[NOTE, "in 8 tries", "monday.inconsistent-"]);
-    assert!(!is_noted(&cluster));
-    let entries = fs::read_dir(site.path("")).unwrap();
-    let names: Vec<_> = entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
-    let [kept] = &names[..] else { panic!("{names:?}") };
-    assert!(kept.starts_with("monday.inconsistent-"), "{kept}");
-    assert_restores_all_keys(&site, kept);
-}
-
-#[test]
-#[ignore = "heavy: waits for all tries"]
-fn a_file_that_is_not_of_one_moment_fails_is_not_noted_and_replaces_nothing_r154() {
-    let (cluster, site) = (start_without_moments("--replicas=2"), Site::new());
     let server = &cluster.servers[0];
-    for (words, name) in [("backup --to", "all.backup"), ("export", "dump.rdb")] {
-        fs::write(site.path(name), "good").unwrap();
-        site.fails(server, &format!("{words} {name}"), 1, &[NOTE, "in 8 tries"]);
-        assert_eq!(fs::read(site.path(name)).unwrap(), b"good");
+    execute(server, "SET k v");
+    let site = Site::new();
+    fs::write(site.path("all"), "good").unwrap();
+    let folder = site.path("monday");
+    for words in [
+        "backup --to all",
+        "backup --to -",
+        &format!("backup --cluster {}", folder.display()),
+        &format!("backup {}", folder.display()),
+        "export all --format rdb",
+        "export all --format jsonl",
+    ] {
+        let ended = run(&mut site.command(server, words));
+        assert!(ended.code() == 1 && ended.stderr.contains(NO_SNAPSHOT), "{words}: {ended:?}");
+        assert_eq!(ended.stdout, "", "{words}");
+        assert_eq!(fs::read(site.path("all")).unwrap(), b"good", "{words}");
+        assert_eq!(fs::read_dir(site.path("")).unwrap().count(), 1, "{words}");
     }
-    assert_restores_all_keys(&site, "all.backup.inconsistent");
-    let piped = run(&mut site.command(server, "backup --to -"));
-    assert!(
-        piped.code() == 1 && piped.stdout.is_empty() && piped.stderr.contains(NOTE),
-        "{piped:?}"
-    );
-    assert!(!is_noted(&cluster));
+    assert!(cluster.running().all(|server| server.ask("info").contains("last_backup_at_s none")));
 }

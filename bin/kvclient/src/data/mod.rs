@@ -3,7 +3,7 @@
 //! ```text
 //!   import FILE, import redis://…    a source ──▶ the writer; `audit` checks a Redis, `dry_run` stores nothing
 //!   import --follow, --finish        `follow`
-//!   export, backup --to              a cluster ──▶ a sink (`export`, `export_dump`, `pull`)
+//!   export, backup --to              a cluster ──▶ a sink (`export/`, `pull`)
 //!   backup --follow                  `record` keeps a history; `restore_history` and `verify_history` read it
 //!   backup --remote, --keep-count    `remote_backup`, `retention`; `remote_source` finds what is read at a remote
 //!   ship, fetch                      `ship` copies a history to and from a remote
@@ -25,10 +25,8 @@ pub(crate) mod compare;
 pub(crate) mod copy_cluster;
 pub(crate) mod copy_server;
 mod copy_standalone;
-mod details;
 mod dry_run;
 pub(crate) mod export;
-mod export_dump;
 pub(crate) mod follow;
 pub(crate) mod import;
 pub(crate) mod pull;

@@ -111,8 +111,8 @@ The state is absent, present, or a version from `export --with-version`.
         detail: "\
     --prefix <prefix>   only keys that begin with it
     --format <format>   put, csv, tsv, jsonl or rdb, if not by the file's name
-    --without <parts>   leave out applications, functions, indexes, other-keys
-                        or expiry
+    --without <parts>   leave out applications, functions, indexes, other-keys,
+                        expiry, hidden or snapshot
     --with-version      add versions; not in the format put",
     },
     Topic {

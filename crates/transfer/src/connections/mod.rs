@@ -7,6 +7,7 @@
 
 pub mod clock;
 pub(crate) mod key_sizes;
+pub mod readable;
 pub mod redis_address;
 pub(crate) mod redis_cluster;
 pub mod redis_connection;

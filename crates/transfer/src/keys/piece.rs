@@ -124,16 +124,17 @@ pub fn shown_key(database: u8, key: &[u8]) -> String {
 
 /// Counts keys by their type, and remembers the first of each.
 #[derive(Debug, Default)]
-pub(crate) struct Tally(BTreeMap<String, (u64, String)>);
+pub struct Tally(BTreeMap<String, (u64, String)>);
 
 impl Tally {
-    pub(crate) fn add(&mut self, type_name: &str, database: u8, key: &[u8]) {
+    /// Counts a key.
+    pub fn add(&mut self, type_name: &str, database: u8, key: &[u8]) {
         let first = || (0, shown_key(database, key));
         self.0.entry(type_name.to_owned()).or_insert_with(first).0 += 1;
     }
 
     /// Returns a line for each type, which ends with `why`.
-    pub(crate) fn lines(&self, why: &str) -> Vec<String> {
+    pub fn lines(&self, why: &str) -> Vec<String> {
         let line = |(name, (count, first)): (&String, &(u64, String))| {
             format!("{} of type {name} (the first is {first}); {why}", show::count(*count, "key"))
         };

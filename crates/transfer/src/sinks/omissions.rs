@@ -25,6 +25,10 @@ pub enum Omittable {
     OtherKeys,
     /// The times at which keys expire.
     Expiry,
+    /// All that the user may not read.
+    Hidden,
+    /// The snapshot. Keys are then read one by one, through one server.
+    Snapshot,
 }
 
 impl Omittable {
@@ -36,6 +40,8 @@ impl Omittable {
             Self::Indexes => "a file named .jsonl holds indexes",
             Self::OtherKeys => "a file named .jsonl or .rdb holds all keys",
             Self::Expiry => "a file named .csv, .tsv, .jsonl or .rdb holds expiry times",
+            Self::Hidden => "a user with `admin` and `read`, and without db=, exports everything",
+            Self::Snapshot => "a user who may make backups exports a snapshot",
         }
     }
 }
@@ -60,10 +66,17 @@ pub fn advice(omissions: &[Omission], asked: &[Omittable]) -> String {
     format!("{}. To export only the rest, add --without {}", remedies.join("; "), words.join(","))
 }
 
-/// Returns the libraries of functions of a scope, as far as the user may know them.
+/// Returns the omission of something that the user may not read, so that it may or may not exist.
+pub fn hidden(what: &str) -> Omission {
+    Omission { part: Omittable::Hidden, what: format!("{what}, which this user may not read") }
+}
+
+/// Returns the libraries of functions of a scope.
 pub fn functions(client: &mut Client, scope: &Scope) -> io::Result<Vec<Omission>> {
-    let sources = unless_refused(scope.beside(client)?.libraries())?.unwrap_or_default();
-    Ok(sources.iter().map(|source| of_library(source)).collect())
+    Ok(match unless_refused(scope.beside(client)?.libraries())? {
+        Some(sources) => sources.iter().map(|source| of_library(source)).collect(),
+        None => vec![hidden("any libraries of functions")],
+    })
 }
 
 /// Returns the omission of the library that has this source.
@@ -87,10 +100,13 @@ pub fn of_index(index: &SavedIndex) -> Omission {
     Omission { part: Omittable::Indexes, what: IndexName::of(index).to_string() }
 }
 
-/// Returns the applications with data that an export of the plain databases lacks. A user who may
-/// not list applications has none of them to lose.
+/// Returns the applications with data that an export of the plain databases lacks. A prefix asks
+/// only for the keys of those that the user can list.
 pub fn applications(client: &mut Client, prefix: &[u8]) -> io::Result<Vec<Omission>> {
     let listed = unless_refused(scope::applications(&mut RedisConnection::beside(client)?))?;
+    if listed.is_none() && prefix.is_empty() {
+        return Ok(vec![hidden("any applications")]);
+    }
     let mut omissions = Vec::new();
     for application in listed.into_iter().flatten().filter(|it| it.stage == Stage::Ready) {
         let what = format!("the application {}", application.name);

@@ -6,6 +6,7 @@
 //! | `redis_keys`, `redis_values` | a running Redis, or a Ringcask server, key by key |
 //! | `redis_dumps` | the same, each key as it is at one moment |
 //! | `redis_flights`, `redis_times` | for both: how many keys are requested at once, and whose clock counts |
+//! | `whole_keys` | a Ringcask server, each key with its expiry as it is at one moment |
 //! | `cluster/` | a cluster at one moment, or its backup |
 //!
 //! **Owns** the file or connection that is being read.
@@ -22,3 +23,4 @@ pub mod redis_keys;
 pub(crate) mod redis_times;
 pub mod redis_values;
 pub mod source;
+pub mod whole_keys;

@@ -18,6 +18,7 @@ use super::redis_values::ValueReader;
 use crate::connections::redis_connection::{error_of, integer, refused};
 use crate::keys::entry::End;
 use crate::keys::held_key::HeldKey;
+use crate::keys::skew::Skew;
 
 /// The reply of `PTTL` for a key that does not exist.
 const NO_KEY: i64 = -2;
@@ -131,23 +132,27 @@ impl<'c> DumpReader<'c> {
     }
 
     fn hold(&self, key: &[u8], payload: &[u8], end: Option<End>) -> io::Result<Dumped> {
-        let Ok(mut reader) = PayloadReader::open(payload, rdb::STRING_LEN_MAX) else {
-            return Ok(Dumped::Unreadable);
-        };
-        let kind = reader.kind();
         let Destination { database, limits } = self.destination;
-        let mut held = HeldKey::new(database, key.to_vec(), end, limits);
-        loop {
-            match reader.next_element() {
-                Ok(Some(element)) => {
-                    if let Some((part, mut row)) = row_of(kind, element) {
-                        self.server.times.server_skew.apply_to_row(part, &mut row);
-                        held.add_row(part, row)?;
-                    }
+        let empty = HeldKey::new(database, key.to_vec(), end, limits);
+        let held = unpack(payload, empty, self.server.times.server_skew)?;
+        Ok(held.map_or(Dumped::Unreadable, |held| Dumped::Whole(Box::new(held))))
+    }
+}
+
+/// Adds the elements of a reply to `DUMP` to a key. Returns `None` if they cannot be decoded.
+pub(super) fn unpack(payload: &[u8], mut held: HeldKey, skew: Skew) -> io::Result<Option<HeldKey>> {
+    let Ok(mut reader) = PayloadReader::open(payload, rdb::STRING_LEN_MAX) else { return Ok(None) };
+    let kind = reader.kind();
+    loop {
+        match reader.next_element() {
+            Ok(Some(element)) => {
+                if let Some((part, mut row)) = row_of(kind, element) {
+                    skew.apply_to_row(part, &mut row);
+                    held.add_row(part, row)?;
                 }
-                Ok(None) => return Ok(Dumped::Whole(Box::new(held))),
-                Err(_) => return Ok(Dumped::Unreadable),
             }
+            Ok(None) => return Ok(Some(held)),
+            Err(_) => return Ok(None),
         }
     }
 }

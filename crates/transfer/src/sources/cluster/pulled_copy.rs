@@ -28,9 +28,11 @@ use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use client::{Client, Limits};
+use client::{Client, Coordinator, Limits};
 use indicatif::ProgressBar;
 
+use crate::connections::readable::Readable;
+use crate::connections::scope::Scope;
 use crate::connections::server_info;
 use crate::formats::backup_contents::Contents;
 use crate::formats::backup_file::{BackupWriter, Rows, parse_piece};
@@ -204,6 +206,17 @@ impl PulledCopy {
     }
 }
 
+/// Returns whether the client's user may pull a backup.
+pub fn may_pull(client: &mut Client) -> io::Result<bool> {
+    if !Readable::of(client, &Scope::PLAIN, b"")?.is_all() {
+        return Ok(false);
+    }
+    // This step needs the other permissions of a backup, and does nothing outside of one.
+    let server = client.server().unwrap_or_default().to_owned();
+    let answer = Coordinator::new(server, client.config().clone()).ask("cut end");
+    Ok(!answer.map_err(io::Error::other)?.starts_with("error permission denied"))
+}
+
 /// Has the servers hold their copies, and shows meanwhile that it waits.
 fn hold(client: &mut Client) -> Result<Held, String> {
     let sign = progress::bar(progress::WAIT, "the servers are choosing a moment", None);
@@ -253,7 +266,9 @@ pub fn confirm_backup(client: &mut Client) -> Result<Vec<String>, String> {
     let config = client.config();
     let confirm = |server: &mut String| {
         // A step has minutes, which a server that hangs would take.
-        Client::new(vec![server.clone()], config.clone()).info().map_err(|error| explain(&error))?;
+        Client::new(vec![server.clone()], config.clone())
+            .info()
+            .map_err(|error| explain(&error))?;
         Part::new(server, PULL.to_owned(), config).demand::<()>("saved")
     };
     let outcomes = at_once(&mut Vec::from_iter(servers), confirm);

@@ -1,0 +1,46 @@
+//! Exports keys as a Redis dump (RDB). Redis refuses a dump that has a key twice, so it is always of
+//! a snapshot.
+
+use std::fs::File;
+use std::io::{self, Seek as _, Write};
+
+use client::Client;
+
+use transfer::sinks::omissions::{Omission, of_library};
+use transfer::sinks::rdb_sink::RdbSink;
+
+use super::form::Form;
+use super::report::Written;
+use super::snapshot::Snapshot;
+
+/// Writes the keys into an empty file.
+pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::Result<Written> {
+    let mut snapshot = Snapshot::open(client, form)?;
+    let mut sink = RdbSink::new(file, form.loader, snapshot.taken_at())?;
+    let mut omissions = Vec::new();
+    let functions = if form.wants_functions() { snapshot.functions() } else { Vec::new() };
+    for source in functions {
+        if !sink.write_library(&source)? {
+            let library = of_library(&source);
+            let what = format!("{}; Redis 6 has no functions", library.what);
+            omissions.push(Omission { what, ..library });
+        }
+    }
+    let mut written = snapshot.write(&mut sink, form)?;
+    written.notes.push(format!("note: loading this dump needs {}", sink.finish()?));
+    Ok(Written { omissions, ..written })
+}
+
+/// Writes them to a pipe. The dump's header is written last, so it is made in a temporary file.
+pub(super) fn to_pipe(
+    client: &mut Client,
+    mut pipe: impl Write,
+    form: Form<'_>,
+) -> io::Result<Written> {
+    let mut file = tempfile::tempfile()?;
+    let written = to_file(client, &file, form)?;
+    file.rewind()?;
+    io::copy(&mut file, &mut pipe)?;
+    pipe.flush()?;
+    Ok(written)
+}

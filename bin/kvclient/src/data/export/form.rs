@@ -1,0 +1,70 @@
+//! What an export writes, by its options.
+
+use std::os::unix::ffi::OsStrExt as _;
+
+use transfer::connections::scope::Scope;
+use transfer::formats::format::Format;
+use transfer::keys::entry::Found;
+use transfer::sinks::omissions::Omittable;
+use transfer::sinks::rdb_sink::Loader;
+
+use super::ExportArgs;
+
+/// What is written.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Form<'a> {
+    pub(super) scope: &'a Scope,
+    pub(super) prefix: &'a [u8],
+    pub(super) loader: Option<Loader>,
+    pub(super) format: Format,
+    pub(super) has_versions: bool,
+    /// The parts that the user has asked to leave out.
+    pub(super) without: &'a [Omittable],
+    /// Whether the user has named the format `put`, which asks only for what that can hold.
+    is_put_named: bool,
+}
+
+impl<'a> Form<'a> {
+    pub(super) fn of(args: &'a ExportArgs, scope: &'a Scope) -> Self {
+        Self {
+            scope,
+            prefix: args.prefix.as_bytes(),
+            loader: args.load_into,
+            format: args.format.unwrap_or(Format::of(&args.file)),
+            has_versions: args.with_version,
+            without: &args.without,
+            is_put_named: args.format == Some(Format::Put),
+        }
+    }
+
+    pub(super) fn wants(self, part: Omittable) -> bool {
+        let is_content = !matches!(part, Omittable::Hidden | Omittable::Snapshot);
+        !(self.without.contains(&part) || self.is_put_named && is_content)
+    }
+
+    /// Returns whether libraries of functions belong to the export. A prefix asks only for keys.
+    pub(super) fn wants_functions(self) -> bool {
+        self.wants(Omittable::Functions) && self.prefix.is_empty()
+    }
+
+    /// Returns whether the definitions of indexes belong to the export.
+    pub(super) fn wants_indexes(self) -> bool {
+        self.wants(Omittable::Indexes) && self.prefix.is_empty()
+    }
+
+    /// Returns a key without what the user has asked to leave out.
+    pub(super) fn wanted_part(self, mut found: Found) -> Found {
+        let (is_other_key, end) = match &mut found {
+            Found::Piece(piece) => (true, &mut piece.end),
+            Found::Entry(entry) => (entry.key.is_empty(), &mut entry.end),
+            _ => return found,
+        };
+        if is_other_key && !self.wants(Omittable::OtherKeys) {
+            return Found::Nothing;
+        }
+        if !self.wants(Omittable::Expiry) {
+            *end = None;
+        }
+        found
+    }
+}

@@ -1,0 +1,174 @@
+//! Reads the keys of an export one by one, where there is no snapshot. Each key is whole, as it was
+//! at some time. A key that is not changed always appears, and appears twice only if its slot moved.
+//!
+//! The strings of the plain database 0 come from the line protocol's scan, which continues behind a
+//! slot that is lost. The size of its next page follows from the last one, so that a page has about
+//! [`PAGE_LEN_GOAL`] bytes whatever the length of the values. All other keys follow over Redis's
+//! protocol.
+
+use std::io;
+
+use client::{Client, Error};
+use indicatif::ProgressBar;
+
+use terminal::progress;
+use transfer::connections::readable::Readable;
+use transfer::connections::server_info;
+use transfer::keys::entry::{Entry, Found};
+use transfer::moves::unfinished::Unfinished;
+use transfer::sinks::omissions::Omittable;
+use transfer::sinks::sink::Sink;
+use transfer::sources::source::Source as _;
+use transfer::sources::whole_keys::WholeKeys;
+
+use super::expiries::Expiries;
+use super::form::Form;
+use super::report::Written;
+
+/// The bytes that a page should have, so that round trips hardly matter.
+const PAGE_LEN_GOAL: usize = 4 * 1024 * 1024;
+
+/// The records of the first page. Even if all have the longest value, they fit into memory.
+const PAGE_COUNT_FIRST: u32 = 16;
+
+/// The most records of a page: as many as a server returns.
+const PAGE_COUNT_MAX: u32 = protocol::SCAN_COUNT_MAX;
+
+/// An export that reads key by key.
+struct LiveExport<'a> {
+    client: &'a mut Client,
+    sink: &'a mut dyn Sink,
+    form: Form<'a>,
+    moves: Unfinished,
+    progress: ProgressBar,
+    /// What could not be read.
+    unread: Vec<String>,
+}
+
+/// Writes every key that can be read. The error is that of the output, or has the client's [`Error`]
+/// inside.
+pub(super) fn write(
+    client: &mut Client,
+    sink: &mut dyn Sink,
+    form: Form<'_>,
+) -> io::Result<Written> {
+    // The limits may have been lowered since a key was stored.
+    client.set_limits(server_info::CEILINGS);
+    let mut databases = Readable::of(client, form.scope, form.prefix)?.databases;
+    databases.retain(|database| *database == 0 || form.wants(Omittable::OtherKeys));
+    let mut export = LiveExport {
+        moves: Unfinished::find(client, form.scope),
+        progress: progress::bar(progress::KEYS_SO_FAR, "exporting", None),
+        unread: Vec::new(),
+        client,
+        sink,
+        form,
+    };
+    let is_plain = form.scope.name().is_none();
+    if is_plain && databases.contains(&0) {
+        export.write_strings()?;
+    }
+    if !is_plain || form.wants(Omittable::OtherKeys) {
+        export.write_other_keys(&databases)?;
+    }
+    Ok(Written {
+        notes: export.moves.notes_of_export(),
+        unread: export.unread,
+        ..Written::default()
+    })
+}
+
+impl LiveExport<'_> {
+    /// Writes the strings of the plain database 0.
+    fn write_strings(&mut self) -> io::Result<()> {
+        let mut expiries = None;
+        if self.form.wants(Omittable::Expiry) {
+            expiries = Some(Expiries::open(self.client)?);
+        }
+        let mut page_count = PAGE_COUNT_FIRST;
+        let mut cursor = None;
+        let mut left_out = Vec::new();
+        loop {
+            let page = self.client.salvage(cursor.as_ref(), page_count, &mut left_out);
+            let page = page.map_err(io::Error::other)?;
+            let page_len = page.entries.iter().map(|(key, value)| key.len() + value.len()).sum();
+            page_count = next_count(page_count, page.entries.len(), page_len);
+            let wanted =
+                page.entries.into_iter().filter(|(key, _)| key.starts_with(self.form.prefix));
+            let entries = match &mut expiries {
+                Some(expiries) => {
+                    expiries.read(self.client, wanted.map(|(key, _)| key).collect())?
+                }
+                None => {
+                    wanted.map(|(key, value)| Entry { key, value, ..Entry::default() }).collect()
+                }
+            };
+            entries.into_iter().try_for_each(|entry| self.write(Found::Entry(entry)))?;
+            match page.next {
+                Some(next) => cursor = Some(next),
+                None => break,
+            }
+        }
+        self.unread.extend(left_out.iter().map(ToString::to_string));
+        Ok(())
+    }
+
+    /// Writes the keys that the line protocol does not reach. In an application, these are all.
+    fn write_other_keys(&mut self, databases: &[u8]) -> io::Result<()> {
+        let connection = self.form.scope.beside(self.client)?;
+        let mut keys = WholeKeys::new(connection, databases, self.form.prefix);
+        let mut rest = "keys";
+        if self.form.scope.name().is_none() {
+            keys = keys.without_entries();
+            rest = "collections and databases 1 to 15";
+        }
+        let interrupt = self.client.config().interrupt.clone().unwrap_or_default();
+        let failure = loop {
+            if interrupt.is_raised() {
+                let server = self.client.server().unwrap_or_default().to_owned();
+                return Err(io::Error::other(Error::Interrupted { server }));
+            }
+            match keys.next() {
+                Ok(Found::End) => break None,
+                Ok(found) => self.write(found)?,
+                Err(why) => break Some(format!("the rest of the {rest}: {why}")),
+            }
+        };
+        self.unread.extend(keys.left_out().into_iter().chain(failure));
+        Ok(())
+    }
+
+    fn write(&mut self, found: Found) -> io::Result<()> {
+        let piece = match self.form.wanted_part(self.moves.as_finished(found)) {
+            Found::Entry(entry) => entry.into(),
+            Found::Piece(piece) => piece,
+            _ => return Ok(()),
+        };
+        self.progress.inc(piece.is_last.into());
+        self.sink.write(piece)
+    }
+}
+
+/// Returns how many records the next page should have, to reach the goal at this page's mean length.
+fn next_count(count: u32, entry_count: usize, page_len: usize) -> u32 {
+    if entry_count == 0 {
+        return count;
+    }
+    let mean_len = page_len.div_ceil(entry_count).max(1);
+    let goal = u32::try_from(PAGE_LEN_GOAL.div_ceil(mean_len)).unwrap_or(u32::MAX);
+    // The number grows in steps, because short records may be followed by long ones.
+    goal.min(count.saturating_mul(4)).clamp(1, PAGE_COUNT_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_grow_step_by_step_to_the_goal_and_shrink_at_once() {
+        assert_eq!(next_count(16, 16, 16 * 100), 64);
+        assert_eq!(next_count(10_000, 10_000, 10_000 * 10), PAGE_COUNT_MAX);
+        assert_eq!(next_count(10_000, 100, 100 * PAGE_LEN_GOAL), 1);
+        assert_eq!(next_count(64, 0, 0), 64);
+    }
+}

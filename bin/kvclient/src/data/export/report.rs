@@ -1,0 +1,85 @@
+//! What an export has written and left out, and how the user is told.
+
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+
+use terminal::exit_status::{Status, complain};
+use terminal::show;
+use transfer::sinks::omissions::{self, Omission};
+
+use super::form::Form;
+
+/// The outcome of an export.
+#[derive(Debug, Default)]
+pub(crate) struct Exported {
+    pub(super) status: Status,
+    /// Errors, and what the user should know.
+    pub(super) remarks: Vec<String>,
+    /// The last line, if something was written.
+    pub(super) summary: Option<String>,
+}
+
+impl Exported {
+    /// Reports it on standard error, because standard output may contain the export itself.
+    pub(crate) fn tell(self) -> Status {
+        self.remarks.iter().for_each(|remark| complain(remark));
+        self.summary.iter().for_each(|summary| drop(writeln!(io::stderr(), "{summary}")));
+        self.status
+    }
+
+    pub(super) fn failed(status: Status, why: String) -> Self {
+        Self { status, remarks: vec![why], summary: None }
+    }
+}
+
+/// How many keys were written, and what was left out.
+#[derive(Debug, Default)]
+pub(super) struct Written {
+    pub(super) count: u64,
+    /// What the export cannot hold, and the user has not asked to leave out.
+    pub(super) omissions: Vec<Omission>,
+    /// What could not be read.
+    pub(super) unread: Vec<String>,
+    pub(super) notes: Vec<String>,
+    pub(super) outcome: Outcome,
+}
+
+/// Where the written keys are.
+#[derive(Debug, Default)]
+pub(super) enum Outcome {
+    /// In the file or pipe that the user has named.
+    #[default]
+    Delivered,
+    /// In this file, because the export is not complete.
+    SetAside(PathBuf),
+    Withheld,
+}
+
+impl Written {
+    /// Adds what could not be read before the first key.
+    pub(super) fn after(self, foreseen: &Self) -> Self {
+        Self { unread: [foreseen.unread.clone(), self.unread].concat(), ..self }
+    }
+
+    /// Returns what the user is told of an export to `name`.
+    pub(super) fn report(self, name: &str, form: Form<'_>) -> Exported {
+        let omitted = self.omissions.iter().map(|omission| &omission.what);
+        let lacking: Vec<_> =
+            omitted.chain(&self.unread).map(|what| format!("not exported: {what}")).collect();
+        let status = if lacking.is_empty() { Status::Done } else { Status::Refused };
+        let mut remarks = [self.notes, lacking].concat();
+        if !self.omissions.is_empty() {
+            remarks.push(omissions::advice(&self.omissions, form.without));
+        }
+        let records = show::count(self.count, "record");
+        let summary = match self.outcome {
+            Outcome::Delivered if status == Status::Done => format!("exported {records} to {name}"),
+            Outcome::Delivered => format!("exported {records} to {name}, which is not all"),
+            Outcome::SetAside(path) => {
+                format!("exported {records} to {}, and nothing to {name}", path.display())
+            }
+            Outcome::Withheld => format!("nothing was written to {name}"),
+        };
+        Exported { status, remarks, summary: Some(summary) }
+    }
+}

@@ -1,0 +1,105 @@
+//! Reads the keys of an export from the snapshot that a backup pulls.
+
+use std::{error, fmt, io};
+
+use client::Client;
+use redis::indexes::SavedIndex;
+
+use terminal::progress;
+use transfer::formats::backup_contents::SavedApplication;
+use transfer::keys::entry::{End, Found, Place};
+use transfer::moves::unfinished::Unfinished;
+use transfer::sinks::sink::{self, Sink};
+use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
+use transfer::sources::source::Source;
+
+use super::form::Form;
+use super::report::Written;
+
+/// The keys of a scope at one moment, in the scope's own databases.
+pub(super) struct Snapshot {
+    copy: PulledCopy,
+    application: Option<SavedApplication>,
+    moves: Unfinished,
+}
+
+/// Why the servers give no snapshot, or not all of it. An [`io::Error`] has this inside, so that it
+/// is not taken for a failure of the output.
+#[derive(Debug)]
+pub(super) struct NoSnapshot(String);
+
+impl Snapshot {
+    /// Has the servers hold a moment.
+    pub(super) fn open(client: &mut Client, form: Form<'_>) -> io::Result<Self> {
+        // A move that ends before the moment leaves no shifted deadline, so looking early is safe.
+        let moves = Unfinished::find(client, form.scope);
+        let extent = form.scope.name().map_or(Extent::Plain, Extent::Application);
+        let copy = PulledCopy::open(client, extent, form.prefix);
+        let copy = copy.map_err(|why| io::Error::other(NoSnapshot(why)))?;
+        Ok(Self { application: copy.contents.applications.first().cloned(), copy, moves })
+    }
+
+    pub(super) fn taken_at(&self) -> End {
+        self.copy.cut_at
+    }
+
+    /// Returns the sources of the libraries of functions.
+    pub(super) fn functions(&self) -> Vec<Vec<u8>> {
+        self.libraries().into_iter().filter(|it| SavedIndex::in_source(it).is_none()).collect()
+    }
+
+    pub(super) fn indexes(&self) -> Vec<SavedIndex> {
+        self.libraries().iter().filter_map(|source| SavedIndex::in_source(source)).collect()
+    }
+
+    /// Writes the keys that `form` asks for.
+    pub(super) fn write(&mut self, sink: &mut dyn Sink, form: Form<'_>) -> io::Result<Written> {
+        let progress = progress::bar(progress::RECORDS, "exporting", Some(self.copy.key_count));
+        let count = sink::copy(self, sink, &progress, |found| form.wanted_part(found))?;
+        let notes = [self.copy.notes(), self.moves.notes_of_export()].concat();
+        Ok(Written { count, notes, ..Written::default() })
+    }
+
+    /// Returns a key in the database in which its application has it.
+    fn with_own_number(&self, found: Found) -> Found {
+        let Some(((stored, _), application)) = found.key().zip(self.application.as_ref()) else {
+            return found;
+        };
+        match (0..).zip(&application.databases).find(|(_, number)| **number == stored) {
+            Some((database, _)) => found.moved_to(database),
+            None => Found::Bad("a server has sent a key of another application".to_owned()),
+        }
+    }
+}
+
+impl Source for Snapshot {
+    fn next(&mut self) -> io::Result<Found> {
+        let marked = |error: io::Error| io::Error::new(error.kind(), NoSnapshot(error.to_string()));
+        let found = self.copy.next().map_err(marked)?;
+        let found = self.with_own_number(found);
+        Ok(self.moves.as_finished(found))
+    }
+
+    fn place(&self) -> Place {
+        self.copy.place()
+    }
+
+    fn position(&self) -> u64 {
+        self.copy.position()
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        match &self.application {
+            Some(application) => application.libraries.clone(),
+            None => self.copy.libraries(),
+        }
+    }
+}
+
+impl fmt::Display for NoSnapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl error::Error for NoSnapshot {}
