@@ -16,7 +16,7 @@ use transfer::compare::copies;
 use transfer::connections::routes::Routes;
 use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
-use transfer::sources::redis_keys::{RedisKeys, Wanted};
+use transfer::sources::redis_keys::RedisKeys;
 use transfer::sources::source::Amount;
 use transfer::writer::store::{Rules, store_all};
 
@@ -159,8 +159,7 @@ fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), An
     }
     let database_count = if copying.empty { 0 } else { sibling.database_count() };
     let databases: Vec<u8> = (0..database_count).collect();
-    let keys =
-        RedisKeys::of_own_databases(connection, &databases, Wanted::All, b"").map_err(failed)?;
+    let keys = RedisKeys::of_own_databases(connection, &databases).map_err(failed)?;
     let rules = Rules::for_sibling(client, &sibling, Routes::within(&sibling), sources);
     let source_name = Path::new(&worker.progress.application.name);
     store_all(client, Box::new(keys), Amount::Unknown, source_name, rules)

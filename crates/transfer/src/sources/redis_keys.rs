@@ -12,7 +12,6 @@ use std::io;
 use std::time::Duration;
 
 use redis::indexes::SavedIndex;
-use resp::Reply;
 
 use super::redis_flights::REQUESTS_LEN_MAX;
 use super::redis_times::Times;
@@ -20,7 +19,7 @@ use super::redis_values::{Held, ValueReader};
 use super::source::Source;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
-use crate::connections::redis_connection::{RedisConnection, error_of, prefix_pattern, refused};
+use crate::connections::redis_connection::RedisConnection;
 use crate::connections::redis_databases::Survey;
 use crate::keys::entry::{Entry, Found, Place};
 use crate::keys::piece::{Part, Piece, Tally, shown_key};
@@ -31,25 +30,10 @@ const WALK_COUNT_MAX: usize = 16;
 
 const NO_SUCH_TYPE: &str = "Ringcask has no such type";
 
-/// What is read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wanted {
-    /// All keys, with their values.
-    All,
-    /// All but the strings of database 0.
-    Pieces,
-    /// Only the types of those, to say that they are left out, and why.
-    Types(&'static str),
-}
-
 /// The keys of a server that speaks Redis's protocol.
 #[derive(Debug)]
 pub struct RedisKeys {
     values: ValueReader,
-    wanted: Wanted,
-    /// Whether the strings of database 0 are read whatever is wanted.
-    has_entries: bool,
-    pattern: Vec<u8>,
     value_len_max: usize,
     /// The databases that are still to be read, each with the number that its keys get.
     databases: VecDeque<(u32, u8)>,
@@ -71,13 +55,10 @@ pub struct RedisKeys {
 }
 
 impl RedisKeys {
-    fn new(values: ValueReader, wanted: Wanted, prefix: &[u8], value_len_max: usize) -> Self {
+    fn new(values: ValueReader, value_len_max: usize) -> Self {
         let (databases, keys, walks, others, left_out, notes) = Default::default();
         Self {
             values,
-            wanted,
-            has_entries: false,
-            pattern: prefix_pattern(prefix),
             value_len_max,
             databases,
             database: 0,
@@ -126,7 +107,7 @@ impl RedisKeys {
             libraries,
             left_out: left_out.into_iter().chain(unread_libraries).collect(),
             notes: doubt.into_iter().chain(notes).collect(),
-            ..Self::new(values, Wanted::All, b"", value_len_max)
+            ..Self::new(values, value_len_max)
         };
         Ok((keys, key_counts.values().sum()))
     }
@@ -143,7 +124,7 @@ impl RedisKeys {
     }
 
     fn on_demand(values: ValueReader) -> Self {
-        Self { unread: Some(Vec::new()), ..Self::new(values, Wanted::All, b"", usize::MAX) }
+        Self { unread: Some(Vec::new()), ..Self::new(values, usize::MAX) }
     }
 
     /// Makes it read these keys next. The earlier ones must have been read to their end.
@@ -181,24 +162,14 @@ impl RedisKeys {
         &mut self.values.connection
     }
 
-    /// Returns the keys of a Ringcask server that are in these databases and begin with `prefix`.
-    pub fn of_own_databases(
-        mut connection: RedisConnection,
-        databases: &[u8],
-        wanted: Wanted,
-        prefix: &[u8],
-    ) -> io::Result<Self> {
+    /// Returns the keys of a Ringcask server that are in these databases.
+    pub fn of_own_databases(mut connection: RedisConnection, databases: &[u8]) -> io::Result<Self> {
         // A stream tells only how long ago its pending entries were delivered.
         let clock = Clock::of(&mut connection)?.unwrap_or(Clock::LOCAL);
         let mut values = ValueReader::of_own(connection);
         values.times = Times::of_own(clock);
         let databases = databases.iter().map(|number| (u32::from(*number), *number)).collect();
-        Ok(Self { databases, ..Self::new(values, wanted, prefix, usize::MAX) })
-    }
-
-    /// Makes it read the strings of database 0 too, where the line protocol does not reach them.
-    pub fn with_entries(self) -> Self {
-        Self { has_entries: true, ..self }
+        Ok(Self { databases, ..Self::new(values, usize::MAX) })
     }
 
     /// Takes one step towards the next values: asks for them, scans, or selects the next database.
@@ -207,54 +178,15 @@ impl RedisKeys {
         if !self.keys.is_empty() || self.values.flights.has_keys() {
             self.values.ask(&mut self.keys)?;
         } else if let Some(cursor) = self.cursor.take() {
-            let (next, keys) = self.values.connection.scan(&cursor, &self.pattern)?;
+            let (next, keys) = self.values.connection.scan(&cursor, b"*")?;
             self.cursor = next;
             self.keys = keys.into();
-            let needs_types = match self.wanted {
-                Wanted::All => false,
-                Wanted::Pieces => self.database == 0 && !self.has_entries,
-                Wanted::Types(_) => true,
-            };
-            if needs_types {
-                self.sift()?;
-            }
         } else {
             let Some((number, own)) = self.databases.pop_front() else { return Ok(false) };
             self.values.connection.select(number)?;
             (self.database, self.cursor) = (own, Some(b"0".to_vec()));
         }
         Ok(true)
-    }
-
-    /// Asks for the types of the scanned keys, and keeps those whose contents are wanted.
-    fn sift(&mut self) -> io::Result<()> {
-        let (connection, mut left) = (&mut self.values.connection, std::mem::take(&mut self.keys));
-        while !left.is_empty() {
-            let full =
-                left.iter().position(|key| connection.add(&[b"TYPE", key]) >= REQUESTS_LEN_MAX);
-            connection.send()?;
-            for key in left.drain(..full.map_or(left.len(), |index| index + 1)) {
-                let name = connection.reply(|reply| match reply {
-                    Reply::Simple(name) => Ok(String::from_utf8_lossy(name).into_owned()),
-                    other => Err(refused(error_of(other))),
-                })?;
-                match (name, self.wanted) {
-                    (Err(error), _) => {
-                        self.left_out.push(format!("{}: {error}", Place::Key(self.database, key)))
-                    }
-                    (Ok(name), _) if name == "none" => {}
-                    (Ok(name), _) if name == "string" && self.database == 0 && !key.is_empty() => {
-                        // Otherwise the line protocol's scan has found it.
-                        if self.has_entries {
-                            self.keys.push_back(key);
-                        }
-                    }
-                    (Ok(name), Wanted::Types(_)) => self.others.add(&name, self.database, &key),
-                    _ => self.keys.push_back(key),
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Executes a request for each of the first collections that needs one, as far as they fit a flight.
@@ -358,12 +290,11 @@ impl Source for RedisKeys {
                     },
                     None => drop(self.walks.pop_front()),
                 },
-                None => match self.advance()? {
-                    false => return Ok(Found::End),
-                    // A scan may find nothing for long, and the caller must be able to stop.
-                    true if self.wanted != Wanted::All => return Ok(Found::Nothing),
-                    true => {}
-                },
+                None => {
+                    if !self.advance()? {
+                        return Ok(Found::End);
+                    }
+                }
             }
         }
     }
@@ -381,9 +312,8 @@ impl Source for RedisKeys {
     }
 
     fn left_out(&self) -> Vec<String> {
-        let why = if let Wanted::Types(why) = self.wanted { why } else { NO_SUCH_TYPE };
         let unread = self.unread.iter().flatten().map(|(_, why)| why.clone()).collect();
-        [self.others.lines(why), self.left_out.clone(), unread].concat()
+        [self.others.lines(NO_SUCH_TYPE), self.left_out.clone(), unread].concat()
     }
 
     fn notes(&self) -> Vec<String> {
