@@ -128,10 +128,8 @@ fn every_command_of_kvclient_works_with_tls_and_users() {
         listed(&run(&mut kvclient("--help")), "").into_iter().collect();
     left.extend(listed(&run(&mut kvclient("cluster --help")), "cluster "));
     left.extend(listed(&run(&mut kvclient("app --help")), "app "));
-    // `Secrets` has run the first two, and `remotes` runs the next two. None of them needs a server.
-    left.retain(|name| {
-        !["local", "passwd", "ship", "fetch", "cluster watch"].contains(&name.as_str())
-    });
+    // `Secrets` has run the first two, and `remotes` runs the next one. None of them needs a server.
+    left.retain(|name| !["local", "passwd", "fetch", "cluster watch"].contains(&name.as_str()));
     assert!(left.len() > 20, "{left:?}");
     for (words, said) in SCRIPT {
         let ended = run(&mut kvclient(words));

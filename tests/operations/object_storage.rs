@@ -1,4 +1,4 @@
-//! `scripts/back-up.sh` as the manual has it, with a local folder as rclone's remote. `remotes/` tests S3.
+//! The manual's commands for remotes, with a local folder as rclone's remote. `remotes/` tests S3.
 
 use harness::binaries::{binary, top};
 use harness::resp::Resp;
@@ -6,8 +6,14 @@ use harness::{Ended, Server, folder, has_command, run, skip};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 use std::{env, fs};
 use tempfile::TempDir;
+
+use super::remotes::shipping::ship;
+
+const BACK_UP: &str = "kvclient backup --remote";
+const FETCH: &str = "kvclient fetch";
 
 const OLD_BACKUPS: [&str; 2] =
     ["20010101T000000Z.backup.zst.age", "20020101T000000Z.backup.zst.age"];
@@ -19,8 +25,7 @@ fn from_guide(start: &str) -> String {
     let line =
         guide.lines().filter_map(|it| it.strip_prefix("$ ")).find(|it| it.starts_with(start));
     let line = line.unwrap().replace("s3:bucket/ringcask", "./remote").replace(" 14", " 2");
-    let line = line.replace("s3:bucket/history", "./remote");
-    line.replace("scripts/", &format!("{}/scripts/", top().display()))
+    line.replace("s3:bucket/history", "./remote")
 }
 
 /// Returns a shell command that runs in `home`, and prefers the programs there.
@@ -34,10 +39,12 @@ fn shell(home: &Path, server: &Server, line: &str) -> Command {
     command
 }
 
+/// Returns the names in a folder that are not hidden, in order.
 fn names_in(folder: &Path) -> Vec<String> {
     let files = fs::read_dir(folder).unwrap();
     let mut names: Vec<_> =
         files.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+    names.retain(|name| !name.starts_with('.'));
     names.sort();
     names
 }
@@ -99,7 +106,7 @@ fn the_new_backup_always_stays_and_so_does_the_newest_that_is_over_twice_as_larg
         (&[(2998, 100), (2999, 100)], &[2999], "has a later time than the new backup"),
     ] {
         let Some(site) = Site::with_backups(before) else { return };
-        let said = site.run("scripts/back-up.sh").succeeded().stderr;
+        let said = site.run(BACK_UP).succeeded().stderr;
         assert!(said.contains(warning), "{said}");
         let is_old = |name: &String| before.iter().any(|(year, _)| name_of(*year) == *name);
         let (old, new): (Vec<_>, Vec<_>) = names_in(&site.remote()).into_iter().partition(is_old);
@@ -114,11 +121,11 @@ fn the_servers_learn_of_a_backup_only_once_it_is_stored() {
     let is_noted = || !site.server.ask("info").contains("last_backup_at_s none");
     for failure in ["[ $1 != rcat ] || { cat >/dev/null; exit 1; }", "[ $1 != moveto ] || exit 1"] {
         site.wrap_rclone(failure);
-        assert_eq!(site.run("scripts/back-up.sh").code(), 1);
+        assert_eq!(site.run(BACK_UP).code(), 1);
         assert!(!is_noted(), "{failure}");
     }
     site.wrap_rclone("");
-    site.run("scripts/back-up.sh").succeeded();
+    site.run(BACK_UP).succeeded();
     assert!(is_noted());
 }
 
@@ -128,7 +135,7 @@ fn the_chunks_for_s3_hold_625_gib_or_four_times_the_largest_backup() {
     for (backups, chunk) in [(&[][..], "64M\n"), (&[(2001, 1 << 40)], "420M\n")] {
         let Some(site) = Site::with_backups(backups) else { return };
         site.wrap_rclone("[ $1 != rcat ] || echo $RCLONE_S3_CHUNK_SIZE >chunk");
-        site.run("scripts/back-up.sh").succeeded();
+        site.run(BACK_UP).succeeded();
         assert_eq!(fs::read_to_string(site.home.path().join("chunk")).unwrap(), chunk);
     }
 }
@@ -148,11 +155,11 @@ fn a_backup_comes_back_and_one_that_fails_half_way_replaces_and_deletes_nothing(
         fs::write(remote.join(name), "old").unwrap();
     }
     run(&mut shell(home, &server, &from_guide("age-keygen"))).succeeded();
-    let back_up = from_guide("scripts/back-up.sh");
+    let back_up = from_guide(BACK_UP);
 
     let broken = home.join("rclone");
     let real = "PATH=${PATH#*:} exec rclone \"$@\"";
-    write_script(&broken, &format!("[ $1 != rcat ] || {{ head -c 60 >$3; exit 1; }}\n{real}"));
+    write_script(&broken, &format!("[ $1 != rcat ] || {{ head -c 60 >$4; exit 1; }}\n{real}"));
     let before = names_in(&remote);
     let failed = run(&mut shell(home, &server, &back_up));
     assert!(failed.code() == 1 && failed.stderr.contains("no backup was saved"), "{failed:?}");
@@ -206,10 +213,14 @@ impl Site {
         }
     }
 
-    fn send_history(&self) -> Ended {
-        let start = "scripts/back-up.sh --history";
-        let line = from_guide(start).replace("--history", "--history --once") + " 0";
-        run(&mut shell(self.home.path(), &self.server, &line))
+    /// Sends the recorder's folder, until the remote has just these files.
+    fn send_history(&self, expected: &[String]) {
+        let key = run(&mut shell(self.home.path(), &self.server, "age-keygen -y backup.key"));
+        let past = self.home.path().join("past");
+        let remote = self.remote().display().to_string();
+        let has_arrived = || self.remote().exists() && names_in(&self.remote()) == expected;
+        ship(&past, &remote, &key.succeeded().stdout, Duration::from_secs(1), has_arrived);
+        assert_eq!(names_in(&self.remote()), expected);
     }
 }
 
@@ -231,42 +242,33 @@ fn a_remote_history_loses_files_only_before_a_base_with_an_old_moment_r134() {
             fs::write(site.remote().join(name), "old").unwrap();
         }
         site.record(local);
-        site.send_history().succeeded();
         let kept = if is_old_deleted { "" } else { OLD };
         let mut expected = encrypted_names(&format!("{kept} {local}"));
         expected.sort();
         expected.dedup();
         expected.push(name_of(2001));
-        assert_eq!(names_in(&site.remote()), expected, "{local}");
+        site.send_history(&expected);
     }
 }
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
-fn a_history_is_sent_encrypted_and_without_a_gap_and_a_damaged_file_is_named() {
+fn a_history_is_sent_encrypted_and_a_damaged_file_is_named() {
     const FILES: &str = "1-1-b1 1-1-m 1-2-v 1-3-m";
     let Some(site) = Site::with_backups(&[]) else { return };
-    assert!(site.run("scripts/back-up.sh --fetch").stderr.contains("found no history"));
+    assert!(site.run(FETCH).stderr.contains("found no history"));
     site.record(FILES);
-    site.wrap_rclone("case $1$5 in copyto*.void.*.part) echo half >$5; exit 1; esac");
-    let failed = site.send_history();
-    assert!(failed.code() == 1 && failed.stderr.contains("lacks 2 files"), "{failed:?}");
-    let mut whole = names_in(&site.remote());
-    whole.retain(|name| !name.ends_with(".part"));
-    assert_eq!(whole, encrypted_names("1-1-b1 1-1-m"));
-
-    site.wrap_rclone("");
+    fs::create_dir(site.remote()).unwrap();
     let leftover = format!("{}.4711.part", history_names(FILES)[2]);
     fs::write(site.remote().join(leftover), "of a run that was killed").unwrap();
-    site.send_history().succeeded();
-    assert_eq!(names_in(&site.remote()), encrypted_names(FILES));
+    site.send_history(&encrypted_names(FILES));
     let last = site.remote().join(&encrypted_names(FILES)[3]);
     let whole = fs::read(&last).unwrap();
     assert!(!whole.escape_ascii().to_string().contains("plain-word"));
     fs::write(&last, &whole[..whole.len() - 1]).unwrap();
     let past = site.home.path().join("past");
     fs::remove_dir_all(&past).unwrap();
-    let failed = site.run("scripts/back-up.sh --fetch");
+    let failed = site.run(FETCH);
     assert!(
         failed.code() == 1 && failed.stderr.contains(".moment.zst.age was not fetched"),
         "{failed:?}"
@@ -274,7 +276,7 @@ fn a_history_is_sent_encrypted_and_without_a_gap_and_a_damaged_file_is_named() {
     assert_eq!(names_in(&past), history_names("1-1-b1 1-1-m 1-2-v"));
 
     fs::write(&last, whole).unwrap();
-    site.run("scripts/back-up.sh --fetch").succeeded();
+    site.run(FETCH).succeeded();
     for name in history_names(FILES) {
         assert_eq!(fs::read_to_string(past.join(&name)).unwrap(), format!("plain-word {name}"));
     }

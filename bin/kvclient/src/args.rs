@@ -11,12 +11,12 @@ use crate::cluster::ClusterArgs;
 use crate::cluster::cache::CacheArgs;
 use crate::data::compare::CompareArgs;
 use crate::data::export::ExportArgs;
+use crate::data::fetch::FetchArgs;
 use crate::data::import::ImportArgs;
 use crate::data::record::RecordArgs;
 use crate::data::remote_backup::RemoteArgs;
 use crate::data::retention::KeepArgs;
 use crate::data::selection::Selection;
-use crate::data::ship::{FetchArgs, ShipArgs};
 use crate::deploy::DeployArgs;
 use crate::inside::entry::is_address;
 use crate::keys::parse_database;
@@ -236,8 +236,6 @@ pub(crate) enum OneShot {
         #[arg(value_name = "BACKUP")]
         folder: PathBuf,
     },
-    /// Send the folder of a history to a remote, until it is stopped. It needs no server, so no alert watches it: prefer `backup --follow --remote`.
-    Ship(ShipArgs),
     /// Copy the files of a remote's history that a folder lacks into it. A restore needs no such copy.
     Fetch(FetchArgs),
     /// Store the entries of a file (`put` lines, CSV, TSV, JSON Lines, a Redis dump), or all keys of a running Redis.
@@ -288,7 +286,7 @@ impl OneShot {
     pub(crate) fn uses_servers(&self) -> bool {
         match self {
             Self::Local { .. } | Self::Verify { .. } | Self::Passwd { .. } => false,
-            Self::Ship(_) | Self::Fetch(_) | Self::Deploy(_) => false,
+            Self::Fetch(_) | Self::Deploy(_) => false,
             Self::Restore { cluster, .. } => *cluster,
             _ => true,
         }

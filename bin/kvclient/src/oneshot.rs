@@ -23,6 +23,7 @@ use crate::data::audit;
 use crate::data::compare;
 use crate::data::copy_cluster;
 use crate::data::export;
+use crate::data::fetch;
 use crate::data::follow;
 use crate::data::import;
 use crate::data::pull::{self, Confirming};
@@ -31,7 +32,6 @@ use crate::data::remote_backup::{self, RemoteArgs};
 use crate::data::remote_source::is_remote;
 use crate::data::restore_backup::Request;
 use crate::data::restore_cluster;
-use crate::data::ship;
 use crate::data::verify_cluster;
 use crate::data::verify_file;
 use crate::deploy;
@@ -125,8 +125,7 @@ fn run_with_files(
         OneShot::Verify { .. } | OneShot::Restore { .. } => {
             read_backup(command, session, application)
         }
-        OneShot::Ship(args) => ship::ship(args, interrupt),
-        OneShot::Fetch(args) => ship::fetch(&args, interrupt),
+        OneShot::Fetch(args) => fetch::run(&args, interrupt),
         OneShot::Import(args) if args.dry_run => {
             let is_known =
                 session.client().is_ok_and(|client| server_info::adopt_limits(client).is_ok());
@@ -178,6 +177,7 @@ fn back_up(
             to,
             sending: ref sending @ RemoteArgs { remote: Some(ref folder), .. },
             keeping,
+            recording,
             ..
         } => {
             if to.is_some() {
@@ -185,15 +185,17 @@ fn back_up(
                 return Ok(Status::Usage);
             }
             let send = |client: &mut Client| {
-                remote_backup::run(client, folder, application, sending, &keeping)
+                remote_backup::run(client, folder, application, sending, &keeping, recording.store)
             };
             let status = with_client(session, send)?;
             Ok(note_moves(session, status))
         }
-        OneShot::Backup { to: Some(file), no_confirm, keeping, .. } => {
+        OneShot::Backup { to: Some(file), no_confirm, keeping, recording, .. } => {
             let confirming = if no_confirm { Confirming::Later } else { Confirming::AtOnce };
-            let pull = |client: &mut Client| pull::run(client, &file, application, confirming);
-            let status = keeping.around(&file, || with_client(session, pull))?;
+            let pull = |client: &mut Client| {
+                pull::run(client, &file, application, confirming, recording.store)
+            };
+            let status = keeping.around(&file, recording.store, || with_client(session, pull))?;
             Ok(note_moves(session, status))
         }
         OneShot::Backup { folder: Some(folder), .. } => {

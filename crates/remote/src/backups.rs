@@ -4,11 +4,12 @@
 //!
 //! The new backup stays, and the others whose names sort last, up to the count. Of the rest, the
 //! newest that is over twice as large as the new one stays too, and likewise the newest that is
-//! over twice as large as that one.
+//! over twice as large as that one. The backups of other stores neither count nor go (R194).
 
 use std::fmt;
 
 use crate::encryption::ENDING;
+use crate::owners::{Shelf, Writer, label_of};
 use crate::transport::Listed;
 
 /// How the name of a backup ends, before it is encrypted.
@@ -33,10 +34,10 @@ pub enum Series<'a> {
 }
 
 impl Series<'_> {
-    /// Returns whether a file is a backup of this series.
+    /// Returns whether the backup of this name is one of this series.
     #[must_use]
     pub fn has(self, name: &str) -> bool {
-        let Some(stem) = stem_of(name) else { return false };
+        let stem = stem_of(name).unwrap_or(name);
         match self {
             Self::Timed(prefix) => stem
                 .strip_prefix(prefix)
@@ -46,13 +47,18 @@ impl Series<'_> {
                 .is_some_and(|rest| rest.starts_with(|it: char| it.is_ascii_digit())),
         }
     }
+}
 
-    /// Returns whether a file is what a failed backup of this series has left.
-    fn has_failed(self, file: &Listed) -> bool {
-        let is_lesser = file.is_part() || file.name.ends_with(".inconsistent");
-        let stem = file.name.rsplit_once(PLAIN_ENDING).map(|(stem, _)| stem);
-        is_lesser && stem.is_some_and(|stem| self.has(&format!("{stem}{PLAIN_ENDING}")))
-    }
+/// Returns the backup that a file was to become, if a failure has left it.
+fn unfinished_backup(file: &Listed) -> Option<&str> {
+    let name = match file.name.strip_suffix(".inconsistent") {
+        Some(name) => name,
+        None if file.is_part() => &file.name,
+        None => return None,
+    };
+    let (stem, rest) = name.rsplit_once(PLAIN_ENDING)?;
+    let ending_len = if rest.starts_with(ENDING) { ENDING.len() } else { 0 };
+    name.get(..stem.len() + PLAIN_ENDING.len() + ending_len)
 }
 
 /// Something that the retention has found, and that a person should look at.
@@ -60,6 +66,13 @@ impl Series<'_> {
 pub enum Warning {
     /// This backup sorts after the new one.
     Later(String),
+    /// Other stores have written so many backups of the series, which this store leaves alone.
+    OtherStores {
+        /// Their number.
+        count: usize,
+        /// This store's id.
+        store: u128,
+    },
     /// This backup stays, because the store may have been emptied by mistake.
     Larger {
         /// The old backup.
@@ -78,6 +91,10 @@ impl fmt::Display for Warning {
                     "{name} has a later time than the new backup, and counts as the newest backup"
                 )
             }
+            Self::OtherStores { count, store } => write!(
+                f,
+                "the backups of other stores stay, {count} in all; with `--store {store:032x}` they count as this store's"
+            ),
             Self::Larger { old: Listed { name, len }, new_len } => write!(
                 f,
                 "{name} stays too, because it is over twice as large as the new backup: {len} and {new_len} bytes"
@@ -91,6 +108,8 @@ impl fmt::Display for Warning {
 pub struct Retention {
     /// The files to delete, the oldest first.
     pub obsolete: Vec<String>,
+    /// The labels to delete at a remote once those files are gone, and no earlier.
+    pub labels: Vec<String>,
     /// What to tell the user.
     pub warnings: Vec<Warning>,
 }
@@ -99,10 +118,22 @@ pub struct Retention {
 /// new one, and the newest others. Of the rest, the newest that is over twice as large as the new
 /// one stays too, and so on from that one. What earlier failures have left goes.
 #[must_use]
-pub fn retention(files: &[Listed], new: &Listed, series: Series<'_>, kept_count: u32) -> Retention {
+pub fn retention(
+    shelf: &Shelf,
+    new: &Listed,
+    writer: Writer,
+    series: Series<'_>,
+    kept_count: u32,
+) -> Retention {
     let mut retention = Retention::default();
-    let mut others: Vec<_> =
-        files.iter().filter(|it| it.name != new.name && series.has(&it.name)).collect();
+    let is_other = |it: &&Listed| {
+        it.name != new.name && series.has(&it.name) && unfinished_backup(it).is_none()
+    };
+    let (mut others, foreign): (Vec<_>, Vec<_>) =
+        shelf.backups.iter().filter(is_other).partition(|it| writer.owns(shelf, &it.name));
+    if !foreign.is_empty() {
+        retention.warnings.push(Warning::OtherStores { count: foreign.len(), store: writer.store });
+    }
     others.sort_by(|one, next| next.name.cmp(&one.name));
     let is_in_series = series.has(&new.name);
     if let Some(newest) = others.first().filter(|it| is_in_series && it.name > new.name) {
@@ -120,10 +151,16 @@ pub fn retention(files: &[Listed], new: &Listed, series: Series<'_>, kept_count:
         }
     }
     // A later part may be that of a backup which is under way.
-    let is_earlier = |file: &Listed| file.name < new.name || file.name.starts_with(&new.name);
-    surplus.extend(files.iter().filter(|file| series.has_failed(file) && is_earlier(file)));
+    let is_over =
+        |name: &str| series.has(name) && name <= new.name.as_str() && writer.owns(shelf, name);
+    surplus.extend(shelf.files.iter().filter(|file| unfinished_backup(file).is_some_and(is_over)));
     retention.obsolete = surplus.into_iter().map(|file| file.name.clone()).collect();
     retention.obsolete.sort();
+
+    let is_gone = |name: &String| shelf.find(name).is_none() || retention.obsolete.contains(name);
+    let unlabelled = shelf.stores.iter().filter(|(name, _)| is_over(name) && is_gone(name));
+    let labels = unlabelled.flat_map(|(name, stores)| stores.iter().map(|it| label_of(name, *it)));
+    retention.labels = labels.collect();
     retention
 }
 
@@ -151,10 +188,31 @@ mod tests {
             ("j-1.backup.7.part j-5.backup.7.part", "j-4", "j-1.backup.7.part", 0),
         ] {
             let files: Vec<_> = before.split(' ').chain([new]).map(file).collect();
-            let decided = retention(&files, &file(new), Series::Prefixed("j-"), 2);
+            let shelf = Shelf::at_remote(files);
+            let decided =
+                retention(&shelf, &file(new), Writer::new(1, None), Series::Prefixed("j-"), 2);
             let expected: Vec<_> = obsolete.split(' ').map(|word| file(word).name).collect();
             assert_eq!(decided.obsolete, expected, "{before}");
             assert_eq!(decided.warnings.len(), warning_count, "{before}");
+        }
+    }
+
+    #[test]
+    fn a_store_counts_and_deletes_only_its_own_backups_parts_and_labels_r194() {
+        let label = |(name, store)| Listed { name: label_of(&file(name).name, store), len: 0 };
+        let labels = [("j-1", 1), ("j-2", 2), ("j-3", 1), ("j-4", 2), ("j-5", 1)].map(label);
+        let files = "j-0 j-1 j-2 j-3.backup.7.part j-4.backup.7.part j-5".split(' ').map(file);
+        let shelf = Shelf::at_remote(files.chain(labels.clone()).collect());
+        for (named, obsolete, label_indexes) in [
+            (None, "j-0 j-1 j-3.backup.7.part", &[0, 2][..]),
+            (Some(1), "j-0 j-1 j-2 j-3.backup.7.part j-4.backup.7.part", &[0, 1, 2, 3]),
+        ] {
+            let writer = Writer::new(1, named);
+            let decided = retention(&shelf, &file("j-5"), writer, Series::Prefixed("j-"), 1);
+            let expected: Vec<_> = obsolete.split(' ').map(|word| file(word).name).collect();
+            assert_eq!(decided.obsolete, expected);
+            assert!(decided.labels.iter().eq(label_indexes.iter().map(|it| &labels[*it].name)));
+            assert_eq!(decided.warnings.len(), usize::from(named.is_none()));
         }
     }
 

@@ -20,12 +20,14 @@
 //! | `shipping` | its host, on threads of its own |
 //! | `remote_folder` | reads a history at a remote |
 //! | `backups` | the names of backups, and their retention |
+//! | `owners` | whose backup a file is, and who may replace it |
 
 pub mod backups;
 mod call;
 mod encryption;
 mod key_change;
 mod markers;
+pub mod owners;
 mod remote_folder;
 mod shipper;
 mod shipping;

@@ -7,7 +7,7 @@ use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle, Scope};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use client::Interrupt;
 use crossbeam_channel::{Receiver, Sender, unbounded};
@@ -19,14 +19,8 @@ use crate::remote_folder::remote_name;
 use crate::shipper::{Action, Event, Job, Report, Shipper};
 use crate::transport::Remote;
 
-/// How often the shipper's pauses and the interrupt are looked at.
+/// How often the shipper's pauses are looked at.
 const TICK_EVERY: Duration = Duration::from_millis(250);
-
-/// How often a folder that another process records into is looked at. It is read only if it has changed.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-
-/// A folder's time of change is coarse, so it shows a further change only after this time.
-const CHANGE_TIME_STEP: Duration = Duration::from_millis(100);
 
 /// For how long a recorder that stops still sends its last files.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,17 +56,6 @@ enum Message {
     Stop,
 }
 
-/// How the host learns of new files, and when it ends.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
-    /// The recorder tells it of files, and stops it.
-    BesideRecorder,
-    /// It looks at the folder until the interrupt.
-    Watching,
-    /// It sends what is there, and ends at the first failure.
-    Once,
-}
-
 /// The shipping of a history beside its recorder.
 #[derive(Debug)]
 pub struct Shipping {
@@ -91,7 +74,7 @@ impl Shipping {
         destination: Destination,
         report: impl FnMut(Report) + Send + 'static,
     ) -> io::Result<Self> {
-        let host = Host::new(source, destination, Interrupt::default(), Mode::BesideRecorder)?;
+        let host = Host::new(source, destination)?;
         let messages = host.sender.clone();
         let host = thread::Builder::new().name("ship".to_owned()).spawn(|| host.run(report))?;
         Ok(Self { messages, host })
@@ -113,48 +96,22 @@ impl Shipping {
         drop(self.messages.send(Message::Stop));
         self.host.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
-
-    /// Sends a folder that another process records into, until `interrupt` is raised. Returns how
-    /// many files the remote lacks then.
-    pub fn watch(
-        source: Source,
-        destination: Destination,
-        interrupt: Interrupt,
-        report: impl FnMut(Report),
-    ) -> io::Result<usize> {
-        Ok(Host::new(source, destination, interrupt, Mode::Watching)?.run(report))
-    }
-
-    /// Sends the files that a folder has now. Returns how many of them the remote still lacks.
-    pub fn once(
-        source: Source,
-        destination: Destination,
-        interrupt: Interrupt,
-        report: impl FnMut(Report),
-    ) -> io::Result<usize> {
-        Ok(Host::new(source, destination, interrupt, Mode::Once)?.run(report))
-    }
 }
 
 struct Host {
     shipper: Shipper,
-    mode: Mode,
     source: Source,
     worker: Arc<Worker>,
-    interrupt: Interrupt,
     /// Ends the jobs that still run at the end.
     given_up: Interrupt,
     sender: Sender<Message>,
     messages: Receiver<Message>,
     /// The chain whose store the shipper knows.
     known_chain: Option<u64>,
-    /// The folder's time of change when it was read, and when that was last compared.
-    changed_at: Option<SystemTime>,
-    looked_at: Instant,
 }
 
 impl Host {
-    fn new(source: Source, to: Destination, interrupt: Interrupt, mode: Mode) -> io::Result<Self> {
+    fn new(source: Source, to: Destination) -> io::Result<Self> {
         fs::read_dir(&source.path)?;
         let given_up = Interrupt::default();
         let remote = Remote::new(&to.remote, given_up.clone());
@@ -164,16 +121,12 @@ impl Host {
         let (sender, messages) = unbounded();
         Ok(Self {
             shipper: Shipper::new(to.keep, to.store),
-            mode,
             source,
             worker,
-            interrupt,
             given_up,
             sender,
             messages,
             known_chain: None,
-            changed_at: None,
-            looked_at: Instant::now(),
         })
     }
 
@@ -189,25 +142,18 @@ impl Host {
     fn serve<'s>(&mut self, scope: &'s Scope<'s, '_>, report: &mut impl FnMut(Report)) {
         let started_at = Instant::now();
         let mut stopped_at: Option<Instant> = None;
-        let mut has_failed = false;
         let mut events = self.read_folder(report);
-        while !self.interrupt.is_raised() {
+        loop {
             for event in events {
                 for action in self.shipper.step(started_at.elapsed(), event) {
                     match action {
                         Action::Start(job) => self.start(scope, job),
-                        Action::Tell(told) => {
-                            has_failed |= matches!(told, Report::NotSent(_));
-                            report(told);
-                        }
+                        Action::Tell(told) => report(told),
                     }
                 }
             }
-            let is_over = match stopped_at {
-                Some(at) => self.shipper.waiting_count() == 0 || at.elapsed() >= STOP_TIMEOUT,
-                None => self.mode == Mode::Once && (has_failed || !self.shipper.is_busy()),
-            };
-            if is_over {
+            let is_done = self.shipper.waiting_count() == 0 && !self.shipper.is_busy();
+            if stopped_at.is_some_and(|at| is_done || at.elapsed() >= STOP_TIMEOUT) {
                 return;
             }
             events = match self.messages.recv_timeout(TICK_EVERY) {
@@ -219,9 +165,6 @@ impl Host {
                 }
                 Err(_) => vec![Event::Tick],
             };
-            if self.mode == Mode::Watching && self.has_folder_changed() {
-                events.extend(self.read_folder(report));
-            }
         }
     }
 
@@ -231,7 +174,7 @@ impl Host {
             Event::Written(name) => Vec::from_iter(self.store_of(*name)),
             // The file may have left the folder.
             Event::Failed(Job::Send(_), _) => self.read_folder(report),
-            // Another process may have sent a new file, which would look like another folder's.
+            // A new file that the shipper has not heard of would look like another folder's.
             Event::Listed { .. } => self.read_folder(report),
             _ => Vec::new(),
         };
@@ -249,22 +192,7 @@ impl Host {
         }
     }
 
-    fn folder_changed_at(&self) -> Option<SystemTime> {
-        let time = fs::metadata(&self.source.path).and_then(|it| it.modified()).ok()?;
-        let is_recent = time.elapsed().is_ok_and(|age| age < CHANGE_TIME_STEP);
-        if is_recent { None } else { Some(time) }
-    }
-
-    fn has_folder_changed(&mut self) -> bool {
-        if self.looked_at.elapsed() < LOOK_EVERY {
-            return false;
-        }
-        self.looked_at = Instant::now();
-        self.changed_at.is_none() || self.changed_at != self.folder_changed_at()
-    }
-
     fn read_folder(&mut self, report: &mut impl FnMut(Report)) -> Vec<Event> {
-        self.changed_at = self.folder_changed_at();
         match files_in(&self.source.path) {
             Ok(files) => {
                 let store = files.last().and_then(|newest| self.store_of(*newest));

@@ -42,7 +42,10 @@ const CHUNK_MIB_MIN: u64 = 5;
 const PARTS_PREFIX: &str = ".parts-";
 
 /// Settings of `rclone` that hold unless the user's environment has them.
-const DEFAULTS: [(&str, &str); 3] = [
+const DEFAULTS: [(&str, &str); 4] = [
+    // Otherwise each call probes the server's shell, and tries for seconds to save the result in
+    // settings that a service may only read.
+    ("RCLONE_SFTP_SHELL_TYPE", "none"),
     // Otherwise each upload tries to create the bucket, which few keys may.
     ("RCLONE_S3_NO_CHECK_BUCKET", "true"),
     // The callers try again, and report each failure.
@@ -234,7 +237,8 @@ impl Remote {
     pub fn upload(&self, name: &str, len_max: u64) -> io::Result<Upload<'_>> {
         let can_rename = self.can_rename()?;
         let part = self.part_of(name);
-        let mut command = Self::command(&["rcat"], &[&part]);
+        // An archived part could not be copied. The copy gets the class that the user has chosen.
+        let mut command = Self::command(&["rcat", "--s3-storage-class=STANDARD"], &[&part]);
         // A stream cannot be sent again, so each chunk gets all the tries that `rclone` would give it.
         let chunk_mib = len_max.div_ceil(CHUNK_COUNT_MAX << 20).max(CHUNK_MIB_MIN);
         let settings = [
@@ -243,7 +247,12 @@ impl Remote {
         ];
         command.envs(settings.into_iter().filter(|(name, _)| env::var_os(name).is_none()));
         let call = Some(Call::start(&mut command, &self.interrupt)?);
-        Ok(Upload { remote: self, call, part, target: self.path_of(name), can_rename })
+        Ok(Upload { remote: self, call, part, target: self.path_of(name), can_rename, len: 0 })
+    }
+
+    /// Stores an empty file.
+    pub fn touch(&self, name: &str) -> io::Result<()> {
+        self.call(&["touch"], &[&self.path_of(name)]).map(drop)
     }
 
     /// Begins to read a file.
@@ -290,18 +299,27 @@ pub struct Upload<'r> {
     part: String,
     target: String,
     can_rename: bool,
+    len: u64,
 }
 
 impl Upload<'_> {
+    /// Returns the bytes that have been written.
+    #[must_use]
+    pub fn written_len(&self) -> u64 {
+        self.len
+    }
+
     /// Gives the file its name. On a remote that refuses deletes, the part stays beside it.
     pub fn finish(mut self) -> io::Result<()> {
         self.call.take().ok_or(io::ErrorKind::BrokenPipe)?.finish()?;
-        let verb = if self.can_rename { "moveto" } else { "copyto" };
-        self.remote.call(&[verb, "--no-check-dest"], &[&self.part, &self.target])?;
-        if self.can_rename {
-            self.part.clear();
+        if !self.can_rename {
+            let words = ["copyto", "--no-check-dest"];
+            return self.remote.call(&words, &[&self.part, &self.target]).map(drop);
         }
-        Ok(())
+        // `rclone` first deletes an old file of that name, so the part stays if the move fails.
+        // Without the flag it would keep an old file of the same size at WebDAV.
+        let part = std::mem::take(&mut self.part);
+        self.remote.call(&["moveto", "--ignore-times"], &[&part, &self.target]).map(drop)
     }
 }
 
@@ -315,7 +333,7 @@ impl Write for Upload<'_> {
                 self.call = None;
                 Err(cause.unwrap_or(error))
             }
-            written => written,
+            written => written.inspect(|len| self.len += *len as u64),
         }
     }
 

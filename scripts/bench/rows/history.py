@@ -229,8 +229,10 @@ def recipient(store: Store) -> str:
     return output_of("age-keygen", "-y", store.folder / "key").strip()
 
 
-def ship(store: Store, remote: str) -> None:
-    output_of(*kvclient(store, "ship", history(store), "--once", "--remote", remote, "--recipient", recipient(store)))
+def ship(turn: Turn, remote: Path) -> None:
+    """Records until the remote has the whole history."""
+    with recording(turn, "--remote", remote, "--recipient", recipient(turn.store)):
+        pass
 
 
 def remote_restore_ratio(turn: Turn) -> Figures:
@@ -239,7 +241,7 @@ def remote_restore_ratio(turn: Turn) -> Figures:
     store = turn.store
     files = store.folder / "week/bucket/history"
     copy = store.folder / "week-folder"
-    ship(store, str(files))
+    ship(turn, files)
     shutil.copytree(history(store), copy)
     for number in range(turn.settings.scaled(FILES_IN_A_WEEK)):
         name = f"{1:013}-{number:013}-{number * EVERY_SECONDS * 1000:013}.moment"
@@ -260,9 +262,7 @@ def remote_age(turn: Turn) -> Figures:
     prepare(turn)
     store = turn.store
     # The recorder catches up first, and the remote gets all that is old.
-    with recording(turn):
-        pass
-    ship(store, str(store.folder / "s3/bucket/history"))
+    ship(turn, store.folder / "s3/bucket/history")
     with bucket(store.folder / "s3", REQUEST_SECONDS) as remote:
         flags = ("--every", "1s", "--remote", f"{remote}/history", "--recipient", recipient(store))
         return greatest_age(turn, lambda: ["sleep", 2 * every_seconds(turn)], *flags)

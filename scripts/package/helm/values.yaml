@@ -138,6 +138,8 @@ backup:
   existingClaim: ""
   # A backup that takes longer is stopped, so that the next one can begin.
   deadlineSeconds: 21600
+  # The id of this store, if keepCount is also to delete the backups of a store that was lost. The job's log names it.
+  store: ""
   rclone:
     # The pod takes rclone and the root certificates from this image. With "" it uses those of Ringcask's image.
     image: rclone/rclone:1.71

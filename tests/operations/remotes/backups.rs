@@ -56,15 +56,15 @@ fn a_backup_that_is_killed_half_way_gets_no_name_and_is_not_noted_r166() {
     for index in 0..80 {
         client.last_of(&format!("SETRANGE key{index} 500000 x"));
     }
+    let is_upload = |request: &str| request.starts_with("P") && request.ends_with(".part");
     // The stand-in holds the first request that stores, so most of the backup waits in `kvclient`.
     let (release, released) = mpsc::channel::<()>();
     let released = std::sync::Mutex::new(released);
-    machine
-        .refuse(move |request| request.starts_with("P") && released.lock().unwrap().recv().is_ok());
+    machine.refuse(move |request| is_upload(request) && released.lock().unwrap().recv().is_ok());
     let words = "backup --remote s3:bucket/all --no-encryption --keep-count 1";
     let mut backup =
         Group::spawn(machine.command(&server, words).env("RCLONE_S3_CHUNK_SIZE", "5M"));
-    eventually("the upload begins", || !machine.requests("P").is_empty());
+    eventually("the upload begins", || machine.requests("").iter().any(|it| is_upload(it)));
     kill_process(backup.pid(), Signal::KILL).unwrap();
     drop(release);
     // `rclone` outlives it, and takes the end of its input for the end of the file.
@@ -132,7 +132,8 @@ fn a_restore_does_not_take_the_backup_of_an_emptied_store_for_the_newest() {
     Resp::connect(server.address()).last_of("SETRANGE large 500000 x");
     let back_up = "backup --remote s3:bucket/all --no-encryption";
     machine.run(&server, &format!("{back_up} --name 20010101T000000Z")).succeeded();
-    machine.run(&empty, back_up).succeeded();
+    Resp::connect(server.address()).last_of("FLUSHALL");
+    machine.run(&server, back_up).succeeded();
     let restore = "restore --cluster s3:bucket/all";
     machine.ends(&empty, restore, 1, "20010101T000000Z.backup is over twice as large");
     machine.ends(&empty, "verify s3:bucket/all", 0, "is over twice as large");

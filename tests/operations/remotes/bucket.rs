@@ -7,13 +7,16 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
+use std::time::Duration;
 
 use harness::binaries::{binary, top};
 use harness::cluster::free_address;
 use harness::wait::DEADLINE;
 use harness::{Ended, Server, eventually, folder, has_command, run, skip};
+use remote::Report;
 use tempfile::TempDir;
 
+use super::shipping::ship;
 use crate::operations::moving::Running;
 
 const REFUSAL: &str = "<Error><Code>AccessDenied</Code><Message>Access Denied</Message></Error>";
@@ -25,6 +28,8 @@ type Rule = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 struct StandIn {
     rule: Mutex<Option<Rule>>,
     requests: Mutex<Vec<String>>,
+    /// The requests that have stored an object in an archive.
+    archived: Mutex<Vec<String>>,
 }
 
 impl StandIn {
@@ -36,6 +41,9 @@ impl StandIn {
         let Some((line, _)) = head.split_once(" HTTP/") else { return Ok(()) };
         let request = line.split('?').next().unwrap();
         self.requests.lock().unwrap().push(request.to_owned());
+        if head.contains("DEEP_ARCHIVE") {
+            self.archived.lock().unwrap().push(request.to_owned());
+        }
         let rule = self.rule.lock().unwrap().clone();
         if rule.is_some_and(|refuses| refuses(request)) {
             let len = REFUSAL.len();
@@ -123,6 +131,28 @@ impl Machine {
     pub(super) fn requests(&self, start: &str) -> Vec<String> {
         let requests = self.stand_in.requests.lock().unwrap();
         requests.iter().filter(|it| it.starts_with(start)).cloned().collect()
+    }
+
+    pub(super) fn archived(&self) -> Vec<String> {
+        self.stand_in.archived.lock().unwrap().clone()
+    }
+
+    /// Sends the history in `past` to `remote`, until that has `file_count` whole files. `./NAME`
+    /// is a folder of this machine, and any other name is one in the bucket.
+    pub(super) fn ship(&self, remote: &str, file_count: usize) -> Vec<Report> {
+        let (folder, remote) = match remote.strip_prefix("./") {
+            Some(local) => (local.to_owned(), self.path(local).display().to_string()),
+            None => {
+                let keys = "access_key_id=test-key,secret_access_key=test-secret";
+                let bucket =
+                    format!(":s3,provider=Other,endpoint='http://{}',{keys}", self.endpoint);
+                (format!("s3/bucket/{remote}"), format!("{bucket}:bucket/{remote}"))
+            }
+        };
+        let has_arrived = || {
+            self.names_in(&folder).iter().filter(|it| it.ends_with(".age")).count() == file_count
+        };
+        ship(&self.path("past"), &remote, &self.public_key, Duration::from_hours(1), has_arrived)
     }
 
     pub(super) fn forget_requests(&self) {

@@ -8,6 +8,7 @@ use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::tool::Group;
 use harness::{Launch, Server, eventually, eventually_some, figure};
+use remote::Report;
 use rustix::process::Signal;
 
 use super::bucket::{Machine, needs_more_permissions, start_server};
@@ -15,7 +16,6 @@ use crate::operations::history::watching::now_ms;
 
 const RECORD: &str =
     "backup --to past --follow --every 1s --remote s3:bucket/history --recipient KEY";
-const SHIP: &str = "ship past --once --remote s3:bucket/history --recipient KEY";
 const RESTORE: &str = "restore --cluster s3:bucket/history --identity backup.key";
 const STORED: &str = "s3/bucket/history";
 
@@ -160,12 +160,11 @@ fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169
 #[ignore = "heavy: needs rclone, age and zstd"]
 fn a_bucket_that_refuses_deletes_and_its_creation_gets_each_file_once_r166() {
     let Some(machine) = Machine::new() else { return };
-    let server = start_server();
     machine.refuse(needs_more_permissions);
     // This base is too large to wait in a temporary file.
     machine.invent_history((64 << 20) + 1, 2);
-    machine.run(&server, SHIP).succeeded();
-    machine.ends(&server, SHIP, 0, "warning: old files stay");
+    machine.ship("history", 3);
+    assert!(machine.ship("history", 3).iter().any(|it| matches!(it, Report::NotDeleted(_))));
     let puts = machine.requests("PUT");
     assert_eq!((puts.len(), BTreeSet::from_iter(&puts).len()), (4, 4), "{puts:?}");
     for name in machine.names_in("past") {
@@ -174,7 +173,7 @@ fn a_bucket_that_refuses_deletes_and_its_creation_gets_each_file_once_r166() {
     }
 
     machine.refuse(|_| false);
-    machine.run(&server, SHIP).succeeded();
+    machine.ship("history", 3);
     assert_eq!(machine.names_in(STORED).len(), 3, "the part of the base is deleted");
 }
 
@@ -183,7 +182,6 @@ fn a_bucket_that_refuses_deletes_and_its_creation_gets_each_file_once_r166() {
 fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_none() {
     static WAITING_COUNT: AtomicUsize = AtomicUsize::new(0);
     let Some(machine) = Machine::new() else { return };
-    let server = start_server();
     machine.invent_history(1, 40);
     // No upload of an increment is answered before eight are under way.
     machine.refuse(|request| {
@@ -193,7 +191,7 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
         }
         false
     });
-    machine.run(&server, SHIP).succeeded();
+    machine.ship("history", 41);
     assert_eq!(machine.names_in(STORED).len(), 41);
     assert!(machine.requests("").len() <= 2 * 41 + 2, "{:?}", machine.requests(""));
 
@@ -201,7 +199,7 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
     fs::write(machine.path(&next), "plain-word").unwrap();
     for request_count_max in [3, 1] {
         machine.forget_requests();
-        machine.run(&server, SHIP).succeeded();
+        machine.ship("history", 42);
         assert!(machine.requests("").len() <= request_count_max, "{:?}", machine.requests(""));
     }
     assert_eq!(machine.names_in(STORED).len(), 42);
@@ -211,9 +209,8 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
 #[ignore = "heavy: needs rclone, age and zstd"]
 fn a_long_backlog_reaches_a_remote_that_renames_files_r166() {
     let Some(machine) = Machine::new() else { return };
-    let server = start_server();
     machine.invent_history(1, 100);
-    machine.run(&server, &SHIP.replace("s3:bucket/history", "./away")).succeeded();
+    machine.ship("./away", 101);
     assert_eq!(machine.times_in("away").len(), 100);
     let entries = fs::read_dir(machine.path("away")).unwrap();
     assert!(entries.flatten().all(|entry| entry.path().is_file()), "a folder of parts is left");
@@ -239,9 +236,10 @@ fn a_new_folder_sends_its_own_store_unasked_and_another_only_by_its_id_r167() {
         Some(machine.log().split_once("add `--store ")?.1.split_once('`')?.0.to_owned())
     });
     recorder.kill();
-    machine.ends(&other, SHIP, 1, "another store's");
     assert_eq!(machine.names_in(STORED), before);
-    machine.run(&other, &format!("{SHIP} --store {id}")).succeeded();
+    let recorder = machine.record(&other, &format!("{RECORD} --store {id}"));
+    wait_for_report(&other);
+    assert_eq!(stop(recorder), Some(0), "{}", machine.log());
     assert!(machine.names_in(STORED).len() > before.len());
 }
 

@@ -5,8 +5,8 @@
 //!   import --follow, --finish        `follow`
 //!   export, backup --to              a cluster ──▶ a sink (`export/`, `pull`)
 //!   backup --follow                  `record` keeps a history; `restore_history` and `verify_history` read it
-//!   backup --remote, --keep-count    `remote_backup`, `retention`; `remote_source` finds what is read at a remote
-//!   ship, fetch                      `ship` copies a history to and from a remote
+//!   backup --remote, --keep-count    `remote_backup`, `retention`, `local_backups`; `remote_source` finds what is read at a remote
+//!   fetch                            `fetch` copies a history from a remote
 //!   backup --cluster FOLDER          `copy_cluster` has each server copy its data to its own disk (`copy_standalone`)
 //!   backup FOLDER                    `copy_server` has one server do so
 //!   restore --cluster                `restore_backup` ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go,
@@ -27,8 +27,10 @@ pub(crate) mod copy_server;
 mod copy_standalone;
 mod dry_run;
 pub(crate) mod export;
+pub(crate) mod fetch;
 pub(crate) mod follow;
 pub(crate) mod import;
+mod local_backups;
 pub(crate) mod pull;
 pub(crate) mod record;
 pub(crate) mod remote_backup;
@@ -45,7 +47,6 @@ mod rewind;
 mod rewind_in_place;
 mod rewind_point;
 pub(crate) mod selection;
-pub(crate) mod ship;
 pub(crate) mod verify_cluster;
 pub(crate) mod verify_file;
 mod verify_history;

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use client::{Client, Interrupt};
 use indicatif::HumanBytes;
+use remote::owners::Writer;
 
 use terminal::exit_status::{Status, complain};
 use terminal::progress;
@@ -26,6 +27,8 @@ use transfer::sources::source::Source as _;
 use transfer::formats::backup_file::BackupWriter;
 use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy, confirm_backup};
 use transfer::sources::cluster::pulled_share::SERVER_LOST;
+
+use super::local_backups::{name_of, shelf_of_file};
 
 /// How many bytes are collected for one write.
 const WRITE_LEN: usize = 256 * 1024;
@@ -70,6 +73,7 @@ pub(crate) fn run(
     path: &Path,
     application: Option<&str>,
     confirming: Confirming,
+    named_store: Option<u128>,
 ) -> io::Result<Status> {
     let extent = application.map_or(Extent::Everything, Extent::Application);
     if path == Path::new("-") {
@@ -93,8 +97,9 @@ pub(crate) fn run(
     let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
     signals.finish(|| {
         let is_server_lost = |error: &io::Error| error.kind() == SERVER_LOST;
-        let pulled =
-            with_retries(client, is_server_lost, |client| replace_file(client, extent, path));
+        let pulled = with_retries(client, is_server_lost, |client| {
+            replace_file(client, extent, path, named_store)
+        });
         Ok(report(pulled, &name, confirming))
     })
 }
@@ -140,17 +145,24 @@ fn pause(interrupt: Option<&Interrupt>) -> bool {
     false
 }
 
-/// Pulls a backup to a file, which gets its name when it is complete and synced.
+/// Pulls a backup to a file, which gets its name when it is complete and synced. It replaces
+/// another store's backup only if `named_store` is this one's id (R194).
 pub(super) fn replace_file(
     client: &mut Client,
     extent: Extent<'_>,
     path: &Path,
+    named_store: Option<u128>,
 ) -> io::Result<Pulled> {
     let copy = PulledCopy::open(client, extent, b"").map_err(io::Error::other)?;
     // A symbolic link stays, and its target is replaced.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let name = name_of(&path);
+    let shelf = shelf_of_file(&path);
+    let writer = Writer::new(copy.contents.store.unwrap_or_default(), named_store);
+    writer.check_name(&shelf, &name)?;
     let (part, file) = Part::create_file(&path, 0o600)?;
     let pulled = pull(copy, &file)?;
+    writer.check_len(&shelf, &name, pulled.len)?;
     part.finish()?;
     Ok(pulled)
 }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use client::{Client, Config};
 use history::{Event, Notice};
 use indicatif::{HumanBytes, HumanDuration};
-use remote::{Destination, Report, Shipping, last_chain_of_other_key};
+use remote::{Destination, Report, Shipping, Source, last_chain_of_other_key};
 
 use terminal::exit_status::{Status, complain};
 use terminal::show;
@@ -25,7 +25,6 @@ use transfer::histories::times::Now;
 use units::{Bare, DurationError, YEAR, parse_duration_within};
 
 use super::remote_backup::RemoteArgs;
-use super::ship;
 use crate::cluster::history_note::databases_of_caches;
 
 /// The range of `--every`. Beyond it, servers could not keep a moment's records (R130) or its
@@ -46,10 +45,10 @@ const SUMMARY_EVERY: Duration = Duration::from_secs(60 * 60);
 
 /// The options of a recorder.
 #[derive(Clone, Debug, Default, clap::Args)]
-#[group(multiple = true, conflicts_with_all = ["cluster", "no_confirm", "confirm", "end_history", "folder"])]
+#[group(multiple = true, conflicts_with_all = ["cluster", "confirm", "end_history", "folder"])]
 pub(crate) struct RecordArgs {
     /// Keep a history in the folder of --to, from which any of its moments can be restored. Runs until it is stopped.
-    #[arg(long, requires = "to")]
+    #[arg(long, requires = "to", conflicts_with = "no_confirm")]
     pub(crate) follow: bool,
     /// With --follow: the time between two moments, from 1s to 10s [default: 10s].
     #[arg(long, value_name = "TIME", requires = "follow", value_parser = parse_every)]
@@ -60,12 +59,12 @@ pub(crate) struct RecordArgs {
     /// With --follow: also record caches: the databases that are relaxed and may evict any key.
     #[arg(long, requires = "follow")]
     with_caches: bool,
-    /// With --follow: record the store of this id, although the history is of another. The log names the id.
-    #[arg(long, value_name = "ID", requires = "follow", value_parser = parse_store)]
-    store: Option<u128>,
+    /// Let the store of this id take another's place: go on in its history, or replace and delete its backups. A refusal names the id.
+    #[arg(long, value_name = "ID", value_parser = parse_store)]
+    pub(crate) store: Option<u128>,
 }
 
-pub(super) fn parse_store(text: &str) -> Result<u128, &'static str> {
+fn parse_store(text: &str) -> Result<u128, &'static str> {
     let store = u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32);
     store.ok_or("a store's id has 32 hexadecimal digits; the recorder's log names it")
 }
@@ -75,7 +74,7 @@ fn parse_every(text: &str) -> Result<Duration, DurationError> {
 }
 
 /// A number without a unit is refused, because `7` would delete a week after seven seconds.
-pub(super) fn parse_keep(text: &str) -> Result<Duration, DurationError> {
+fn parse_keep(text: &str) -> Result<Duration, DurationError> {
     parse_duration_within(text, Bare::Refused, EVERY_MIN..=KEEP_MAX)
 }
 
@@ -139,7 +138,12 @@ pub(crate) fn run(
     }
     let newest = log.newest_ms.map(|it| format!("; the newest moment is {}", log.zone.show(it)));
     log.write(&format!("stopped{}", newest.unwrap_or_default()));
-    Ok(ship::conclude(waiting_count))
+    if waiting_count > 0 {
+        let files = show::count(waiting_count, "file");
+        complain(&format!("the remote lacks {files}; the next run sends what is missing"));
+        return Ok(Status::Refused);
+    }
+    Ok(Status::Done)
 }
 
 /// Begins to send the history's files, and has the recorder hear of the moments that have arrived (R167).
@@ -151,7 +155,8 @@ fn start_shipping(
     let tell_recorder = recording.remote_listener();
     tell_recorder(Event::RemoteChain(last_chain_of_other_key(path, &destination.recipient)?));
     let mut log = Log::new();
-    Shipping::start(ship::source_at(path), destination, move |report| {
+    let source = Source { path: path.to_owned(), folder: Box::new(DiskFolder::at(path)) };
+    Shipping::start(source, destination, move |report| {
         match report {
             Report::Restorable(increment) => tell_recorder(Event::Shipped(increment)),
             Report::LaterChain(chain) => tell_recorder(Event::RemoteChain(chain)),
@@ -177,7 +182,7 @@ pub(crate) fn end(client: &mut Client) -> Status {
 }
 
 /// Turns notices into lines. While all is well, it writes one an hour.
-pub(super) struct Log {
+struct Log {
     zone: Now,
     /// The newest moment of this run, and whether a trouble has been written since.
     newest_ms: Option<u64>,
@@ -191,7 +196,7 @@ pub(super) struct Log {
 }
 
 impl Log {
-    pub(super) fn new() -> Self {
+    fn new() -> Self {
         Self {
             zone: Now::local(),
             newest_ms: None,
@@ -247,7 +252,7 @@ impl Log {
     }
 
     /// Writes what has happened at a remote. Of its moments it names the first, and the first after a trouble.
-    pub(super) fn tell_of_remote(&mut self, report: &Report) {
+    fn tell_of_remote(&mut self, report: &Report) {
         match report {
             Report::Restorable(increment) => {
                 let time_ms = increment.time_ms();

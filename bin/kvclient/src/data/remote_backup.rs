@@ -7,6 +7,7 @@ use std::io::{self, Write};
 
 use client::Client;
 use remote::backups::{PLAIN_ENDING, Series};
+use remote::owners::{REFUSED, Shelf, Writer, label_of};
 use remote::{ENDING, Listed, Recipient, Remote};
 
 use terminal::exit_status::{Status, complain};
@@ -66,6 +67,7 @@ pub(crate) fn run(
     application: Option<&str>,
     args: &RemoteArgs,
     keeping: &KeepArgs,
+    named_store: Option<u128>,
 ) -> io::Result<Status> {
     // The backup of one application must not pass for a whole one, nor take its place.
     let own_prefix = application.map(|name| format!("{name}-")).unwrap_or_default();
@@ -84,19 +86,24 @@ pub(crate) fn run(
     };
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let remote = Remote::new(folder, interrupt.clone());
-    let target = Target { remote: &remote, name: &name, recipient: args.recipient.as_ref() };
+    let target =
+        Target { remote: &remote, name: &name, recipient: args.recipient.as_ref(), named_store };
     let extent = application.map_or(Extent::Everything, Extent::Application);
     Signals::take_all(interrupt)?.finish(|| {
         let shown = format!("{remote}/{name}");
         let stored = remote.check_program().and_then(|()| {
-            pull::with_retries(client, |_| true, |client| target.store(client, extent))
+            let is_passing = |error: &io::Error| error.kind() != REFUSED;
+            pull::with_retries(client, is_passing, |client| target.store(client, extent))
         });
-        let Stored { pulled, files, new } = match stored {
+        let Stored { pulled, shelf, new, writer } = match stored {
             Ok(stored) => stored,
             Err(error) => return Ok(pull::report(Err(error), &shown, Confirming::AtOnce)),
         };
         let status = pull::report(Ok(pulled), &shown, Confirming::AtOnce);
-        keeping.apply(&files, &new, series, |names| remote.delete(names));
+        let mut labels = keeping.apply(&shelf, &new, writer, series, |names| remote.delete(names));
+        labels.extend(shelf.other_labels(&name, writer.store));
+        // A label that stays is an empty file, which the next backup tries again.
+        drop(remote.delete(&labels));
         Ok(status)
     })
 }
@@ -106,30 +113,49 @@ struct Target<'a> {
     remote: &'a Remote,
     name: &'a str,
     recipient: Option<&'a Recipient>,
+    /// The id that the operator has given with `--store`.
+    named_store: Option<u128>,
 }
 
 /// A backup that the remote lists, with all files there.
 struct Stored {
     pulled: Pulled,
     new: Listed,
-    files: Vec<Listed>,
+    shelf: Shelf,
+    writer: Writer,
 }
 
 impl Target<'_> {
     fn store(&self, client: &mut Client, extent: Extent<'_>) -> io::Result<Stored> {
-        let largest_len = self.remote.list_or_create()?.iter().map(|it| it.len).max();
+        let shelf = Shelf::at_remote(self.remote.list_or_create()?);
+        let largest_len = shelf.files.iter().map(|it| it.len).max();
         let len_max = largest_len.unwrap_or_default().saturating_mul(4).max(EXPECTED_LEN_MIN);
         let copy = PulledCopy::open(client, extent, b"").map_err(io::Error::other)?;
+        let writer = Writer::new(copy.contents.store.unwrap_or_default(), self.named_store);
+        writer.check_name(&shelf, self.name)?;
+
+        // A new name gets its label first, so that no other store's retention deletes the part. An
+        // old backup must not get this store's label before the new one may replace it.
+        let label = || self.remote.touch(&label_of(self.name, writer.store));
+        let is_replacing = shelf.find(self.name).is_some();
+        if !is_replacing {
+            label()?;
+        }
         let mut upload = self.remote.upload(self.name, len_max)?;
         let write = |output: &mut dyn Write| pull::write(copy, output);
         let pulled = match self.recipient {
             Some(recipient) => recipient.encrypt(&mut upload, write)?,
             None => write(&mut upload)?,
         };
+        writer.check_len(&shelf, self.name, upload.written_len())?;
+        if is_replacing {
+            label()?;
+        }
         upload.finish()?;
-        let files = self.remote.list()?;
-        let new = files.iter().find(|it| it.name == self.name).cloned();
+
+        let shelf = Shelf::at_remote(self.remote.list()?);
+        let new = shelf.find(self.name).cloned();
         let new = new.ok_or_else(|| io::Error::other("the remote does not list it"))?;
-        Ok(Stored { pulled, new, files })
+        Ok(Stored { pulled, new, shelf, writer })
     }
 }

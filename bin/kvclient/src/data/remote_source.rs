@@ -6,6 +6,7 @@ use std::path::Path;
 
 use client::Interrupt;
 use remote::backups::{Series, stem_of};
+use remote::owners::Shelf;
 use remote::{ENDING, Identities, Listed, Remote, RemoteFolder};
 use transfer::histories::times::Now;
 
@@ -69,14 +70,21 @@ impl RemoteSource {
             }
             return Ok(Self::History(RemoteFolder::new(remote, &listed, keys)));
         }
-        let backups: Vec<_> =
-            listed.iter().rev().filter(|it| stem_of(&it.name).is_some()).collect();
+        let shelf = Shelf::at_remote(listed);
+        let backups: Vec<_> = shelf.backups.iter().rev().collect();
         // Only names that are times say which backup is the newest.
         match &backups[..] {
             [] => Err(io::Error::other("found no history and no backup there")),
             [newest, older @ ..] if backups.iter().all(|it| Series::Timed("").has(&it.name)) => {
                 let name = newest.name.clone();
-                let doubt = doubt_about(newest, older, &Now::local().basic_utc());
+                let is_foreign =
+                    |it: &&&Listed| shelf.owners_of(&it.name) != shelf.owners_of(&name);
+                let doubt = match older.iter().find(is_foreign) {
+                    Some(other) => {
+                        Some(format!("{} and {name} are of different stores", other.name))
+                    }
+                    None => doubt_about(newest, older, &Now::local().basic_utc()),
+                };
                 Ok(Self::Backup(RemoteBackup { remote, keys, name, is_newest: true, doubt }))
             }
             _ => {

@@ -1,12 +1,17 @@
 //! `backup --keep-count`: deletes old backups after a good one, in a folder or at a remote (R168).
 
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 use remote::Listed;
 use remote::backups::{Series, retention};
+use remote::owners::{Shelf, Writer};
 
 use terminal::exit_status::{Status, complain};
+use transfer::formats::backup_file::BackupReader;
+
+use super::local_backups::{folder_of, name_of, shelf_of_folder};
 
 /// The options that delete old backups.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -21,28 +26,33 @@ pub(crate) struct KeepArgs {
 }
 
 impl KeepArgs {
-    /// Deletes what is obsolete among `files`. The new backup is saved, so a failure is a warning.
+    /// Deletes what is obsolete on a shelf, and returns the labels that are no longer needed. The
+    /// new backup is saved, so a failure is a warning.
     pub(super) fn apply(
         &self,
-        files: &[Listed],
+        shelf: &Shelf,
         new: &Listed,
+        writer: Writer,
         series: Series<'_>,
         delete: impl FnOnce(&[String]) -> io::Result<()>,
-    ) {
-        let Some(kept_count) = self.keep_count else { return };
-        let decided = retention(files, new, series, kept_count);
+    ) -> Vec<String> {
+        let Some(kept_count) = self.keep_count else { return Vec::new() };
+        let decided = retention(shelf, new, writer, series, kept_count);
         for warning in &decided.warnings {
             complain(&format!("warning: {warning}"));
         }
         if let Err(error) = delete(&decided.obsolete) {
             complain(&format!("warning: old files stay: {error}"));
+            return Vec::new();
         }
+        decided.labels
     }
 
     /// Has `back_up` write a backup to `path`, and then deletes the obsolete ones beside it.
     pub(crate) fn around(
         &self,
         path: &Path,
+        named_store: Option<u128>,
         back_up: impl FnOnce() -> io::Result<Status>,
     ) -> io::Result<Status> {
         let is_file = path != Path::new("-") && (path.is_file() || !path.exists());
@@ -54,34 +64,22 @@ impl KeepArgs {
         }
         let status = back_up()?;
         if status == Status::Done {
-            self.apply_beside(path);
+            self.apply_beside(path, named_store)
+                .unwrap_or_else(|error| complain(&format!("warning: old files stay: {error}")));
         }
         Ok(status)
     }
 
-    fn apply_beside(&self, path: &Path) {
-        let Some(prefix) = &self.series else { return };
-        let folder =
-            path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let files = match files_in(folder) {
-            Ok(files) => files,
-            Err(error) => return complain(&format!("warning: old files stay: {error}")),
-        };
-        let Some(new) = files.iter().find(|it| path.ends_with(&it.name)) else { return };
-        self.apply(&files, new, Series::Prefixed(prefix), |names| {
+    fn apply_beside(&self, path: &Path, named_store: Option<u128>) -> io::Result<()> {
+        let Some(prefix) = &self.series else { return Ok(()) };
+        let folder = folder_of(path);
+        let shelf = shelf_of_folder(folder, prefix)?;
+        let new = Listed { name: name_of(path), len: fs::metadata(path)?.len() };
+        let store = BackupReader::open(File::open(path)?)?.contents.store;
+        let writer = Writer::new(store.unwrap_or_default(), named_store);
+        self.apply(&shelf, &new, writer, Series::Prefixed(prefix), |names| {
             names.iter().try_for_each(|name| fs::remove_file(folder.join(name)))
         });
+        Ok(())
     }
-}
-
-fn files_in(folder: &Path) -> io::Result<Vec<Listed>> {
-    let mut files = Vec::new();
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        let metadata = fs::metadata(entry.path()).ok().filter(fs::Metadata::is_file);
-        if let (Ok(name), Some(metadata)) = (entry.file_name().into_string(), metadata) {
-            files.push(Listed { name, len: metadata.len() });
-        }
-    }
-    Ok(files)
 }

@@ -159,7 +159,7 @@ fn set_aside(
 /// Saves a closed application to a file. Returns the id that it had before.
 fn save(admin: &mut Admin<'_>, name: &str, file: &Path) -> Result<u64, Answer> {
     let id = admin.get_ready(name)?.id;
-    let pulled = pull::replace_file(admin.client, Extent::Application(name), file);
+    let pulled = pull::replace_file(admin.client, Extent::Application(name), file, None);
     if pull::report(pulled, &file.display().to_string(), Confirming::Later) != Status::Done {
         return Err(refused(format!("nothing was restored, because {name} could not be saved")));
     }

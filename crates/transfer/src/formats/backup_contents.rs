@@ -115,6 +115,8 @@ pub struct Contents {
     pub applications: Vec<SavedApplication>,
     /// Whether it is the backup of one application, and has nothing else.
     pub is_partial: bool,
+    /// The id of the store that has written it. Files before 0.1.17 have none (R194).
+    pub store: Option<u128>,
 }
 
 impl Default for Contents {
@@ -125,6 +127,7 @@ impl Default for Contents {
             plain_settings: PlainSettings::default(),
             applications: Vec::new(),
             is_partial: false,
+            store: None,
         }
     }
 }

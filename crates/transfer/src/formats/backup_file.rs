@@ -8,7 +8,7 @@
 //!
 //! | frame | body |
 //! |---|---|
-//! | head | the format's version; the time of the cut in Unix milliseconds. In version 3 also whether the backup is of one application, the plain databases as bytes, and the number of applications. In version 4 also the settings of the plain databases, as JSON |
+//! | head | the format's version; the time of the cut in Unix milliseconds. In version 3 also whether the backup is of one application, the plain databases as bytes, and the number of applications. In version 4 also the settings of the plain databases, as JSON. Last, in any version, the store's id as hexadecimal text; files before 0.1.17 lack it |
 //! | application | a [`SavedApplication`] as JSON; the source of each of its libraries |
 //! | library | `library`; the source of one of the plain clients' libraries of functions, or [an index](redis::indexes::SavedIndex) |
 //! | piece | see `redis::piece_body` |
@@ -76,6 +76,10 @@ impl<W: Write> BackupWriter<W> {
         }
         if version >= VERSION_WITH_ALL_SETTINGS {
             encode::write_bin(&mut body, &serde_json::to_vec(&contents.plain_settings)?)?;
+        }
+        // Older readers pass over a text at the head's end, so the id needs no new version.
+        if let Some(store) = contents.store {
+            encode::write_str(&mut body, &format!("{store:032x}"))?;
         }
         writer.write_frame(&body)?;
         for application in &contents.applications {
@@ -157,27 +161,30 @@ impl<R: Read> BackupReader<R> {
         };
         reader.cut_at = End(cut_at_ms);
         if version >= VERSION_WITH_APPLICATIONS {
-            reader.contents = reader.read_contents(head)?;
+            reader.contents = reader.read_contents(&mut head, version)?;
         }
+        let store = decode::read_str_from_slice(head).ok();
+        reader.contents.store = store.and_then(|(text, _)| u128::from_str_radix(text, 16).ok());
         reader.mask = reader.contents.mask();
         Ok(reader)
     }
 
     /// Reads the applications that the rest of the `head` announces.
-    fn read_contents(&mut self, mut head: &[u8]) -> io::Result<Contents> {
+    fn read_contents(&mut self, head: &mut &[u8], version: u64) -> io::Result<Contents> {
         let malformed = || invalid("its list of applications is malformed".into());
-        let is_partial = decode::read_bool(&mut head).ok().ok_or_else(malformed)?;
-        let plain = take_bytes(&mut head).ok_or_else(malformed)?.to_vec();
-        let count: u8 = decode::read_int(&mut head).ok().ok_or_else(malformed)?;
-        let plain_settings = match take_bytes(&mut head) {
-            Some(json) => serde_json::from_slice(json).ok().ok_or_else(malformed)?,
-            None => PlainSettings::default(),
-        };
+        let is_partial = decode::read_bool(head).ok().ok_or_else(malformed)?;
+        let plain = take_bytes(head).ok_or_else(malformed)?.to_vec();
+        let count: u8 = decode::read_int(head).ok().ok_or_else(malformed)?;
+        let mut plain_settings = PlainSettings::default();
+        if version >= VERSION_WITH_ALL_SETTINGS {
+            let json = take_bytes(head).ok_or_else(malformed)?;
+            plain_settings = serde_json::from_slice(json).ok().ok_or_else(malformed)?;
+        }
         let mut applications = Vec::new();
         for _ in 0..count {
             applications.push(parse_application(self.read_frame()?).ok_or_else(malformed)?);
         }
-        let contents = Contents { plain, plain_settings, applications, is_partial };
+        let contents = Contents { plain, plain_settings, applications, is_partial, store: None };
         if contents.is_valid() { Ok(contents) } else { Err(malformed()) }
     }
 
@@ -355,6 +362,7 @@ mod tests {
             plain: vec![0, 1],
             plain_settings: PlainSettings { pinned: [1].into(), ..PlainSettings::default() },
             is_partial: false,
+            store: Some(7),
             applications: vec![SavedApplication {
                 name: name.to_owned(),
                 kind: applications::Kind::Queue,

@@ -38,6 +38,9 @@ spec:
                 {{- else }}
                 - --to=/backups/$(POD_NAME).backup
                 {{- end }}
+                {{- with .Values.backup.store }}
+                - --store={{ . }}
+                {{- end }}
                 {{- with $rclone.keepCount }}
                 - --keep-count={{ int . }}
                 # Only scheduled backups count.

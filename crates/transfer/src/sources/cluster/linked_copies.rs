@@ -68,7 +68,7 @@ impl LinkedCopies {
     }
 
     fn link(sealed: Sealed, path_of: impl Fn(&str) -> String) -> Self {
-        let Sealed { mut parts, infos, mut problems } = sealed;
+        let Sealed { mut parts, infos, mut problems, .. } = sealed;
         let lens = at_once(&mut parts, |part| part.ask::<u64>("link"));
         // All servers are asked in each round, so that no connection ends as idle.
         let mut is_done = false;

@@ -52,6 +52,8 @@ pub(super) struct Sealed {
     pub(super) infos: Vec<Vec<(String, String)>>,
     /// Why the others have not.
     pub(super) problems: Vec<String>,
+    /// The id of the store whose moment they have sealed.
+    pub(super) store: u128,
 }
 
 /// The copies that the servers hold.
@@ -59,6 +61,8 @@ pub(super) struct Held {
     pub(super) holders: Vec<Holder>,
     /// Why other servers have not taken part.
     pub(super) problems: Vec<String>,
+    /// The id of their store.
+    pub(super) store: u128,
 }
 
 /// A backup whose servers have not sealed their files yet.
@@ -88,14 +92,14 @@ pub(super) fn seal(client: &mut Client, purpose: Purpose<'_>) -> Result<Sealed, 
 /// # Errors
 /// Why they have no moment with all slots.
 pub(super) fn hold(client: &mut Client) -> Result<Held, String> {
-    let Sealed { mut parts, mut problems, .. } = seal(client, Purpose::Pull)?;
+    let Sealed { mut parts, mut problems, store, .. } = seal(client, Purpose::Pull)?;
     let times = at_once(&mut parts, |part| part.ask("hold").map(End));
     problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
     let holders = parts
         .into_iter()
         .zip(times)
         .filter_map(|(part, time)| Some(Holder { part, cut_at: time? }));
-    Ok(Held { holders: holders.collect(), problems })
+    Ok(Held { holders: holders.collect(), problems, store })
 }
 
 impl Sealed {
@@ -163,6 +167,7 @@ impl Sealing<'_> {
             let Some(index) = try_index.checked_rem(takers.len()) else { break };
             match takers.swap_remove(index).ask_history(&take(pause)) {
                 Some(Reply::Moment(moment)) if moment.is_exact() => {
+                    self.servers.store = moment.source.store;
                     let step = format!("{step} {}", Reply::Moment(moment).to_line());
                     at_once(parts, |it| it.ask(&step).map(|slots| it.slots = Ok(slots)));
                     if missing(parts.iter().flat_map(|part| &part.slots)).is_empty() {

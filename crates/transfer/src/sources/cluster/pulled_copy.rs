@@ -93,10 +93,11 @@ impl PulledCopy {
     /// # Errors
     /// Why there is no copy of all slots, or none of one moment.
     pub fn open(client: &mut Client, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
-        let Held { mut holders, problems } = hold(client)?;
+        let Held { mut holders, problems, store } = hold(client)?;
         let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
         let shares = share_out(&whole).ok_or_else(|| problems.join("\n"))?;
-        let contents = read_contents(&mut holders, &shares, extent)?;
+        let mut contents = read_contents(&mut holders, &shares, extent)?;
+        contents.store = Some(store);
         let mut libraries = Vec::new();
         if prefix.is_empty() && !matches!(extent, Extent::Application(_)) {
             libraries = read_libraries(&mut holders, &shares)

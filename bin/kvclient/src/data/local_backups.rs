@@ -1,0 +1,53 @@
+//! Finds the backups in a local folder, and the stores that have written them (R194).
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+use remote::Listed;
+use remote::backups::stem_of;
+use remote::owners::Shelf;
+use transfer::formats::backup_file::BackupReader;
+
+/// Returns the folder of a file.
+pub(super) fn folder_of(path: &Path) -> &Path {
+    path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Returns the name of a file in its folder.
+pub(super) fn name_of(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+/// Returns a shelf with only the file at `path`, if there is one.
+pub(super) fn shelf_of_file(path: &Path) -> Shelf {
+    let mut shelf = Shelf::default();
+    add(&mut shelf, path);
+    shelf
+}
+
+/// Returns a shelf with the files of a folder whose names begin with `prefix`.
+pub(super) fn shelf_of_folder(folder: &Path, prefix: &str) -> io::Result<Shelf> {
+    let mut shelf = Shelf::default();
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        if name_of(&path).starts_with(prefix) {
+            add(&mut shelf, &path);
+        }
+    }
+    Ok(shelf)
+}
+
+/// Adds a file. It is a backup if its head or its name says so, whatever ending the user has chosen.
+fn add(shelf: &mut Shelf, path: &Path) {
+    let Some(metadata) = fs::metadata(path).ok().filter(fs::Metadata::is_file) else { return };
+    let file = Listed { name: name_of(path), len: metadata.len() };
+    let head = File::open(path).and_then(BackupReader::open).ok();
+    if head.is_some() || stem_of(&file.name).is_some() {
+        shelf.backups.push(file.clone());
+    }
+    if let Some(store) = head.and_then(|head| head.contents.store) {
+        shelf.stores.insert(file.name.clone(), [store].into());
+    }
+    shelf.files.push(file);
+}

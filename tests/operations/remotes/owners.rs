@@ -1,0 +1,106 @@
+//! A backup replaces and deletes only those of its own store (R194).
+
+use std::fs;
+
+use harness::resp::Resp;
+use harness::{Cluster, Ended, Server, folder, kvclient};
+
+use super::bucket::{Machine, start_server};
+
+fn server_with(word: &str) -> Server {
+    let server = start_server();
+    assert_eq!(Resp::connect(server.address()).last_of(&format!("SET word {word}")), "+OK");
+    server
+}
+
+/// Returns the option that a refusal or a warning names.
+fn named_step(ended: &Ended) -> String {
+    let (_, rest) = ended.stderr.split_once("`--store ").unwrap_or_else(|| panic!("{ended:?}"));
+    format!("--store={}", rest.split_once('`').unwrap().0)
+}
+
+#[test]
+fn the_daily_backup_of_a_new_store_replaces_the_old_one_s_only_when_it_is_named_r194() {
+    let old = Cluster::steady(2);
+    let new = start_server();
+    let home = folder();
+    let path = home.path().join("all.backup");
+    let back_up = ["backup", "--to", path.to_str().unwrap()];
+    for server in &old.servers {
+        kvclient(server, &back_up).succeeded();
+    }
+    let saved = fs::read(&path).unwrap();
+
+    let refused = kvclient(&new, &back_up);
+    assert!(refused.code() == 1 && refused.stderr.contains("another store"), "{refused:?}");
+    assert_eq!(fs::read(&path).unwrap(), saved);
+    assert_eq!(fs::read_dir(&home).unwrap().count(), 1);
+    assert!(new.ask("info").contains("last_backup_at_s none"));
+
+    kvclient(&new, &[&back_up[..], &[&named_step(&refused)]].concat()).succeeded();
+    kvclient(&new, &back_up).succeeded();
+    assert_eq!(kvclient(&old.servers[0], &back_up).code(), 1);
+}
+
+#[test]
+fn a_backup_without_an_id_is_replaced_only_by_one_of_at_least_half_its_size_r194() {
+    let server = start_server();
+    let home = folder();
+    let path = home.path().join("all.backup");
+    let back_up = ["backup", "--to", path.to_str().unwrap()];
+    fs::write(&path, [0; 1000]).unwrap();
+    let refused = kvclient(&server, &back_up);
+    assert!(refused.code() == 1 && refused.stderr.contains("twice as large"), "{refused:?}");
+    assert_eq!(fs::read(&path).unwrap(), [0; 1000]);
+
+    Resp::connect(server.address()).last_of("SETRANGE large 500 x");
+    kvclient(&server, &back_up).succeeded();
+    Resp::connect(server.address()).last_of("FLUSHALL");
+    kvclient(&server, &back_up).succeeded();
+}
+
+#[test]
+fn a_series_with_any_ending_loses_only_its_own_store_s_backups_r168_r194() {
+    let [own, other] = ["own", "other"].map(server_with);
+    let home = folder();
+    fs::write(home.path().join("job-0.txt"), "notes").unwrap();
+    let back_up = |server, name: &str, more: &[&str]| {
+        let to = format!("--to={}", home.path().join(name).display());
+        let words = [&["backup", &to, "--keep-count=1", "--series=job-"], more].concat();
+        let ended = kvclient(server, &words).succeeded();
+        let entries = fs::read_dir(&home).unwrap();
+        let mut names: Vec<_> = entries.map(|it| it.unwrap().file_name()).collect();
+        names.sort();
+        (names, ended)
+    };
+    back_up(&own, "job-1.bak", &[]);
+    back_up(&other, "job-2.bak", &[]);
+    let (names, ended) = back_up(&own, "job-3.bak", &[]);
+    assert_eq!(names, ["job-0.txt", "job-2.bak", "job-3.bak"]);
+    assert_eq!(back_up(&own, "job-4", &[&named_step(&ended)]).0, ["job-0.txt", "job-4"]);
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn two_stores_that_share_a_remote_keep_their_backups_and_a_restore_asks_whose_r194() {
+    let Some(machine) = Machine::new() else { return };
+    let [production, staging] = ["production", "staging"].map(server_with);
+    let name_of = |year: u32| format!("{year}0101T000000Z");
+    let back_up = |year| {
+        let words = "backup --remote s3:bucket/all --recipient KEY --keep-count 1 --series=2";
+        format!("{words} --name {}", name_of(year))
+    };
+    machine.run(&production, &back_up(2001)).succeeded();
+    machine.run(&staging, &back_up(2002)).succeeded();
+    machine.ends(&staging, &back_up(2003), 0, "other stores stay");
+    machine.ends(&staging, &back_up(2001), 1, "another store");
+    let [kept, newest] = [2001, 2003].map(|year| format!("{}.backup.zst.age", name_of(year)));
+    assert_eq!(machine.names_in("s3/bucket/all"), [kept.clone(), newest]);
+    assert_eq!(fs::read_dir(machine.path("s3/bucket/all")).unwrap().count(), 4, "each has a label");
+
+    let empty = start_server();
+    let restore = "restore --identity backup.key --cluster s3:bucket/all";
+    machine.ends(&empty, restore, 1, "are of different stores");
+    machine.run(&empty, &format!("{restore}/{kept}")).succeeded();
+    assert_eq!(Resp::connect(empty.address()).last_of("GET word"), "production");
+}
