@@ -70,6 +70,12 @@ impl Shelf {
         self.backups.iter().find(|backup| backup.name == name)
     }
 
+    /// Returns whether `name` has the label of `store`.
+    #[must_use]
+    pub fn has_label(&self, name: &str, store: u128) -> bool {
+        self.stores.get(name).is_some_and(|stores| stores.contains(&store))
+    }
+
     /// Returns the labels of `name` that are not those of `store`.
     #[must_use]
     pub fn other_labels(&self, name: &str, store: u128) -> Vec<String> {

@@ -250,7 +250,7 @@ impl Remote {
         Ok(Upload { remote: self, call, part, target: self.path_of(name), can_rename, len: 0 })
     }
 
-    /// Stores an empty file.
+    /// Stores an empty file. WebDAV refuses that if the file exists.
     pub fn touch(&self, name: &str) -> io::Result<()> {
         self.call(&["touch"], &[&self.path_of(name)]).map(drop)
     }

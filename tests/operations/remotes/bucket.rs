@@ -7,16 +7,13 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
-use std::time::Duration;
 
 use harness::binaries::{binary, top};
 use harness::cluster::free_address;
 use harness::wait::DEADLINE;
 use harness::{Ended, Server, eventually, folder, has_command, run, skip};
-use remote::Report;
 use tempfile::TempDir;
 
-use super::shipping::ship;
 use crate::operations::moving::Running;
 
 const REFUSAL: &str = "<Error><Code>AccessDenied</Code><Message>Access Denied</Message></Error>";
@@ -137,22 +134,8 @@ impl Machine {
         self.stand_in.archived.lock().unwrap().clone()
     }
 
-    /// Sends the history in `past` to `remote`, until that has `file_count` whole files. `./NAME`
-    /// is a folder of this machine, and any other name is one in the bucket.
-    pub(super) fn ship(&self, remote: &str, file_count: usize) -> Vec<Report> {
-        let (folder, remote) = match remote.strip_prefix("./") {
-            Some(local) => (local.to_owned(), self.path(local).display().to_string()),
-            None => {
-                let keys = "access_key_id=test-key,secret_access_key=test-secret";
-                let bucket =
-                    format!(":s3,provider=Other,endpoint='http://{}',{keys}", self.endpoint);
-                (format!("s3/bucket/{remote}"), format!("{bucket}:bucket/{remote}"))
-            }
-        };
-        let has_arrived = || {
-            self.names_in(&folder).iter().filter(|it| it.ends_with(".age")).count() == file_count
-        };
-        ship(&self.path("past"), &remote, &self.public_key, Duration::from_hours(1), has_arrived)
+    pub(super) fn public_key(&self) -> &str {
+        &self.public_key
     }
 
     pub(super) fn forget_requests(&self) {

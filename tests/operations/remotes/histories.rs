@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::tool::Group;
 use harness::{Launch, Server, eventually, eventually_some, figure};
-use remote::Report;
 use rustix::process::Signal;
 
 use super::bucket::{Machine, needs_more_permissions, start_server};
+use super::shipping::ship;
 use crate::operations::history::watching::now_ms;
 
 const RECORD: &str =
@@ -24,6 +25,14 @@ impl Machine {
         Group::spawn(self.command(server, words).stderr(File::create(self.path("log")).unwrap()))
     }
 
+    /// Records until the remote has a new moment and `is_over` holds, and stops in good order.
+    fn record_until(&self, server: &Server, is_over: impl Fn() -> bool) {
+        let recorder = self.record(server, RECORD);
+        wait_for_report(server);
+        eventually("the recorder has done its part", is_over);
+        assert_eq!(stop(recorder), Some(0), "{}", self.log());
+    }
+
     fn log(&self) -> String {
         fs::read_to_string(self.path("log")).unwrap()
     }
@@ -34,11 +43,11 @@ impl Machine {
         moments.map(|name| name[28..41].parse().unwrap()).collect()
     }
 
-    /// Makes a folder with a base of `base_len` bytes and `count` moments, whose bytes mean nothing.
-    fn invent_history(&self, base_len: u64, count: u64) {
+    /// Makes a folder with a base and `count` moments, whose bytes mean nothing.
+    fn invent_history(&self, count: u64) {
         fs::create_dir(self.path("past")).unwrap();
-        let base = File::create(self.path(&format!("past/{0:013}-{1:013}-{1:013}.base", 1, 0)));
-        base.unwrap().set_len(base_len).unwrap();
+        let base = format!("past/{0:013}-{1:013}-{1:013}.base", 1, 0);
+        fs::write(self.path(&base), "plain-word").unwrap();
         for number in 0..count {
             let name = format!("past/{:013}-{number:013}-{:013}.moment", 1, number * 1000);
             fs::write(self.path(&name), "plain-word").unwrap();
@@ -160,21 +169,27 @@ fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169
 #[ignore = "heavy: needs rclone, age and zstd"]
 fn a_bucket_that_refuses_deletes_and_its_creation_gets_each_file_once_r166() {
     let Some(machine) = Machine::new() else { return };
+    let server = start_server();
     machine.refuse(needs_more_permissions);
     // This base is too large to wait in a temporary file.
-    machine.invent_history((64 << 20) + 1, 2);
-    machine.ship("history", 3);
-    assert!(machine.ship("history", 3).iter().any(|it| matches!(it, Report::NotDeleted(_))));
+    let value = "v".repeat(14_000_000);
+    for key in ["a", "b", "c", "d", "e"] {
+        assert_eq!(Resp::connect(server.address()).ask(&["SET", key, &value]), b"+OK\r\n");
+    }
+    machine.record_until(&server, || true);
+    machine.record_until(&server, || machine.log().contains("warning: old files stay"));
+    // The marker and the base's part come on top of the history's files.
+    let put_count = machine.names_in("past").len() + 2;
     let puts = machine.requests("PUT");
-    assert_eq!((puts.len(), BTreeSet::from_iter(&puts).len()), (4, 4), "{puts:?}");
+    assert_eq!((puts.len(), BTreeSet::from_iter(&puts).len()), (put_count, put_count), "{puts:?}");
     for name in machine.names_in("past") {
         let open = format!("age -d -i backup.key {STORED}/{name}.zst.age | zstd -d");
         machine.shell(&format!("{open} | cmp - past/{name}"));
     }
 
     machine.refuse(|_| false);
-    machine.ship("history", 3);
-    assert_eq!(machine.names_in(STORED).len(), 3, "the part of the base is deleted");
+    let has_no_part = || machine.names_in(STORED).iter().all(|name| !name.ends_with(".part"));
+    machine.record_until(&server, has_no_part);
 }
 
 #[test]
@@ -182,7 +197,13 @@ fn a_bucket_that_refuses_deletes_and_its_creation_gets_each_file_once_r166() {
 fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_none() {
     static WAITING_COUNT: AtomicUsize = AtomicUsize::new(0);
     let Some(machine) = Machine::new() else { return };
-    machine.invent_history(1, 40);
+    let server = start_server();
+    let recorder = machine.record(&server, "backup --to past --follow --every 1s");
+    eventually("the folder has a backlog", || {
+        tick(&server);
+        machine.times_in("past").len() >= 10
+    });
+    assert_eq!(stop(recorder), Some(0), "{}", machine.log());
     // No upload of an increment is answered before eight are under way.
     machine.refuse(|request| {
         if request.starts_with("PUT") && request.contains(".moment") {
@@ -191,26 +212,26 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
         }
         false
     });
-    machine.ship("history", 41);
-    assert_eq!(machine.names_in(STORED).len(), 41);
-    assert!(machine.requests("").len() <= 2 * 41 + 2, "{:?}", machine.requests(""));
-
-    let next = format!("past/{:013}-{:013}-{:013}.moment", 1, 40, 40_000);
-    fs::write(machine.path(&next), "plain-word").unwrap();
-    for request_count_max in [3, 1] {
+    // Each run lists the remote. The first also stores a marker, and lists again.
+    for other_count in [4, 1] {
+        let sent_count = machine.names_in(STORED).len();
         machine.forget_requests();
-        machine.ship("history", 42);
-        assert!(machine.requests("").len() <= request_count_max, "{:?}", machine.requests(""));
+        machine.record_until(&server, || true);
+        let file_count = machine.names_in("past").len();
+        assert_eq!(machine.names_in(STORED).len(), file_count);
+        let requests = machine.requests("");
+        assert!(requests.len() <= 2 * (file_count - sent_count) + other_count, "{requests:?}");
     }
-    assert_eq!(machine.names_in(STORED).len(), 42);
 }
 
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
 fn a_long_backlog_reaches_a_remote_that_renames_files_r166() {
     let Some(machine) = Machine::new() else { return };
-    machine.invent_history(1, 100);
-    machine.ship("./away", 101);
+    machine.invent_history(100);
+    let away = machine.path("away").display().to_string();
+    let has_arrived = || machine.names_in("away").len() == 101;
+    ship(&machine.path("past"), &away, machine.public_key(), Duration::from_hours(1), has_arrived);
     assert_eq!(machine.times_in("away").len(), 100);
     let entries = fs::read_dir(machine.path("away")).unwrap();
     assert!(entries.flatten().all(|entry| entry.path().is_file()), "a folder of parts is left");

@@ -4,25 +4,21 @@ use std::path::Path;
 use std::time::Duration;
 
 use harness::eventually;
-use remote::{Destination, Report, Shipping, Source};
+use remote::{Destination, Shipping, Source};
 use transfer::histories::disk_folder::DiskFolder;
 
-/// Sends the history in `folder` until `has_arrived` holds, and stops in good order. Returns the
-/// reports.
+/// Sends the history in `folder` until `has_arrived` holds, and stops in good order.
 pub(in crate::operations) fn ship(
     folder: &Path,
     remote: &str,
     public_key: &str,
     keep: Duration,
     has_arrived: impl Fn() -> bool,
-) -> Vec<Report> {
+) {
     let source = Source { path: folder.to_owned(), folder: Box::new(DiskFolder::at(folder)) };
     let recipient = public_key.trim().parse().unwrap();
     let destination = Destination { remote: remote.to_owned(), recipient, keep, store: None };
-    let (sender, reports) = std::sync::mpsc::channel();
-    let shipping = Shipping::start(source, destination, move |it| sender.send(it).unwrap());
-    let shipping = shipping.unwrap();
+    let shipping = Shipping::start(source, destination, |report| println!("{report:?}")).unwrap();
     eventually("the remote has the files", has_arrived);
     assert_eq!(shipping.stop(), 0);
-    reports.try_iter().collect()
 }

@@ -137,8 +137,9 @@ impl Target<'_> {
         // A new name gets its label first, so that no other store's retention deletes the part. An
         // old backup must not get this store's label before the new one may replace it.
         let label = || self.remote.touch(&label_of(self.name, writer.store));
+        let needs_label = !shelf.has_label(self.name, writer.store);
         let is_replacing = shelf.find(self.name).is_some();
-        if !is_replacing {
+        if needs_label && !is_replacing {
             label()?;
         }
         let mut upload = self.remote.upload(self.name, len_max)?;
@@ -148,7 +149,7 @@ impl Target<'_> {
             None => write(&mut upload)?,
         };
         writer.check_len(&shelf, self.name, upload.written_len())?;
-        if is_replacing {
+        if needs_label && is_replacing {
             label()?;
         }
         upload.finish()?;
