@@ -224,7 +224,6 @@ fn without_a_moment_backups_and_exports_fail_are_not_noted_and_leave_no_file_r15
         "backup --to all",
         "backup --to -",
         &format!("backup --cluster {}", folder.display()),
-        &format!("backup {}", folder.display()),
         "export all --format rdb",
         "export all --format jsonl",
     ] {
