@@ -64,6 +64,33 @@ fn documents_come_back_from_each_kind_of_backup_and_export() {
 }
 
 #[test]
+fn a_dump_may_have_documents_as_cbor_and_an_unknown_encoding_names_what_works() {
+    // A module's key: its name, the id of `ReJSON-RL` with the encoding's version, and one string.
+    let record = |name: u8, version: u8, bytes: &[u8]| {
+        let id = [0x81, 0x45, 0xe2, 0x52, 0x38, 0xdf, 0x91, 0x2c, version];
+        [&[7, 1, name][..], &id, &[5, bytes.len().try_into().unwrap()], bytes, &[0]].concat()
+    };
+    let cbor = b"\xa2\x61z\xd8\x40\x42\x01\x02\x61a\xf9\x3e\x00";
+    let known = [record(b'a', 3, b"[3]"), record(b'b', 4, cbor)].concat();
+    let unknown = [record(b'c', 5, cbor), record(b'd', 4, b"\xd8\x41\x40")].concat();
+    let server = Server::start(&NO_SYNC);
+    let home = folder();
+    let path = home.path().join("dump.rdb");
+    let import = |records: &[u8]| {
+        // A checksum of zero stands for none.
+        fs::write(&path, [b"REDIS0012", records, b"\xff", &[0; 8]].concat()).unwrap();
+        kvclient(&server, &["import", path.to_str().unwrap()])
+    };
+
+    import(&known).succeeded();
+    assert_eq!(ask_at(&server, "JSON.GET a"), bulk("[3]"));
+    assert_eq!(ask_at(&server, "JSON.GET b"), bulk(r#"{"z":[1,2],"a":1.5}"#));
+    let ended = import(&unknown);
+    let texts = ["2 keys of type ReJSON-RL", "cannot read their encoding", "--by-events"];
+    assert!(ended.code() == 1 && texts.iter().all(|it| ended.stderr.contains(it)), "{ended:?}");
+}
+
+#[test]
 fn an_invalid_document_in_a_file_leaves_the_old_value() {
     let server = Server::start(&NO_SYNC);
     assert_eq!(ask_at(&server, "SET k old"), "+OK");

@@ -72,6 +72,8 @@ pub(crate) mod module {
     pub(crate) const DOCUMENT: u64 = 0x45e2_5238_df91_2c03;
     /// Version 2 has the definition of an index behind that.
     pub(crate) const OLDER_DOCUMENT: u64 = DOCUMENT - 1;
+    /// Version 4, since Redis 8.8, has CBOR in that string.
+    pub(crate) const CBOR_DOCUMENT: u64 = DOCUMENT + 1;
 
     /// The tag before a string.
     pub(crate) const STRING: u64 = 5;

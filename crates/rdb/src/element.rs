@@ -30,7 +30,8 @@ pub struct Key {
 pub enum Item {
     /// A key, whose elements follow.
     Key(Key, Kind),
-    /// A key whose value was skipped, and the name of its type: a module's, or `array`.
+    /// A key whose value was skipped, and the name of its type: a module's, or `array`. A
+    /// document in an unknown encoding has the type `ReJSON-RL`.
     ForeignKey(Key, String),
     /// The source of a library of functions.
     Functions(Vec<u8>),

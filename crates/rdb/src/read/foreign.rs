@@ -1,7 +1,8 @@
 //! Skips and names what has no [`Kind`](crate::Kind): modules' data and arrays. Of all modules'
 //! values, only a JSON document is read.
 
-use super::input::Input;
+use super::cbor;
+use super::input::{Input, check_len};
 use crate::codes::module;
 use crate::error::{Error, Result, ensure};
 
@@ -12,19 +13,26 @@ const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxy
 pub(super) enum ModuleValue {
     /// The text of a JSON document.
     Document(Vec<u8>),
-    /// The name of another type, whose data was skipped.
+    /// The name of another type, or that of a document in an unknown encoding. Its data was skipped.
     Skipped(String),
 }
 
 /// Reads a module's id and value.
 pub(super) fn read_module_value(input: &mut Input<'_>) -> Result<ModuleValue> {
     let id = input.number()?;
-    if !matches!(id, module::DOCUMENT | module::OLDER_DOCUMENT) {
+    if !matches!(id, module::OLDER_DOCUMENT..=module::CBOR_DOCUMENT) {
         return skip_behind(id, input).map(ModuleValue::Skipped);
     }
-    ensure(input.number()? == module::STRING, "a document's text")?;
-    let text = input.string()?;
+    ensure(input.number()? == module::STRING, "a document")?;
+    let bytes = input.string()?;
     skip_module_data(input)?;
+    if id != module::CBOR_DOCUMENT {
+        return Ok(ModuleValue::Document(bytes));
+    }
+    let Some(text) = cbor::to_text(&bytes, input.string_len_max) else {
+        return Ok(ModuleValue::Skipped(type_name(id)));
+    };
+    check_len(text.len() as u64, input.string_len_max)?;
     Ok(ModuleValue::Document(text))
 }
 
@@ -36,8 +44,12 @@ pub(super) fn skip_module(input: &mut Input<'_>) -> Result<String> {
 /// Does the same when the id has been read.
 fn skip_behind(id: u64, input: &mut Input<'_>) -> Result<String> {
     skip_module_data(input)?;
+    Ok(type_name(id))
+}
+
+fn type_name(id: u64) -> String {
     let letters = (0..9).filter_map(|index| LETTERS.get((id >> (58 - 6 * index) & 0x3f) as usize));
-    Ok(letters.copied().map(char::from).collect())
+    letters.copied().map(char::from).collect()
 }
 
 /// Skips tagged values up to the tag 0: integers, floats, doubles and strings.

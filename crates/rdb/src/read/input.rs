@@ -25,7 +25,7 @@ const STEP_LEN: u64 = 64 * 1024;
 pub(crate) struct Counted<R: ?Sized> {
     pub(crate) offset: u64,
     checksum: Checksum,
-    string_len_max: u64,
+    pub(super) string_len_max: u64,
     /// How many more bytes compressed strings may unpack to.
     pub(crate) unpacked_len_left: u64,
     pub(crate) reader: R,
@@ -134,7 +134,7 @@ impl Input<'_> {
     }
 }
 
-fn check_len(len: u64, len_max: u64) -> Result<()> {
+pub(super) fn check_len(len: u64, len_max: u64) -> Result<()> {
     if len > len_max { Err(Error::TooLong { len, len_max }) } else { Ok(()) }
 }
 

@@ -3,6 +3,7 @@
 //! ```text
 //!   file, payload ──▶ value ──┬▶ stream ──▶ stream_node, deliveries
 //!                             ├▶ packed
+//!                             ├▶ foreign ──▶ cbor
 //!                             └▶ input ──▶ lzf
 //! ```
 //!
@@ -10,6 +11,7 @@
 //!
 //! **May call** no other folder.
 
+mod cbor;
 mod deliveries;
 pub(crate) mod file;
 mod foreign;

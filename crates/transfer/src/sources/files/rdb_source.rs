@@ -18,6 +18,9 @@ use crate::keys::held_key::HeldKey;
 use crate::keys::piece::{Part, Row, Tally};
 use crate::sources::source::Source;
 
+/// Both ways read a document with `JSON.GET` if its payload cannot be read.
+const UNKNOWN_ENCODING: &str = "this version cannot read their encoding. `kvclient import redis://HOST:PORT` reads them from a running Redis, also with --follow --by-events";
+
 /// A dump that is being read.
 pub(crate) struct RdbSource<R> {
     file: FileReader<R>,
@@ -28,6 +31,8 @@ pub(crate) struct RdbSource<R> {
     /// The databases that are wanted.
     databases: DatabaseMap,
     foreign_keys: Tally,
+    /// The documents whose encoding is unknown.
+    unreadable_documents: Tally,
     /// The number of keys in each database that Ringcask lacks.
     high_databases: BTreeMap<u64, u64>,
     /// The number of keys in each database that is not wanted.
@@ -47,6 +52,7 @@ impl<R: Read> RdbSource<R> {
             place: Place::Key(0, Vec::new()),
             databases,
             foreign_keys: Tally::default(),
+            unreadable_documents: Tally::default(),
             high_databases: BTreeMap::new(),
             unchosen_databases: BTreeMap::new(),
             libraries: Vec::new(),
@@ -95,7 +101,10 @@ impl<R: Read> RdbSource<R> {
         match item {
             Item::Key(key, kind) => return self.read_key(key, kind),
             Item::ForeignKey(key, type_name) => {
-                if let Some(database) = self.database_of(&key) {
+                let Some(database) = self.database_of(&key) else { return Ok(None) };
+                if type_name == Part::Document.type_name() {
+                    self.unreadable_documents.add(&type_name, database, &key.name);
+                } else {
                     self.foreign_keys.add(&type_name, database, &key.name);
                 }
             }
@@ -164,6 +173,7 @@ impl<R: Read> Source for RdbSource<R> {
 
     fn left_out(&self) -> Vec<String> {
         let mut lines = self.foreign_keys.lines("Ringcask has no such type");
+        lines.extend(self.unreadable_documents.lines(UNKNOWN_ENCODING));
         lines.extend(self.high_databases.iter().map(|(number, count)| {
             let keys = show::count(*count, "key");
             if self.databases.scope.name().is_some() {
