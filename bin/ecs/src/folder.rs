@@ -12,15 +12,14 @@
 //! tail is an error, because a decision that was sent must not be lost: the next decision would get the same number.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::num::NonZeroU64;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use cluster::Map;
 use consensus::{NodeId, State, Stored};
-use rustix::fs::{AtFlags, StatxFlags, statx};
+use process::folder_identity::{self, Origin};
 
 use crate::error::Error;
 
@@ -99,16 +98,10 @@ impl Folder {
     /// # Errors
     /// [`Error::Copied`] or [`Error::Io`].
     pub(crate) fn claim(&self, stored: &mut Stored, is_moved: bool) -> Result<(), Error> {
-        let (path, mut written) = (self.path("identity"), String::new());
-        let read = File::open(&path)
-            .and_then(|mut file| file.read_to_string(&mut written).and(Identity::of(&file)));
-        match read {
-            Ok(identity) if identity.line() == written => return Ok(()),
-            // Static programs before version 0.1.7 recorded no birth time. It is added now.
-            Ok(identity) if identity.without_birth_time().line() == written => {}
-            Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
-                return Err(failed(&path, "read")(cause));
-            }
+        let path = self.path(folder_identity::FILE_NAME);
+        match folder_identity::check(&self.dir).map_err(failed(&path, "read"))? {
+            Origin::Original => return Ok(()),
+            Origin::Undated => {}
             _ if stored.is_single() => {
                 stored.renumber(draw_id()?);
                 self.write_snapshot(&stored.snapshot())?;
@@ -119,17 +112,9 @@ impl Folder {
         self.write_identity()
     }
 
-    /// Replaces the file atomically, so that a crash does not make the folder look like a copy.
     fn write_identity(&self) -> Result<(), Error> {
-        let path = self.path("identity");
-        let unfinished = self.path("identity.new");
-        let written = File::create(&unfinished).and_then(|mut file| {
-            file.write_all(Identity::of(&file)?.line().as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&unfinished, &path)?;
-            File::open(&self.dir)?.sync_all()
-        });
-        written.map_err(failed(&path, "write"))
+        let path = self.path(folder_identity::FILE_NAME);
+        folder_identity::mark(&self.dir).map_err(failed(&path, "write"))
     }
 
     /// Replaces the snapshot durably.
@@ -147,37 +132,6 @@ impl Folder {
     pub(crate) fn open_log(&self, len: u64) -> Result<journal::Journal, Error> {
         Ok(journal::Journal::open(&self.dir, len, JOURNAL)?)
     }
-}
-
-/// What tells a file from its copies. A new file may get a deleted one's inode number.
-#[derive(Clone, Copy, Debug)]
-struct Identity {
-    inode: u64,
-    /// Since 1970. Zero if the kernel or the file system has none.
-    birth_time: Duration,
-}
-
-impl Identity {
-    fn of(file: &File) -> io::Result<Self> {
-        Ok(Self { inode: file.metadata()?.ino(), birth_time: birth_time(file).unwrap_or_default() })
-    }
-
-    fn without_birth_time(self) -> Self {
-        Self { birth_time: Duration::ZERO, ..self }
-    }
-
-    fn line(self) -> String {
-        format!("{} {}\n", self.inode, self.birth_time.as_nanos())
-    }
-}
-
-/// Asks the kernel when a file was created. With musl, the standard library does not.
-fn birth_time(file: &File) -> Option<Duration> {
-    let facts = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
-    if facts.stx_mask & StatxFlags::BTIME.bits() == 0 {
-        return None;
-    }
-    Some(Duration::new(facts.stx_btime.tv_sec.try_into().ok()?, facts.stx_btime.tv_nsec))
 }
 
 /// Draws a random number.

@@ -187,6 +187,8 @@ fn a_copy_of_a_folder_gets_a_new_id_or_is_refused_r37() {
 #[cfg(target_env = "gnu")]
 #[allow(clippy::disallowed_methods, reason = "it works with glibc")]
 fn inode_and_birth_time(path: &Path) -> (u64, u128) {
+    use std::os::unix::fs::MetadataExt as _;
+
     let facts = fs::metadata(path).unwrap();
     let birth_time = facts.created().map(|at| at.duration_since(std::time::UNIX_EPOCH).unwrap());
     (facts.ino(), birth_time.unwrap_or_default().as_nanos())

@@ -7,6 +7,7 @@
 //! | `args` | the command line |
 //! | `addresses` | what the server tells others of its addresses |
 //! | `running` | start and stop, without the process around them |
+//! | `copied_folder` | gives the copy of a standalone server's folder an id of its own |
 //! | `shutdown` | what stops a server, and whether it leaves the ring first |
 //! | `first_line` | tells the connections of clients and servers apart |
 //! | `redis_ports` | the ports `--redis-port` and `--sentinel-port` |
@@ -19,6 +20,7 @@
 mod activity_metrics;
 mod addresses;
 mod args;
+mod copied_folder;
 mod error;
 mod first_line;
 mod memory;

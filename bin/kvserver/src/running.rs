@@ -26,6 +26,7 @@ use protocol::Limits;
 
 use crate::addresses::{Addresses, Listening};
 use crate::args::{Args, RedisMode};
+use crate::copied_folder;
 use crate::error::Error;
 use crate::first_line::MainService;
 use crate::memory::{MACHINE_LEN, MemoryWatch, Sizes, THREAD_STACK_LEN};
@@ -582,14 +583,20 @@ fn open_store(args: &Args, sizes: &Sizes) -> Result<(Store, Recovery), Error> {
     };
     bitcask::observe_syncs(sync_times::timed);
     sizes.log();
-    let (store, recovery) =
-        Store::open_within(&args.dir, config, sizes.keys_len_max()).map_err(failed)?;
+    let open = || {
+        let opened = Store::open_within(&args.dir, config.clone(), sizes.keys_len_max());
+        opened.map_err(failed).inspect(|(_, recovery)| log_recovery(recovery))
+    };
+    let (store, recovery) = match args.bootstrap {
+        None => copied_folder::open_standalone(&args.dir, open)?,
+        Some(_) => open()?,
+    };
     if !SlotId::all().any(|slot| store.has_slot(slot)) {
         log::info!("the data folder {} is new", args.dir.display());
     }
-    log_recovery(&recovery);
     Ok((store, recovery))
 }
+
 /// Logs what the store found at its start, above all lost or damaged data.
 fn log_recovery(recovery: &Recovery) {
     log::info!(

@@ -1,4 +1,4 @@
-//! What the programs have in common as processes: their start, their log, the signals that end them, and their man pages.
+//! What the programs have in common as processes: their start, the identity of their folders, their log, the signals that end them, and their man pages.
 //!
 //! | signal | effect |
 //! |---|---|
@@ -10,6 +10,7 @@
 //! Each program decides what a clean shutdown is.
 
 pub mod flags;
+pub mod folder_identity;
 mod log_file;
 mod manual;
 mod readiness;

@@ -1,5 +1,6 @@
 //! A history belongs to one store, and a store has one recorder (R132, R133).
 
+use std::fs;
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
@@ -66,6 +67,41 @@ fn a_store_that_is_deployed_anew_is_recorded_only_when_an_operator_says_so_r133(
 }
 
 #[test]
+fn a_copy_of_a_standalone_folder_is_another_store_and_a_renamed_folder_is_not_r133() {
+    let site = Site::new();
+    let start_on = |name: &str| Launch::new(&FLAGS).on(&site.path(name)).start();
+    let mut original = start_on("data");
+    execute(&original, "SET text original");
+    let recorder = site.record(&original, FOLLOW);
+    site.moment(&original);
+    stop(recorder);
+    original.terminate();
+    run(Command::new("cp").arg("-a").args([site.path("data"), site.path("copy")])).succeeded();
+    fs::rename(site.path("data"), site.path("renamed")).unwrap();
+
+    let renamed = start_on("renamed");
+    let recorder = site.record(&renamed, FOLLOW);
+    site.moment(&renamed);
+    stop(recorder);
+    assert!(!site.log().contains("--store"), "{}", site.log());
+
+    let mut copy = start_on("copy");
+    assert_eq!(text(&copy, "GET text").unwrap(), "original");
+    let files = site.files("");
+    let recorder = site.record(&copy, FOLLOW);
+    let store = other_store(&site, 1);
+    stop(recorder);
+    assert_eq!(site.files(""), files);
+    assert!(copy.log().contains(&format!("it is now the store {store}")), "{}", copy.log());
+
+    // The copy keeps its new id.
+    copy.terminate();
+    let copy = start_on("copy");
+    let _recorder = site.record(&copy, &format!("{FOLLOW} --store {store}"));
+    site.moment(&copy);
+}
+
+#[test]
 fn another_store_at_the_address_of_a_lost_server_costs_no_chain_and_gets_no_report_r133() {
     let mut cluster = Setup::of(3).with_servers(&FLAGS).start_with_past();
     let site = Site::new();
@@ -128,12 +164,12 @@ fn a_recorder_on_a_copy_of_the_folder_is_refused_until_the_first_is_killed_r132(
     let mut recorder = site.record(server, FOLLOW);
     site.moment(server);
     let copy = Site::new();
-    std::fs::create_dir(copy.path("past")).unwrap();
+    fs::create_dir(copy.path("past")).unwrap();
     for file in site.files("").iter().filter(|name| !name.starts_with('.')) {
-        std::fs::copy(site.path("past").join(file), copy.path("past").join(file)).unwrap();
+        fs::copy(site.path("past").join(file), copy.path("past").join(file)).unwrap();
     }
     // On a network disk this would be the first recorder's draft.
-    std::fs::write(copy.path("past/.base.part"), "").unwrap();
+    fs::write(copy.path("past/.base.part"), "").unwrap();
     let files = copy.files("");
     copy.fails(server, FOLLOW, 1, &["another recorder keeps a history"]);
     assert_eq!(copy.files(""), files);
