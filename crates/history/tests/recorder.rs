@@ -320,9 +320,11 @@ fn an_idle_source_gets_few_files_and_its_moments_are_still_reported_r135() {
     world.write(b"k", Some("v"));
     world.run(18, idle);
     assert_eq!(world.check().len(), 4);
-    let is_recent =
-        |it: &Notice| matches!(it, Notice::Restorable(ms) if ms + 1_200 > world.time_ms());
-    assert!(world.notices.iter().any(is_recent));
+    assert!(world.reported_ms.unwrap() + 1_200 > world.time_ms());
+    let times_ms: Vec<u64> = world.names().into_iter().map(FileName::time_ms).collect();
+    let has_no_file = |it: &Notice| matches!(it, Notice::Restorable(ms) if !times_ms.contains(ms));
+    assert!(!world.notices.iter().any(has_no_file));
+    assert!(world.notices.contains(&Notice::Restorable(*times_ms.last().unwrap())));
 }
 
 #[test]
@@ -437,18 +439,28 @@ fn a_lost_file_leads_to_a_new_base_and_a_damaged_last_one_to_a_new_chain_r135() 
 }
 
 #[test]
-fn a_database_that_is_no_longer_left_out_is_lacking_until_a_new_base_has_it_r131() {
-    let mut world = World::new();
-    world.step(Event::LeaveOut(0b110));
-    world.run(4, busy);
-    world.restart();
-    world.step(Event::LeaveOut(0b100));
-    world.run(10, busy);
-    let mut audit = Audit::begin(&world.folder).unwrap();
-    let moments = audit.catalog.newest_moments().into_iter();
-    let mut masks: Vec<u64> = moments.map(|it| audit.plan(it).unwrap().left_out).collect();
-    masks.dedup();
-    assert_eq!((masks, world.base_count()), (vec![0b110, 0b100], 2));
+fn no_moment_counts_until_a_new_base_has_a_database_that_is_no_longer_left_out_r131() {
+    // With some of these numbers of keys, the base ends while a moment is being read.
+    for (key_count, restarts) in (0..60).flat_map(|count| [(count, false), (count, true)]) {
+        let mut world = World::new();
+        (0..key_count).for_each(|number| world.write(format!("old{number}").as_bytes(), Some("v")));
+        world.step(Event::LeaveOut(0b110));
+        world.run(6, busy);
+        if restarts {
+            world.restart();
+        }
+        let changed_at_ms = world.time_ms();
+        world.step(Event::LeaveOut(0b100));
+        world.run(10, busy);
+        let mut audit = Audit::begin(&world.folder).unwrap();
+        let mut moments = audit.catalog.newest_moments();
+        moments.retain(|it| it.time_ms() > changed_at_ms);
+        let mut masks: Vec<u64> =
+            moments.iter().map(|it| audit.plan(*it).unwrap().left_out).collect();
+        masks.dedup();
+        assert_eq!(masks, [0b100], "{key_count} keys");
+        assert!(world.notices.contains(&Notice::Trouble(Trouble::FormerCache)));
+    }
 }
 
 #[test]

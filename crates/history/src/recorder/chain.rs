@@ -15,6 +15,8 @@ pub(super) struct Chain {
     /// Its head. `incomplete` is that of the newest base, also if that is newer.
     pub(super) head: Head,
     pub(super) positions: Vec<Position>,
+    /// `incomplete` of the base before the newest, while the next moment still needs that base.
+    pub(super) older_incomplete: u64,
 }
 
 pub(super) fn millis(duration: Duration) -> u64 {
@@ -33,7 +35,7 @@ impl Chain {
         }
         let checked = FileReader::open(folder, file).and_then(FileReader::check);
         let (head, end) = checked.map_err(|flaw| Fault { file, flaw })?;
-        Ok(Some(Self { last: end.link, head, positions: end.positions }))
+        Ok(Some(Self { last: end.link, head, positions: end.positions, older_incomplete: 0 }))
     }
 
     /// Returns the number of the next increment.
@@ -49,6 +51,11 @@ impl Chain {
     /// Returns whether the files lack keys of a database that is no longer among those `left_out`.
     pub(super) fn lacks_wanted_keys(&self, left_out: u64) -> bool {
         self.head.incomplete & !left_out != 0
+    }
+
+    /// Returns whether the next moment would lack keys of a database that is not `left_out` (R131).
+    pub(super) fn spoils_next_moment(&self, left_out: u64) -> bool {
+        self.lacks_wanted_keys(left_out) || self.older_incomplete & !left_out != 0
     }
 
     /// Returns whether a new base is to begin (R134). `left_out` are the databases that it would lack.

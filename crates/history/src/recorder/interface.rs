@@ -101,7 +101,8 @@ pub enum Notice {
     Store(u128),
     /// An increment or a base of so many bytes has its name.
     Written(FileName, u64),
-    /// The moment of this time can be restored. An idle source's is that of the last file.
+    /// A moment can be restored. The time is that of the last file, which also stands for the later
+    /// moments of an idle source.
     Restorable(u64),
     /// A base has begun.
     BaseBegun,
@@ -120,6 +121,8 @@ pub enum Trouble {
     NoAnswer(String, String),
     /// A moment cannot be restored, although all servers that were asked have answered.
     Void,
+    /// A database is no cache any more, and no base has its keys yet.
+    FormerCache,
     /// This server cannot read a slot for the base now.
     Unreadable(String, SlotId),
     /// The source cannot continue the chain.
@@ -150,6 +153,9 @@ impl fmt::Display for Trouble {
             Self::Void => f.write_str(
                 "a moment is void, as during a flush, a failover or a move, or if a server is slow",
             ),
+            Self::FormerCache => f.write_str(
+                "a database is no cache any more, so moments are void until a new base has its keys",
+            ),
             Self::Unreadable(server, slot) => {
                 write!(f, "{server} cannot read slot {} now; the base waits for it", slot.index())
             }
@@ -157,7 +163,8 @@ impl fmt::Display for Trouble {
             Self::OtherStore { server, store } => write!(
                 f,
                 "{server} is of another store than this history, and is not recorded. If that store \
-                 has replaced the recorded one, restore into it first. Then start the recorder with \
+                 has replaced the recorded one, restore into it first, unless it has the recorded \
+                 one's folder. Then start the recorder with \
                  --store {store:032x}"
             ),
             Self::BaseDelayed => f.write_str(

@@ -398,7 +398,11 @@ impl Recorder {
         let Head { chain, number, .. } = head;
         let time_ms = self.time_ms;
         let mut name = FileName { chain, number, kind: Kind::Moment { time_ms } };
-        if !(increment.is_exact && self.catalog.would_restore(name)) {
+        let lacks_keys = self.chain.as_ref().is_some_and(|it| it.spoils_next_moment(head.left_out));
+        if lacks_keys {
+            self.requests.complain(Trouble::FormerCache);
+        }
+        if lacks_keys || !increment.is_exact || !self.catalog.would_restore(name) {
             name.kind = Kind::Void { time_ms };
         }
         let last = match increment.writer.finish(name, &increment.positions, folder) {
@@ -414,7 +418,8 @@ impl Recorder {
         if let Some(base) = &mut self.base {
             base.incomplete |= head.left_out;
         }
-        self.chain = Some(Chain { last, head, positions: increment.positions });
+        self.chain =
+            Some(Chain { last, head, positions: increment.positions, older_incomplete: 0 });
         self.end_round(increment.is_exact, folder);
     }
 
@@ -436,11 +441,12 @@ impl Recorder {
         if !is_exact {
             self.requests.complain(Trouble::Void);
             self.retry_soon();
-        } else if base.is_some() && matches!(last, Some(FileName { kind: Kind::Moment { .. }, .. }))
+        } else if base.is_some()
+            && let Some(FileName { kind: Kind::Moment { time_ms }, .. }) = last
         {
             self.retry_after = self.config.retry_after;
             self.restorable_at_ms = Some(self.time_ms);
-            self.requests.tell(Notice::Restorable(self.time_ms));
+            self.requests.tell(Notice::Restorable(time_ms));
         }
         self.tell_servers();
         self.delete_obsolete(folder);
@@ -494,8 +500,8 @@ impl Recorder {
         if !chain.needs_base(&self.catalog, self.left_out, &self.config) {
             return Ok(());
         }
-        // Until then all moments would count as whole, and lack those keys. Only an operator's
-        // command leads there, so such bases need no limit.
+        // Until then all moments are void. Only an operator's command leads there, so such bases
+        // need no limit.
         let is_urgent = chain.lacks_wanted_keys(self.left_out);
         if !is_urgent && !self.base_budget.spend(self.requests.now) {
             self.requests.complain(Trouble::BaseDelayed);
@@ -523,6 +529,9 @@ impl Recorder {
         let name = FileName { number: base.number, kind: Kind::Base { first }, ..chain.last.name };
         if let Err(error) = base.writer.finish(name, &[], folder) {
             return self.drop_base(&error, folder);
+        }
+        if first > chain.next_number() {
+            chain.older_incomplete = chain.head.incomplete;
         }
         chain.head.incomplete = base.incomplete;
         self.catalog.files.insert(name, base.writer.len);
