@@ -40,6 +40,17 @@ fn objects_types_databases_and_an_early_expiry_are_read_as_meant() {
         assert!(ended.stderr.contains(said), "{lines:?}: {ended:?}");
         assert_eq!(ask(requests), reply, "{lines:?}");
     }
+    for (value, document) in [
+        (r#""value":{"z":1,"a":[]}"#, r#"{"z":1,"a":[]}"#),
+        (r#""value":"{\"z\": 1}""#, r#"{"z":1}"#),
+        (r#""value":"text""#, r#""text""#),
+        (r#""value":7"#, "7"),
+        (r#""value_base64":"W10=""#, "[]"),
+    ] {
+        import(&server, &[], &[&format!(r#"{{"key":"k","type":"ReJSON-RL",{value}}}"#)])
+            .succeeded();
+        assert_eq!(ask("JSON.GET k"), document, "{value}");
+    }
     import(&server, &["--as-strings"], &[TYPED]).succeeded();
     assert_eq!(ask("GET k"), r#"["a","b"]"#);
 
@@ -70,6 +81,7 @@ fn a_key_that_is_cut_or_invalid_leaves_the_old_one_and_fails_a_dry_run_too() {
         (&[r#"{"key":"k","type":"list","value":["a",null]}"#], "not null; --as-strings"),
         (&[r#"{"key":"k","type":"zset","value":{"m":"high"}}"#], "for the score"),
         (&[r#"{"key":"k","type":"stream","value":[["*","f","v"]]}"#], "expected an id"),
+        (&[r#"{"key":"k","type":"ReJSON-RL","value":[1e999]}"#], "number out of range"),
         (&[r#"{"key":"k","db":16,"value":"v"}"#], "db is no number from 0 to 15; --as-strings"),
     ] {
         for options in [&[][..], &["--dry-run"]] {

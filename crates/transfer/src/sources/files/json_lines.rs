@@ -201,7 +201,7 @@ impl Source for JsonLines {
             .unfitting
             .note("a value that does not fit its type, or is empty, and was stored as a string");
         let unknown_typed = self.unknown_typed.note(
-            "an object or array whose type is none of hash, list, set, zset and stream, and which was stored as a string",
+            "an object or array whose type is none of hash, list, set, zset, stream and ReJSON-RL, and which was stored as a string",
         );
         let ttl = self.unused.contains(TTL).then(|| {
             format!("{TTL} has no unit and no start, so it lets no key expire; a time in {EXPIRES_AT} does")
@@ -278,12 +278,13 @@ impl<'j> Fields<'j> {
         }
     }
 
-    /// Returns the collection that `type` names.
+    /// Returns the part that `type` names, if that is a collection or a document.
     fn named_type(&self, form: &Form) -> Option<Part> {
         let name = self.text(TYPE, "").ok()?.trim();
-        let part = Part::ALL.into_iter().find(|part| part.name().eq_ignore_ascii_case(name))?;
-        let is_collection = part != Part::String && part.name() == part.type_name();
-        (is_collection && form.key != TYPE).then_some(part)
+        let parts =
+            [Part::Hash, Part::List, Part::Set, Part::SortedSet, Part::Stream, Part::Document];
+        let part = parts.into_iter().find(|part| part.type_name().eq_ignore_ascii_case(name))?;
+        (form.key != TYPE).then_some(part)
     }
 
     /// Returns whether the value is an object or an array, and `type` is another word than `string`.
@@ -297,6 +298,10 @@ impl<'j> Fields<'j> {
     /// Returns the part and the rows if the value has the outer form of this collection. A wrong
     /// element is an error: it must not make a string of one key among many collections.
     fn typed_value(&self, part: Part) -> Result<Option<(Part, Vec<Row>)>, String> {
+        let with_advice = |why| format!("{why}; --as-strings stores all values as strings");
+        if part == Part::Document {
+            return self.document().map(|rows| Some((part, rows))).map_err(with_advice);
+        }
         let Some(value) = self.one(VALUE)? else { return Ok(None) };
         let inside = match value.get().split_at_checked(1) {
             Some(("[", inside)) => inside,
@@ -306,10 +311,20 @@ impl<'j> Fields<'j> {
         if part != Part::Stream && matches!(inside.trim_start(), "]" | "}") {
             return Ok(None);
         }
-        match json_pieces::read(part, value) {
-            Ok(rows) => Ok(Some((part, rows))),
-            Err(why) => Err(format!("{why}; --as-strings stores all values as strings")),
-        }
+        json_pieces::read(part, value).map(|rows| Some((part, rows))).map_err(with_advice)
+    }
+
+    /// Returns the value as the row of a document. Programs write the document itself, or the reply
+    /// of `JSON.GET` as a string. So a string that holds an object or an array stands for that.
+    fn document(&self) -> Result<Vec<Row>, String> {
+        let content = self.bytes(VALUE)?;
+        let inner = serde_json::from_slice::<&RawValue>(&content.bytes);
+        let document = match (self.one(VALUE)?, inner) {
+            (_, Ok(inner)) if inner.get().starts_with(['{', '[']) => inner,
+            (Some(value), _) => value,
+            (None, inner) => inner.map_err(|error| format!("{VALUE}: {}", plain(&error)))?,
+        };
+        json_pieces::read(Part::Document, document)
     }
 
     /// Returns the name of the field that may have the database.
