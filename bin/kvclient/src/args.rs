@@ -92,7 +92,7 @@ Examples:
   kvclient export all.jsonl           all keys as text; the name chooses the format, such as .csv or .rdb
   kvclient show jobs --database 1     a key of any type
   kvclient backup --to all.backup     all data at one moment, in one file
-  kvclient backup --to past --follow  a history; `restore --cluster past --at 14:02` brings a moment back
+  kvclient backup --to past --follow  a history; `restore past --at 14:02` brings a moment back
   kvclient cluster status             servers, shares, moves, and whether all copies are there
 ";
 
@@ -206,25 +206,24 @@ pub(crate) enum OneShot {
         #[arg(required_unless_present_any = ["to", "remote", "confirm", "end_history"])]
         folder: Option<String>,
     },
-    /// Check a backup, and create a server's folder from it; with --cluster, store its data in a running cluster.
+    /// Check a backup, and store its data in a running cluster or standalone server; with FOLDER, create a server's folder from it.
     ///
-    /// The backup is only read, so it may be on read-only media. Only --cluster needs a server.
+    /// Without further options the store must be empty. Missing applications are added; --app restores only one. The backup is only read, so it may be on read-only media.
     Restore {
-        /// Store the data of `backup --to` or `backup --cluster`, or a moment of a history, in a cluster or a standalone server. Without further options it must be empty. Missing applications are added; --app restores only one.
+        /// Has no effect: without FOLDER the data goes to running servers.
         #[arg(long, conflicts_with = "folder")]
         cluster: bool,
-        /// Begin at this part, where an earlier restore of a cluster ended.
-        #[arg(long, value_name = "NUMBER", default_value = "1", requires = "cluster")]
+        /// Begin at this part, where an earlier restore ended.
+        #[arg(long, value_name = "NUMBER", default_value = "1", conflicts_with = "folder")]
         from_part: u64,
         #[command(flatten)]
         selection: Selection,
         /// Read the backup or the history from a remote, with the secret key in this file from age-keygen.
-        #[arg(long, value_name = "KEY_FILE", requires = "cluster")]
+        #[arg(long, value_name = "KEY_FILE", conflicts_with = "folder")]
         identity: Option<PathBuf>,
         /// The backup: a folder, a file, - for standard input, or a remote such as s3:bucket/history.
         backup: PathBuf,
-        /// The folder to create. It must be empty or not exist.
-        #[arg(required_unless_present = "cluster")]
+        /// The folder to create from one server's copy, which needs no server. It must be empty or not exist.
         folder: Option<PathBuf>,
     },
     /// Check all checksums and collections of a server's folder, its backup, the backup of a cluster, or a history, whose times it lists. No server may be using it.
@@ -232,6 +231,9 @@ pub(crate) enum OneShot {
         /// Read the backup or the history from a remote, with the secret key in this file from age-keygen.
         #[arg(long, value_name = "KEY_FILE")]
         identity: Option<PathBuf>,
+        /// Of a history, check only the files of the newest moment. From a remote that fetches much less.
+        #[arg(long)]
+        newest: bool,
         /// The folder, the file of `backup --to`, - for standard input, or a remote such as s3:bucket/history.
         #[arg(value_name = "BACKUP")]
         folder: PathBuf,
@@ -270,7 +272,7 @@ impl OneShot {
             Self::Backup { to, recording, sending, .. } => {
                 (to.is_some() || sending.remote.is_some()) && !recording.follow
             }
-            Self::Restore { cluster, .. } => *cluster,
+            Self::Restore { folder, .. } => folder.is_none(),
             _ => false,
         }
     }
@@ -289,7 +291,7 @@ impl OneShot {
         match self {
             Self::Local { .. } | Self::Verify { .. } | Self::Passwd { .. } => false,
             Self::Ship(_) | Self::Fetch(_) | Self::Deploy(_) => false,
-            Self::Restore { cluster, .. } => *cluster,
+            Self::Restore { folder, .. } => folder.is_none(),
             _ => true,
         }
     }

@@ -10,9 +10,9 @@
 //!   kvclient bench …                       bench ──▶ the program kvbench
 //!   kvclient local …                       local ──▶ the programs ecs and kvserver
 //!   kvclient deploy …                      deploy ──▶ a folder of files for each machine
-//!   kvclient verify, restore               offline ──▶ bitcask, transfer
+//!   kvclient verify, restore … FOLDER      offline ──▶ bitcask, transfer
 //!   kvclient import, export, compare,
-//!     backup, restore --cluster            data ──▶ transfer
+//!     backup, restore                    data ──▶ transfer
 //! ```
 //!
 //! `options` finds the options among a command's words. `transaction` queues the lines between `begin` and `commit`.

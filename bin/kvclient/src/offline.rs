@@ -84,7 +84,9 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
     let report = match check(source) {
         Ok(report) => report,
         Err(error @ bitcask::Error::Missing { .. }) => {
-            return Ok(refuse(&format!("{error}; the backup of a cluster needs --cluster")));
+            return Ok(refuse(&format!(
+                "{error}; the backup of a cluster is restored into running servers, without a folder"
+            )));
         }
         Err(error) => return Ok(refuse(&error)),
     };
@@ -118,7 +120,7 @@ pub(crate) fn missing_share(copy: &Path) -> Option<String> {
     }
     let percent = (100 * missing_count).div_ceil(all_count);
     Some(format!(
-        "this is the copy of one server, and lacks about {percent} % of its cluster's keys; `restore --cluster` takes all copies together"
+        "this is the copy of one server, and lacks about {percent} % of its cluster's keys; `restore` without a folder takes all copies together"
     ))
 }
 

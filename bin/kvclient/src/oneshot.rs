@@ -34,6 +34,7 @@ use crate::data::restore_cluster;
 use crate::data::ship;
 use crate::data::verify_cluster;
 use crate::data::verify_file;
+use crate::data::verify_history::Extent;
 use crate::deploy;
 use crate::keys;
 use crate::local;
@@ -214,23 +215,20 @@ fn read_backup(
     application: Option<&str>,
 ) -> io::Result<Status> {
     match command {
-        OneShot::Verify { folder, identity } => {
-            verify_cluster::run(&folder, identity.as_deref(), &mut io::stdout().lock())
+        OneShot::Verify { folder, identity, newest } => {
+            let extent = if newest { Extent::Newest } else { Extent::All };
+            verify_cluster::run(&folder, identity.as_deref(), extent, &mut io::stdout().lock())
         }
         OneShot::Restore { backup, folder: Some(_), .. } if is_remote(&backup, None) => {
-            complain(
-                &"a remote is restored into running servers: `kvclient restore --cluster REMOTE`",
-            );
+            complain(&"a remote is restored into running servers: `kvclient restore REMOTE`");
             Ok(Status::Refused)
         }
         OneShot::Restore { backup, folder: Some(_), .. } if verify_file::is_file(&backup) => {
-            complain(&"a file is restored into running servers: `kvclient restore --cluster FILE`");
+            complain(&"a file is restored into running servers: `kvclient restore FILE`");
             Ok(Status::Refused)
         }
         OneShot::Restore { backup, folder: Some(_), .. } if is_history(&backup) => {
-            complain(
-                &"a history is restored into running servers: `kvclient restore --cluster FOLDER`",
-            );
+            complain(&"a history is restored into running servers: `kvclient restore FOLDER`");
             Ok(Status::Refused)
         }
         OneShot::Restore { backup, folder: Some(folder), .. } => {
@@ -248,7 +246,7 @@ fn read_backup(
 /// Warns if a backup that ended with `status` has the keys of an unfinished move.
 fn note_moves(session: &mut Session, status: Status) -> Status {
     const EFFECT: &str =
-        "Expiry times in this backup are 1,115 years late; make another one after --finish";
+        "A restore into running servers sets the expiry times that --finish will set";
     let application = session.application().map(str::to_owned);
     if status == Status::Done
         && let Ok(client) = session.client()

@@ -115,22 +115,12 @@ fn record(path: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
     live.collect()
 }
 
-/// Restores from a part on. Returns the keys with their values, and the part of each.
-fn restore(
-    path: &Path,
-    plan: &Plan,
-    pass_len: u64,
-    from_part: u64,
-) -> Vec<(Vec<u8>, Vec<u8>, u64)> {
+/// Restores a moment. Returns the keys with their values, and the part of each.
+fn restore(path: &Path, plan: &Plan, pass_len: u64) -> Vec<(Vec<u8>, Vec<u8>, u64)> {
     let folder = DiskFolder::at(path);
     let survey = Survey::with_pass_len(&folder, plan, pass_len).unwrap();
-    let mut source = MomentSource::new(
-        std::sync::Arc::new(folder),
-        plan.clone(),
-        survey,
-        from_part,
-        Interrupt::default(),
-    );
+    let mut source =
+        MomentSource::new(std::sync::Arc::new(folder), plan.clone(), survey, Interrupt::default());
     let mut found = Vec::new();
     loop {
         match source.next().unwrap() {
@@ -146,13 +136,13 @@ fn restore(
 }
 
 #[test]
-fn passes_of_any_size_give_each_key_once_and_a_restore_goes_on_in_any_of_them_r136() {
+fn passes_of_any_size_give_each_key_once_and_in_the_same_part_r136() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path();
     let live = record(path);
     let folder = DiskFolder::at(path);
     let Search::Found(plan) = Audit::begin(&folder).unwrap().search(None) else { panic!() };
-    let whole = restore(path, &plan, u64::MAX, 0);
+    let whole = restore(path, &plan, u64::MAX);
     assert!(whole.iter().map(|(key, value, _)| (key.clone(), value.clone())).eq(live.clone()));
     let mut parts: Vec<u64> = whole.iter().map(|(.., part)| *part).collect();
     parts.dedup();
@@ -160,10 +150,7 @@ fn passes_of_any_size_give_each_key_once_and_a_restore_goes_on_in_any_of_them_r1
 
     // A pass has one slot, or a few.
     for pass_len in [1, plan.len / 4] {
-        for &from_part in &parts {
-            let rest: Vec<_> = whole.iter().filter(|(.., it)| *it >= from_part).cloned().collect();
-            assert_eq!(restore(path, &plan, pass_len, from_part), rest, "{pass_len}");
-        }
+        assert_eq!(restore(path, &plan, pass_len), whole, "{pass_len}");
         let survey = Survey::with_pass_len(&folder, &plan, pass_len).unwrap();
         let examined = proof::examine(&folder, &plan, &survey, &Interrupt::default()).unwrap();
         assert_eq!(usize::try_from(examined.key_counts[0]), Ok(live.len()));

@@ -66,7 +66,7 @@ fn a_restore_of_some_databases_brings_their_indexes_and_one_of_a_prefix_names_th
         let restore = |options: &str| {
             other.run(&format!("restore --cluster {} {options}", site.path(backup).display()))
         };
-        for options in ["--prefix b", "--app shop --prefix b"] {
+        for options in ["--database 1 --prefix b", "--app shop --prefix b"] {
             let said = restore(options).stderr;
             assert!(said.contains("the index books of database 1 is left out"), "{said}");
         }
@@ -172,6 +172,28 @@ fn the_indexes_of_an_application_with_many_databases_do_not_push_out_a_neighbour
     (0..16).for_each(|database| drop(fill(greedy, database, 40)));
     eventually("one is freed", || info(site.standalone.as_ref().unwrap(), "indexes_freed") > 0);
     assert_eq!(neighbour.last_of("FT.SEARCH words 1x1 NOCONTENT"), ":1 k1");
+}
+
+#[test]
+fn a_restored_index_that_does_not_fit_is_named_and_its_keys_are_served_r175() {
+    let site = Site::standalone();
+    let password = site.add("shop --store");
+    let shop = &mut site.log_in(&password);
+    write(&mut site.plain(), SEED);
+    for number in 0..300 {
+        // Each word is new, and takes far more memory than disk.
+        let words: Vec<_> = (0..2000).map(|word| format!("{number}x{word}")).collect();
+        write(shop, &format!("HSET k{number} text {}", words.join(".")));
+    }
+    write(shop, "FT.CREATE words SCHEMA text TEXT NOSTEM");
+    site.run("backup --to file");
+
+    let small = Site::standalone_with(&["--max-memory=64MiB"]);
+    let ended = run(&mut small.command(&format!("restore {}", site.path("file").display())));
+    let texts = ["the index words of shop: it is defined, but does not fit", "indexes ready: 1"];
+    assert!(ended.code() == 1 && texts.iter().all(|it| ended.stderr.contains(it)), "{ended:?}");
+    assert_eq!(small.log_in(&password).last_of("DBSIZE"), ":300");
+    assert_eq!(state(small.plain()), ["books", ":1 book"]);
 }
 
 /// Runs `tests/clients/agents/run.sh`, and returns what it prints, unless PyPI cannot be reached.

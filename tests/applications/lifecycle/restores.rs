@@ -68,7 +68,10 @@ fn a_restore_that_ends_early_leaves_its_application_closed_and_is_finished_by_a_
     site.refuses("app open shop", "the restore of shop is not finished");
     assert!(plain.number("DBSIZE") > Some(0));
     site.run("backup --to half");
-    site.refuses("restore --cluster half --app shop --as copy", "was half restored at the backup");
+    for options in ["--app shop --as copy", "--replace"] {
+        let text = "nothing was restored: shop was half restored at the backup";
+        site.refuses(&format!("restore --cluster half {options}"), text);
+    }
     for options in ["--app shop --prefix k1", "--keep-existing"] {
         site.refuses(
             &format!("restore --cluster file {options}"),

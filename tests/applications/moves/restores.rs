@@ -58,11 +58,11 @@ fn only_a_whole_restore_or_app_adds_an_application_r127() {
     let (_, password) = saved_shop(&operator);
     let target = &Server::start(&FLAGS);
     operator.run(target, "restore --cluster all --database 0");
-    let said = operator.run(target, "restore --cluster all --prefix t").stderr;
-    assert!(said.contains("no keys of these applications: shop"), "{said}");
+    operator.run(target, "restore --cluster all --database 0 --prefix t");
     for (words, text) in [
         ("--app shp", "the backup has no application shp, only shop"),
         ("--app shop --database 2", "shop has no database 2"),
+        ("--app shop --map-db 0:2", "shop would be added without a database 2"),
         ("--as copy", "--as needs --app or --database"),
     ] {
         operator.fails(target, &format!("restore --cluster all {words}"), 1, text);
@@ -76,6 +76,26 @@ fn only_a_whole_restore_or_app_adds_an_application_r127() {
     assert!(is_refused(target, &password));
     operator.run(target, "restore --cluster all --app shop");
     assert_eq!(key_counts(&mut log_in(target, &password), 2), [2, 1]);
+}
+
+#[test]
+fn a_prefix_that_an_application_has_keys_of_is_refused_until_their_owner_is_named_r127() {
+    let operator = Operator::new();
+    let server = &Server::start(&FLAGS);
+    let plain = &mut Resp::connect(server.address());
+    let mail = &mut log_in(server, &operator.add(server, "mail --queue"));
+    write(mail, "RPUSH bull:jobs a b c");
+    write(plain, "SET bull:plain old, SET other old");
+    operator.run(server, "backup --to all");
+    write(mail, "FLUSHALL, SET newer job");
+    write(plain, "FLUSHALL");
+
+    let text = "1 key with this prefix in database 0 of the application mail; add --app mail";
+    operator.fails(server, "restore all --replace --prefix bull:", 1, text);
+    assert_eq!(key_counts(plain, 1), [0]);
+    operator.run(server, "restore all --replace --prefix bull: --app mail");
+    assert_eq!((mail.number("LLEN bull:jobs"), key_counts(plain, 1)), (Some(3), vec![0]));
+    assert_eq!(operator.run(server, "restore all --prefix other").stdout, "stored 1 record\n");
 }
 
 #[test]
@@ -109,7 +129,7 @@ fn a_password_that_another_application_has_now_stays_there_r127() {
 }
 
 #[test]
-fn keys_of_a_database_that_the_application_lacks_now_are_counted_and_left_out() {
+fn keys_of_a_database_that_the_application_lacks_now_are_refused_or_counted_and_left_out() {
     let operator = Operator::new();
     saved_shop(&operator);
     let target = &Server::start(&FLAGS);
@@ -117,6 +137,9 @@ fn keys_of_a_database_that_the_application_lacks_now_are_counted_and_left_out() 
     let next = &mut log_in(target, &operator.add(target, "next --store"));
     let text = "1 key of shop in the backup: the application shop has no database 1; `kvclient app set shop --databases 2`";
     operator.fails(target, "restore --cluster all", 1, text);
+    assert_eq!(key_counts(&mut log_in(target, &password), 1), [0]);
+    assert_eq!(key_counts(&mut Resp::connect(target.address()), 1), [0]);
+    operator.fails(target, "restore --cluster all --accept-risks", 1, text);
     assert_eq!(key_counts(next, 1), [0]);
 
     // The application stays closed meanwhile, and the advice works.
@@ -183,6 +206,9 @@ fn a_plain_database_goes_into_the_application_that_has_adopted_it_only_by_its_na
         operator.fails(target, &format!("restore --cluster before{options}"), 1, advice);
         assert_eq!(key_counts(new, 2), [0, 0]);
     }
+    assert_eq!(texts(&mut Resp::connect(target.address()), &[4]), [""]);
+    operator.fails(target, "restore --cluster before --accept-risks", 1, advice);
+    assert_eq!(key_counts(new, 2), [0, 0]);
     assert_eq!(texts(&mut Resp::connect(target.address()), &[4]), ["four"]);
     operator.fails(target, "restore --cluster before --app new", 1, "--database NUMBER --as new");
     operator.fails(

@@ -3,6 +3,7 @@
 mod clocks;
 mod crashes;
 mod expiry;
+mod former_caches;
 mod left_out_note;
 mod limits;
 mod neighbours;

@@ -1,7 +1,7 @@
 //! A move harms neither its Redis nor the keys that Ringcask has.
 
-use super::{Redis, Running, ask, kvclient, standalone, versions};
-use harness::{eventually, folder, run};
+use super::{Redis, ask, kvclient, standalone, versions};
+use harness::{eventually, folder, run, run_fed};
 
 /// Returns a field of the Redis's `INFO`, up to the end of its line.
 fn info(redis: &mut Redis, name: &str) -> String {
@@ -125,7 +125,7 @@ fn a_redis_that_drops_the_follower_at_its_buffer_limit_is_named() {
 }
 
 #[test]
-fn exports_of_an_unfinished_move_have_the_real_times_and_backups_say_that_they_have_not() {
+fn exports_and_restores_of_an_unfinished_move_have_the_real_times() {
     let Some(program) = harness::peer("redis74") else { return };
     let mut redis = Redis::of(&program, "", folder());
     redis.write("SET a 1 PXAT 4000000000000, HSET h f 1, HPEXPIREAT h 4000000000000 FIELDS 1 f");
@@ -146,15 +146,39 @@ fn exports_of_an_unfinished_move_have_the_real_times_and_backups_say_that_they_h
     let copies = format!("--cluster {}", home.path().join("copies").display());
     for (how, name) in [("--to file", "file"), (&copies, "copies")] {
         let said = in_home(server.address(), &format!("backup {how}")).succeeded().stderr;
-        assert!(said.contains("1,115 years"), "{said}");
+        assert!(said.contains("is not finished"), "{said}");
         let other = standalone();
-        let restore = |options: &str| {
-            let words = format!("restore --cluster {name} {options}");
-            Running::start(kvclient(other.address(), &words).current_dir(&home))
-        };
-        restore("--database 2").says("1,115 years").ends(1, "--prefix ringcask:follow");
-        restore("--keep-existing").says("1,115 years").ends(1, "--finish --without-source");
-        redis.kvclient(other.address(), "import --finish --without-source").ends(0, "3 expiry");
+        // The checkpoint lies in database 0.
+        for options in ["--database 2", "--keep-existing"] {
+            let said = in_home(other.address(), &format!("restore {name} {options}")).succeeded();
+            assert!(said.stderr.contains("made during a move from a Redis"), "{said:?}");
+        }
         redis.kvclient(other.address(), "compare --ttl-tolerance 10m").ends(0, ": 0 differences");
+        assert_eq!(ask(other.address(), "EXISTS ringcask:follow"), ":0");
     }
+}
+
+#[test]
+fn a_backup_of_a_move_into_an_application_gets_the_real_times_from_a_pipe_too() {
+    let Some(program) = harness::peer("redis74") else { return };
+    let mut redis = Redis::of(&program, "", folder());
+    (0..50).for_each(|number| redis.write(&format!("SET s{number} 1 PXAT 4000000000000")));
+    redis.write("SELECT 1, RPUSH l a, PEXPIREAT l 4000000000000");
+    let server = standalone();
+    run(&mut kvclient(server.address(), "app add shop --store --databases 2")).succeeded();
+    // A client has set this time, which looks like a shifted one.
+    assert_eq!(ask(server.address(), "SET far 1 PXAT 40000000000000"), "+OK");
+    let _follower =
+        redis.kvclient(server.address(), "import --follow --app shop").says("caught up");
+    let home = folder();
+    run(kvclient(server.address(), "backup --to file").current_dir(&home)).succeeded();
+
+    let other = standalone();
+    let file = std::fs::read(home.path().join("file")).unwrap();
+    run_fed(&mut kvclient(other.address(), "restore -"), &file).succeeded();
+    let compare = "compare --app shop --ttl-tolerance 10m";
+    redis.kvclient(other.address(), compare).ends(0, ": 0 differences");
+    assert_eq!(ask(other.address(), "APP USE shop,DBSIZE"), ":50");
+    assert_eq!(ask(other.address(), "APP USE shop,PEXPIRETIME s0"), ":4000000000000");
+    assert_eq!(ask(other.address(), "PEXPIRETIME far"), ":40000000000000");
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::tool::Group;
-use harness::{Launch, Server, eventually, eventually_some, figure};
+use harness::{Ended, Launch, Server, eventually, eventually_some, figure};
 use rustix::process::Signal;
 
 use super::bucket::{Machine, needs_more_permissions, start_server};
@@ -17,6 +17,7 @@ const RECORD: &str =
     "backup --to past --follow --every 1s --remote s3:bucket/history --recipient KEY";
 const SHIP: &str = "ship past --once --remote s3:bucket/history --recipient KEY";
 const RESTORE: &str = "restore --cluster s3:bucket/history --identity backup.key";
+const VERIFY: &str = "verify s3:bucket/history --identity backup.key";
 const STORED: &str = "s3/bucket/history";
 
 impl Machine {
@@ -147,13 +148,58 @@ fn a_restore_fetches_only_its_moment_and_an_archived_old_file_stops_nothing_r169
 
     let old_end = format!("GET /bucket/history/{}", old_moments.last().unwrap());
     machine.refuse(move |request| request == old_end);
-    let verified =
-        machine.run(&server, "verify s3:bucket/history --identity backup.key").succeeded();
+    machine.ends(&server, VERIFY, 1, "AccessDenied");
+    let verified = machine.run(&server, &format!("{VERIFY} --newest")).succeeded();
     assert!(verified.stdout.contains("checked the newest moment"), "{verified:?}");
     machine.shell("age-keygen -o other.key");
     machine.ends(&start_server(), &RESTORE.replace("backup.key", "other.key"), 1, "another key");
     machine.ends(&server, "verify s3:bucket/history", 1, "--identity");
     assert!(machine.names_in(".").iter().all(|name| !name.starts_with("ringcask-")));
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn verify_finds_a_destroyed_older_base_at_a_remote_and_lists_only_times_that_restore_r135() {
+    let Some(machine) = Machine::new() else { return };
+    let mut server = Launch::new(&["--sync", "never"]).at(free_address()).start();
+    let recorder = machine.record(&server, RECORD);
+    wait_for_report(&server);
+    server.kill();
+    server.start_again();
+    wait_for_report(&server);
+    assert_eq!(stop(recorder), Some(0), "{}", machine.log());
+    let span_count = |ended: &Ended| ended.stdout.matches("moments from").count();
+    assert_eq!(span_count(&machine.run(&server, VERIFY).succeeded()), 2);
+
+    let base = machine.names_in(STORED).into_iter().find(|it| it.contains(".base")).unwrap();
+    let path = machine.path(&format!("{STORED}/{base}"));
+    fs::write(&path, vec![0; fs::read(&path).unwrap().len()]).unwrap();
+    let verified = machine.run(&server, VERIFY);
+    assert_eq!((verified.code(), span_count(&verified)), (1, 1), "{verified:?}");
+    assert!(verified.stderr.contains(base.trim_end_matches(".zst.age")), "{verified:?}");
+    assert_eq!(span_count(&machine.run(&server, &format!("{VERIFY} --newest")).succeeded()), 0);
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn a_clone_of_a_standalone_folder_sends_nothing_to_the_remote_of_its_original_r167() {
+    let Some(machine) = Machine::new() else { return };
+    let start_on = |name| Launch::new(&["--sync", "never"]).on(&machine.path(name)).start();
+    start_on("data").terminate();
+    machine.shell("cp -a data clone");
+    let original = start_on("data");
+    set(&original, "original");
+    let recorder = machine.record(&original, RECORD);
+    wait_for_report(&original);
+    assert_eq!(stop(recorder), Some(0), "{}", machine.log());
+    let before = machine.names_in(STORED);
+
+    let clone = start_on("clone");
+    let recorder = machine.record(&clone, &RECORD.replace("past", "other"));
+    eventually("the recorder asks for --store", || machine.log().contains("add `--store "));
+    assert_eq!(stop(recorder), Some(1), "{}", machine.log());
+    assert_eq!(machine.names_in(STORED), before);
+    assert_eq!(restored_word(&machine, RESTORE), "original");
 }
 
 #[test]

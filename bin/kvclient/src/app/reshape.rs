@@ -164,7 +164,7 @@ fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), An
     let rules = Rules::for_sibling(client, &sibling, Routes::within(&sibling), sources);
     let source_name = Path::new(&worker.progress.application.name);
     store_all(client, Box::new(keys), Amount::Unknown, source_name, rules)
-        .map_err(|status| Answer::failed(status, "not all keys could be copied"))?;
+        .map_err(|it| Answer::failed(it.status, "not all keys and indexes could be copied"))?;
     if copying.empty {
         return Ok(());
     }

@@ -9,9 +9,10 @@
 //!   ship, fetch                      `ship` copies a history to and from a remote
 //!   backup --cluster FOLDER          `copy_cluster` has each server copy its data to its own disk (`copy_standalone`)
 //!   backup FOLDER                    `copy_server` has one server do so
-//!   restore --cluster                `restore_backup` ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go,
+//!   restore                          `restore_backup` ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go,
+//!                                    `restore_inventory` refuses what would not arrive,
 //!                                    `restore_settings` sets plain settings, `restore_closing` keeps clients out
-//!   restore --cluster --rewind       `rewind_point` ──▶ `rewind`, or with --set-aside `rewind_in_place`
+//!   restore --rewind                 `rewind_point` ──▶ `rewind`, or with --set-aside `rewind_in_place`
 //!   compare, verify                  `compare`, `verify_cluster`, `verify_file`
 //! ```
 //!
@@ -40,6 +41,7 @@ pub(crate) mod restore_backup;
 mod restore_closing;
 pub(crate) mod restore_cluster;
 pub(crate) mod restore_history;
+mod restore_inventory;
 mod restore_plan;
 mod restore_settings;
 pub(crate) mod retention;
@@ -50,4 +52,4 @@ pub(crate) mod selection;
 pub(crate) mod ship;
 pub(crate) mod verify_cluster;
 pub(crate) mod verify_file;
-mod verify_history;
+pub(crate) mod verify_history;

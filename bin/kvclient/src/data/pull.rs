@@ -176,7 +176,8 @@ fn pull(copy: PulledCopy, mut output: &File) -> io::Result<Pulled> {
 pub(super) fn write(mut copy: PulledCopy, output: &mut dyn Write) -> io::Result<Pulled> {
     let progress = progress::bar(progress::RECORDS, "pulling", Some(copy.key_count));
     let buffered = BufWriter::with_capacity(WRITE_LEN, output);
-    let mut writer = BackupWriter::new(buffered, copy.cut_at, &copy.contents, &copy.libraries())?;
+    let mut writer =
+        BackupWriter::new(buffered, copy.cut_at, &copy.contents, &copy.libraries(), copy.level)?;
     copy.save(&mut writer, &progress)?;
     let len = writer.finish()?;
     Ok(Pulled { copy, len })

@@ -209,7 +209,7 @@ fn open_folder(folder: &Path, from_part: u64) -> Result<Backup, String> {
     let read = Box::new(move |_| -> io::Result<Box<dyn Source>> {
         let same =
             |it: &Chosen| Chosen { folder: it.folder.clone(), slots: it.slots.clone(), ..*it };
-        Ok(Box::new(BackupSource::new(copies.iter().map(same).collect(), first_part, from_part)))
+        Ok(Box::new(BackupSource::new(copies.iter().map(same).collect(), first_part)))
     });
     Ok(Backup {
         read,

@@ -1,11 +1,11 @@
-//! `restore --cluster`: stores the keys of a backup through running servers.
+//! `restore BACKUP`: stores the keys of a backup through running servers.
 //!
 //! ```text
 //! checks ─▶ close the empty applications ─▶ plain settings ─▶ add the missing applications, closed
 //!        ─▶ keys and libraries ─▶ plain limits ─▶ open
 //! ```
 
-use std::io;
+use std::io::{self, Write as _};
 
 use applications::{Description, Moment, Stage};
 use client::Client;
@@ -22,14 +22,14 @@ use transfer::preflight::admission::{Admission, Intake};
 use transfer::sources::source::{Amount, Source};
 use transfer::writer::libraries::Libraries;
 use transfer::writer::pieces::Existing;
-use transfer::writer::store::{Rules, store};
+use transfer::writer::store::{Rules, store_all};
 
 use super::restore_backup::{Backup, Pass, Request};
 use super::restore_closing::{self, Closed};
 use super::restore_plan::Plan;
 use super::restore_settings::PlainRestore;
 use super::selection::Selected;
-use super::{restore_applications, rewind};
+use super::{restore_applications, restore_inventory, rewind};
 use crate::announcement::announce;
 use crate::answer;
 use crate::cluster::history_note;
@@ -52,15 +52,14 @@ fn check_and_store(client: &mut Client, request: &Request<'_>) -> io::Result<Sta
         return rewind::run(client, request, signals);
     }
     let mut restore = Restore { request, signals, closed: Closed::default() };
-    let Prepared { source, amount, rules, admission, mut plain, omissions } =
-        match restore.prepare(client) {
-            Ok(prepared) => prepared,
-            Err(why) => {
-                complain(&why);
-                restore.closed.give_up(client);
-                return Ok(Status::Refused);
-            }
-        };
+    let Prepared { source, amount, rules, admission, mut plain } = match restore.prepare(client) {
+        Ok(prepared) => prepared,
+        Err(why) => {
+            complain(&why);
+            restore.closed.give_up(client);
+            return Ok(Status::Refused);
+        }
+    };
     // The move may have come with an earlier part of this restore, so it is no reason to refuse.
     for scope in &rules.routes.scopes() {
         let moves = Unfinished::find(client, scope);
@@ -69,15 +68,16 @@ fn check_and_store(client: &mut Client, request: &Request<'_>) -> io::Result<Sta
         }
     }
     signals.finish(|| {
-        let stored = store(client, source, amount, request.path, rules);
-        // Only the summary can fail to be written, which comes when all is stored.
-        let has_all_keys = !matches!(stored, Ok(status) if status != Status::Done);
-        let mut status = plain.finish(client, has_all_keys);
+        let stored = store_all(client, source, amount, request.path, rules);
+        let (mut status, has_all_keys) = match &stored {
+            Ok(_) => (Status::Done, true),
+            Err(incomplete) => (incomplete.status, incomplete.is_all_stored),
+        };
+        let shown = stored.map_or(Ok(()), |summary| writeln!(io::stdout(), "{summary}"));
+        status = status.max(plain.finish(client, has_all_keys));
         status = status.max(restore.closed.finish(client, has_all_keys));
-        for omission in &omissions {
-            status = status.max(refuse(&format!("not restored: {omission}")));
-        }
-        Ok(stored?.max(status).max(admission.confirm(client)))
+        shown?;
+        Ok(status.max(admission.confirm(client)))
     })
 }
 
@@ -95,8 +95,6 @@ struct Prepared {
     rules: Rules,
     admission: Admission,
     plain: PlainRestore,
-    /// The applications that are left out, one line each.
-    omissions: Vec<String>,
 }
 
 impl Restore<'_> {
@@ -118,6 +116,7 @@ impl Restore<'_> {
         let is_into_empty_store =
             plan.is_whole && (is_continued || !has_plain_keys(client, must_be_empty)?);
         let empty = restore_closing::find_empty(client, &plan, must_be_empty)?;
+        restore_inventory::check(client, request, &mut backup, &plan, self.signals)?;
         let to_close = self.with_saved_keys(client, &mut backup, &plan, empty)?;
 
         // Data that has overshot its limit comes back under the same limit. An application that is
@@ -150,15 +149,9 @@ impl Restore<'_> {
             clock: Clock::beside(client),
             forecast,
         };
-        let source = Box::new(Selected::new(source, selection, &plan));
-        Ok(Prepared {
-            source,
-            amount: backup.amount,
-            rules,
-            admission,
-            plain,
-            omissions: plan.omissions,
-        })
+        let source =
+            Box::new(Selected::new(source, selection, &plan).finished(client, &backup.contents));
+        Ok(Prepared { source, amount: backup.amount, rules, admission, plain })
     }
 
     /// Returns those of the `empty` applications that get keys. One that only carries messages is
@@ -213,8 +206,8 @@ impl Restore<'_> {
             let keeps_existing = selection.existing() == Existing::Keep;
             let intake = Intake { from: *from_part, keeps_existing };
             let source = (backup.read)(Pass::Measuring).map_err(unreadable)?;
-            let measure =
-                || admission.measure(client, &mut Selected::new(source, selection, plan), intake);
+            let keys = Selected::new(source, selection, plan).finished(client, &backup.contents);
+            let measure = || admission.measure(client, &mut { keys }, intake);
             self.signals.finish(measure).map_err(unreadable)?;
         }
         Ok(admission)

@@ -1,4 +1,4 @@
-//! `restore --cluster HISTORY`: finds the moment of `--at`, and opens it as a backup (R136).
+//! `restore HISTORY`: finds the moment of `--at`, and opens it as a backup (R136).
 //!
 //! A restore that goes on with `--from-part` gets the same moment again, whatever `--at` says. An
 //! older base stands in for a damaged one.
@@ -13,13 +13,11 @@ use client::Interrupt;
 use eviction::Databases;
 use history::{Audit, Catalog, Fault, Folder, Plan, Search, Span, Store};
 use indicatif::HumanDuration;
-use names::DATABASE_COUNT;
-use settings::Durability;
 
 use terminal::exit_status::complain;
 use terminal::{progress, show};
 use transfer::connections::clock::Clock;
-use transfer::formats::backup_contents::Contents;
+use transfer::formats::backup_contents::{Contents, SavedApplication};
 
 use transfer::histories::moment_source::{MomentSource, time_of_part};
 use transfer::histories::moment_store::Survey;
@@ -39,8 +37,7 @@ pub(crate) fn join_time(words: &mut Vec<OsString>) {
         let hour = clock.split_once(':').map(|(hour, _)| hour.parse::<u8>());
         option == "--at" && !day.contains(':') && matches!(hour, Some(Ok(_)))
     };
-    let is_restore =
-        words.iter().any(|word| word == "restore") && words.iter().any(|it| it == "--cluster");
+    let is_restore = words.iter().any(|word| word == "restore");
     if let Some(index) = words.windows(3).position(is_split).filter(|_| is_restore) {
         let clock = words.remove(index + 2);
         words
@@ -77,16 +74,16 @@ pub(super) fn open(
     let age = HumanDuration(Duration::from_millis(now.ms().saturating_sub(time_ms)));
     drop(writeln!(io::stderr(), "restoring the moment {} ({age} ago)", now.show(time_ms)));
     let contents = survey.contents.clone();
-    for note in notes.iter().chain(&left_out(&contents, plan.left_out, application)) {
+    let left_out = Databases(plan.left_out);
+    for note in notes.iter().chain(&left_out_caches(&contents, left_out, application)) {
         complain(&format!("note: {note}"));
     }
     let amount = Amount::Keys(survey.key_count_max);
-    let left_out = Databases(plan.left_out);
 
     let read = Box::new(move |_| -> io::Result<Box<dyn Source>> {
         let folder = Arc::clone(&folder);
         let interrupt = interrupt.clone();
-        Ok(Box::new(MomentSource::new(folder, plan.clone(), survey.clone(), from_part, interrupt)))
+        Ok(Box::new(MomentSource::new(folder, plan.clone(), survey.clone(), interrupt)))
     });
     Ok(Backup { read, amount, contents, time_ms, left_out })
 }
@@ -199,32 +196,51 @@ fn nearest_times(catalog: &Catalog, now: &Now, time_ms: u64) -> String {
     lines.join("\n")
 }
 
-/// Returns a line for each application and plain database whose keys a moment lacks. With
-/// `only`, it is about that application alone.
-pub(super) fn left_out(contents: &Contents, mask: u64, only: Option<&str>) -> Vec<String> {
-    const UNTIL_BASE: &str = "a cache had its database before, and the next base was not complete";
-    let is_left_out =
-        |database: &u8| mask.checked_shr((*database).into()).is_some_and(|it| it & 1 == 1);
+/// Returns a line for each cache whose keys are `left_out` of a moment. With `only`, it is about
+/// that application alone.
+pub(super) fn left_out_caches(
+    contents: &Contents,
+    left_out: Databases,
+    only: Option<&str>,
+) -> Vec<String> {
+    const ADVICE: &str = "a recorder with --with-caches keeps those";
+    let is_named = |database: &u8| left_out.has(*database) && contents.is_cache(*database);
+    let mut lines = Vec::new();
+    for SavedApplication { name, databases, .. } in &contents.applications {
+        if only.is_none_or(|only| only == name) && databases.iter().any(is_named) {
+            lines.push(format!(
+                "this moment has the settings of the cache {name}, but not its keys; {ADVICE}"
+            ));
+        }
+    }
+    for database in contents.plain.iter().filter(|it| only.is_none() && is_named(it)) {
+        lines.push(format!(
+            "this moment lacks the keys of database {database}, which is a cache; {ADVICE}"
+        ));
+    }
+    lines
+}
+
+/// Returns a line for each selected application and plain database whose keys are `left_out` of a
+/// moment, although it is no cache there (R131).
+///
+/// The recorder makes such moments void. But version 0.1.16 did not, an older base may stand in for
+/// a damaged one, and the recorder learns of the caches only after each moment.
+pub(super) fn lacking(
+    contents: &Contents,
+    left_out: Databases,
+    is_selected: impl Fn(u8) -> bool,
+) -> Vec<String> {
+    let is_lacking = |it: &u8| left_out.has(*it) && !contents.is_cache(*it) && is_selected(*it);
     let applications =
-        contents.applications.iter().filter(|it| only.is_none_or(|name| name == it.name));
-    let applications = applications.filter(|it| it.databases.iter().any(is_left_out)).map(|it| {
-        let name = &it.name;
-        if it.durability == Durability::Relaxed && it.policy.evicts_any_key() {
-            format!(
-                "this moment has the settings of the cache {name}, but not its keys; a recorder with --with-caches keeps those"
-            )
-        } else {
-            format!("this moment lacks keys of the application {name}: {UNTIL_BASE}")
-        }
-    });
-    let plain = (0..DATABASE_COUNT).filter(|it| only.is_none() && contents.plain.contains(it));
-    let plain = plain.filter(is_left_out).map(|database| {
-        let settings = &contents.plain_settings;
-        if settings.relaxed.contains(&database) && settings.rule_of(database).policy.evicts_any_key() {
-            format!("this moment lacks the keys of database {database}, which is a cache; a recorder with --with-caches keeps those")
-        } else {
-            format!("this moment lacks the keys of database {database}: {UNTIL_BASE}")
-        }
-    });
-    applications.chain(plain).collect()
+        contents.applications.iter().filter(|it| it.databases.iter().any(is_lacking));
+    let applications = applications.map(|it| format!("the application {}", it.name));
+    let plain =
+        contents.plain.iter().filter(|it| is_lacking(it)).map(|it| format!("database {it}"));
+    let line = |owner| {
+        format!(
+            "this moment lacks the keys of {owner}, which the recorder took for a cache; --at chooses another moment"
+        )
+    };
+    applications.chain(plain).map(line).collect()
 }

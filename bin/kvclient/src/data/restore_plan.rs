@@ -5,6 +5,7 @@
 //! | an application's | to the application of that name, which is added if it is missing |
 //! | plain | to the plain database of that number |
 //! | plain, but an application of the target has adopted that number | nowhere, unless `--as` names that application |
+//! | an application's, with `--prefix` and without `--app` | nowhere |
 //!
 //! `--map-db` gives databases other numbers, among the plain ones or within an application.
 //! So each database has at most one route, and no number decides which application gets a key.
@@ -23,7 +24,7 @@ use transfer::formats::backup_contents::{Contents, SavedApplication};
 use super::selection::Selection;
 
 /// An application of the backup that is restored.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Wanted {
     pub(super) saved: SavedApplication,
     /// Its name in the target.
@@ -46,7 +47,7 @@ impl Wanted {
 }
 
 /// What a restore does.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Plan {
     /// The applications of the backup. Each gets its routes once it is in the target.
     pub(super) wanted: Vec<Wanted>,
@@ -58,8 +59,6 @@ pub(super) struct Plan {
     /// Whether all of a backup of all data is restored.
     pub(super) is_whole: bool,
     pub(super) notes: Vec<String>,
-    /// The applications that a whole restore leaves out, one line each.
-    pub(super) omissions: Vec<String>,
 }
 
 impl Plan {
@@ -78,8 +77,7 @@ impl Plan {
         let mut plan = Self::default();
         if let Some(name) = application {
             let saved = find_saved(&contents, name, selection)?;
-            check_is_complete(saved, selection)?;
-            plan.want(saved, selection.new_name.as_deref().unwrap_or(name), present)?;
+            plan.want(saved, selection, present)?;
             return Ok(plan);
         }
         let named = selection.named_databases();
@@ -95,16 +93,10 @@ impl Plan {
         plan.is_whole = !selection.is_partial();
         if plan.is_whole {
             for saved in &contents.applications {
-                match check_is_complete(saved, selection) {
-                    Ok(()) => plan.want(saved, &saved.name, present)?,
-                    Err(why) => plan.omissions.push(why),
-                }
+                plan.want(saved, selection, present)?;
             }
-        } else if named.is_empty() && !contents.applications.is_empty() {
-            plan.notes.push(format!(
-                "note: without --app, --prefix restores no keys of these applications: {}",
-                names_in(&contents)
-            ));
+        } else if named.is_empty() {
+            contents.applications.iter().for_each(|saved| plan.refuse_for_prefix(saved));
         }
         Ok(plan)
     }
@@ -112,17 +104,44 @@ impl Plan {
     fn want(
         &mut self,
         saved: &SavedApplication,
-        name: &str,
+        selection: &Selection,
         present: &[Description],
     ) -> Result<(), String> {
-        let present = present.iter().find(|application| application.name == name).cloned();
+        check_is_complete(saved, selection)?;
+        let name = selection.new_name.as_ref().unwrap_or(&saved.name);
+        let present = present.iter().find(|application| application.name == *name).cloned();
         if present.as_ref().is_some_and(|application| application.stage == Stage::Removing) {
             return Err(format!(
                 "the application {name} is half removed; `kvclient app remove {name}` finishes that"
             ));
         }
-        self.wanted.push(Wanted { saved: saved.clone(), name: name.to_owned(), present });
+        let mut targets = selection.named_databases().into_iter().map(|(_, target)| target);
+        if present.is_none()
+            && let Some(target) = targets.find(|it| usize::from(*it) >= saved.databases.len())
+        {
+            return Err(format!(
+                "{name} would be added without a database {target}; add it first, with --databases {}",
+                target + 1
+            ));
+        }
+        self.wanted.push(Wanted { saved: saved.clone(), name: name.clone(), present });
         Ok(())
+    }
+
+    /// Refuses an application's keys, because a prefix alone does not say whose keys are meant.
+    fn refuse_for_prefix(&mut self, SavedApplication { name, databases, .. }: &SavedApplication) {
+        for (number, stored) in databases.iter().enumerate() {
+            let why = format!(
+                "with this prefix in database {number} of the application {name}; add --app {name} for those, or --database NUMBER for the keys of a plain database"
+            );
+            self.refusals.insert(*stored, why);
+        }
+    }
+
+    /// Returns whether the keys of one of the backup's databases are restored.
+    pub(super) fn selects(&self, stored: u8, selection: &Selection) -> bool {
+        self.routes.get(stored).is_some()
+            || self.wanted.iter().any(|it| selection.among(&it.saved.databases).has(stored))
     }
 
     fn route_plain(&mut self, contents: &Contents, selection: &Selection, present: &[Description]) {
@@ -250,7 +269,7 @@ pub(super) fn adopted_first(databases: &[u8]) -> Vec<u8> {
 fn check_is_complete(saved: &SavedApplication, selection: &Selection) -> Result<(), String> {
     if saved.later.is_half_restored && !selection.accept_risks {
         return Err(format!(
-            "{0} was half restored at the backup, and may lack keys; --app {0} --accept-risks restores those that are there",
+            "{} was half restored at the backup, and may lack keys; --accept-risks restores those that are there",
             saved.name
         ));
     }

@@ -108,9 +108,12 @@ impl<'r> RestorePoint<'r> {
         self.plan.route(&self.saved, target, selection);
         let routes = self.plan.routes.clone();
         let rules = Rules::for_sibling(client, target, routes, self.saved.libraries);
-        let source = Box::new(Selected::new(source, selection, &self.plan));
-        let summary = store_all(client, source, self.backup.amount, path, rules)
-            .map_err(|status| Answer::failed(status, "not all keys could be restored"))?;
+        let source =
+            Selected::new(source, selection, &self.plan).finished(client, &self.backup.contents);
+        let summary = store_all(client, Box::new(source), self.backup.amount, path, rules)
+            .map_err(|it| {
+                Answer::failed(it.status, "not all keys and indexes could be restored")
+            })?;
         complain(&format!("note: {summary}"));
         Ok(())
     }

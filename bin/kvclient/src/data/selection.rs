@@ -11,6 +11,7 @@ use std::path::PathBuf;
 
 use super::restore_plan::Plan;
 use crate::keys::parse_database;
+use client::Client;
 use eviction::Databases;
 use names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
@@ -19,8 +20,10 @@ use transfer::connections::redis_databases::DatabaseMap;
 use transfer::connections::redis_indexes::IndexName;
 use transfer::connections::routes::Routes;
 use transfer::connections::scope::Scope;
+use transfer::formats::backup_contents::Contents;
 use transfer::keys::entry::{End, Found, Place};
-use transfer::moves::unfinished::Unfinished;
+use transfer::moves::finished_keys::FinishedKeys;
+use transfer::moves::unfinished::is_checkpoint;
 use transfer::sources::source::Source;
 use transfer::writer::pieces::Existing;
 
@@ -37,7 +40,7 @@ pub(crate) struct Selection {
     /// Of a history, restore the last moment until this time: 14:02, '2027-01-04 14:02:50', 2027-01-04T14:02:50Z, or 10m for ten minutes ago [default: the newest].
     #[arg(long, value_name = "TIME")]
     pub(super) at: Option<String>,
-    /// Restore only keys that begin with this. The cluster may have data.
+    /// Restore only keys that begin with this, of the plain databases or of --app. The cluster may have data.
     #[arg(long, value_name = "PREFIX")]
     pub(super) prefix: Option<OsString>,
     /// Restore into a cluster that has data, and keep its keys as they are [default with --database, --map-db or --prefix].
@@ -49,11 +52,11 @@ pub(crate) struct Selection {
     /// With --app: restore it under this name; a new application gets a new password. With --database alone: restore it into this application, which has adopted it. With --map-db alone: into this application's databases.
     #[arg(long = "as", value_name = "NAME", value_parser = parse_name)]
     pub(super) new_name: Option<String>,
-    /// Only warn if the target's policies or limits would evict keys or refuse writes.
+    /// Only warn if the target's policies or limits would evict keys or refuse writes, and restore the rest if some keys cannot be restored.
     #[arg(long)]
     pub(super) accept_risks: bool,
     /// With --app: make the application exactly what it was, at its present address. What it has now stays beside it, so `app swap` takes that back. Asks before it acts.
-    #[arg(long, requires = "cluster")]
+    #[arg(long)]
     #[arg(conflicts_with_all = ["database", "map_db", "prefix", "keep_existing", "replace", "new_name", "from_part"])]
     pub(super) rewind: bool,
     /// Rewind in place, when no databases or no space are free for a second copy: close the application, save what it has now to this new file, and replace its keys. Clients wait until the end.
@@ -144,7 +147,7 @@ impl Selection {
     }
 }
 
-/// The selected keys of a source.
+/// The selected keys of a source, and the checkpoints of all moves from a Redis.
 pub(super) struct Selected {
     source: Box<dyn Source>,
     selection: Selection,
@@ -156,8 +159,6 @@ pub(super) struct Selected {
     has_libraries: bool,
     /// The scope that gets the indexes of the backup's plain databases.
     plain_scope: Scope,
-    /// The moves from a Redis during which the backup was made.
-    moves: Unfinished,
 }
 
 impl Selected {
@@ -171,8 +172,25 @@ impl Selected {
             refused: refused.collect(),
             has_libraries: plan.is_whole,
             plain_scope: plan.plain_scope(),
-            moves: Unfinished::default(),
         }
+    }
+
+    /// Returns the keys as they are stored: with their real deadlines, if a move had shifted those.
+    pub(super) fn finished(self, client: &Client, contents: &Contents) -> FinishedKeys {
+        let interrupt = client.config().interrupt.clone().unwrap_or_default();
+        FinishedKeys::new(Box::new(self), contents.clone(), interrupt)
+    }
+
+    /// Returns a line for the keys and for each plain index so far whose database has no route.
+    pub(super) fn refused(&self) -> Vec<String> {
+        let keys = self.refused.values().filter(|(_, count)| *count > 0);
+        let keys = keys.map(|(why, count)| format!("{} {why}", show::count(*count, "key")));
+        let indexes = self.indexes().filter(|_| self.selection.prefix.is_none());
+        let indexes = indexes.filter_map(|index| {
+            let (why, _) = self.refused.get(&index.database)?;
+            Some(format!("the index {} {why}", index.name.escape_ascii()))
+        });
+        keys.chain(indexes).collect()
     }
 
     /// Returns the indexes of the backup's plain databases.
@@ -190,23 +208,22 @@ impl Selected {
 
 impl Source for Selected {
     fn next(&mut self) -> io::Result<Found> {
-        let mut found = self.source.next()?;
+        let found = self.source.next()?;
+        // A checkpoint may lie in another database than the keys of its move.
+        if is_checkpoint(&found) {
+            return Ok(found);
+        }
         let Some((database, key)) = found.key() else { return Ok(found) };
-        let is_selected = self.selection.has(key);
-        let Some(route) = self.routes.get(database) else {
-            if let Some((_, count)) = self.refused.get_mut(&database).filter(|_| is_selected) {
-                *count += u64::from(!matches!(&found, Found::Piece(piece) if piece.number > 1));
-            }
-            // A checkpoint may lie in another database than the keys of its move.
-            self.moves.look_for_checkpoint(&found, &Scope::PLAIN);
-            return Ok(Found::Nothing);
-        };
-        self.moves.look_for_checkpoint(&found, &route.scope);
-        if !is_selected {
+        if !self.selection.has(key) {
             return Ok(Found::Nothing);
         }
-        self.moves.count_shifted(&mut found);
-        Ok(found)
+        if self.routes.get(database).is_some() {
+            return Ok(found);
+        }
+        if let Some((_, count)) = self.refused.get_mut(&database) {
+            *count += u64::from(!matches!(&found, Found::Piece(piece) if piece.number > 1));
+        }
+        Ok(Found::Nothing)
     }
 
     fn set_target_time(&mut self, now: End) {
@@ -245,13 +262,6 @@ impl Source for Selected {
     }
 
     fn left_out(&self) -> Vec<String> {
-        let refused = self.refused.values().filter(|(_, count)| *count > 0);
-        let refused = refused.map(|(why, count)| format!("{} {why}", show::count(*count, "key")));
-        let indexes = self.indexes().filter(|_| self.selection.prefix.is_none());
-        let refused = refused.chain(indexes.filter_map(|index| {
-            let (why, _) = self.refused.get(&index.database)?;
-            Some(format!("the index {} {why}", index.name.escape_ascii()))
-        }));
-        [self.source.left_out(), refused.collect(), self.moves.left_out_of_restore()].concat()
+        [self.source.left_out(), self.refused()].concat()
     }
 }

@@ -15,27 +15,31 @@ use terminal::exit_status::{Status, complain};
 use terminal::show::count;
 
 use super::remote_source::{RemoteSource, is_remote};
-use super::{verify_file, verify_history};
+use super::verify_file;
+use super::verify_history::{self, Extent, History};
 use transfer::formats::backup_manifest::{
     self, Manifest, NAME, Slots, copy_names, is_store, label_of, slot_of,
 };
-use transfer::histories::disk_folder::is_history;
+use transfer::histories::disk_folder::{DiskFolder, is_history};
 use transfer::sources::cluster::saved_applications;
 
 /// Checks a server's folder or any backup, and reports the result.
 pub(crate) fn run(
     folder: &Path,
     identity: Option<&Path>,
+    extent: Extent,
     out: &mut impl Write,
 ) -> io::Result<Status> {
     if is_remote(folder, identity) {
-        return run_for_remote(folder, identity, out);
+        return run_for_remote(folder, identity, extent, out);
     }
     if verify_file::is_file(folder) {
         return verify_file::run(folder, out);
     }
     if is_history(folder) {
-        return verify_history::run(folder, out);
+        let reopen = &|| Some(DiskFolder::at(folder));
+        let history = History { folder: DiskFolder::at(folder), reopen, is_remote: false };
+        return verify_history::run(history, folder, extent, &Interrupt::default(), out);
     }
     if is_of_cluster(folder) {
         return run_for_cluster(folder, out);
@@ -59,12 +63,19 @@ pub(crate) fn run(
 fn run_for_remote(
     path: &Path,
     identity: Option<&Path>,
+    extent: Extent,
     out: &mut impl Write,
 ) -> io::Result<Status> {
     let interrupt = Interrupt::default();
-    match RemoteSource::open(path, identity, interrupt.clone()) {
+    let open = || RemoteSource::open(path, identity, interrupt.clone());
+    let reopen = &|| match open() {
+        Ok(RemoteSource::History(folder)) => Some(folder),
+        _ => None,
+    };
+    match open() {
         Ok(RemoteSource::History(folder)) => {
-            verify_history::run_remote(folder, path, &interrupt, out)
+            let history = History { folder, reopen, is_remote: true };
+            verify_history::run(history, path, extent, &interrupt, out)
         }
         Ok(RemoteSource::Backup(backup)) => verify_file::run_remote(&backup, path, out),
         Err(error) => {

@@ -4,58 +4,72 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use client::Interrupt;
-use history::{Audit, Catalog, FileName, Folder, Moment, Search};
+use eviction::Databases;
+use history::{Audit, Catalog, Fault, FileName, Flaw, Folder, Moment, Search};
 use indicatif::HumanBytes;
-use remote::RemoteFolder;
 
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
 use terminal::{progress, show};
-use transfer::histories::disk_folder::DiskFolder;
 use transfer::histories::moment_store::Survey;
 use transfer::histories::proof;
 use transfer::histories::times::Now;
 
-use super::restore_history::{foreign_files, left_out, shown_span, shown_store};
+use super::restore_history::{foreign_files, lacking, left_out_caches, shown_span, shown_store};
 use super::verify_file::shown_application;
 
 /// How often a check begins, if the recorder deletes old files under it.
 const TRY_COUNT: usize = 3;
 
-/// Checks a history, and reports the result.
-pub(super) fn run(path: &Path, out: &mut impl Write) -> io::Result<Status> {
-    let folder = DiskFolder::at(path);
-    let interrupt = Interrupt::default();
-    Signals::take_all(interrupt.clone())?.finish(|| {
-        let oldest = || Catalog::read(&folder).ok()?.files.into_keys().next();
-        let mut try_count = 0;
-        let (lines, problems) = loop {
-            let oldest_before = oldest();
-            let (lines, problems) = Check::begin(&folder, &interrupt)
-                .and_then(Check::run)
-                .unwrap_or_else(|error| (Vec::new(), vec![error.to_string()]));
-            try_count += 1;
-            if problems.is_empty() || oldest() == oldest_before || try_count == TRY_COUNT {
-                break (lines, problems);
-            }
-        };
-        report(&lines, &problems, path, out)
-    })
+/// Which files of a history are checked.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Extent {
+    All,
+    /// Those of the newest moment. A remote fetches no others (R169).
+    Newest,
 }
 
-/// Checks the newest moment of a history at a remote, and fetches no other file (R169).
-pub(super) fn run_remote(
-    folder: RemoteFolder,
+/// A history that is checked.
+pub(super) struct History<'a, F> {
+    pub(super) folder: F,
+    /// Lists its files again, if that is possible.
+    pub(super) reopen: &'a dyn Fn() -> Option<F>,
+    /// Whether it is at a remote, where a base arrives later than the increments that name it.
+    pub(super) is_remote: bool,
+}
+
+/// Checks a history, and reports the result.
+pub(super) fn run(
+    history: History<'_, impl Folder>,
     path: &Path,
+    extent: Extent,
     interrupt: &Interrupt,
     out: &mut impl Write,
 ) -> io::Result<Status> {
-    // The folder is dropped before a signal ends the program, which deletes its copies.
+    let oldest = |folder: &dyn Folder| Catalog::read(folder).ok()?.files.into_keys().next();
+    // The folder is dropped before a signal ends the program, which deletes a remote's copies.
     Signals::take_all(interrupt.clone())?.finish(move || {
-        let checked = Check::begin(&folder, interrupt).and_then(Check::run_for_newest);
-        let (lines, problems) =
-            checked.unwrap_or_else(|error| (Vec::new(), vec![error.to_string()]));
-        report(&lines, &problems, path, out)
+        let History { mut folder, reopen, is_remote } = history;
+        let mut try_count = 0;
+        loop {
+            let oldest_before = oldest(&folder);
+            let (lines, problems) = Check::begin(&folder, is_remote, interrupt)
+                .and_then(|check| match extent {
+                    Extent::All => check.run(),
+                    Extent::Newest => check.run_for_newest(),
+                })
+                .unwrap_or_else(|error| (Vec::new(), vec![error.to_string()]));
+            try_count += 1;
+            if !problems.is_empty()
+                && try_count < TRY_COUNT
+                && let Some(listed) = reopen()
+                && oldest(&listed) != oldest_before
+            {
+                folder = listed;
+                continue;
+            }
+            return report(&lines, &problems, path, out);
+        }
     })
 }
 
@@ -73,6 +87,7 @@ fn report(
 /// A check that is under way.
 struct Check<'f> {
     folder: &'f dyn Folder,
+    is_remote: bool,
     audit: Audit<'f>,
     now: Now,
     interrupt: &'f Interrupt,
@@ -83,11 +98,16 @@ struct Check<'f> {
 }
 
 impl<'f> Check<'f> {
-    fn begin(folder: &'f dyn Folder, interrupt: &'f Interrupt) -> io::Result<Self> {
+    fn begin(
+        folder: &'f dyn Folder,
+        is_remote: bool,
+        interrupt: &'f Interrupt,
+    ) -> io::Result<Self> {
         let audit = Audit::begin(folder)?;
         let now = Now::local();
         Ok(Self {
             folder,
+            is_remote,
             audit,
             now,
             interrupt,
@@ -99,7 +119,7 @@ impl<'f> Check<'f> {
 
     /// Checks the files of the newest moment. Returns the lines of the report, and the problems.
     fn run_for_newest(mut self) -> io::Result<(Vec<String>, Vec<String>)> {
-        // Only what stops a restore is a problem: old files may be archived, and a base under way.
+        // Only what stops a restore of that moment is a problem. Old files may be archived.
         let (newest, files) = if let Search::Found(plan) = self.audit.search(None) {
             let unneeded = |fault| format!("{fault}. The newest moment does not need it");
             self.lines.extend(self.audit.faults().into_iter().map(unneeded));
@@ -122,6 +142,7 @@ impl<'f> Check<'f> {
         let files = self.audit.catalog.files.clone();
         let len = files.values().sum();
         let progress = progress::bar(progress::BYTES, "checking", Some(len));
+        self.folder.prefetch(&Vec::from_iter(files.keys().copied()));
         for (name, len) in &files {
             if self.interrupt.is_raised() {
                 return Err(io::Error::other("interrupted"));
@@ -141,14 +162,14 @@ impl<'f> Check<'f> {
         if let Some(&[old, new]) = moments.windows(2).rfind(is_pair) {
             self.compare([old, new])?;
         }
+        let spans = self.audit.catalog.spans();
+        self.lines.extend(spans.iter().map(|span| shown_span(span, &self.now)));
         let files = show::count(files.len(), "file");
         Ok(self.conclude(&format!("the history, {files}, {}", HumanBytes(len)), newest))
     }
 
-    /// Adds the times, and the verdict on what was `checked`.
+    /// Adds the stores, and the verdict on what was `checked`.
     fn conclude(mut self, checked: &str, newest: Option<Moment>) -> (Vec<String>, Vec<String>) {
-        let spans = self.audit.catalog.spans();
-        self.lines.extend(spans.iter().map(|span| shown_span(span, &self.now)));
         let stores = self.audit.stores();
         if stores.len() > 1 {
             self.lines.extend(stores.iter().map(|store| shown_store(store, &self.now)));
@@ -173,7 +194,16 @@ impl<'f> Check<'f> {
 
     /// Names the bad files, and the chains that have no moment.
     fn report_files(&mut self) {
-        self.problems.extend(self.audit.faults().iter().map(ToString::to_string));
+        let faults = self.audit.faults();
+        let is_newest_whole = matches!(self.audit.search(None), Search::Found(_));
+        for fault in faults {
+            if is_newest_whole && self.is_under_way(&fault) {
+                self.lines
+                    .push(format!("{fault}. It may be under way, and no moment needs it yet"));
+            } else {
+                self.problems.push(fault.to_string());
+            }
+        }
         let catalog = &self.audit.catalog;
         self.problems.extend(foreign_files(catalog));
         self.has_bad_files = !self.problems.is_empty();
@@ -185,6 +215,15 @@ impl<'f> Check<'f> {
                 self.lines.push(format!("the chain that begins with {first} has no moment"));
             }
         }
+    }
+
+    /// Returns whether a fault is only that the newest base has not arrived at the remote.
+    fn is_under_way(&self, Fault { file, flaw }: &Fault) -> bool {
+        let mut later = self.audit.catalog.files.range(file..).map(|(name, _)| name);
+        self.is_remote
+            && file.is_base()
+            && matches!(flaw, Flaw::Missing { .. })
+            && !later.any(|name| name.is_base())
     }
 
     /// Builds a moment, and says what it has.
@@ -202,7 +241,9 @@ impl<'f> Check<'f> {
             let keys = show::count(application.databases.iter().map(key_count).sum::<u64>(), "key");
             self.lines.push(format!("{}, {keys}", shown_application(application)));
         }
-        self.lines.extend(left_out(&survey.contents, plan.left_out, None));
+        let left_out = Databases(plan.left_out);
+        self.lines.extend(left_out_caches(&survey.contents, left_out, None));
+        self.problems.extend(lacking(&survey.contents, left_out, |_| true));
         let time = self.now.show(moment.time_ms());
         self.lines.push(format!("built the newest moment, {time}, and read its collections"));
         self.problems.extend(examined.broken.iter().map(|why| format!("at {time}, {why}")));

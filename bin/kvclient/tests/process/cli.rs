@@ -57,7 +57,9 @@ fn wrong_usage_exits_with_2() {
         &["--timeout", "inf", "info"],
         &["--timeout", "86401", "info"],
         &["put", "--stdin", "k", "v"],
-        &["restore", "a"],
+        &["restore"],
+        &["restore", "a", "b", "--from-part", "2"],
+        &["restore", "a", "b", "--rewind"],
         &["verify"],
         &["import"],
     ] {

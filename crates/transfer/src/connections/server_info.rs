@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use client::{Client, Error, Limits};
+use cluster::Level;
 use terminal::advice::explain;
 
 /// The longest key and value that any server allows.
@@ -38,6 +39,12 @@ fn check_version(info: &[(String, String)], client: &Client) -> Result<(), Strin
 /// Returns a figure of a server's `info`.
 pub fn figure<T: FromStr>(info: &[(String, String)], name: &str) -> Option<T> {
     info.iter().find(|(found, _)| found == name)?.1.parse().ok()
+}
+
+/// Returns the store's format level, or the lowest one if the server does not tell it.
+pub(crate) fn format_level(client: &mut Client) -> Level {
+    let info = client.info().unwrap_or_default();
+    figure(&info, "format_level").map(Level).unwrap_or_default()
 }
 
 fn numbers_in(version: &str) -> impl Iterator<Item = u32> {

@@ -162,6 +162,18 @@ impl Contents {
             || self.applications.iter().any(|it| it.later != LaterSettings::default())
     }
 
+    /// Returns whether a stored database is relaxed and may evict any key (R131).
+    pub fn is_cache(&self, database: u8) -> bool {
+        let plain = &self.plain_settings;
+        let owner = self.applications.iter().find(|it| it.databases.contains(&database));
+        let is_relaxed = plain.relaxed.contains(&database)
+            || owner.is_some_and(|it| it.durability == Durability::Relaxed);
+        // An adopted database keeps its own policy.
+        let evicts_any_key = owner.is_some_and(|it| it.policy.evicts_any_key())
+            || (database < DATABASE_COUNT && plain.rule_of(database).policy.evicts_any_key());
+        is_relaxed && evicts_any_key
+    }
+
     /// Returns all databases.
     fn databases(&self) -> impl Iterator<Item = u8> {
         self.plain.iter().chain(self.applications.iter().flat_map(|it| &it.databases)).copied()

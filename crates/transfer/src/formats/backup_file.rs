@@ -1,7 +1,7 @@
 //! The file of a pulled backup. It is written and read in one pass, so it may be a pipe.
 //!
 //! ```text
-//! file:   "RINGCASK BACKUP\n"  head  application …  library …  piece …  end      all five are frames
+//! file:   "RINGCASK BACKUP\n"  head  application …  library …  index …  piece …  end      all six are frames
 //! ```
 //!
 //! [`history::frames`] has the bytes of a frame. A body is a sequence of MessagePack values:
@@ -9,19 +9,25 @@
 //! | frame | body |
 //! |---|---|
 //! | head | the format's version; the time of the cut in Unix milliseconds. In version 3 also whether the backup is of one application, the plain databases as bytes, and the number of applications. In version 4 also the settings of the plain databases, as JSON |
-//! | application | a [`SavedApplication`] as JSON; the source of each of its libraries |
-//! | library | `library`; the source of one of the plain clients' libraries of functions, or [an index](redis::indexes::SavedIndex) |
+//! | application | a [`SavedApplication`] as JSON; the source of each of its libraries; an array for each of its indexes |
+//! | library | `library`; the source of one of the plain clients' libraries of functions |
+//! | index | `index`; an array for an index of the plain databases: its database, its name, and the arguments of `FT.CREATE` |
 //! | piece | see `redis::piece_body` |
 //! | end | empty |
 //!
-//! A file has the lowest version that can hold it: 4 with indexes or with settings that version 3 lacks, 3 with applications, 2 with libraries, and otherwise 1.
+//! A file has the lowest version that can hold it: 5 with indexes, 4 with settings that version 3 lacks, 3 with applications, 2 with libraries, and otherwise 1.
+//!
+//! Version 4 has each index [in the place of a library's source](SavedIndex::to_source). A store at
+//! format level 9 still gets such files.
 
 use std::io::{self, Read, Write};
 
+use cluster::{Feature, Level};
 use history::frames::{FrameError, Framer, Frames, OVERHEAD_LEN};
 use names::STORED_DATABASE_COUNT;
+use redis::indexes::SavedIndex;
 use redis::piece_body::{PieceBody, PieceHead};
-use rmp::{decode, encode};
+use rmp::{Marker, decode, encode};
 use settings::PlainSettings;
 
 use super::backup_contents::{Contents, SavedApplication};
@@ -36,9 +42,11 @@ const VERSION: u64 = 1;
 const VERSION_WITH_LIBRARIES: u64 = 2;
 const VERSION_WITH_APPLICATIONS: u64 = 3;
 const VERSION_WITH_ALL_SETTINGS: u64 = 4;
+const VERSION_WITH_INDEXES: u64 = 5;
 
-/// How the body of a library begins. No part has this name.
+/// How the bodies of a library and of an index begin. No part has these names.
 const LIBRARY: &[u8] = b"library";
+const INDEX: &[u8] = b"index";
 
 /// Writes a backup.
 pub struct BackupWriter<W> {
@@ -48,24 +56,18 @@ pub struct BackupWriter<W> {
 }
 
 impl<W: Write> BackupWriter<W> {
-    /// Begins a backup: writes its head, its applications and the plain clients' `libraries`.
+    /// Begins the backup of a store at this format `level`: writes its head, its applications, and
+    /// the plain clients' `libraries` and indexes.
     pub fn new(
         mut output: W,
         cut_at: End,
         contents: &Contents,
         libraries: &[Vec<u8>],
+        level: Level,
     ) -> io::Result<Self> {
         output.write_all(MAGIC)?;
         let mut writer = Self { output, framer: Framer::default(), len: MAGIC.len() as u64 };
-        let mut sources =
-            contents.applications.iter().flat_map(|it| &it.libraries).chain(libraries);
-        let has_indexes = sources.any(|it| redis::indexes::SavedIndex::in_source(it).is_some());
-        let version = match (contents.applications.is_empty(), libraries.is_empty()) {
-            _ if contents.has_later_settings() || has_indexes => VERSION_WITH_ALL_SETTINGS,
-            (false, _) => VERSION_WITH_APPLICATIONS,
-            (true, false) => VERSION_WITH_LIBRARIES,
-            (true, true) => VERSION,
-        };
+        let version = version_for(contents, libraries, level);
         let mut body = Vec::new();
         encode::write_uint(&mut body, version)?;
         encode::write_uint(&mut body, cut_at.0)?;
@@ -81,18 +83,35 @@ impl<W: Write> BackupWriter<W> {
         for application in &contents.applications {
             body.clear();
             encode::write_bin(&mut body, &serde_json::to_vec(application)?)?;
-            for source in &application.libraries {
+            let (sources, indexes) = split_off_indexes(&application.libraries, version);
+            for source in sources {
                 encode::write_bin(&mut body, source)?;
+            }
+            for index in &indexes {
+                write_index(&mut body, index)?;
             }
             writer.write_frame(&body)?;
         }
-        for source in libraries {
-            body.clear();
+        writer.write_plain(libraries, version)?;
+        Ok(writer)
+    }
+
+    /// Writes a frame for each library and each index of the plain clients.
+    fn write_plain(&mut self, libraries: &[Vec<u8>], version: u64) -> io::Result<()> {
+        let (sources, indexes) = split_off_indexes(libraries, version);
+        for source in sources {
+            let mut body = Vec::new();
             encode::write_bin(&mut body, LIBRARY)?;
             encode::write_bin(&mut body, source)?;
-            writer.write_frame(&body)?;
+            self.write_frame(&body)?;
         }
-        Ok(writer)
+        for index in &indexes {
+            let mut body = Vec::new();
+            encode::write_bin(&mut body, INDEX)?;
+            write_index(&mut body, index)?;
+            self.write_frame(&body)?;
+        }
+        Ok(())
     }
 
     /// Ends the backup, and returns its length.
@@ -111,15 +130,69 @@ impl<W: Write> BackupWriter<W> {
 
     /// Writes a piece. The pieces of a key follow each other.
     pub(crate) fn write(&mut self, piece: Piece) -> io::Result<()> {
-        let Piece { database, key, end, number, is_last, part, rows } = piece;
-        let end_ms = end.map(|end| end.0);
-        let mut body = PieceBody::default();
-        body.begin(PieceHead { database, key: &key, end_ms, number, is_last }, part);
-        for row in rows {
-            body.add_row(&row);
-        }
-        self.write_frame(body.bytes())
+        self.write_frame(piece_body(piece).bytes())
     }
+}
+
+/// Returns the lowest version that can hold a backup.
+fn version_for(contents: &Contents, libraries: &[Vec<u8>], level: Level) -> u64 {
+    let mut sources = contents.applications.iter().flat_map(|it| &it.libraries).chain(libraries);
+    let has_indexes = sources.any(|source| SavedIndex::in_source(source).is_some());
+    // From that level on, the programs that know only version 4 are refused by the store too (R191).
+    if has_indexes && level.allows(Feature::StatedVersions) {
+        VERSION_WITH_INDEXES
+    } else if has_indexes || contents.has_later_settings() {
+        VERSION_WITH_ALL_SETTINGS
+    } else if !contents.applications.is_empty() {
+        VERSION_WITH_APPLICATIONS
+    } else if !libraries.is_empty() {
+        VERSION_WITH_LIBRARIES
+    } else {
+        VERSION
+    }
+}
+
+/// Returns what a file of this version has as sources, and what it has as indexes.
+fn split_off_indexes(libraries: &[Vec<u8>], version: u64) -> (Vec<&[u8]>, Vec<SavedIndex>) {
+    let mut sources = Vec::new();
+    let mut indexes = Vec::new();
+    for source in libraries {
+        match SavedIndex::in_source(source) {
+            Some(index) if version >= VERSION_WITH_INDEXES => indexes.push(index),
+            _ => sources.push(source.as_slice()),
+        }
+    }
+    (sources, indexes)
+}
+
+fn write_index(body: &mut Vec<u8>, index: &SavedIndex) -> io::Result<()> {
+    let item_count = u32::try_from(2 + index.args.len()).map_err(io::Error::other)?;
+    encode::write_array_len(body, item_count)?;
+    encode::write_uint(body, index.database.into())?;
+    for word in [&index.name].into_iter().chain(&index.args) {
+        encode::write_bin(body, word)?;
+    }
+    Ok(())
+}
+
+fn take_index(body: &mut &[u8]) -> Option<SavedIndex> {
+    let arg_count = decode::read_array_len(body).ok()?.checked_sub(2)?;
+    let database = decode::read_int(body).ok()?;
+    let name = take_bytes(body)?.to_vec();
+    let args = (0..arg_count).map(|_| take_bytes(body).map(<[u8]>::to_vec));
+    Some(SavedIndex { database, name, args: args.collect::<Option<_>>()? })
+}
+
+/// Returns the body of a piece's frame.
+pub(crate) fn piece_body(piece: Piece) -> PieceBody {
+    let Piece { database, key, end, number, is_last, part, rows } = piece;
+    let end_ms = end.map(|end| end.0);
+    let mut body = PieceBody::default();
+    body.begin(PieceHead { database, key: &key, end_ms, number, is_last }, part);
+    for row in rows {
+        body.add_row(&row);
+    }
+    body
 }
 
 /// Reads a backup. It returns nothing of a frame before it has checked it. Each key is a part.
@@ -152,7 +225,7 @@ impl<R: Read> BackupReader<R> {
         let head = reader.read_frame()?.to_vec();
         let mut head = head.as_slice();
         let numbers = (decode::read_int(&mut head), decode::read_int(&mut head));
-        let (Ok(version @ VERSION..=VERSION_WITH_ALL_SETTINGS), Ok(cut_at_ms)) = numbers else {
+        let (Ok(version @ VERSION..=VERSION_WITH_INDEXES), Ok(cut_at_ms)) = numbers else {
             return Err(invalid("it was written by a later version".into()));
         };
         reader.cut_at = End(cut_at_ms);
@@ -203,9 +276,12 @@ impl<R: Read> BackupReader<R> {
             };
         }
         let mut rest = body;
-        if take_bytes(&mut rest) == Some(LIBRARY) {
-            let source = take_bytes(&mut rest).ok_or_else(malformed)?.to_vec();
-            self.libraries.push(source);
+        if let Some(kind @ (LIBRARY | INDEX)) = take_bytes(&mut rest) {
+            let source = match kind {
+                LIBRARY => take_bytes(&mut rest).map(<[u8]>::to_vec),
+                _ => take_index(&mut rest).map(|index| index.to_source()),
+            };
+            self.libraries.push(source.ok_or_else(malformed)?);
             return Ok(Found::Nothing);
         }
         let piece = parse_piece(body, rows).ok_or_else(malformed)?;
@@ -239,8 +315,11 @@ impl<R: Read> Source for BackupReader<R> {
 
 fn parse_application(mut body: &[u8]) -> Option<SavedApplication> {
     let mut application: SavedApplication = serde_json::from_slice(take_bytes(&mut body)?).ok()?;
-    while !body.is_empty() {
-        application.libraries.push(take_bytes(&mut body)?.to_vec());
+    while let Some(&first) = body.first() {
+        application.libraries.push(match Marker::from_u8(first) {
+            Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => take_bytes(&mut body)?.to_vec(),
+            _ => take_index(&mut body)?.to_source(),
+        });
     }
     Some(application)
 }
@@ -321,7 +400,7 @@ mod tests {
 
     fn write_with(contents: &Contents, pieces: &[Piece]) -> Vec<u8> {
         let mut file = Vec::new();
-        let mut writer = BackupWriter::new(&mut file, End(7), contents, &[]).unwrap();
+        let mut writer = BackupWriter::new(&mut file, End(7), contents, &[], Level::OWN).unwrap();
         pieces.iter().for_each(|piece| writer.write(piece.clone()).unwrap());
         assert_eq!(writer.finish().unwrap(), file.len() as u64);
         file
@@ -385,6 +464,27 @@ mod tests {
         ] {
             let error = read(&write_with(&contents, &key_in(database))).unwrap_err();
             assert!(error.to_string().contains("malformed"), "{contents:?}: {error}");
+        }
+    }
+
+    #[test]
+    fn indexes_have_their_own_place_from_level_10_on_and_are_read_from_both_r174() {
+        let args = vec![b"SCHEMA".into(), b"\xff".into(), b"TAG".into()];
+        let index = SavedIndex { database: 1, name: b"books".into(), args };
+        let libraries = vec![b"#!lua name=lib".to_vec(), index.to_source()];
+        let shop = r#"{"name":"shop","kind":"store","databases":[16,17],"len_max":0,"digests":[],
+            "policy":"noeviction","has_cluster_clients":false,"event_letters":""}"#;
+        let shop = serde_json::from_str(shop).unwrap();
+        let applications = vec![SavedApplication { libraries: libraries.clone(), ..shop }];
+        let contents = Contents { applications, ..Contents::default() };
+        for (level, mark_count) in [(Level(9), 2), (Level(10), 0)] {
+            let mut file = Vec::new();
+            let writer = BackupWriter::new(&mut file, End(7), &contents, &libraries, level);
+            writer.unwrap().finish().unwrap();
+            assert_eq!(String::from_utf8_lossy(&file).matches("#!index").count(), mark_count);
+            let mut reader = BackupReader::open(&file[..]).unwrap();
+            while reader.check_next().unwrap() {}
+            assert_eq!((&reader.contents, &reader.libraries), (&contents, &libraries));
         }
     }
 

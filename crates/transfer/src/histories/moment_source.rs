@@ -44,30 +44,25 @@ pub struct MomentSource {
 }
 
 impl MomentSource {
-    /// Returns a source that begins with part `from_part`.
+    /// Returns a source for all parts. A restore that is continued reads the earlier ones too,
+    /// because they may have the checkpoint of a move.
     pub fn new(
         folder: Arc<dyn Folder + Send + Sync>,
         plan: Plan,
         survey: Survey,
-        from_part: u64,
         interrupt: Interrupt,
     ) -> Self {
         let first_part = plan.moment.time_ms() * PARTS_OF_MOMENT;
-        let mut passes = VecDeque::from(survey.passes);
-        for pass in &mut passes {
-            pass.retain(|slot| first_part + u64::from(slot.index()) + 1 >= from_part);
-        }
-        passes.retain(|pass| !pass.is_empty());
         Self {
             folder,
             plan,
             interrupt,
             target_time: End(0),
-            passes,
+            passes: survey.passes.into(),
             current: None,
             libraries: survey.libraries,
             first_part,
-            part: from_part.max(first_part + 1),
+            part: first_part + 1,
             position: 0,
             left_out: Vec::new(),
         }
@@ -92,7 +87,7 @@ impl Source for MomentSource {
             let time_ms = self.plan.moment.time_ms().min(self.target_time.0);
             let built = build_live_at(time_ms, &*self.folder, &self.plan, &slots, &self.interrupt)?;
             let copy = Chosen { index: 0, folder: built.path().to_owned(), slots: all_slots() };
-            self.current = Some((BackupSource::new(vec![copy], self.first_part, self.part), built));
+            self.current = Some((BackupSource::new(vec![copy], self.first_part), built));
         }
     }
 

@@ -2,11 +2,12 @@
 //!
 //! **Owns** the checkpoint.
 //!
-//! **May call** `connections/` and `keys/`.
+//! **May call** `connections/`, `formats/`, `keys/` and `sources/`.
 
 pub(crate) mod checkpoint;
 pub(crate) mod deadlines;
 pub(crate) mod event_move;
+pub mod finished_keys;
 pub(crate) mod mutants;
 pub(crate) mod stop;
 pub mod unfinished;

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::io;
 
 use client::Client;
+use names::DATABASE_COUNT;
 use resp::Reply;
 
 use crate::connections::redis_connection::{RedisConnection, error_of};
 use crate::connections::scope::Scope;
+use crate::formats::backup_contents::Contents;
 use crate::keys::entry::{End, Found};
 use crate::keys::piece::Part;
 use crate::keys::skew::Skew;
@@ -115,7 +117,7 @@ impl Unfinished {
     pub fn as_finished(&mut self, mut found: Found) -> Found {
         let Some((database, key)) = found.key() else { return found };
         match self.owner_of(database).map(|it| (it.has_shifted_deadlines(), it.skew)) {
-            None => self.count_shifted(&mut found),
+            None => self.shifted_count += shifted_count(&mut found),
             Some(_) if key == KEY => return Found::Nothing,
             Some((true, skew)) => {
                 change_deadlines(&mut found, |stored_ms| {
@@ -139,44 +141,69 @@ impl Unfinished {
         notes
     }
 
-    /// Remembers a key of a backup if it is a checkpoint. `scope` is where its database goes.
-    pub fn look_for_checkpoint(&mut self, found: &Found, scope: &Scope) {
-        let value = match found {
-            Found::Entry(entry) if entry.key == KEY => Some(&entry.value),
-            Found::Piece(piece) if piece.key == KEY => piece.rows.iter().flatten().next(),
-            _ => None,
+    /// Adds a key of a backup with these `contents` if it is a checkpoint, and returns whether it is.
+    /// The databases then have the numbers of the backup's keys.
+    pub(super) fn add_saved(&mut self, found: &Found, contents: &Contents) -> bool {
+        let Some((home, checkpoint)) = checkpoint_in(found) else { return false };
+        if self.checkpoints.contains(&checkpoint) {
+            return true;
+        }
+        let owner = contents.applications.iter().find(|it| it.databases.contains(&home));
+        let numbering = match (&checkpoint.application, owner) {
+            (None, _) => (0..DATABASE_COUNT).collect(),
+            (Some(_), Some(application)) => application.databases.clone(),
+            (Some(_), None) => Vec::new(),
         };
-        let parsed = value.and_then(|text| serde_json::from_slice::<Checkpoint>(text).ok());
-        let Some(mut checkpoint) = parsed else { return };
-        // The application may be restored under another name.
-        if let (Some(stored), Some(name)) = (&mut checkpoint.application, scope.name()) {
-            name.clone_into(stored);
+        let filled = (0..).zip(numbering).filter(|(it, _)| checkpoint.databases.has_target(*it));
+        for database in filled.map(|(_, stored)| stored).chain([home]) {
+            self.owners.entry(database).or_insert(self.checkpoints.len());
         }
         self.checkpoints.push(checkpoint);
+        true
     }
 
-    /// Counts the deadlines of a key that look shifted.
-    pub fn count_shifted(&mut self, found: &mut Found) {
-        change_deadlines(found, |stored_ms| {
-            self.shifted_count += u64::from(shift_back(stored_ms, Skew::default()).is_some());
-            stored_ms
-        });
+    /// Returns whether a key has a deadline that looks shifted, and no known move fills its database.
+    pub(super) fn may_lack_checkpoint_of(&self, found: &mut Found) -> bool {
+        let has_owner = found.key().is_some_and(|(database, _)| self.owner_of(database).is_some());
+        !has_owner && shifted_count(found) > 0
     }
 
-    /// Returns what a restore lacks whose keys were looked at and counted, one line each.
-    pub fn left_out_of_restore(&self) -> Vec<String> {
-        if self.shifted_count == 0 {
-            return Vec::new();
-        }
-        let line = |checkpoint: &Checkpoint| {
-            format!(
-                "the real expiry times. The backup was made during a move from a Redis, so they are 1,115 years late. To correct them, restore --prefix {} too, and run {}",
-                KEY.escape_ascii(),
-                checkpoint.ending_command()
-            )
+    /// Returns the notes for a restore whose keys have passed [`as_finished`](Self::as_finished).
+    pub(super) fn notes_of_restore(&self) -> Vec<String> {
+        let note = |checkpoint: &Checkpoint| {
+            let effect = match checkpoint.phase {
+                Phase::Copying => "whose first copy was not complete, so keys may be missing",
+                Phase::Following | Phase::Finishing => "and has the keys that had arrived",
+            };
+            format!("the backup was made during a move from a Redis, {effect}")
         };
-        self.checkpoints.iter().filter(|it| it.has_shifted_deadlines()).map(line).collect()
+        self.checkpoints.iter().map(note).collect()
     }
+}
+
+/// Returns whether a key is the checkpoint of a move.
+pub fn is_checkpoint(found: &Found) -> bool {
+    checkpoint_in(found).is_some()
+}
+
+/// Returns the checkpoint that a key has, with its database.
+fn checkpoint_in(found: &Found) -> Option<(u8, Checkpoint)> {
+    let (database, text) = match found {
+        Found::Entry(entry) if entry.key == KEY => (0, &entry.value),
+        Found::Piece(piece) if piece.key == KEY => (piece.database, piece.rows.first()?.first()?),
+        _ => return None,
+    };
+    Some((database, serde_json::from_slice(text).ok()?))
+}
+
+/// Counts the deadlines of a key that look shifted.
+fn shifted_count(found: &mut Found) -> u64 {
+    let mut count = 0;
+    change_deadlines(found, |stored_ms| {
+        count += u64::from(shift_back(stored_ms, Skew::default()).is_some());
+        stored_ms
+    });
+    count
 }
 
 /// Replaces the deadlines of a key and of its fields.

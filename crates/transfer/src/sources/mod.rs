@@ -7,6 +7,7 @@
 //! | `redis_dumps` | the same, each key as it is at one moment |
 //! | `redis_flights`, `redis_times` | for both: how many keys are requested at once, and whose clock counts |
 //! | `cluster/` | a cluster at one moment, or its backup |
+//! | `look_ahead` | any backup, with a look at its later keys |
 //!
 //! **Owns** the file or connection that is being read.
 //!
@@ -14,6 +15,7 @@
 
 pub mod cluster;
 pub(crate) mod files;
+pub(crate) mod look_ahead;
 pub mod open;
 pub mod pipe_copy;
 pub(crate) mod redis_dumps;

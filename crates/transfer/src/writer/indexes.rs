@@ -17,6 +17,9 @@ const BUILD_PAUSE: Duration = Duration::from_millis(50);
 /// The longest wait for that: tens of millions of documents. The servers then go on by themselves.
 const BUILD_MAX: Duration = Duration::from_secs(600);
 
+/// A server compares its indexes with their memory every 10 ms. This leaves time for a busy one.
+pub(super) const MEMORY_CHECK_WAIT: Duration = Duration::from_millis(100);
+
 /// Creates an index, and waits until it is built, so that a swap finds it ready. It may be repeated.
 pub(crate) fn create(
     connection: &mut RedisConnection,
@@ -54,6 +57,26 @@ pub(crate) fn remove(connection: &mut RedisConnection, index: &IndexName) -> io:
         connection.call(&[b"FT.DROPINDEX", &index.name], |_| Some(()))?;
     }
     Ok(())
+}
+
+/// Checks that no server has unloaded an index for lack of memory (R175).
+pub(super) fn check_fits(connection: &mut RedisConnection, index: &SavedIndex) -> io::Result<()> {
+    connection.select(index.database.into())?;
+    if connection.call(&[b"FT.INFO", &index.name], is_unloaded)? {
+        return Err(io::Error::other(
+            "it is defined, but does not fit into memory, so its searches get OOM; raise the servers' --max-memory",
+        ));
+    }
+    Ok(())
+}
+
+fn is_unloaded(info: &Reply<'_>) -> Option<bool> {
+    let Reply::Array(items) = info else { return None };
+    let mut pairs = items.as_chunks().0.iter();
+    let [_, errors] = pairs.find(|[name, _]| *name == Reply::Bulk(b"Index Errors"))?;
+    let Reply::Array(errors) = errors else { return None };
+    let failure = [Reply::Bulk(b"background indexing status"), Reply::Bulk(b"OOM failure")];
+    Some(errors.as_chunks().0.contains(&failure))
 }
 
 fn is_indexing(info: &Reply<'_>) -> Option<bool> {

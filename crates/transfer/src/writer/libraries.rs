@@ -1,6 +1,6 @@
 //! Stores libraries of functions in Ringcask, and the [indexes](SavedIndex) that travel among them.
 
-use std::io;
+use std::{io, thread};
 
 use redis::indexes::SavedIndex;
 
@@ -56,15 +56,38 @@ pub struct Libraries {
 impl Libraries {
     /// Loads them, and keeps those that the cluster takes. Returns a line for each other one.
     pub(crate) fn load(&mut self, link: &mut Link, existing: Existing) -> Vec<String> {
+        self.retain(link, |connection, source| load(connection, source, existing))
+    }
+
+    /// Keeps the sources for which `work` succeeds. Returns a line for each other one.
+    fn retain(
+        &mut self,
+        link: &mut Link,
+        work: impl Fn(&mut RedisConnection, &[u8]) -> io::Result<()>,
+    ) -> Vec<String> {
         link.enter(&self.scope);
         let owner = self.scope.name().map(|name| format!(" of {name}")).unwrap_or_default();
         let mut failures = Vec::new();
         self.sources.retain(|source| {
-            let loaded = link.retry(|connection| final_refusal(load(connection, source, existing)));
-            let Err(error) = loaded.flatten() else { return true };
+            let done = link.retry(|connection| final_refusal(work(connection, source)));
+            let Err(error) = done.flatten() else { return true };
             failures.push(format!("{}{owner}: {error}", describe(source)));
             false
         });
         failures
     }
+}
+
+/// Removes the indexes that do not fit into memory, and returns a line for each. Call it when all
+/// are built, because a later index may push out an earlier one (R175).
+pub(super) fn remove_unloaded(all: &mut [Libraries], link: &mut Link) -> Vec<String> {
+    let (_, index_count) = counts(all.iter().flat_map(|it| &it.sources));
+    if index_count == 0 {
+        return Vec::new();
+    }
+    thread::sleep(indexes::MEMORY_CHECK_WAIT);
+    let check = |connection: &mut RedisConnection, source: &[u8]| {
+        SavedIndex::in_source(source).map_or(Ok(()), |it| indexes::check_fits(connection, &it))
+    };
+    all.iter_mut().flat_map(|libraries| libraries.retain(link, check)).collect()
 }

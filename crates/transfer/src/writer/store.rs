@@ -32,7 +32,7 @@ use terminal::{progress, show};
 use super::eviction_pause::EvictionPause;
 use super::expired::Expired;
 use super::kept_keys::KeptKeys;
-use super::libraries::{Libraries, counts};
+use super::libraries::{Libraries, counts, remove_unloaded};
 use super::link::Link;
 use super::pieces::{self, Existing, PieceWriter, Written};
 use super::slot_streak::SlotStreak;
@@ -99,6 +99,15 @@ impl Rules {
     }
 }
 
+/// How an import has ended that has left something out. The reasons are on standard error.
+#[derive(Clone, Copy, Debug)]
+pub struct Incomplete {
+    /// The exit status.
+    pub status: Status,
+    /// Whether everything is stored, and only an index does not fit into memory.
+    pub is_all_stored: bool,
+}
+
 /// Stores the entries of `source`, and prints how many. `path` names the source in messages.
 pub fn store(
     client: &mut Client,
@@ -109,7 +118,7 @@ pub fn store(
 ) -> io::Result<Status> {
     match store_all(client, source, amount, path, rules) {
         Ok(summary) => writeln!(io::stdout(), "{summary}").map(|()| Status::Done),
-        Err(status) => Ok(status),
+        Err(incomplete) => Ok(incomplete.status),
     }
 }
 
@@ -125,14 +134,14 @@ fn free_len(client: &mut Client) -> Option<usize> {
 /// Stores entries like [`store`], and returns the line that says how many.
 ///
 /// # Errors
-/// The exit status, if anything is left out. The reasons are on standard error.
+/// Something is left out, or an index cannot be searched.
 pub fn store_all(
     client: &mut Client,
     mut source: Box<dyn Source>,
     amount: Amount,
     path: &Path,
     rules: Rules,
-) -> Result<String, Status> {
+) -> Result<String, Incomplete> {
     let Rules { scope, routes, mut libraries, existing, .. } = rules;
     let mut link = Link::beside(client, scope.clone());
     // Pieces are repeated for as long as the client repeats a string.
@@ -154,7 +163,7 @@ pub fn store_all(
         Ok(pipeline) => pipeline,
         Err(error) => {
             complain(&explain(&error));
-            return Err(Status::Refused);
+            return Err(Incomplete { status: Status::Refused, is_all_stored: false });
         }
     };
     let mut import = Import {
@@ -195,6 +204,7 @@ pub fn store_all(
     }
     let failures: Vec<_> =
         libraries.iter_mut().flat_map(|it| it.load(&mut link, existing)).collect();
+    let unloaded = remove_unloaded(&mut libraries, &mut link);
     let (library_count, index_count) = counts(libraries.iter().flat_map(|it| &it.sources));
     if library_count > 0 {
         complain(&format!("note: function libraries stored: {library_count}"));
@@ -202,7 +212,7 @@ pub fn store_all(
     if index_count > 0 {
         complain(&format!("note: indexes ready: {index_count}"));
     }
-    import.finish(path, read, failures)
+    import.finish(path, read, failures, &unloaded)
 }
 
 fn progress_of(amount: Amount) -> ProgressBar {
@@ -545,13 +555,15 @@ impl Import<'_> {
         self.progress.suspend(|| complain(&format!("{place}: {what}")));
     }
 
-    /// Reports the result. `unstored` names the libraries that the server has not taken.
+    /// Reports the result. `unstored` names the libraries that the server has not taken, and
+    /// `unloaded` the indexes that cannot be searched.
     fn finish(
         self,
         path: &Path,
         read: io::Result<()>,
         unstored: Vec<String>,
-    ) -> Result<String, Status> {
+        unloaded: &[String],
+    ) -> Result<String, Incomplete> {
         let (source, mut status) = (&self.source, self.status);
         self.progress.finish_and_clear();
         for note in source.notes().into_iter().chain(self.kept.notes()) {
@@ -577,12 +589,17 @@ impl Import<'_> {
             complain(&format!("cannot continue reading {}: {error}", shown(path)));
             status = status.max(Status::Refused);
         }
+        let is_all_stored = status == Status::Done;
+        for index in unloaded {
+            complain(&format!("not ready: {index}"));
+            status = status.max(Status::Refused);
+        }
         let summary = self.summary();
         if status == Status::Done {
             return Ok(summary);
         }
         complain(&summary);
-        Err(status)
+        Err(Incomplete { status, is_all_stored })
     }
 
     fn summary(&self) -> String {

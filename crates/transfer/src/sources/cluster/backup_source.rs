@@ -35,7 +35,6 @@ pub struct BackupSource {
     copies: VecDeque<Chosen>,
     current: Option<Current>,
     first_part: u64,
-    from_part: u64,
     part: u64,
     position: u64,
     /// Why collections could not be read.
@@ -62,14 +61,13 @@ struct Current {
 }
 
 impl BackupSource {
-    /// Returns a source that begins with part `from_part`. A part is a slot of a copy. Their numbers are above `first_part`.
-    pub fn new(copies: Vec<Chosen>, first_part: u64, from_part: u64) -> Self {
+    /// Returns a source whose parts have numbers above `first_part`. A part is a slot of a copy.
+    pub fn new(copies: Vec<Chosen>, first_part: u64) -> Self {
         Self {
             copies: copies.into(),
             current: None,
             first_part,
-            from_part,
-            part: from_part.max(first_part + 1),
+            part: first_part + 1,
             position: 0,
             left_out: Vec::new(),
             libraries: Vec::new(),
@@ -113,18 +111,12 @@ pub fn has_open_vote(folder: &Path) -> io::Result<bool> {
 
 impl Current {
     /// Begins with the next slot. Returns its part, or `None` after the last.
-    fn begin_next(&mut self, from_part: u64) -> io::Result<Option<u64>> {
-        while let Some(slot) = self.left.pop_front() {
-            let part = self.first_part.saturating_add(u64::from(slot.index())).saturating_add(1);
-            if part < from_part {
-                continue;
-            }
-            settle(&self.store, slot, self.committed.as_deref())?;
-            let records = self.store.records(slot, Lsn::default()).map_err(io::Error::other)?;
-            self.records = Some((slot, records));
-            return Ok(Some(part));
-        }
-        Ok(None)
+    fn begin_next(&mut self) -> io::Result<Option<u64>> {
+        let Some(slot) = self.left.pop_front() else { return Ok(None) };
+        settle(&self.store, slot, self.committed.as_deref())?;
+        let records = self.store.records(slot, Lsn::default()).map_err(io::Error::other)?;
+        self.records = Some((slot, records));
+        Ok(Some(self.first_part.saturating_add(u64::from(slot.index())).saturating_add(1)))
     }
 
     /// Returns the sources of all libraries of functions, if this record has them.
@@ -199,7 +191,7 @@ impl Source for BackupSource {
                     }
                 }
                 Some((_, Err(error))) => return Ok(Found::Bad(error.to_string())),
-                None => match current.begin_next(self.from_part)? {
+                None => match current.begin_next()? {
                     Some(part) => self.part = part,
                     None => self.current = None,
                 },

@@ -85,6 +85,8 @@ pub struct PulledCopy {
     pub flaw: Option<Flaw>,
     /// The owners of its databases at the cut. The keys have the numbers that it names.
     pub contents: Contents,
+    /// The store's format level.
+    pub level: cluster::Level,
     /// The plain clients' libraries of functions, if all keys are read.
     libraries: Vec<Vec<u8>>,
 }
@@ -146,6 +148,7 @@ impl PulledCopy {
             flaw,
             contents,
             libraries,
+            level: server_info::format_level(client),
         };
         copy.assign(holders, shares, client.config().limits)?;
         Ok(copy)

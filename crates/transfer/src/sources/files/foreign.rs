@@ -39,7 +39,7 @@ const BEGINNINGS: &[(&[u8], &str, &str)] = &[
     (b"\xff\xfeV\0A\0L\0K\0E\0Y\x000\0", "a Valkey dump that was converted to UTF-16", COPY_AGAIN),
     (b"SQLite format 3\0", "an SQLite database", "export a table with sqlite3 -csv -header"),
     (b"RCDATA", "a data file of Ringcask", "use `kvclient restore` with its folder"),
-    (b"RINGCASK BACKUP\n", "a backup of Ringcask", "use `kvclient restore --cluster`"),
+    (b"RINGCASK BACKUP\n", "a backup of Ringcask", "use `kvclient restore`"),
 ];
 
 /// Where the header of a tar archive names its format.

@@ -1,0 +1,86 @@
+//! Refuses a restore, before it writes anything, if something that is selected would not arrive.
+//!
+//! The contents of a backup name its databases, but do not say which of them have keys. So the
+//! backup is read one more time, if a selected database has no place in the target.
+
+use std::io;
+
+use client::Client;
+use redis::indexes::SavedIndex;
+use terminal::signals::Signals;
+use transfer::connections::clock::Clock;
+use transfer::keys::entry::{End, Found};
+use transfer::sources::source::Source as _;
+
+use super::restore_backup::{Backup, Pass, Request};
+use super::restore_history;
+use super::restore_plan::Plan;
+use super::selection::Selected;
+
+/// Checks that all that a request selects of a backup has a place in the target.
+///
+/// # Errors
+/// What would not arrive, and the options that help.
+pub(super) fn check(
+    client: &mut Client,
+    request: &Request<'_>,
+    backup: &mut Backup,
+    plan: &Plan,
+    signals: &Signals,
+) -> Result<(), String> {
+    let selection = &request.selection;
+    if selection.accept_risks {
+        return Ok(());
+    }
+    let mut plan = plan.clone();
+    plan.route_present(selection, |_| true);
+    let is_selected = |database| plan.selects(database, selection);
+    let mut lines = restore_history::lacking(&backup.contents, backup.left_out, is_selected);
+    if !plan.refusals.is_empty() {
+        // A history's moment is built in temporary stores, which an interruption must remove.
+        let keys = signals.finish(|| refused_keys(client, request, backup, &plan));
+        let keys = keys.map_err(|error| request.unreadable(&error))?;
+        let all = keys.into_iter().chain(refused_indexes(request, &plan));
+        lines.extend(all.map(|what| format!("it would leave out {what}")));
+    }
+    if lines.is_empty() {
+        return Ok(());
+    }
+    Err(format!("nothing was restored: {}\n--accept-risks restores the rest", lines.join("\n")))
+}
+
+/// Reads the backup, and returns a line for the selected keys of each database without a route.
+fn refused_keys(
+    client: &mut Client,
+    request: &Request<'_>,
+    backup: &mut Backup,
+    plan: &Plan,
+) -> io::Result<Vec<String>> {
+    let interrupt = client.config().interrupt.clone().unwrap_or_default();
+    let mut keys = Selected::new((backup.read)(Pass::Measuring)?, &request.selection, plan);
+    keys.set_target_time(End::now_on(Clock::beside(client)));
+    while !matches!(keys.next()?, Found::End | Found::Hopeless(_)) {
+        if interrupt.is_raised() {
+            return Err(io::Error::other("interrupted"));
+        }
+    }
+    Ok(keys.refused())
+}
+
+/// Returns a line for each index of an application whose database has no route.
+fn refused_indexes(request: &Request<'_>, plan: &Plan) -> Vec<String> {
+    // A prefix asks only for keys.
+    if request.selection.prefix.is_some() {
+        return Vec::new();
+    }
+    let mut lines = Vec::new();
+    for saved in plan.wanted.iter().map(|wanted| &wanted.saved) {
+        for index in saved.libraries.iter().filter_map(|source| SavedIndex::in_source(source)) {
+            let stored = saved.databases.get(usize::from(index.database));
+            if let Some(why) = stored.and_then(|database| plan.refusals.get(database)) {
+                lines.push(format!("the index {} {why}", index.name.escape_ascii()));
+            }
+        }
+    }
+    lines
+}
