@@ -8,6 +8,7 @@
 //! | `redis_flights`, `redis_times` | for both: how many keys are requested at once, and whose clock counts |
 //! | `whole_keys` | a Ringcask server, each key with its expiry as it is at one moment |
 //! | `cluster/` | a cluster at one moment, or its backup |
+//! | `look_ahead` | any backup, with a look at its later keys |
 //!
 //! **Owns** the file or connection that is being read.
 //!
@@ -15,6 +16,7 @@
 
 pub mod cluster;
 pub(crate) mod files;
+pub(crate) mod look_ahead;
 pub mod open;
 pub mod pipe_copy;
 pub(crate) mod redis_dumps;

@@ -83,6 +83,8 @@ pub struct PulledCopy {
     problems: Vec<String>,
     /// The owners of its databases at the moment. The keys have the numbers that it names.
     pub contents: Contents,
+    /// The store's format level.
+    pub level: cluster::Level,
     /// The plain clients' libraries of functions, if all keys are read.
     libraries: Vec<Vec<u8>>,
 }
@@ -117,6 +119,7 @@ impl PulledCopy {
             problems,
             contents,
             libraries,
+            level: server_info::format_level(client),
         };
         copy.assign(holders, shares, client.config().limits)?;
         Ok(copy)
