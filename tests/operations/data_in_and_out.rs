@@ -125,7 +125,11 @@ fn databases_of_a_redis_that_are_not_read_are_named_and_its_password_never_is() 
     }
     let server = Server::start(&["--sync", "never"]);
     for (url, code, said) in [
-        ("redis://ann:se%2Fcret@ADDRESS", 1, "not imported: 1 key in database 16, and Ringcask"),
+        (
+            "redis://ann:se%2Fcret@ADDRESS",
+            1,
+            "would not arrive: 1 key in database 16, and Ringcask",
+        ),
         ("redis://ann:se/cret@ADDRESS/16", 0, "note: not imported: 1 key in database 0"),
         ("redis://bob:se/cret@ADDRESS", 1, "WRONGPASS"),
         ("redis://ADDRESS", 1, "REDISCLI_AUTH"),
@@ -137,7 +141,7 @@ fn databases_of_a_redis_that_are_not_read_are_named_and_its_password_never_is() 
             "{url}: {ended:?}"
         );
     }
-    assert_eq!(library(&server).entries().count(), 2);
+    assert_eq!(library(&server).entries().count(), 1);
 }
 
 #[test]

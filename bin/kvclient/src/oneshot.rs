@@ -19,7 +19,6 @@ use crate::args::OneShot;
 use crate::ask::{self, Ask};
 use crate::bench;
 use crate::cluster::{self, Verb};
-use crate::data::audit;
 use crate::data::compare;
 use crate::data::copy_cluster;
 use crate::data::export;
@@ -43,7 +42,6 @@ use crate::session::Session;
 use crate::shell::contents;
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
-use transfer::connections::redis_address::Redis;
 use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
 use transfer::histories::disk_folder::is_history;
@@ -130,18 +128,14 @@ fn run_with_files(
         OneShot::Import(args) if args.dry_run => {
             let is_known =
                 session.client().is_ok_and(|client| server_info::adopt_limits(client).is_ok());
-            import::show(&args, session.config(), is_known)
+            let config = session.config().clone();
+            import::show(&args, &config, session.connected().filter(|_| is_known))
         }
         OneShot::Import(args) if args.moving.is_given() => with_client(session, |client| {
-            Ok(follow::run(client, &args.file, &args.redis, &args.moving))
+            Ok(follow::run(client, &args.file, &args.redis, &args.moving, &args.without))
         }),
-        OneShot::Import(args) => Signals::take_all(interrupt)?.finish(|| {
-            let redis = Redis::parse(&args.file, &args.redis, session.config().timeout);
-            with_client(session, |client| match redis {
-                Ok(redis) => audit::around(client, &redis, |client| import::run(client, &args)),
-                Err(_) => import::run(client, &args),
-            })
-        }),
+        OneShot::Import(args) => Signals::take_all(interrupt)?
+            .finish(|| with_client(session, |client| import::run(client, &args))),
         OneShot::Cache(args) => {
             with_client(session, |client| write(&cluster::cache::answer(client, &args)))
         }

@@ -13,6 +13,7 @@
 //! |---|---|
 //! | `follow/` | copies a source that stays in use, and then its changes |
 //! | `moves/` | the checkpoint of such a move |
+//! | `inventory/` | lists what a running source has, and refuses what would not arrive |
 //! | `preflight/` | foresees what the target's policies and limits would lose |
 //! | `histories/` | records a history in a folder, and builds its moments |
 //! | `compare/` | finds the keys that differ between two stores |
@@ -24,6 +25,7 @@ pub mod connections;
 pub mod follow;
 pub mod formats;
 pub mod histories;
+pub mod inventory;
 pub mod keys;
 pub mod moves;
 pub mod preflight;

@@ -156,7 +156,7 @@ fn other_versions_are_followed_by_events_and_so_is_a_redis_without_dump_r111() {
 }
 
 /// Starts a Redis Cluster of three primaries.
-fn redis_cluster() -> Option<Vec<Redis>> {
+pub(super) fn redis_cluster() -> Option<Vec<Redis>> {
     let mut nodes: Vec<Redis> = Vec::new();
     for slots in ["0 5000", "5001 11000", "11001 16383"] {
         let bus = free_address().port();

@@ -30,16 +30,18 @@ fn a_followed_ringcask_brings_its_documents_and_indexes() {
 }
 
 #[test]
-fn the_indexes_of_a_redis_are_named_once_and_compare_fails_until_ringcask_has_them() {
+fn the_indexes_of_a_redis_are_named_once_and_refused_until_ringcask_has_them() {
     let [source, server] = [(); 2].map(|()| standalone());
     // Redis lists the indexes of database 0 in every database.
     let client = &mut Resp::connect(source.address());
     client.last_of("FT.CREATE books SCHEMA a TAG,SELECT 1,FT.CREATE books SCHEMA a TAG");
     let relay = Relay::renaming(source.address(), "ringcask_version:", "provider_version:");
     let way = Move { nodes: &[relay.address], target: server.address(), options: "" };
-    way.start("import").ends(0, "the index books of database 0 is left out");
+    way.start("import").ends(1, "the index books of database 0: missing in Ringcask");
+    way.start("import --without indexes").ends(0, "stored 0 records");
     way.start("compare").ends(1, ": 1 difference");
     assert_eq!(ask(server.address(), "FT.CREATE books SCHEMA a TAG"), "+OK");
+    way.start("import").ends(0, "stored 0 records");
     way.start("compare").ends(0, ": 0 differences");
 }
 
@@ -100,7 +102,7 @@ fn a_library_that_the_target_had_before_the_move_is_not_deleted_with_the_sources
 }
 
 #[test]
-fn compare_fails_if_the_source_refuses_to_name_its_indexes_unless_it_has_none() {
+fn a_command_fails_if_the_source_refuses_to_name_its_indexes_unless_it_has_none() {
     let Some(lacking) = Redis::start("") else { return };
     let Some(mut denying) = Redis::start("--rename-command LASTSAVE FT._LIST") else { return };
     denying.write("ACL SETUSER default -@admin");
@@ -122,17 +124,19 @@ fn compare_fails_if_the_source_refuses_to_name_its_indexes_unless_it_has_none() 
             continue;
         };
         way.start("compare").ends(1, indexes);
-        way.start("import").ends(0, &format!("not imported: {indexes}"));
+        way.start("import").ends(1, &format!("would not arrive: {indexes}"));
     }
 }
 
 #[test]
-fn the_indexes_of_kvrocks_are_named() {
+fn kvrocks_has_one_database_whatever_is_selected() {
     let Some(kvrocks) = Kvrocks::start() else { return };
     let address = kvrocks.address;
-    assert_eq!(ask(address, "FT.CREATE books ON HASH PREFIX 1 b SCHEMA a TAG"), "+OK");
+    ask(address, "SET a 1,DBSIZE SCAN");
+    eventually("it has counted its keys", || ask(address, "SELECT 3,DBSIZE") == ":1");
     let server = standalone();
     let way = Move { nodes: &[address], target: server.address(), options: "" };
-    way.start("import").ends(0, "the index books of database 0 is left out");
-    way.start("compare").ends(1, "the index books of database 0: missing in Ringcask");
+    way.start("import").ends(0, "stored 1 record");
+    way.start("compare").ends(0, "compared 1 key of the Redis: 0 differences");
+    way.start("import --map-db 3:3").ends(1, "this Kvrocks has no database 3");
 }

@@ -6,11 +6,15 @@
 mod bulks;
 mod checks;
 mod clocks;
+mod documents;
 mod event_safety;
 mod events;
 mod following;
+mod hidden_keys;
 mod indexes;
 mod interruptions;
+mod inventory;
+mod libraries;
 mod mutants;
 mod odd_sources;
 mod old_versions;

@@ -151,6 +151,7 @@ fn a_replica_that_one_key_has_stopped_continues_by_events_r111() {
         let Some(mut redis) = Redis::start("--notify-keyspace-events EA") else { return };
         let server = standalone();
         let target = server.address();
+        ask(target, "CONFIG SET notify-keyspace-events EA");
         redis.write("SET session 1 EX 9000, SET deleted 1");
         let unfit = "SET far 1 EXAT 40000000000";
         if is_in_snapshot {
@@ -232,7 +233,7 @@ fn another_login_at_the_same_ringcask_neither_continues_nor_finishes_a_move_r86(
         let words = format!("import{flags} redis://{login}{}", source.address());
         Running::start(&mut kvclient(server.address(), &words))
     };
-    import("", "").ends(0, "not imported: the application shop");
+    import("", "").ends(1, "would not arrive: the application shop");
     let shop = format!("shop:{password}@");
     drop(import(" --follow", &shop).says("caught up"));
     for flag in [" --finish", " --follow"] {

@@ -118,7 +118,7 @@ fn a_wrapping_around_a_dump_is_named() {
 }
 
 #[test]
-fn each_primary_of_a_redis_cluster_is_imported_and_compared_in_its_own_slots() {
+fn any_node_of_a_redis_cluster_stands_for_all_primaries_r113() {
     // Redis 6 cannot choose the port of its cluster's bus.
     for program in versions().into_iter().filter(|it| !it.to_string_lossy().contains("redis6")) {
         let buses = [free_address(), free_address()];
@@ -141,18 +141,21 @@ fn each_primary_of_a_redis_cluster_is_imported_and_compared_in_its_own_slots() {
             eventually("the cluster serves", || {
                 node.connection.ask(&["SET", key, "1", "EX", "9000"]) == b"+OK\r\n"
             });
-            let mut import =
-                kvclient(server.address(), &format!("import redis://{}", node.address));
-            let said = run(&mut import).succeeded().stderr;
-            assert!(!said.contains("MOVED") && !said.contains("lacks"), "{said}");
         }
+        nodes[0].kvclient(server.address(), "import").ends(0, "stored 2 records");
         let compare = |node: &Redis| node.kvclient(server.address(), "compare --ttl-tolerance 10m");
-        for node in &nodes {
-            compare(node).says("compare each of its primaries").ends(0, ": 0 differences");
+        compare(&nodes[1]).ends(0, "compared 2 keys of the Redis: 0 differences");
+        ask(server.address(), "SET {a}extra 1,DEL a");
+        compare(&nodes[0])
+            .says("{a}extra: only in Ringcask")
+            .says("a: only in the Redis")
+            .ends(1, ": 2 differences");
+
+        let [first, second] = nodes;
+        drop(second);
+        for words in ["import", "compare"] {
+            first.kvclient(server.address(), words).ends(1, "is the Redis running?");
         }
-        ask(server.address(), "SET {a}extra 1");
-        compare(&nodes[0]).ends(0, ": 0 differences");
-        compare(&nodes[1]).ends(1, "{a}extra: only in Ringcask");
     }
 }
 

@@ -60,8 +60,11 @@ fn a_read_only_user_imports_and_maps_the_databases_of_a_full_redis() {
     let server = standalone();
     let url = format!("redis://reader:word@{}", redis.address);
     let start = |words| Running::start(&mut kvclient(server.address(), &format!("{words} {url}")));
-    start("import").says("does not tell whether it changed").ends(0, "stored 3 records");
-    start("compare").ends(1, "does not tell whether it has others");
+    start("import").says("it refuses INFO").ends(1, "add --without hidden,functions");
+    start("import --without hidden,functions")
+        .says("does not tell whether it changed")
+        .ends(0, "stored 3 records");
+    start("compare").ends(1, "not compared: the keys of other databases or nodes");
     redis.write("ACL SETUSER reader +select +info");
     start("compare").ends(1, "not compared: 1 key in database 20");
     start("import --map-db 0:2,20:1").ends(0, "stored 4 records");

@@ -7,56 +7,64 @@ use client::Client;
 
 use terminal::exit_status::{Status, complain};
 use terminal::show;
-use transfer::connections::redis_address::Redis;
 use transfer::connections::redis_info::Info;
+use transfer::inventory::Inventory;
 use transfer::keys::piece::shown_key;
 
 use transfer::compare::sides::Sides;
 
-/// Runs an import from `redis`, and adds what it cannot see by itself.
+/// Runs an import of what `inventory` lists, and adds what the import cannot see by itself.
 pub(crate) fn around(
     client: &mut Client,
-    redis: &Redis,
+    inventory: &Inventory,
     import: impl FnOnce(&mut Client) -> io::Result<Status>,
 ) -> io::Result<Status> {
-    // The import explains why a Redis cannot be reached.
-    let Ok(before) = redis.connect().map(|mut it| it.info()) else { return import(client) };
-    let counts = redis.scope().beside(client).and_then(|mut target| target.key_counts());
+    let counts = inventory.redis.scope().beside(client).and_then(|mut target| target.key_counts());
     let was_empty = counts.is_ok_and(|counts| counts.iter().all(|(_, count)| *count == 0));
-    let mut status = import(client)?;
+    let status = import(client)?;
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     if interrupt.is_raised() {
         return Ok(status);
     }
-    let after = redis.connect().and_then(|mut connection| connection.info());
-    let was_linked = before.as_ref().is_ok_and(|info| info.missed_writes().is_none());
-    if was_linked && let Some(missed) = after.as_ref().ok().and_then(Info::missed_writes) {
-        complain(&format!("not imported: {missed}"));
-        status = status.max(Status::Refused);
-    }
-    match before.ok().zip(after.ok()).and_then(|(before, after)| after.has_changed_since(&before)) {
-        Some(false) => {}
-        Some(true) => {
-            complain(
-                &"the Redis changed during the import, so keys may be missing or out of date. `kvclient compare` names them; --follow copies a Redis that is in use",
-            );
-            status = status.max(Status::Refused);
-        }
-        None => complain(
-            &"note: the Redis's INFO does not tell whether it changed during the import; check with `kvclient compare`",
-        ),
-    }
-    if !was_empty && let Err(error) = note_extra_keys(client, redis) {
+    let status = status.max(check_changes(inventory));
+    if !was_empty && let Err(error) = note_extra_keys(client, inventory) {
         complain(&format!("note: Ringcask may have keys that the Redis lacks: {error}"));
     }
     Ok(status)
 }
 
-fn note_extra_keys(client: &mut Client, redis: &Redis) -> io::Result<()> {
-    let mut sides = Sides::open(client, redis)?;
+/// Fails if any server of the source has changed since the inventory.
+fn check_changes(inventory: &Inventory) -> Status {
+    let mut status = Status::Done;
+    let mut have_changed = Vec::new();
+    for (redis, before) in inventory.infos() {
+        let after = redis.connect().and_then(|mut connection| connection.info()).ok();
+        let was_linked = before.missed_writes().is_none();
+        if was_linked && let Some(missed) = after.as_ref().and_then(Info::missed_writes) {
+            complain(&format!("not imported: {missed}"));
+            status = Status::Refused;
+        }
+        have_changed.push(after.and_then(|after| after.has_changed_since(before)));
+    }
+    if have_changed.contains(&Some(true)) {
+        complain(
+            &"the Redis changed during the import, so keys may be missing or out of date. `kvclient compare` names them; --follow copies a Redis that is in use",
+        );
+        return Status::Refused;
+    }
+    if have_changed.contains(&None) {
+        complain(
+            &"note: the Redis's INFO does not tell whether it changed during the import; check with `kvclient compare`",
+        );
+    }
+    status
+}
+
+fn note_extra_keys(client: &mut Client, inventory: &Inventory) -> io::Result<()> {
+    let mut sides = Sides::open(client, inventory)?;
     let mut count = 0_u64;
     let mut first = None;
-    for (source, target) in redis.databases.pairs() {
+    for (source, target) in inventory.redis.databases.pairs() {
         sides.choose(source, target);
         if !sides.has_source_database() {
             continue;

@@ -1,4 +1,4 @@
-//! `compare`: names the keys that differ between a Redis and Ringcask.
+//! `compare`: names the keys, libraries, indexes and settings that differ between a Redis and Ringcask.
 //!
 //! For each database it scans the Redis, and compares a `summary` of each key on both sides. Then
 //! it scans Ringcask for keys that the Redis lacks. `audit` checks an import by `SCAN`.
@@ -13,6 +13,9 @@ use terminal::exit_status::{Status, complain};
 use terminal::progress;
 use terminal::show;
 use transfer::connections::redis_address::{Redis, RedisOptions};
+use transfer::inventory::Inventory;
+use transfer::inventory::gaps::Without;
+use transfer::inventory::present::Present;
 use transfer::keys::piece::shown_key;
 
 use transfer::compare::sides::Sides;
@@ -29,6 +32,8 @@ pub(crate) struct CompareArgs {
     ttl_tolerance: Duration,
     #[command(flatten)]
     pub(crate) redis: RedisOptions,
+    #[command(flatten)]
+    without: Without,
 }
 
 /// Compares all keys. The status is [`Status::Done`] only if all were read, and are equal.
@@ -36,15 +41,16 @@ pub(crate) fn run(client: &mut Client, args: &CompareArgs) -> Status {
     let redis = Redis::parse(&args.address, &args.redis, client.config().timeout);
     let Ok(redis) = redis.inspect_err(|why| complain(why)) else { return Status::Usage };
     // A closed pipe is an error too: `compare | head` must not report success.
-    compare(client, &redis, args.ttl_tolerance).unwrap_or_else(|error| {
+    compare(client, &redis, args).unwrap_or_else(|error| {
         complain(&format!("the comparison is not complete: {error}"));
         Status::Refused
     })
 }
 
-fn compare(client: &mut Client, redis: &Redis, tolerance: Duration) -> io::Result<Status> {
-    let mut sides = Sides::open(client, redis)?;
-    if sides.has_shifted_deadlines {
+fn compare(client: &mut Client, redis: &Redis, args: &CompareArgs) -> io::Result<Status> {
+    let inventory = Inventory::take(redis, &args.without)?;
+    let mut sides = Sides::open(client, &inventory)?;
+    if sides.has_shifted_deadlines() {
         complain(&"note: the move is not finished, so Ringcask's keys do not expire yet");
     }
     let bar = progress::bar(progress::KEYS_SO_FAR, "comparing", None);
@@ -55,30 +61,26 @@ fn compare(client: &mut Client, redis: &Redis, tolerance: Duration) -> io::Resul
             bar.suspend(|| writeln!(io::stdout(), "{}: {how}", shown_key(target, key)))
         };
         sides.choose(source, target);
-        let mut next = sides.has_source_database().then(|| b"0".to_vec());
-        while let Some(cursor) = next {
-            let keys;
-            (next, keys) = sides.scan_source(&cursor)?;
-            bar.inc(keys.len() as u64);
-            // A key may have changed or expired between the two reads, so it gets a second look.
-            let suspects = sides.differences(keys, tolerance)?.into_keys().collect();
-            for (key, how) in sides.differences(suspects, tolerance)? {
-                report(&key, &how)?;
-            }
-        }
+        sides.visit_different_keys(args.ttl_tolerance, &bar, &mut report)?;
         sides.visit_extra_keys(|key| report(key, summary::ONLY_IN_TARGET))?;
     }
     bar.finish_and_clear();
-    for line in sides.different_indexes()? {
+    let present = Present::beside(client, &inventory)?;
+    let mut differences = inventory.differences(&present);
+    differences.extend(inventory.event_difference(&present));
+    for difference in &differences {
         different_count += 1;
-        writeln!(io::stdout(), "{line}")?;
+        writeln!(io::stdout(), "{}", difference.what)?;
     }
-    for note in sides.notes() {
-        complain(&format!("note: {note}"));
-    }
-    let unread = sides.unread();
+    inventory.print_notes("compared");
+    let unreadable = inventory.unreadable(&present);
+    let mut unread = sides.unread();
+    unread.extend(unreadable.iter().map(|gap| gap.what.clone()));
     for line in &unread {
         complain(&format!("not compared: {line}"));
+    }
+    if let Some(option) = args.without.option_for(&[differences, unreadable].concat()) {
+        complain(&format!("note: {option} compares only the rest"));
     }
     let keys = show::count(bar.position(), "key");
     let result =

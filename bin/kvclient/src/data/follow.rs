@@ -6,6 +6,7 @@ use client::Client;
 use terminal::exit_status::{Status, complain};
 use transfer::connections::redis_address::{Redis, RedisOptions};
 use transfer::follow::{self, Options};
+use transfer::inventory::gaps::Without;
 
 /// The options of `import` for a Redis that stays in use.
 #[derive(Clone, Debug, clap::Args)]
@@ -46,12 +47,15 @@ pub(crate) fn run(
     address: &Path,
     options: &RedisOptions,
     args: &FollowArgs,
+    without: &Without,
 ) -> Status {
     let redis = Redis::parse(address, options, client.config().timeout);
     let Ok(redis) = redis.inspect_err(|why| complain(why)) else { return Status::Usage };
     let FollowArgs { start_over, trust_source, accept_risks, by_events, without_source, .. } =
         *args;
-    let options = Options { start_over, trust_source, accept_risks, by_events, without_source };
+    let without = without.clone();
+    let options =
+        Options { start_over, trust_source, accept_risks, by_events, without_source, without };
     let work = if args.finish { follow::finish } else { follow::follow };
     match work(client, &redis, &options) {
         Ok(()) => Status::Done,

@@ -1,28 +1,33 @@
 //! `import`: stores every entry of a file or of a running Redis.
 //!
-//! Databases of a Redis that have keys and were not chosen are named, and the exit code stays 0.
-//! Libraries of functions replace those of the same names.
+//! A Redis of which something would not arrive is refused before the first write (R113). Databases
+//! that have keys and were not chosen are named, and the exit code stays 0.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 
 use client::Client;
 use terminal::exit_status::{Status, complain};
 use transfer::connections::clock::Clock;
-use transfer::connections::redis_address::{Redis, RedisOptions, shown};
+use transfer::connections::redis_address::{Redis, RedisOptions, is_address, shown};
 use transfer::connections::routes::Routes;
 use transfer::connections::server_info;
 use transfer::formats::reading::{Form, Reading};
+use transfer::inventory::Inventory;
+use transfer::inventory::gaps::Without;
+use transfer::inventory::present::Present;
 use transfer::moves::unfinished::Unfinished;
 use transfer::preflight::admission::{Admission, Intake};
 use transfer::sources::open::Origin;
 use transfer::sources::source::Amount;
 use transfer::sources::source::Source;
+use transfer::writer::libraries::LibraryRule;
 use transfer::writer::pieces::Existing;
 use transfer::writer::store::{Rules, store};
 
-use super::dry_run;
 use super::follow::FollowArgs;
+use super::{audit, dry_run};
 
 /// The arguments of `import`.
 #[derive(Clone, Debug, clap::Args)]
@@ -45,38 +50,52 @@ pub(crate) struct ImportArgs {
     pub(crate) redis: RedisOptions,
     #[command(flatten)]
     pub(crate) moving: FollowArgs,
+    #[command(flatten)]
+    pub(crate) without: Without,
 }
 
-/// Shows what an import would store. `has_limits` says whether those in `config` are a server's.
+/// Shows what an import would store. With a `client`, the limits in `config` are its server's.
 pub(crate) fn show(
     args: &ImportArgs,
     config: &client::Config,
-    has_limits: bool,
+    client: Option<&mut Client>,
 ) -> io::Result<Status> {
-    match open(&origin_of(args, config, Clock::LOCAL), args) {
-        Some((mut source, _)) => dry_run::run(
-            &mut *source,
-            &shown(&args.file),
-            args.from_line,
-            config.limits,
-            &args.redis.scope,
-            has_limits,
-        ),
-        None => Ok(Status::Refused),
+    let Ok(inventory) = inventory_of(args, config).inspect_err(|why| complain(why)) else {
+        return Ok(Status::Refused);
+    };
+    let has_limits = client.is_some();
+    let mut status = Status::Done;
+    if let Some(inventory) = &inventory {
+        let present = client.map(|client| Present::beside(client, inventory)).transpose()?;
+        if let Err(why) = refuse_gaps(inventory, &present.unwrap_or_default(), args) {
+            complain(&why);
+            status = Status::Refused;
+        }
     }
+    let origin = origin_of(args, config, Clock::LOCAL, inventory.as_ref());
+    let Some((mut source, _)) = open(&origin, args) else { return Ok(Status::Refused) };
+    let name = shown(&args.file);
+    let scope = &args.redis.scope;
+    let read = dry_run::run(&mut *source, &name, args.from_line, config.limits, scope, has_limits)?;
+    Ok(status.max(read))
 }
 
 /// Stores the entries of a file, of standard input or of a Redis.
 pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> {
-    if let Err(why) = server_info::adopt_limits(client) {
-        complain(&why);
+    let adopted = server_info::adopt_limits(client);
+    let inventory = adopted.and_then(|()| inventory_of(args, client.config()));
+    let Ok(inventory) = inventory.inspect_err(|why| complain(why)) else {
         return Ok(Status::Refused);
-    }
+    };
+    let inventory = inventory.as_ref();
     let clock = Clock::beside(client);
     let scope = args.redis.scope.clone();
     let routes = Routes::within(&scope);
-    let mut origin = origin_of(args, client.config(), clock);
+    let mut origin = origin_of(args, client.config(), clock, inventory);
     let mut admission = Admission::begin(client, &routes);
+    if let Some(inventory) = inventory {
+        admission.compare_with_redis(client, inventory);
+    }
     if examine(client, &mut admission, &mut origin, args).is_none() {
         return Ok(Status::Refused);
     }
@@ -85,6 +104,12 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
     else {
         return Ok(Status::Refused);
     };
+    if let Some(inventory) = inventory
+        && let Err(why) = admit_inventory(client, inventory, args)
+    {
+        complain(&why);
+        return Ok(Status::Refused);
+    }
     let moves = Unfinished::find(client, &scope);
     for note in
         moves.notes("Its keys do not expire; --finish --without-source ends it and keeps them")
@@ -102,12 +127,59 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
         routes,
         is_resumable: true,
         libraries: Vec::new(),
+        library_rule: LibraryRule {
+            without: args.without.clone(),
+            protects_present: !inventory.map_or(args.redis.fills_application(), |it| {
+                it.redis.databases.fills_application()
+            }),
+        },
     };
-    let status = store(client, source, amount, &args.file, rules)?;
-    Ok(status.max(admission.confirm(client)))
+    let import = |client: &mut Client| {
+        let status = store(client, source, amount, &args.file, rules)?;
+        Ok(status.max(admission.confirm(client)))
+    };
+    match inventory {
+        Some(inventory) => audit::around(client, inventory, import),
+        None => import(client),
+    }
 }
 
-/// Compares the source with the target's policies and limits. Returns `None` after it has reported
+/// Returns the inventory of a source that is a running Redis.
+fn inventory_of(args: &ImportArgs, config: &client::Config) -> Result<Option<Inventory>, String> {
+    if !is_address(&args.file) {
+        return Ok(None);
+    }
+    let name = shown(&args.file);
+    let redis = Redis::parse(&args.file, &args.redis, config.timeout)
+        .map_err(|why| format!("{name}: {why}; nothing was stored"))?;
+    let inventory = Inventory::take(&redis, &args.without);
+    inventory.map(Some).map_err(|error| format!("cannot read {name}: {error}"))
+}
+
+/// Refuses a Redis of which something would not arrive. Otherwise copies its setting of events.
+fn admit_inventory(
+    client: &mut Client,
+    inventory: &Inventory,
+    args: &ImportArgs,
+) -> Result<(), String> {
+    let explain = |error| format!("Ringcask: {error}; nothing was stored");
+    let present = Present::beside(client, inventory).map_err(explain)?;
+    refuse_gaps(inventory, &present, args)?;
+    if inventory.has_events_to_copy(&present) {
+        let mut target = args.redis.scope.beside(client).map_err(explain)?;
+        inventory.copy_events(&present, &mut target).map_err(explain)?;
+    }
+    Ok(())
+}
+
+fn refuse_gaps(inventory: &Inventory, present: &Present, args: &ImportArgs) -> Result<(), String> {
+    inventory.print_notes("imported");
+    let mut gaps = inventory.gaps(present, &BTreeSet::new());
+    gaps.extend(inventory.event_gap(present));
+    args.without.refuse(&gaps)
+}
+
+/// Compares the source with the target's limits. Returns `None` after it has reported
 /// why the source cannot be read.
 fn examine(
     client: &mut Client,
@@ -115,9 +187,6 @@ fn examine(
     origin: &mut Origin<'_>,
     args: &ImportArgs,
 ) -> Option<()> {
-    if let Ok(redis) = Redis::parse(&args.file, &args.redis, client.config().timeout) {
-        admission.compare_with_redis(client, &redis);
-    }
     if args.moving.accept_risks || !admission.needs_sizes() {
         return Some(());
     }
@@ -129,7 +198,12 @@ fn examine(
     admission.measure(client, &mut *source, intake).map_err(report).ok()
 }
 
-fn origin_of<'a>(args: &'a ImportArgs, config: &client::Config, clock: Clock) -> Origin<'a> {
+fn origin_of<'a>(
+    args: &'a ImportArgs,
+    config: &client::Config,
+    clock: Clock,
+    inventory: Option<&'a Inventory>,
+) -> Origin<'a> {
     let reading = Reading {
         form: args.form.clone(),
         redis: args.redis.clone(),
@@ -139,7 +213,7 @@ fn origin_of<'a>(args: &'a ImportArgs, config: &client::Config, clock: Clock) ->
         clock,
         interrupt: config.interrupt.clone().unwrap_or_default(),
     };
-    Origin::new(&args.file, reading)
+    Origin::new(&args.file, reading, inventory)
 }
 
 /// Opens the source, or reports why it cannot be read.

@@ -20,7 +20,7 @@ use transfer::keys::entry::{End, Found};
 use transfer::moves::unfinished::Unfinished;
 use transfer::preflight::admission::{Admission, Intake};
 use transfer::sources::source::{Amount, Source};
-use transfer::writer::libraries::Libraries;
+use transfer::writer::libraries::{Libraries, LibraryRule};
 use transfer::writer::pieces::Existing;
 use transfer::writer::store::{Rules, store};
 
@@ -142,6 +142,7 @@ impl Restore<'_> {
             scope: plan.plain_scope(),
             routes: plan.routes.clone(),
             libraries,
+            library_rule: LibraryRule::default(),
             moves: Unfinished::default(),
             from: from_part,
             is_resumable: true,

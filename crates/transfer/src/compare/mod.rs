@@ -3,7 +3,7 @@
 //!
 //! **Owns** a connection to each side, and the summaries of one step of a scan.
 //!
-//! **May call** `connections/`, `keys/`, `sources/`, and `moves/` for a move that is not finished.
+//! **May call** `connections/`, `inventory/`, `keys/`, `sources/`, and `moves/` for a move that is not finished.
 
 pub mod copies;
 pub mod sides;

@@ -44,6 +44,11 @@ pub struct RedisOptions {
 }
 
 impl RedisOptions {
+    /// Returns whether all of a file [goes into an application](DatabaseMap::fills_application).
+    pub fn fills_application(&self) -> bool {
+        self.scope.application().is_some() && self.map_db.is_none()
+    }
+
     fn load_tls(&self) -> io::Result<Tls> {
         let of_system = || AUTHORITIES.iter().map(PathBuf::from).find(|path| path.exists());
         let named =
@@ -198,6 +203,11 @@ impl RedisAddress {
         };
         io::Error::new(error.kind(), format!("{error}; {advice}"))
     }
+}
+
+/// Returns whether `path` is meant as the address of a Redis, even if it is no valid one.
+pub fn is_address(path: &Path) -> bool {
+    RedisAddress::parse(path).is_some()
 }
 
 /// Returns the name of a source for messages. An address loses whatever may be a password.

@@ -9,6 +9,9 @@ use resp::Reply;
 use super::redis_address::Redis;
 use super::redis_connection::{RedisConnection, integer, unless_refused};
 
+/// The error for a node that has become a replica since the shards were read.
+pub(crate) const CLUSTER_REPLICA: &str = "a primary of the Redis Cluster has just become a replica";
+
 /// The host and the port of a node.
 type Endpoint = (String, u16);
 

@@ -1,5 +1,6 @@
 //! A connection to a server that speaks Redis's protocol.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
@@ -50,7 +51,7 @@ pub struct RedisConnection {
     at: usize,
     database: u32,
     /// Whether the connection has logged in with an application's password.
-    pub(super) has_application_password: bool,
+    pub(crate) has_application_password: bool,
     /// How many databases the application has that the connection has entered with `APP USE`.
     pub(super) entered_count: Option<u8>,
 }
@@ -141,6 +142,20 @@ impl RedisConnection {
             _ => None,
         });
         Ok(dumped??)
+    }
+
+    /// Returns the same by the names of the libraries.
+    pub(crate) fn libraries_by_name(&mut self) -> io::Result<BTreeMap<String, Vec<u8>>> {
+        let sources = self.libraries()?.into_iter();
+        Ok(sources.map(|source| (rdb::library_name(&source), source)).collect())
+    }
+
+    /// Returns the value of a setting, unless the server lacks it or keeps it to itself.
+    pub(crate) fn setting(&mut self, name: &str) -> io::Result<Option<String>> {
+        unless_refused(self.call(&[b"CONFIG", b"GET", name.as_bytes()], |reply| {
+            let [_, value] = &names_in(reply)?[..] else { return None };
+            Some(String::from_utf8_lossy(value).into_owned())
+        }))
     }
 
     /// Selects a database of a Ringcask server, and returns its indexes.
@@ -338,11 +353,6 @@ pub(crate) fn integer(reply: &Reply<'_>) -> Option<i64> {
     if let Reply::Integer(number) = reply { Some(*number) } else { None }
 }
 
-/// Returns whether a node of a Redis Cluster says that a key belongs to another node.
-pub(crate) fn is_moved(reply: &Reply<'_>) -> bool {
-    matches!(reply, Reply::Error(why) if why.starts_with(b"MOVED "))
-}
-
 /// Returns whether another try may succeed: the connection failed, or the server cannot serve now.
 pub fn is_transient(error: &io::Error) -> bool {
     match error.kind() {
@@ -376,7 +386,8 @@ fn names_in(reply: &Reply<'_>) -> Option<Vec<Vec<u8>>> {
     items.iter().map(name_in).collect()
 }
 
-pub(super) fn is_unknown_command(error: &io::Error) -> bool {
+/// Returns whether a server lacks a command, or hides it.
+pub(crate) fn is_unknown_command(error: &io::Error) -> bool {
     error.to_string().starts_with("ERR unknown command")
 }
 

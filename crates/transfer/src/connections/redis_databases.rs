@@ -1,7 +1,6 @@
 //! Which databases of a Redis are read, and which numbers they get in Ringcask.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::str::FromStr;
 
 use names::DATABASE_COUNT;
@@ -9,12 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use terminal::show;
 
-use super::redis_connection::{RedisConnection, unless_refused};
-use super::redis_indexes::SourceIndexes;
-use super::scope::{self, Scope};
-
-/// The error of a survey at such a node.
-pub(crate) const CLUSTER_REPLICA: &str = "this is a replica in a Redis Cluster; name its primary";
+use super::scope::Scope;
 
 /// The chosen databases with their new numbers. Without a choice, all keep their numbers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -51,6 +45,12 @@ impl DatabaseMap {
     /// Returns whether the user has chosen databases, and so wants no others.
     pub(crate) fn is_chosen(&self) -> bool {
         !self.chosen.is_empty()
+    }
+
+    /// Returns whether the whole source goes into an application, whose functions are then the
+    /// source's to replace. Otherwise several programs may share them.
+    pub fn fills_application(&self) -> bool {
+        self.scope.application().is_some() && !self.is_chosen()
     }
 
     /// Returns each database's number in the Redis and in Ringcask.
@@ -132,124 +132,8 @@ impl FromStr for DatabaseMap {
     }
 }
 
-/// What a Redis has in the databases of a map, and besides them.
-#[derive(Debug, Default)]
-pub(crate) struct Survey {
-    /// The keys in each database that is wanted and can be selected.
-    pub(crate) key_counts: BTreeMap<u32, u64>,
-    /// The databases up to 15 that have keys, and that the application lacks.
-    pub(crate) lacking: BTreeSet<u32>,
-    /// What is wanted and cannot be read, one line each.
-    pub(crate) left_out: Vec<String>,
-    /// The keys in databases that are not wanted, and the applications of a Ringcask, one line each.
-    pub(crate) unchosen: Vec<String>,
-    /// The sources of its libraries of functions, or why they cannot be read.
-    pub(crate) libraries: Vec<Vec<u8>>,
-    pub(crate) unread_libraries: Option<String>,
-    pub(crate) indexes: SourceIndexes,
-    /// Whether the Redis is a primary of a Redis Cluster.
-    pub(crate) is_cluster_node: bool,
-    pub(crate) notes: Vec<String>,
-    /// Why some of the wanted databases may have keys that nobody has counted.
-    pub(crate) doubt: Option<String>,
-}
-
-impl Survey {
-    pub(crate) fn of(connection: &mut RedisConnection, map: &DatabaseMap) -> io::Result<Self> {
-        let mut survey = Self::default();
-        if !map.is_chosen() {
-            for (number, key_count) in connection.key_counts()? {
-                if map.target_of(number).is_ok() {
-                    survey.key_counts.insert(number, key_count);
-                } else if key_count > 0 {
-                    survey.lacking.insert(number);
-                    survey.note_unreadable(number, key_count, map);
-                }
-            }
-        }
-        for &number in map.chosen.keys() {
-            connection.select(number)?;
-            survey.key_counts.insert(number, connection.key_count()?);
-        }
-        let info = match connection.info() {
-            Ok(info) => info,
-            Err(error) if map.is_chosen() => {
-                survey.notes.push(format!(
-                    "the Redis does not tell whether it has other databases or functions, or is a replica: {error}"
-                ));
-                return Ok(survey);
-            }
-            Err(error) => {
-                let count = show::count(survey.key_counts.len(), "database");
-                survey.doubt = Some(format!(
-                    "of the Redis {count} could be read, and it does not tell whether it has others; --map-db names those to read: {error}"
-                ));
-                return Ok(survey);
-            }
-        };
-        survey.unchosen = map.unchosen(info.key_counts());
-        for (number, key_count) in info.key_counts() {
-            if !survey.key_counts.contains_key(&number) && !survey.lacking.contains(&number) {
-                survey.note_unreadable(number, key_count, map);
-            }
-        }
-        if info.is_ringcask() && !connection.has_application_password {
-            survey.unchosen.extend(other_applications(connection)?);
-        }
-        survey.is_cluster_node = info.is_redis_cluster();
-        if survey.is_cluster_node && info.is_replica() {
-            return Err(io::Error::other(CLUSTER_REPLICA));
-        }
-        if let Some(missed) = info.missed_writes() {
-            survey.left_out.push(missed.to_owned());
-        } else if info.is_replica() {
-            survey.notes.push("this Redis is a replica, which may lag behind its primary".into());
-        }
-        // A Ringcask server counts only the libraries that it has needed.
-        if info.is_ringcask() || info.number("number_of_libraries").is_some_and(|count| count > 0) {
-            match connection.libraries() {
-                Ok(libraries) => survey.libraries = libraries,
-                Err(error) => {
-                    survey.unread_libraries = Some(format!("libraries of functions: {error}"))
-                }
-            }
-        }
-        if info.has_search() && info.is_ringcask() {
-            match survey.indexes.read_definitions(connection, map) {
-                Ok(left_out) => survey.left_out.extend(left_out),
-                Err(error) => survey.left_out.push(format!("indexes, if there are any: {error}")),
-            }
-        } else if info.has_search() {
-            survey.indexes.read_names(connection, survey.key_counts.keys().copied(), map)?;
-        }
-        Ok(survey)
-    }
-
-    fn note_unreadable(&mut self, number: u32, key_count: u64, map: &DatabaseMap) {
-        let keys = keys_in(number, key_count);
-        match map.target_of(number) {
-            Ok(None) => {}
-            Ok(Some(_)) => self.left_out.push(format!("{keys}, which this user cannot select")),
-            Err(why) if map.scope.name().is_some() => self.left_out.push(format!("{keys}: {why}")),
-            Err(_) => self.left_out.push(format!(
-                "{keys}, and Ringcask has databases 0 to 15; --map-db {number}:1 reads that one into database 1"
-            )),
-        }
-    }
-}
-
-/// Names the applications of a Ringcask that have databases of their own, if the login may list
-/// them. That is a plain one, so it reads none of their keys.
-fn other_applications(connection: &mut RedisConnection) -> io::Result<Vec<String>> {
-    let mut all = unless_refused(scope::applications(connection))?.unwrap_or_default();
-    all.retain(|it| it.adopted().len() < it.databases.len());
-    Ok(all
-        .iter()
-        .map(|it| format!("the application {}, which has an address of its own", it.name))
-        .collect())
-}
-
-fn keys_in(database: u32, key_count: u64) -> String {
+/// Names a number of keys in a database.
+pub(crate) fn keys_in(database: u32, key_count: u64) -> String {
     format!("{} in database {database}", show::count(key_count, "key"))
 }
 

@@ -1,7 +1,7 @@
 //! What a server's reply to `INFO` says.
 
 /// The reply to `INFO`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Info(pub String);
 
 impl Info {
@@ -27,6 +27,17 @@ impl Info {
         })
     }
 
+    /// Returns how many keys of a database never expire, or 0 if the server does not tell.
+    pub(crate) fn lasting_key_count(&self, database: u32) -> u64 {
+        let count = |name: &str| {
+            let mut pairs = self.field(&format!("db{database}"))?.split(',');
+            pairs.find_map(|pair| pair.strip_prefix(name)?.parse::<u64>().ok())
+        };
+        count("keys=")
+            .zip(count("expires="))
+            .map_or(0, |(all, expiring)| all.saturating_sub(expiring))
+    }
+
     /// Returns what a replica lacks, if it does not get its primary's writes.
     pub fn missed_writes(&self) -> Option<&'static str> {
         let is_cut_off = self.is_replica() && self.field("master_link_status") != Some("up");
@@ -37,8 +48,16 @@ impl Info {
 
     /// Returns whether the server has the commands `FT.*`. Kvrocks has them without a module.
     pub(crate) fn has_search(&self) -> bool {
-        let is_kvrocks = self.field("kvrocks_version").is_some();
-        is_kvrocks || self.0.lines().any(|line| line.starts_with("module:name=search,"))
+        self.is_kvrocks() || self.0.lines().any(|line| line.starts_with("module:name=search,"))
+    }
+
+    pub(crate) fn is_kvrocks(&self) -> bool {
+        self.field("kvrocks_version").is_some()
+    }
+
+    /// Returns whether it stands for a reply that the server has refused.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     pub(crate) fn is_ringcask(&self) -> bool {

@@ -36,7 +36,9 @@ pub(super) fn begin(
     let may_delete = may_delete(target, options);
     target.take_over(|checkpoint| {
         let has_field_deadlines = checkpoint.has_field_deadlines && !may_delete;
-        *checkpoint = Checkpoint { has_field_deadlines, ..first.clone() };
+        // Starting over deletes only keys, so the earlier copy's libraries stay the move's.
+        let libraries = std::mem::take(&mut checkpoint.libraries);
+        *checkpoint = Checkpoint { has_field_deadlines, libraries, ..first.clone() };
     })?;
     if !may_delete {
         return check_empty(redis, target);

@@ -8,12 +8,14 @@
 //! All that a move must remember is its checkpoint, a key that commits with each batch. So both commands
 //! may be killed at any moment, and handle no signal.
 //!
-//! **Owns** the choice of the way, and the beginning of a move.
+//! **Owns** the choice of the way, the beginning of a move, and its libraries of functions.
 //!
-//! **May call** `compare/`, `connections/`, `keys/`, `moves/`, `preflight/`, `sources/` and `writer/`.
+//! **May call** `compare/`, `connections/`, `inventory/`, `keys/`, `moves/`, `preflight/`, `sources/` and `writer/`.
 
 mod beginning;
+mod completeness;
 mod events;
+mod libraries;
 mod options;
 mod replica;
 mod report;
@@ -23,7 +25,7 @@ use client::Client;
 pub use options::Options;
 
 use crate::connections::redis_address::Redis;
-use crate::connections::redis_databases::Survey;
+use crate::inventory::Inventory;
 use crate::moves::checkpoint::Phase;
 use crate::moves::stop::Stop;
 use crate::preflight::{self, Way};
@@ -40,11 +42,12 @@ pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     let begun = target.checkpoint.as_ref().filter(|_| !options.start_over);
     let is_by_events = options.by_events || begun.is_some_and(|stored| stored.events.is_some());
     let way = if is_by_events { Way::Events } else { Way::ReplicaIfAllowed };
-    check_databases(redis)?;
-    let risks = preflight::before_copy(client, redis, way).map_err(|error| error.to_string())?;
+    let inventory = Inventory::take(redis, &options.without).map_err(|error| error.to_string())?;
+    let risks =
+        preflight::before_copy(client, &inventory, way).map_err(|error| error.to_string())?;
     // A move that has begun can always continue.
     risks.report(begun.is_some() || options.accept_risks, TO_BOTH)?;
-    match follow_either_way(redis, &mut target, options) {
+    match follow_either_way(&inventory, &mut target, options) {
         Err(Stop::Superseded(None)) => {
             say("stopped: the move is finished, or its checkpoint was deleted");
         }
@@ -56,23 +59,11 @@ pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     Ok(())
 }
 
-/// Refuses a source with keys in a database that the application lacks, before anything is copied.
-fn check_databases(redis: &Redis) -> Result<(), String> {
-    if redis.scope().name().is_none() {
-        return Ok(());
-    }
-    // The move itself explains a source that cannot be read.
-    let survey = redis.connect().and_then(|mut source| Survey::of(&mut source, &redis.databases));
-    match survey.ok().and_then(|survey| survey.lacking.last().copied()) {
-        Some(database) => Err(format!(
-            "the Redis has keys in database {database}, and {}. Nothing was changed",
-            redis.scope().lack_of(database)
-        )),
-        None => Ok(()),
-    }
-}
-
-fn follow_either_way(redis: &Redis, target: &mut Target, options: &Options) -> Result<(), Stop> {
+fn follow_either_way(
+    inventory: &Inventory,
+    target: &mut Target,
+    options: &Options,
+) -> Result<(), Stop> {
     // A move that has begun keeps its way.
     let stored = target.checkpoint.as_ref().filter(|_| !options.start_over);
     // Only a replica's finishing step changes something for good: its deadlines.
@@ -85,7 +76,7 @@ fn follow_either_way(redis: &Redis, target: &mut Target, options: &Options) -> R
         "--by-events is given".to_owned()
     } else {
         let can_change_way = stored.is_none_or(|stored| stored.phase == Phase::Copying);
-        match replica::follow(redis, target, options) {
+        match replica::follow(inventory, target, options) {
             Err(Stop::NoReplication(reason)) if can_change_way => reason,
             Err(Stop::Failed(why) | Stop::Refused { why, .. }) if is_about_key(&why) => {
                 return Err(format!("{why}. {BY_EVENTS}").into());
@@ -93,7 +84,7 @@ fn follow_either_way(redis: &Redis, target: &mut Target, options: &Options) -> R
             outcome => return outcome,
         }
     };
-    events::follow(redis, target, options, &reason)
+    events::follow(&inventory.redis, target, options, &reason)
 }
 
 /// Returns whether a replica has stopped at something that it cannot pass over.
@@ -112,7 +103,8 @@ pub fn finish(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     }
     // The step itself explains a source that cannot be reached, and may not need it.
     if !options.without_source
-        && let Ok(risks) = preflight::before_finish(client, redis)
+        && let Ok(inventory) = Inventory::take(redis, &options.without)
+        && let Ok(risks) = preflight::before_finish(client, &inventory)
     {
         risks
             .report(options.accept_risks, TO_BOTH)

@@ -1,5 +1,7 @@
 //! What the user allows a move to do, and the advice that both ways give.
 
+use crate::inventory::gaps::Without;
+
 /// Advice for a move that cannot continue. It follows the way that deletes nothing (R86).
 pub(super) const START_OVER: &str = "--follow --start-over deletes all keys in the databases of the move, also those that clients have written, and copies again";
 
@@ -10,7 +12,7 @@ pub(super) const BY_FILE: &str = "stop the writers, get a dump.rdb from the Redi
 pub(super) const BY_EVENTS: &str = "If that cannot be mended in Ringcask, --follow --by-events continues the move with the keys that are copied";
 
 /// The flags of `import --follow` and `--finish`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Options {
     /// Delete the keys of an unfinished move, and copy again.
     pub start_over: bool,
@@ -22,4 +24,6 @@ pub struct Options {
     pub by_events: bool,
     /// Finish with the keys that Ringcask has.
     pub without_source: bool,
+    /// The parts of the source that stay behind.
+    pub without: Without,
 }

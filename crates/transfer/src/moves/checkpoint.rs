@@ -7,6 +7,7 @@
 //! Every batch replaces it, on the condition that it is still the one before (R74). No two
 //! checkpoints are equal, so the stored one tells whether a batch whose reply was lost has committed.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use resp::Reply;
@@ -53,6 +54,9 @@ pub(crate) struct Checkpoint {
     /// From the Redis's clock to Ringcask's, for a replica's shifted deadlines.
     #[serde(default, skip_serializing_if = "Skew::is_zero")]
     pub(crate) skew: Skew,
+    /// The names of the libraries of functions that the move has brought.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) libraries: BTreeSet<String>,
     /// What a move by keyspace events remembers. A replica's move has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) events: Option<Box<EventMove>>,
@@ -121,7 +125,11 @@ pub(crate) fn read(connection: &mut RedisConnection, home: u8) -> io::Result<Opt
         Reply::Null => Some(Ok(None)),
         _ => None,
     })?;
-    parsed.map_err(|error| {
+    let mut stored: Option<Checkpoint> = parsed.map_err(|error| {
         io::Error::other(format!("the key {} is no checkpoint: {error}", KEY.escape_ascii()))
-    })
+    })?;
+    if let Some(Checkpoint { libraries, events: Some(events), .. }) = &mut stored {
+        libraries.append(&mut events.old_libraries);
+    }
+    Ok(stored)
 }

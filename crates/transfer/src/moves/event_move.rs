@@ -40,8 +40,9 @@ pub(crate) struct EventMove {
     pub(crate) filled: BTreeSet<u8>,
     /// The database and the staging key of a large key that is being built.
     pub(crate) staging: Option<(u8, Vec<u8>)>,
-    /// The names of the libraries of functions that were copied.
-    pub(crate) libraries: BTreeSet<String>,
+    /// Where version 0.1.16 stores the checkpoint's `libraries`. Reading moves them there.
+    #[serde(rename = "libraries")]
+    pub(crate) old_libraries: BTreeSet<String>,
     /// The search indexes that were copied.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) indexes: BTreeSet<IndexName>,

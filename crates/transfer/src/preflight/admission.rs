@@ -26,12 +26,12 @@ use super::source_facts::{SourceDatabase, SourceFacts};
 use super::stored_size::{len_of_found, record_overhead_len};
 use super::target_facts::{Pool, TargetFacts};
 use crate::connections::clock::Clock;
-use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::retries::Retries;
 use crate::connections::routes::{Route, Routes};
 use crate::connections::scope::Scope;
 use crate::formats::backup_contents::Contents;
+use crate::inventory::Inventory;
 use crate::keys::entry::{End, Found};
 use crate::sources::source::Source;
 
@@ -79,14 +79,14 @@ impl Admission {
     }
 
     /// Compares the policies and the clock of a running source with the target's.
-    pub fn compare_with_redis(&mut self, client: &mut Client, redis: &Redis) {
+    pub fn compare_with_redis(&mut self, client: &mut Client, inventory: &Inventory) {
         // The import explains why a Redis cannot be read.
-        let Ok(source) = SourceFacts::read(std::slice::from_ref(redis)) else { return };
+        let Ok(source) = SourceFacts::read(inventory) else { return };
         for (_, target) in &self.targets {
             self.risks.compare_policies(&source, target);
         }
         self.risks.compare_clocks(&source, Clock::beside(client));
-        for database in 0..redis.scope().database_count() {
+        for database in 0..inventory.redis.scope().database_count() {
             self.compared.insert(database);
             // A database that the source does not use has no key to lose.
             let is_cache =

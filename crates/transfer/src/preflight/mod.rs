@@ -15,7 +15,7 @@
 //!
 //! **Owns** the facts of both sides. It changes nothing on either.
 //!
-//! **May call** `connections/`, `formats/` and `keys/`, and `sources/` for its trait.
+//! **May call** `connections/`, `formats/`, `inventory/` and `keys/`, and `sources/` for its trait.
 
 pub mod admission;
 pub mod forecast;
@@ -32,8 +32,7 @@ use client::Client;
 use terminal::exit_status::complain;
 
 use crate::connections::clock::Clock;
-use crate::connections::redis_address::Redis;
-use crate::connections::redis_cluster::shards_of;
+use crate::inventory::Inventory;
 use risks::Risks;
 use source_facts::SourceFacts;
 use target_facts::TargetFacts;
@@ -46,11 +45,14 @@ pub(crate) enum Way {
 }
 
 /// Compares both sides before a move copies keys.
-pub(crate) fn before_copy(client: &mut Client, redis: &Redis, way: Way) -> io::Result<Risks> {
-    let primaries = primaries_of(redis)?;
-    let mut source = SourceFacts::read(&primaries)?;
-    let mut target = TargetFacts::read(client, redis.scope());
-    source.estimate_sizes(&primaries)?;
+pub(crate) fn before_copy(
+    client: &mut Client,
+    inventory: &Inventory,
+    way: Way,
+) -> io::Result<Risks> {
+    let mut source = SourceFacts::read(inventory)?;
+    let mut target = TargetFacts::read(client, inventory.redis.scope());
+    source.estimate_sizes(inventory)?;
     target.read_servers(client);
     let mut risks = Risks::default();
     risks.compare_policies(&source, &target);
@@ -64,17 +66,13 @@ pub(crate) fn before_copy(client: &mut Client, redis: &Redis, way: Way) -> io::R
 }
 
 /// Compares both sides again when the target has the keys, and its policies are about to apply.
-pub(crate) fn before_finish(client: &mut Client, redis: &Redis) -> io::Result<Risks> {
-    let source = SourceFacts::read(&primaries_of(redis)?)?;
-    let target = TargetFacts::read(client, redis.scope());
+pub(crate) fn before_finish(client: &mut Client, inventory: &Inventory) -> io::Result<Risks> {
+    let source = SourceFacts::read(inventory)?;
+    let target = TargetFacts::read(client, inventory.redis.scope());
     let mut risks = Risks::default();
     risks.compare_policies(&source, &target);
     risks.compare_limits(&source, &target);
     Ok(risks)
-}
-
-fn primaries_of(redis: &Redis) -> io::Result<Vec<Redis>> {
-    Ok(shards_of(redis)?.into_iter().map(|shard| shard.primary).collect())
 }
 
 impl Risks {

@@ -14,6 +14,8 @@ use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::{RedisConnection, unless_refused};
 use crate::connections::redis_info::Info;
 use crate::connections::routes::Route;
+use crate::inventory::Inventory;
+use crate::inventory::server::ServerInventory;
 
 /// The most keys of a database that are measured at each primary. The others count as their mean.
 const SAMPLE_COUNT_MAX: u64 = 100_000;
@@ -64,12 +66,13 @@ pub(super) struct SourceFacts {
 }
 
 impl SourceFacts {
-    pub(super) fn read(primaries: &[Redis]) -> io::Result<Self> {
+    pub(super) fn read(inventory: &Inventory) -> io::Result<Self> {
         let mut facts = Self::default();
-        for redis in primaries {
+        for server in &inventory.servers {
+            let redis = &server.redis;
             let mut connection = redis.connect()?;
             facts.clocks.push(Clock::of(&mut connection)?);
-            for (target, key_count) in used_databases(redis, &mut connection)? {
+            for (target, key_count) in used_databases(server) {
                 facts.add(redis, &mut connection, target, key_count)?;
             }
         }
@@ -98,11 +101,12 @@ impl SourceFacts {
     }
 
     /// Measures the keys, or a sample of them.
-    pub(super) fn estimate_sizes(&mut self, primaries: &[Redis]) -> io::Result<()> {
-        for redis in primaries {
+    pub(super) fn estimate_sizes(&mut self, inventory: &Inventory) -> io::Result<()> {
+        for server in &inventory.servers {
+            let redis = &server.redis;
             let mut connection = redis.connect()?;
-            let is_ringcask = unless_refused(connection.info())?.is_some_and(|it| it.is_ringcask());
-            for (target, key_count) in used_databases(redis, &mut connection)? {
+            let is_ringcask = server.info.is_ringcask();
+            for (target, key_count) in used_databases(server) {
                 let database = self.databases.entry(target).or_default();
                 connection.select(redis.databases.source_of(target))?;
                 let meter = Meter::of(&mut connection, is_ringcask);
@@ -130,20 +134,15 @@ pub(super) fn scale(len: u64, numerator: u64, denominator: u64) -> u64 {
 
 /// Returns the target's number and the count of keys for each database that the application is known
 /// to use. A queue may be empty just now, so that includes those that the user names.
-fn used_databases(redis: &Redis, connection: &mut RedisConnection) -> io::Result<Vec<(u8, u64)>> {
-    let mut used = Vec::new();
-    let count = u32::from(connection.database_count()?);
-    for (source, target) in redis.databases.pairs() {
-        let may_exist = source < count || redis.databases.is_chosen();
-        if may_exist && unless_refused(connection.select(source))?.is_some() {
-            used.push((target, connection.key_count()?));
-        }
-    }
+fn used_databases(server: &ServerInventory) -> Vec<(u8, u64)> {
+    let redis = &server.redis;
+    let counted = |(source, target)| Some((target, *server.key_counts.get(&source)?));
+    let mut used: Vec<_> = redis.databases.pairs().into_iter().filter_map(counted).collect();
     if !redis.databases.is_chosen() {
         let is_empty = used.iter().all(|(_, key_count)| *key_count == 0);
         used.retain(|(target, key_count)| *key_count > 0 || is_empty && *target == 0);
     }
-    Ok(used)
+    used
 }
 
 /// The first keys that a scan finds.

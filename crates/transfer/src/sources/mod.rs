@@ -4,13 +4,14 @@
 //! |---|---|
 //! | `files/` | text, tables, and dumps of Redis |
 //! | `redis_keys`, `redis_values` | a running Redis, or a Ringcask server, key by key |
-//! | `redis_dumps` | the same, each key as it is at one moment |
+//! | `redis_servers` | all servers that an inventory lists |
+//! | `redis_dumps` | such a server, each key as it is at one moment |
 //! | `redis_flights`, `redis_times` | for both: how many keys are requested at once, and whose clock counts |
 //! | `cluster/` | a cluster at one moment, or its backup |
 //!
 //! **Owns** the file or connection that is being read.
 //!
-//! **May call** `connections/`, `formats/` and `keys/`.
+//! **May call** `connections/`, `formats/`, `inventory/` and `keys/`.
 
 pub mod cluster;
 pub(crate) mod files;
@@ -19,6 +20,7 @@ pub mod pipe_copy;
 pub(crate) mod redis_dumps;
 mod redis_flights;
 pub mod redis_keys;
+mod redis_servers;
 pub(crate) mod redis_times;
 pub mod redis_values;
 pub mod source;

@@ -12,31 +12,33 @@ use super::files::json_lines::JsonLines;
 use super::files::put_lines::PutLines;
 use super::files::{detect, foreign, rdb_file};
 use super::pipe_copy;
-use super::redis_keys::RedisKeys;
+use super::redis_servers::RedisServers;
 use super::source::{Amount, Opened, Source};
-use crate::connections::redis_address::{Redis, RedisAddress};
 use crate::formats::format::Format;
 use crate::formats::header;
 use crate::formats::reading::Reading;
+use crate::inventory::Inventory;
 
 /// The file `path`, standard input if it is `-`, or the Redis at that address.
 #[derive(Debug)]
 pub struct Origin<'p> {
     path: &'p Path,
     reading: Reading,
+    /// What the Redis has, if the path is an address.
+    inventory: Option<&'p Inventory>,
     /// The file from which all readings come, if there are several.
     kept: Option<File>,
 }
 
 impl<'p> Origin<'p> {
     /// Returns the origin at `path`, without opening it.
-    pub fn new(path: &'p Path, reading: Reading) -> Self {
-        Self { path, reading, kept: None }
+    pub fn new(path: &'p Path, reading: Reading, inventory: Option<&'p Inventory>) -> Self {
+        Self { path, reading, inventory, kept: None }
     }
 
     /// Lets it be opened more than once. A pipe is read to its end for that.
     pub fn keep(&mut self) -> io::Result<()> {
-        if RedisAddress::parse(self.path).is_some() || self.path.is_dir() {
+        if self.inventory.is_some() || self.path.is_dir() {
             return Ok(());
         }
         let mut file = self.open_path()?;
@@ -51,8 +53,10 @@ impl<'p> Origin<'p> {
 
     /// Returns its keys from the beginning.
     pub fn open(&self) -> io::Result<Opened> {
-        if RedisAddress::parse(self.path).is_some() {
-            return open_redis(self.path, &self.reading);
+        if let Some(inventory) = self.inventory {
+            let Reading { limits, clock, .. } = self.reading;
+            let source = RedisServers::open(inventory, limits.value_len_max, clock)?;
+            return Ok(Ok((Box::new(source), Amount::Keys(inventory.key_count()))));
         }
         if let Some(why) = foreign::folder(self.path) {
             return Ok(Err(why));
@@ -69,17 +73,6 @@ impl<'p> Origin<'p> {
             return Ok(io::stdin().as_fd().try_clone_to_owned()?.into());
         }
         File::open(self.path)
-    }
-}
-
-fn open_redis(address: &Path, reading: &Reading) -> io::Result<Opened> {
-    match Redis::parse(address, &reading.redis, reading.timeout) {
-        Ok(redis) => {
-            let (source, count) =
-                RedisKeys::open(&redis, reading.limits.value_len_max, reading.clock)?;
-            Ok(Ok((Box::new(source), Amount::Keys(count))))
-        }
-        Err(why) => Ok(Err(why)),
     }
 }
 

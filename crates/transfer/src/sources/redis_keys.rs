@@ -11,7 +11,6 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-use redis::indexes::SavedIndex;
 use resp::Reply;
 
 use super::redis_flights::REQUESTS_LEN_MAX;
@@ -19,9 +18,8 @@ use super::redis_times::Times;
 use super::redis_values::{Held, ValueReader};
 use super::source::Source;
 use crate::connections::clock::Clock;
-use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::{RedisConnection, error_of, prefix_pattern, refused};
-use crate::connections::redis_databases::Survey;
+use crate::inventory::server::ServerInventory;
 use crate::keys::entry::{Entry, Found, Place};
 use crate::keys::piece::{Part, Piece, Tally, shown_key};
 use crate::keys::walk::Walk;
@@ -63,16 +61,18 @@ pub struct RedisKeys {
     position: u64,
     /// The keys whose contents are not read.
     others: Tally,
-    libraries: Vec<Vec<u8>>,
     left_out: Vec<String>,
     /// The keys of demands that could not be read, and why. `None` for a scan, which names few of them.
     unread: Option<Vec<(Vec<u8>, String)>>,
-    notes: Vec<String>,
+    /// The server's inventory, against which each scan is checked.
+    server: Option<ServerInventory>,
+    /// The names that the scan of the database has found so far.
+    scanned_count: u64,
 }
 
 impl RedisKeys {
     fn new(values: ValueReader, wanted: Wanted, prefix: &[u8], value_len_max: usize) -> Self {
-        let (databases, keys, walks, others, left_out, notes) = Default::default();
+        let (databases, keys, walks, others, left_out) = Default::default();
         Self {
             values,
             wanted,
@@ -87,48 +87,27 @@ impl RedisKeys {
             place: Place::Key(0, Vec::new()),
             position: 0,
             others,
-            libraries: Vec::new(),
             left_out,
             unread: None,
-            notes,
+            server: None,
+            scanned_count: 0,
         }
     }
 
-    /// Connects to a Redis. Also returns how many keys will be read. Deadlines are those of the clock `target`.
-    pub fn open(redis: &Redis, value_len_max: usize, target: Clock) -> io::Result<(Self, u64)> {
-        let mut connection = redis.connect()?;
-        let Survey {
-            key_counts,
-            lacking: _,
-            left_out,
-            unchosen,
-            mut libraries,
-            unread_libraries,
-            indexes,
-            is_cluster_node,
-            mut notes,
-            doubt,
-        } = Survey::of(&mut connection, &redis.databases)?;
-        notes.extend(unchosen.iter().map(|keys| format!("not imported: {keys}")));
-        notes.extend(indexes.notes());
-        libraries.extend(indexes.defined.iter().map(SavedIndex::to_source));
-        if is_cluster_node {
-            notes.push("this is one node of a Redis Cluster; import each of its primaries".into());
-        }
-        let values = ValueReader::of_source(connection, target)?.up_to(value_len_max);
-        let mut databases = redis.databases.pairs();
-        // Kvrocks counts its keys only on request, and shows its one database under every number.
-        databases.retain(|(number, _)| {
-            key_counts.get(number).is_some_and(|count| *count > 0 || *number == 0)
-        });
-        let keys = Self {
+    /// Connects to a server of an inventory. Deadlines are those of the clock `target`.
+    pub(super) fn open(
+        server: &ServerInventory,
+        value_len_max: usize,
+        target: Clock,
+    ) -> io::Result<Self> {
+        let values = ValueReader::of_source(server.redis.connect()?, target)?.up_to(value_len_max);
+        let mut databases = server.redis.databases.pairs();
+        databases.retain(|(number, _)| server.may_have_keys(*number));
+        Ok(Self {
             databases: databases.into(),
-            libraries,
-            left_out: left_out.into_iter().chain(unread_libraries).collect(),
-            notes: doubt.into_iter().chain(notes).collect(),
+            server: Some(server.clone()),
             ..Self::new(values, Wanted::All, b"", value_len_max)
-        };
-        Ok((keys, key_counts.values().sum()))
+        })
     }
 
     /// Returns a reader that scans nothing, and reads the keys of each [`demand`](Self::demand). Their
@@ -209,7 +188,11 @@ impl RedisKeys {
         } else if let Some(cursor) = self.cursor.take() {
             let (next, keys) = self.values.connection.scan(&cursor, &self.pattern)?;
             self.cursor = next;
+            self.scanned_count += keys.len() as u64;
             self.keys = keys.into();
+            if self.cursor.is_none() {
+                self.check_scan()?;
+            }
             let needs_types = match self.wanted {
                 Wanted::All => false,
                 Wanted::Pieces => self.database == 0 && !self.has_entries,
@@ -224,6 +207,16 @@ impl RedisKeys {
             (self.database, self.cursor) = (own, Some(b"0".to_vec()));
         }
         Ok(true)
+    }
+
+    /// Notes the keys that the inventory counts, and that the scan of the database has not found.
+    fn check_scan(&mut self) -> io::Result<()> {
+        let scanned_count = std::mem::take(&mut self.scanned_count);
+        let Some(server) = &self.server else { return Ok(()) };
+        let database = server.redis.databases.source_of(self.database);
+        let connection = &mut self.values.connection;
+        self.left_out.extend(server.check_scan(connection, database, scanned_count)?);
+        Ok(())
     }
 
     /// Asks for the types of the scanned keys, and keeps those whose contents are wanted.
@@ -372,10 +365,6 @@ impl Source for RedisKeys {
         self.place.clone()
     }
 
-    fn libraries(&self) -> Vec<Vec<u8>> {
-        self.libraries.clone()
-    }
-
     fn position(&self) -> u64 {
         self.position
     }
@@ -384,9 +373,5 @@ impl Source for RedisKeys {
         let why = if let Wanted::Types(why) = self.wanted { why } else { NO_SUCH_TYPE };
         let unread = self.unread.iter().flatten().map(|(_, why)| why.clone()).collect();
         [self.others.lines(why), self.left_out.clone(), unread].concat()
-    }
-
-    fn notes(&self) -> Vec<String> {
-        self.notes.clone()
     }
 }

@@ -35,6 +35,9 @@ impl Command {
     /// Returns its name and its first argument, for messages.
     pub(crate) fn shown(&self) -> String {
         match self.words.as_slice() {
+            [_, _, _, key, ..] if self.is("EVAL") => {
+                format!("a write to {}", shown_key(self.database, key))
+            }
             [name, key, ..] => format!("{} {}", name.escape_ascii(), shown_key(self.database, key)),
             words => words.concat().escape_ascii().to_string(),
         }

@@ -9,6 +9,7 @@ use super::link::{Link, final_refusal};
 use super::pieces::Existing;
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::scope::Scope;
+use crate::inventory::gaps::{Kind, Without, foreign_library};
 
 /// Returns what a source is, such as `the function library jobs` or `the index books`.
 pub fn describe(source: &[u8]) -> String {
@@ -25,22 +26,43 @@ pub fn counts<'s>(sources: impl IntoIterator<Item = &'s Vec<u8>>) -> (usize, usi
     (libraries.len(), indexes.len())
 }
 
-/// Loads a library, or creates an index. It may be repeated.
-pub fn load(connection: &mut RedisConnection, source: &[u8], existing: Existing) -> io::Result<()> {
-    if let Some(index) = SavedIndex::in_source(source) {
-        return indexes::create(connection, &index, existing);
+/// Which libraries and indexes are stored. By default all are, as the keys are.
+#[derive(Debug, Default)]
+pub struct LibraryRule {
+    /// The kinds that the user does not want.
+    pub without: Without,
+    /// Whether a library of the target may be another program's, and so is never replaced (R86).
+    pub protects_present: bool,
+}
+
+impl LibraryRule {
+    /// Returns whether the user wants a library or an index.
+    pub fn wants(&self, source: &[u8]) -> bool {
+        let is_index = SavedIndex::in_source(source).is_some();
+        self.without.wants(if is_index { Kind::Indexes } else { Kind::Functions })
     }
-    let words: &[&[u8]] = match existing {
-        Existing::Replace => &[b"FUNCTION", b"LOAD", b"REPLACE", source],
-        Existing::Keep => &[b"FUNCTION", b"LOAD", source],
-    };
-    match connection.call(words, |_| Some(())) {
-        Err(error)
-            if existing == Existing::Keep && error.to_string().starts_with("ERR Library '") =>
-        {
-            Ok(())
+
+    /// Loads a library, or creates an index. It may be repeated.
+    fn load(
+        &self,
+        connection: &mut RedisConnection,
+        source: &[u8],
+        existing: Existing,
+    ) -> io::Result<()> {
+        if let Some(index) = SavedIndex::in_source(source) {
+            return indexes::create(connection, &index, existing);
         }
-        loaded => loaded,
+        if existing == Existing::Replace && !self.protects_present {
+            return connection.call(&[b"FUNCTION", b"LOAD", b"REPLACE", source], |_| Some(()));
+        }
+        match connection.call(&[b"FUNCTION", b"LOAD", source], |_| Some(())) {
+            Err(error) if error.to_string().starts_with("ERR Library '") => {}
+            loaded => return loaded,
+        }
+        if existing == Existing::Keep || connection.libraries()?.iter().any(|it| it == source) {
+            return Ok(());
+        }
+        Err(io::Error::other(foreign_library(&rdb::library_name(source))))
     }
 }
 
@@ -55,12 +77,19 @@ pub struct Libraries {
 
 impl Libraries {
     /// Loads them, and keeps those that the cluster takes. Returns a line for each other one.
-    pub(crate) fn load(&mut self, link: &mut Link, existing: Existing) -> Vec<String> {
+    pub(crate) fn load(
+        &mut self,
+        link: &mut Link,
+        rule: &LibraryRule,
+        existing: Existing,
+    ) -> Vec<String> {
         link.enter(&self.scope);
         let owner = self.scope.name().map(|name| format!(" of {name}")).unwrap_or_default();
         let mut failures = Vec::new();
+        self.sources.retain(|source| rule.wants(source));
         self.sources.retain(|source| {
-            let loaded = link.retry(|connection| final_refusal(load(connection, source, existing)));
+            let loaded =
+                link.retry(|connection| final_refusal(rule.load(connection, source, existing)));
             let Err(error) = loaded.flatten() else { return true };
             failures.push(format!("{}{owner}: {error}", describe(source)));
             false

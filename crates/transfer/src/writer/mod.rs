@@ -17,7 +17,7 @@
 //!
 //! **Owns** the connections to the cluster, and the keys that wait for them.
 //!
-//! **May call** `connections/`, `keys/`, `moves/`, `preflight/`, and `sources/` for its trait.
+//! **May call** `connections/`, `inventory/`, `keys/`, `moves/`, `preflight/`, and `sources/` for its trait.
 
 pub(crate) mod batches;
 pub(crate) mod eviction_pause;

@@ -32,7 +32,7 @@ use terminal::{progress, show};
 use super::eviction_pause::EvictionPause;
 use super::expired::Expired;
 use super::kept_keys::KeptKeys;
-use super::libraries::{Libraries, counts};
+use super::libraries::{Libraries, LibraryRule, counts};
 use super::link::Link;
 use super::pieces::{self, Existing, PieceWriter, Written};
 use super::slot_streak::SlotStreak;
@@ -59,6 +59,8 @@ pub struct Rules {
     pub routes: Routes,
     /// Libraries that the source does not name, because they belong to its applications.
     pub libraries: Vec<Libraries>,
+    /// Which libraries and indexes are stored.
+    pub library_rule: LibraryRule,
     /// The moves whose databases must not be written.
     pub moves: Unfinished,
     /// The number of the first place that is not skipped.
@@ -88,6 +90,7 @@ impl Rules {
             scope: scope.clone(),
             routes,
             libraries: vec![Libraries { scope: scope.clone(), sources: libraries }],
+            library_rule: LibraryRule::default(),
             moves: Unfinished::default(),
             from: 1,
             is_resumable: false,
@@ -193,8 +196,10 @@ pub fn store_all(
     } else {
         libraries.clear();
     }
-    let failures: Vec<_> =
-        libraries.iter_mut().flat_map(|it| it.load(&mut link, existing)).collect();
+    let failures: Vec<_> = libraries
+        .iter_mut()
+        .flat_map(|it| it.load(&mut link, &rules.library_rule, existing))
+        .collect();
     let (library_count, index_count) = counts(libraries.iter().flat_map(|it| &it.sources));
     if library_count > 0 {
         complain(&format!("note: function libraries stored: {library_count}"));
@@ -224,6 +229,8 @@ fn allows_string_pieces(link: &Link) -> bool {
 /// How many lines had which outcome.
 #[derive(Debug, Default)]
 struct Counts {
+    /// The keys that the source has begun to give.
+    read: u64,
     stored: u64,
     replaced: u64,
     kept: u64,
@@ -291,7 +298,7 @@ impl Import<'_> {
             let place = self.source.place();
             let is_skipped = place.is_before(self.from);
             if !is_skipped {
-                self.foresee(&found);
+                self.note_read(&found);
             }
             let refusal = found.key().and_then(|(database, _)| self.moves.refusal(database));
             match refusal.filter(|_| !is_skipped).map_or(found, Found::Hopeless) {
@@ -331,7 +338,10 @@ impl Import<'_> {
         read
     }
 
-    fn foresee(&mut self, found: &Found) {
+    /// Counts a key at its beginning, and warns if the keys will exceed a limit.
+    fn note_read(&mut self, found: &Found) {
+        let is_first = matches!(found, Found::Entry(_) | Found::Piece(Piece { number: 1, .. }));
+        self.counts.read += u64::from(is_first);
         for warning in self.forecast.add(found) {
             self.progress.suspend(|| complain(&warning));
         }
@@ -577,12 +587,29 @@ impl Import<'_> {
             complain(&format!("cannot continue reading {}: {error}", shown(path)));
             status = status.max(Status::Refused);
         }
+        if let Some(why) = self.unaccounted().filter(|_| status == Status::Done) {
+            complain(&why);
+            status = Status::Refused;
+        }
         let summary = self.summary();
         if status == Status::Done {
             return Ok(summary);
         }
         complain(&summary);
         Err(status)
+    }
+
+    /// The final check of an import without refusals: each key that was read has an outcome (R113).
+    fn unaccounted(&self) -> Option<String> {
+        let Counts { read, stored, kept, .. } = self.counts;
+        let done_count = stored + kept + self.expired.key_count;
+        (read > done_count && !self.has_ended).then(|| {
+            format!(
+                "not imported: {} of the {} that were read",
+                show::count(read - done_count, "key"),
+                show::number(read)
+            )
+        })
     }
 
     fn summary(&self) -> String {

@@ -77,16 +77,6 @@ impl Target {
         Ok(target)
     }
 
-    /// Executes a `FUNCTION` command that may be repeated, after all earlier changes.
-    pub(crate) fn change_functions(&mut self, words: &[Vec<u8>]) -> Result<(), Stop> {
-        self.flush()?;
-        let words: Vec<_> = words.iter().map(Vec::as_slice).collect();
-        self.retry(|connection| match connection.call(&words, |_| Some(())) {
-            Err(error) if error.to_string() == "ERR Library not found" => Ok(()),
-            done => done,
-        })
-    }
-
     /// Runs requests that may be repeated, at one server after the other.
     pub(crate) fn retry<T>(
         &mut self,

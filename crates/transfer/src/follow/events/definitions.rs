@@ -2,38 +2,37 @@
 //!
 //! No event tells of either. So they are copied after each scan, and again by the finishing step.
 //! Both first delete those that the source no longer has. The checkpoint has the names of all that
-//! the move has brought, and only those are deleted. A source's library or index replaces the
-//! target's own of the same name, as in any import. Such an index then counts as the move's.
+//! the move has brought, and only those are deleted. A source's index replaces the target's own
+//! of the same name, as in any import, and then counts as the move's.
 
 use std::collections::BTreeSet;
 
-use super::copier::update_state;
+use super::copier::{state_of, update_state};
 use super::origin::Origin;
 use super::sides::Relation;
-use crate::connections::redis_connection::RedisConnection;
+use crate::connections::redis_address::Redis;
 use crate::connections::redis_indexes::IndexName;
-use crate::moves::event_move::EventMove;
+use crate::follow::libraries;
+use crate::inventory::gaps::Kind;
 use crate::moves::stop::Stop;
+use crate::writer::indexes;
 use crate::writer::pieces::Existing;
 use crate::writer::target::Target;
-use crate::writer::{indexes, libraries};
 
 /// Stores the source's libraries and indexes.
-pub(super) fn copy(origin: &Origin, target: &mut Target, relation: Relation) -> Result<(), Stop> {
-    let sources =
-        if relation == Relation::SameScope { BTreeSet::new() } else { origin.libraries() };
-    let present =
-        if sources.is_empty() { Vec::new() } else { target.retry(RedisConnection::libraries)? };
-    let present: BTreeSet<String> = present.iter().map(|it| rdb::library_name(it)).collect();
-    let names: BTreeSet<String> = sources.iter().copied().map(rdb::library_name).collect();
+pub(super) fn copy(
+    redis: &Redis,
+    origin: &Origin,
+    target: &mut Target,
+    relation: Relation,
+) -> Result<(), Stop> {
+    if relation != Relation::SameScope {
+        libraries::load(redis, target, &Vec::from_iter(origin.libraries()))?;
+    }
     // The names come first, so that an interrupted copy leaves nothing that is not known.
     update_state(target, |state| {
-        state.libraries.extend(names.difference(&present).cloned());
         state.indexes.extend(origin.indexes().into_iter().map(IndexName::of));
     })?;
-    for source in sources {
-        target.retry(|connection| libraries::load(connection, source, Existing::Replace))?;
-    }
     for index in origin.indexes() {
         target.retry(|connection| indexes::create(connection, index, Existing::Replace))?;
     }
@@ -41,16 +40,25 @@ pub(super) fn copy(origin: &Origin, target: &mut Target, relation: Relation) -> 
 }
 
 /// What was copied, and is no longer at the source.
+#[derive(Default)]
 pub(super) struct Dropped {
     libraries: BTreeSet<String>,
     indexes: BTreeSet<IndexName>,
 }
 
 impl Dropped {
-    pub(super) fn find(origin: &Origin, state: &EventMove) -> Self {
-        let libraries = origin.libraries().into_iter().map(rdb::library_name).collect();
-        let indexes = origin.indexes().into_iter().map(IndexName::of).collect();
-        Self { libraries: &state.libraries - &libraries, indexes: &state.indexes - &indexes }
+    /// Finds none of a kind that the move leaves alone.
+    pub(super) fn find(origin: &Origin, target: &Target) -> Self {
+        let mut dropped = Self::default();
+        if origin.without.wants(Kind::Functions) {
+            let names = origin.libraries().into_iter().map(rdb::library_name).collect();
+            dropped.libraries = &libraries::own(target) - &names;
+        }
+        if origin.without.wants(Kind::Indexes) {
+            let names = origin.indexes().into_iter().map(IndexName::of).collect();
+            dropped.indexes = &state_of(target).indexes - &names;
+        }
+        dropped
     }
 
     /// Names one of them, if there is any.
@@ -61,9 +69,7 @@ impl Dropped {
 
     /// Deletes them at the target.
     pub(super) fn delete(self, target: &mut Target) -> Result<(), Stop> {
-        for name in self.libraries {
-            target.change_functions(&[b"FUNCTION".into(), b"DELETE".into(), name.into()])?;
-        }
+        libraries::delete(target, &self.libraries)?;
         for index in &self.indexes {
             target.retry(|connection| indexes::remove(connection, index))?;
         }

@@ -3,8 +3,8 @@
 
 use std::io;
 
+use crate::connections::redis_cluster::CLUSTER_REPLICA;
 use crate::connections::redis_connection::is_transient;
-use crate::connections::redis_databases::CLUSTER_REPLICA;
 use crate::moves::stop::Stop;
 
 /// How errors begin while a Redis Cluster moves a slot or fails over. The last is for a key that has

@@ -15,7 +15,7 @@ use super::copier::{self, state_of};
 use super::definitions::{self, Dropped};
 use super::fault::Fault;
 use super::origin::Origin;
-use super::sides::{self, Relation};
+use super::sides::{self, Gaps};
 use super::trust::{self, IF_REPLACED};
 use super::watch::Watch;
 use crate::connections::redis_address::Redis;
@@ -62,12 +62,9 @@ pub(in crate::follow) fn finish(
 /// Does all but delete the checkpoint. Returns what it has done, for the user.
 fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<String, Fault> {
     // All that can refuse the step comes first, while the follower still runs.
-    let mut origin = Origin::open(redis, target.clock)?;
+    let mut origin = Origin::open(redis, target.clock, &options.without)?;
     trust::check_login(&origin, &state_of(target), options)?;
-    let relation = sides::check(redis, &origin, target)?;
-    if relation == Relation::Separate {
-        sides::note_other_databases(&origin);
-    }
+    let relation = sides::check(redis, &origin, target, Gaps::Refuse)?;
     let keys = show::count(origin.key_count(), "key");
     say(&format!("comparing {keys} on both sides; the pause grows with the data"));
     check_real_deadlines(redis, &mut origin)?;
@@ -83,8 +80,8 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
     let mended = comparison.mend_all(target)?;
     let deleted_count = if may_delete { delete_extra_keys(&mut comparison, target)? } else { 0 };
     // A new library may have the functions of a dropped one, so that goes first.
-    Dropped::find(comparison.origin, &state_of(target)).delete(target)?;
-    definitions::copy(comparison.origin, target, relation)?;
+    Dropped::find(comparison.origin, target).delete(target)?;
+    definitions::copy(redis, comparison.origin, target, relation)?;
 
     // Check that nothing has changed meanwhile, with or without an event.
     let evicted = watch.end(comparison.origin)?;
@@ -157,7 +154,7 @@ fn check_trust(
     let doubt =
         if state.is_in_doubt { "has restarted or been replaced" } else { "cannot be recognized" };
     let refusal = |what: &str| format!("the source {doubt}, and {what}. {IF_REPLACED}");
-    if let Some(dropped) = Dropped::find(comparison.origin, &state).example() {
+    if let Some(dropped) = Dropped::find(comparison.origin, target).example() {
         return Err(refusal(&format!("lacks {dropped}")).into());
     }
     if state.is_in_doubt {

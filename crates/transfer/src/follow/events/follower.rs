@@ -262,9 +262,9 @@ impl<'a> Follower<'a> {
         // Only a source that is known to be the same one may delete anything (R86).
         let is_trusted = !state.source_ids.is_empty() && !state.is_in_doubt;
         if is_trusted && self.origin.was_read_whole() {
-            Dropped::find(&self.origin, &state).delete(self.target)?;
+            Dropped::find(&self.origin, self.target).delete(self.target)?;
         }
-        definitions::copy(&self.origin, self.target, self.relation)?;
+        definitions::copy(self.redis, &self.origin, self.target, self.relation)?;
         if self.target.checkpoint.as_ref().is_some_and(|stored| stored.phase == Phase::Copying) {
             self.target.update(|checkpoint| checkpoint.phase = Phase::Following)?;
         }

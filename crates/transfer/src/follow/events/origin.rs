@@ -11,8 +11,10 @@ use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_cluster::{Shard, read_shards, shards_of};
 use crate::connections::redis_connection::{integer, unless_refused};
-use crate::connections::redis_databases::Survey;
 use crate::connections::redis_info::Info;
+use crate::inventory::Inventory;
+use crate::inventory::gaps::{Kind, Without};
+use crate::inventory::server::ServerInventory;
 use crate::moves::checkpoint::KEY;
 use crate::sources::redis_keys::RedisKeys;
 
@@ -22,22 +24,22 @@ pub(super) struct Primary {
     pub(super) keys: RedisKeys,
     /// What it said when the connection was made.
     pub(super) info: Info,
-    pub(super) survey: Survey,
+    pub(super) inventory: ServerInventory,
     /// As whom a Ringcask knows the connection, if it tells.
     user: Option<String>,
     /// The keys that are no longer read with `DUMP`, because that took too long.
     pub(super) slow_keys: HashSet<Vec<u8>>,
-    hash_slots: Vec<RangeInclusive<u16>>,
 }
 
 impl Primary {
-    fn open(Shard { primary: redis, hash_slots, .. }: Shard, clock: Clock) -> io::Result<Self> {
+    fn open(shard: Shard, clock: Clock, without: &Without) -> io::Result<Self> {
+        let redis = shard.primary.clone();
         let mut connection = redis.connect()?;
         let info = connection.info()?;
-        let survey = Survey::of(&mut connection, &redis.databases)?;
+        let inventory = ServerInventory::take(shard, &mut connection, without)?;
         let user = if info.is_ringcask() { unless_refused(connection.user())? } else { None };
         let keys = RedisKeys::of_source(connection, clock)?;
-        Ok(Self { redis, keys, info, survey, user, slow_keys: HashSet::new(), hash_slots })
+        Ok(Self { redis, keys, info, inventory, user, slow_keys: HashSet::new() })
     }
 }
 
@@ -47,6 +49,8 @@ pub(super) struct Origin {
     pub(super) primaries: Vec<Primary>,
     /// The target's clock, by which all deadlines go.
     clock: Clock,
+    /// The parts that the move leaves alone.
+    pub(super) without: Without,
 }
 
 /// How far a scan of all primaries and databases has come.
@@ -66,14 +70,19 @@ pub(super) struct Page {
 
 impl Origin {
     /// Connects to the source that `redis` is, or is a node of.
-    pub(super) fn open(redis: &Redis, clock: Clock) -> io::Result<Self> {
-        let primaries = shards_of(redis)?.into_iter().map(|shard| Primary::open(shard, clock));
-        Ok(Self { primaries: primaries.collect::<io::Result<_>>()?, clock })
+    pub(super) fn open(redis: &Redis, clock: Clock, without: &Without) -> io::Result<Self> {
+        let primaries =
+            shards_of(redis)?.into_iter().map(|shard| Primary::open(shard, clock, without));
+        Ok(Self {
+            primaries: primaries.collect::<io::Result<_>>()?,
+            clock,
+            without: without.clone(),
+        })
     }
 
     /// Connects again. If the node that the user has named is gone, another one knows the cluster.
     pub(super) fn reopen(&self, redis: &Redis) -> io::Result<Self> {
-        let open = |node| Self::open(node, self.clock);
+        let open = |node| Self::open(node, self.clock, &self.without);
         let others = self.primaries.iter().filter(|it| it.redis.server() != redis.server());
         let mut origin =
             others.fold(open(redis), |opened, it| opened.or_else(|_| open(&it.redis)))?;
@@ -92,7 +101,10 @@ impl Origin {
 
     /// Returns the address and the hash slots of each primary.
     pub(super) fn layout(&self) -> Vec<(&str, &[RangeInclusive<u16>])> {
-        self.primaries.iter().map(|it| (it.redis.server(), it.hash_slots.as_slice())).collect()
+        self.primaries
+            .iter()
+            .map(|it| (it.redis.server(), it.inventory.hash_slots.as_slice()))
+            .collect()
     }
 
     /// Asks a Redis Cluster for its shards as they are now. Another source has none to tell.
@@ -147,7 +159,7 @@ impl Origin {
 
     fn key_counts(&self) -> BTreeMap<u32, u64> {
         let mut counts = BTreeMap::new();
-        for (database, count) in self.primaries.iter().flat_map(|it| &it.survey.key_counts) {
+        for (database, count) in self.primaries.iter().flat_map(|it| &it.inventory.key_counts) {
             *counts.entry(*database).or_default() += count;
         }
         counts
@@ -155,26 +167,31 @@ impl Origin {
 
     /// Returns the source code of its libraries of functions.
     pub(super) fn libraries(&self) -> BTreeSet<&[u8]> {
-        self.primaries.iter().flat_map(|it| &it.survey.libraries).map(Vec::as_slice).collect()
+        self.primaries.iter().flat_map(|it| &it.inventory.libraries).map(Vec::as_slice).collect()
     }
 
     /// Returns whether all its libraries and indexes could be read. If not, a missing one may exist.
     pub(super) fn was_read_whole(&self) -> bool {
-        let mut surveys = self.primaries.iter().map(|it| &it.survey);
-        surveys.all(|survey| survey.unread_libraries.is_none() && survey.left_out.is_empty())
+        let mut gaps = self.primaries.iter().flat_map(|it| &it.inventory.gaps);
+        gaps.all(|gap| gap.kind == Kind::Applications)
+    }
+
+    /// Returns what it had when the connections were made. `redis` is the node that the user has named.
+    pub(super) fn inventory(&self, redis: &Redis) -> Inventory {
+        let servers = self.primaries.iter().map(|it| it.inventory.clone()).collect();
+        Inventory { redis: redis.clone(), without: self.without.clone(), servers }
     }
 
     /// Returns the definitions of its search indexes, if it is a Ringcask.
     pub(super) fn indexes(&self) -> Vec<&SavedIndex> {
-        self.primaries.iter().flat_map(|it| &it.survey.indexes.defined).collect()
+        self.primaries.iter().flat_map(|it| &it.inventory.indexes.defined).collect()
     }
 
     /// Returns the primary that has a key.
     pub(super) fn index_of(&self, name: &[u8]) -> io::Result<usize> {
-        let hash_slot = redis::hash_slot(name);
-        let has_key = |it: &Primary| it.hash_slots.iter().any(|range| range.contains(&hash_slot));
-        let index = self.primaries.iter().position(has_key);
+        let index = self.primaries.iter().position(|it| it.inventory.has_slot_of(name));
         index.ok_or_else(|| {
+            let hash_slot = redis::hash_slot(name);
             io::Error::other(format!("CLUSTERDOWN no node has hash slot {hash_slot}"))
         })
     }
@@ -210,7 +227,7 @@ impl Origin {
         let mut missing = Vec::new();
         for page in self.pages_of(keys.iter())? {
             let primary = self.primary(page.primary_index);
-            if !primary.survey.key_counts.contains_key(&database) {
+            if !primary.inventory.key_counts.contains_key(&database) {
                 missing.extend(page.names);
                 continue;
             }
@@ -224,7 +241,7 @@ impl Origin {
 
     pub(super) fn begin_scan(&self) -> Scan {
         let places = self.primaries.iter().enumerate().flat_map(|(index, primary)| {
-            primary.survey.key_counts.keys().map(move |database| (index, *database))
+            primary.inventory.key_counts.keys().map(move |database| (index, *database))
         });
         Scan { left: places.collect(), cursor: None }
     }

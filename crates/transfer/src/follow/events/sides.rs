@@ -1,11 +1,11 @@
 //! Checks that a source and a target fit together.
 
-use terminal::exit_status::complain;
-
 use super::origin::Origin;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::scope::{self, Scope};
+use crate::follow::completeness::Completeness;
+use crate::inventory::gaps::Kind;
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
@@ -20,29 +20,44 @@ pub(super) enum Relation {
     SameScope,
 }
 
+/// Whether a move may go on with a source of which something would be left behind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Gaps {
+    Refuse,
+    /// The move has begun, and its finishing step will refuse them.
+    Warn,
+}
+
 /// Refuses a source of which something cannot be copied.
-pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Result<Relation, Stop> {
-    let target_info = target.retry(RedisConnection::info)?;
-    let mut is_same_store = false;
-    for primary in &origin.primaries {
-        if primary.info.is_replica() {
-            return Err("this Redis is a replica, which may itself lag; follow its primary".into());
-        }
-        if !primary.survey.left_out.is_empty() {
-            return Err(format!("cannot copy {}", primary.survey.left_out.join("; nor ")).into());
-        }
-        is_same_store |=
-            primary.info.ringcask_id().is_some_and(|id| target_info.ringcask_id() == Some(id));
+pub(super) fn check(
+    redis: &Redis,
+    origin: &Origin,
+    target: &mut Target,
+    gaps: Gaps,
+) -> Result<Relation, Stop> {
+    if origin.primaries.iter().any(|primary| primary.info.is_replica()) {
+        return Err("this Redis is a replica, which may itself lag; follow its primary".into());
     }
+    let target_info = target.retry(RedisConnection::info)?;
+    let mut ids = origin.primaries.iter().filter_map(|primary| primary.info.ringcask_id());
+    let is_same_store = ids.any(|id| target_info.ringcask_id() == Some(id));
     let relation =
         if is_same_store { check_same_store(redis, target)? } else { Relation::Separate };
-    let unread = origin.primaries.iter().find_map(|it| it.survey.unread_libraries.as_ref());
-    match unread {
-        Some(why) if relation != Relation::SameScope => {
-            Err(format!("cannot copy the {why}").into())
-        }
-        _ => Ok(relation),
+
+    let inventory = origin.inventory(redis);
+    let mut completeness = Completeness::of(&inventory, target)?;
+    if relation == Relation::SameScope {
+        completeness.gaps.retain(|gap| gap.kind != Kind::Functions);
     }
+    match gaps {
+        Gaps::Refuse => completeness.refuse_gaps()?,
+        Gaps::Warn => completeness.warn_of_gaps()?,
+    }
+    if relation == Relation::Separate {
+        inventory.print_notes("imported");
+    }
+    inventory.note_uncopied_events(&completeness.present);
+    Ok(relation)
 }
 
 /// Refuses a move within one store that would follow its own writes.
@@ -82,15 +97,5 @@ fn scope_of_source(redis: &Redis, target: &Target) -> Scope {
         find().map_or(Scope::PLAIN, Scope::from)
     } else {
         Scope::PLAIN
-    }
-}
-
-/// Names the databases and the indexes that stay behind.
-pub(super) fn note_other_databases(origin: &Origin) {
-    for keys in origin.primaries.iter().flat_map(|primary| &primary.survey.unchosen) {
-        complain(&format!("note: not imported: {keys}"));
-    }
-    for note in origin.primaries.iter().flat_map(|primary| primary.survey.indexes.notes()) {
-        complain(&format!("note: {note}"));
     }
 }

@@ -6,7 +6,7 @@ use super::copier::{state_of, update_state};
 use super::feed::Feed;
 use super::follower::Follower;
 use super::origin::Origin;
-use super::sides::{self, Relation};
+use super::sides::{self, Gaps};
 use super::subscription::SWITCH_ON;
 use super::trust::{self, UNRECOGNIZABLE};
 use crate::connections::redis_address::Redis;
@@ -25,11 +25,12 @@ pub(in crate::follow) fn follow(
     options: &Options,
     reason: &str,
 ) -> Result<(), Stop> {
-    let origin = Origin::open(redis, target.clock)?;
-    let relation = sides::check(redis, &origin, target)?;
+    let origin = Origin::open(redis, target.clock, &options.without)?;
     let is_continued =
         |it: &Checkpoint| !options.start_over && (it.events.is_some() || options.by_events);
     let continued = target.checkpoint.clone().filter(is_continued);
+    let gaps = if continued.is_some() { Gaps::Warn } else { Gaps::Refuse };
+    let relation = sides::check(redis, &origin, target, gaps)?;
     if continued.is_none() {
         beginning::check(redis, target, options)?;
     } else {
@@ -47,16 +48,12 @@ pub(in crate::follow) fn follow(
     if origin.ids().is_empty() {
         complain(&UNRECOGNIZABLE);
     }
-    if relation == Relation::Separate {
-        sides::note_other_databases(&origin);
-    }
 
     match continued {
         None => {
             // Starting over deletes only keys, so the finishing step must know the earlier copy's rest.
-            let EventMove { libraries, indexes, .. } = state_of(target);
-            let events =
-                EventMove { source_ids: origin.ids(), libraries, indexes, ..EventMove::default() };
+            let EventMove { indexes, .. } = state_of(target);
+            let events = EventMove { source_ids: origin.ids(), indexes, ..EventMove::default() };
             let first = Checkpoint {
                 databases: redis.databases.clone(),
                 application: redis.scope().name().map(str::to_owned),

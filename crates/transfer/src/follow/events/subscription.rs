@@ -10,14 +10,12 @@ use resp::Reply;
 
 use super::backlog::SourceKey;
 use super::origin::Primary;
-use crate::connections::redis_connection::{RedisConnection, error_of, refused, unless_refused};
+use crate::connections::redis_connection::{RedisConnection, error_of, refused};
+use crate::inventory::events::{SETTING, has_all_classes};
 
 /// What the user must do if events are off, and the setting is not known.
 pub(super) const SWITCH_ON: &str =
     "add EA to notify-keyspace-events at the source, with CONFIG SET or in the provider's settings";
-
-/// The classes of events for writes. The letter `A` stands for all of them.
-const CLASSES: &str = "g$lshzxet";
 
 const BY_KEY: &str = "__keyspace@";
 const BY_EVENT: &str = "__keyevent@";
@@ -123,7 +121,7 @@ impl Subscription {
 /// Returns how the channels begin that have all writes, unless the source keeps its setting to itself.
 /// Fails if none have.
 pub(super) fn read_prefix(connection: &mut RedisConnection) -> io::Result<Option<&'static str>> {
-    let Some(letters) = read_setting(connection)? else { return Ok(None) };
+    let Some(letters) = connection.setting(SETTING)? else { return Ok(None) };
     prefix_for(&letters).map(Some).ok_or_else(|| {
         // Other applications may depend on the letters that are there.
         let added: String = "EA".chars().filter(|letter| !letters.contains(*letter)).collect();
@@ -133,22 +131,9 @@ pub(super) fn read_prefix(connection: &mut RedisConnection) -> io::Result<Option
     })
 }
 
-/// Returns the value of `notify-keyspace-events`, unless the source keeps it to itself.
-fn read_setting(connection: &mut RedisConnection) -> io::Result<Option<String>> {
-    let words: [&[u8]; 3] = [b"CONFIG", b"GET", b"notify-keyspace-events"];
-    let read = connection.call(&words, |reply| match reply {
-        Reply::Array(items) => match items.as_slice() {
-            [_, Reply::Bulk(letters)] => Some(String::from_utf8_lossy(letters).into_owned()),
-            _ => None,
-        },
-        _ => None,
-    });
-    unless_refused(read)
-}
-
 /// Returns how the channels begin that have all writes with this setting, if any do.
 fn prefix_for(letters: &str) -> Option<&'static str> {
-    if !letters.contains('A') && !CLASSES.chars().all(|class| letters.contains(class)) {
+    if !has_all_classes(letters) {
         None
     } else if letters.contains('E') {
         Some(BY_EVENT)

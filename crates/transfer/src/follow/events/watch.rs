@@ -133,7 +133,7 @@ impl Watch {
         for primary in &mut origin.primaries {
             match primary.keys.connection().info()?.has_changed_since(&primary.info) {
                 Some(false) => {}
-                Some(true) if primary.survey.unchosen.is_empty() => {
+                Some(true) if primary.inventory.unchosen.is_empty() => {
                     check_no_write(Some("its count of changes has risen".to_owned()))?;
                 }
                 Some(true) | None => self.may_have_missed_write = true,

@@ -17,7 +17,7 @@ use resp::Reply;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::integer;
-use crate::connections::redis_databases::Survey;
+use crate::inventory::Inventory;
 use crate::keys::entry::{End, Found};
 use crate::keys::skew::Skew;
 use crate::sources::redis_keys::RedisKeys;
@@ -28,6 +28,7 @@ use terminal::show;
 
 use super::translate::number;
 use super::watch::Watch;
+use crate::follow::completeness::Completeness;
 use crate::follow::options::Options;
 use crate::follow::report::say;
 use crate::moves::checkpoint::{Checkpoint, Phase};
@@ -60,9 +61,12 @@ pub(in crate::follow) fn finish(
     }
     let mut watch = None;
     if !options.without_source {
-        note_other_databases(redis);
         watch = match stored.phase {
-            Phase::Following => Some(wait_for_last(redis, target, stored)?),
+            Phase::Following => {
+                let watch = wait_for_last(redis, target, stored)?;
+                check_inventory(redis, target, options)?;
+                Some(watch)
+            }
             // All changes were applied before, so the Redis may be gone by now.
             _ => Watch::open(redis, stored).inspect_err(|_| complain(&NOT_WATCHED)).ok(),
         };
@@ -106,19 +110,16 @@ pub(in crate::follow) fn abandon_stream(redis: &Redis, target: &mut Target) -> R
     restore_deadlines(redis, target, None).map(drop)
 }
 
-/// Names the databases and the indexes that stay behind. A Redis that cannot tell fails the next step.
-fn note_other_databases(redis: &Redis) {
-    let Ok(info) = redis.connect().and_then(|mut connection| connection.info()) else { return };
-    for keys in redis.databases.unchosen(info.key_counts()) {
-        complain(&format!("note: not imported: {keys}"));
+/// Checks that the target has all but the keys, after the last change.
+fn check_inventory(redis: &Redis, target: &mut Target, options: &Options) -> Result<(), Stop> {
+    let inventory = Inventory::take(redis, &options.without).map_err(lost)?;
+    inventory.print_notes("imported");
+    let mut completeness = Completeness::of_replica(&inventory, target)?;
+    if completeness.gaps.is_empty() {
+        completeness.gaps = inventory.differences(&completeness.present);
     }
-    if info.has_search() {
-        let survey =
-            redis.connect().and_then(|mut source| Survey::of(&mut source, &redis.databases));
-        for note in survey.map(|survey| survey.indexes.notes()).unwrap_or_default() {
-            complain(&format!("note: {note}"));
-        }
-    }
+    completeness.refuse_gaps()?;
+    completeness.settle_events(target)
 }
 
 /// Waits until all changes are applied, and checks that no more come.

@@ -7,14 +7,13 @@
 use std::io::BufReader;
 use std::time::Duration;
 
-use crate::connections::redis_address::Redis;
+use crate::inventory::Inventory;
+use crate::inventory::gaps::Kind;
 use crate::keys::entry::{End, Found};
 use crate::keys::piece::Piece;
 use crate::keys::skew::Skew;
 use crate::sources::files::rdb_source::RdbSource;
 use crate::sources::source::Source;
-use crate::writer::libraries;
-use crate::writer::pieces::Existing;
 use terminal::exit_status::complain;
 use terminal::progress;
 use terminal::show;
@@ -22,18 +21,28 @@ use terminal::show;
 use super::link::{Link, READ_LEN};
 use super::stream::Stream;
 use super::translate::Translator;
-use crate::follow::beginning;
+use crate::follow::completeness::Completeness;
 use crate::follow::options::Options;
 use crate::follow::report::say;
+use crate::follow::{beginning, libraries};
 use crate::moves::checkpoint::{Checkpoint, Phase, Position};
 use crate::moves::stop::Stop;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 
 /// Makes the copy, and returns the changes that follow it.
-pub(super) fn run(redis: &Redis, target: &mut Target, options: &Options) -> Result<Stream, Stop> {
+pub(super) fn run(
+    inventory: &Inventory,
+    target: &mut Target,
+    options: &Options,
+) -> Result<Stream, Stop> {
+    let redis = &inventory.redis;
     beginning::check(redis, target, options)?;
+    let completeness = Completeness::of_replica(inventory, target)?;
+    completeness.refuse_gaps()?;
     let mut link = Link::begin(redis)?;
+    // Only now it is known that the move does not go by events.
+    completeness.settle_events(target)?;
     say("following as a replica; waiting for the Redis's snapshot");
     let first = Checkpoint {
         replication_id: link.replication_id.clone(),
@@ -52,6 +61,14 @@ pub(super) fn run(redis: &Redis, target: &mut Target, options: &Options) -> Resu
     let mut source = RdbSource::open(snapshot, target.link.config.limits, redis.databases.clone())?;
     beginning::begin(redis, target, options, &first)?;
     let key_count = store(&mut source, len, target)?;
+    if options.without.wants(Kind::Functions) {
+        let sources = source.libraries();
+        libraries::replace_all(
+            redis,
+            target,
+            &sources.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+        )?;
+    }
     target.update(|checkpoint| checkpoint.phase = Phase::Following)?;
     say(&format!("copied {}", show::count(key_count, "key")));
     Ok(stream)
@@ -81,9 +98,6 @@ fn store(source: &mut dyn Source, len: u64, target: &mut Target) -> Result<u64, 
         bar.set_position(source.position());
     }
     bar.finish_and_clear();
-    for library in source.libraries() {
-        target.retry(|connection| libraries::load(connection, &library, Existing::Replace))?;
-    }
     for note in source.notes() {
         complain(&format!("note: {note}"));
     }

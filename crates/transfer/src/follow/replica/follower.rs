@@ -4,14 +4,16 @@
 //! applied. Before Redis 7.4, only the Redis's log confirms that it has dropped this replica for
 //! its output buffer.
 
-use crate::connections::redis_address::Redis;
 use terminal::show;
 
 use super::first_copy;
 use super::link::{self, Link};
 use super::stream::Stream;
+use crate::follow::libraries;
 use crate::follow::options::Options;
 use crate::follow::report::{IDLE_PAUSE, Report, say};
+use crate::inventory::Inventory;
+use crate::inventory::gaps::Kind;
 use crate::moves::checkpoint::Phase;
 use crate::moves::stop::Stop;
 use crate::writer::batches::Unit;
@@ -19,10 +21,11 @@ use crate::writer::target::Target;
 
 /// Follows the Redis until the move is finished.
 pub(in crate::follow) fn follow(
-    redis: &Redis,
+    inventory: &Inventory,
     target: &mut Target,
     options: &Options,
 ) -> Result<(), Stop> {
+    let redis = &inventory.redis;
     let start_offset = link::offset_of(redis)?;
     let mut stream = match target.checkpoint.clone() {
         Some(stored) if stored.phase == Phase::Following && !options.start_over => {
@@ -33,18 +36,23 @@ pub(in crate::follow) fn follow(
             say(&format!("following as a replica; continuing at offset {}", target.offset()));
             stream
         }
-        _ => first_copy::run(redis, target, options)?,
+        _ => first_copy::run(inventory, target, options)?,
     };
     let goal_offset = link::offset_of(redis).unwrap_or(start_offset);
-    apply(&mut stream, target, goal_offset)
+    apply(inventory, &mut stream, target, goal_offset)
 }
 
 /// Applies changes until something stops it. It has not caught up before `goal_offset`.
-fn apply(stream: &mut Stream, target: &mut Target, goal_offset: u64) -> Result<(), Stop> {
+fn apply(
+    inventory: &Inventory,
+    stream: &mut Stream,
+    target: &mut Target,
+    goal_offset: u64,
+) -> Result<(), Stop> {
     let mut report = Report::default();
     loop {
         let offset_before = target.offset();
-        let collected = collect(stream, target);
+        let collected = collect(inventory, stream, target);
         // What came before a failure is applied all the same.
         target.flush()?;
         let is_drained = collected?;
@@ -74,7 +82,7 @@ fn apply(stream: &mut Stream, target: &mut Target, goal_offset: u64) -> Result<(
 }
 
 /// Gives changes to the target until a batch is full. Returns `true` if they have run out before.
-fn collect(stream: &mut Stream, target: &mut Target) -> Result<bool, Stop> {
+fn collect(inventory: &Inventory, stream: &mut Stream, target: &mut Target) -> Result<bool, Stop> {
     let mut wait = IDLE_PAUSE;
     let mut is_all_applied = true;
     while let Some(change) = stream.next(std::mem::take(&mut wait))? {
@@ -92,8 +100,10 @@ fn collect(stream: &mut Stream, target: &mut Target) -> Result<bool, Stop> {
         for database in change.flushed {
             target.clear(database)?;
         }
-        for words in &change.functions {
-            target.change_functions(words)?;
+        if inventory.without.wants(Kind::Functions) {
+            for words in &change.functions {
+                libraries::apply(&inventory.redis, target, words)?;
+            }
         }
         if target.push(Unit { commands: change.commands, end: Some(change.end), key: None })? {
             return Ok(false);

@@ -22,6 +22,7 @@ use crate::connections::redis_connection::is_transient;
 use crate::connections::redis_info::Info;
 use terminal::progress;
 
+use super::documents::EmptyDocuments;
 use super::spool::Spool;
 use crate::follow::options::{BY_FILE, START_OVER};
 use crate::moves::mutants::is_planted;
@@ -103,8 +104,19 @@ impl Link {
 
     /// Returns whether the Redis replicates times to live instead of deadlines, as before 7.0.
     pub(super) fn has_relative_times(&self) -> bool {
-        let major = self.info.field("redis_version").and_then(|text| text.split('.').next());
-        major.and_then(|major| major.parse::<u32>().ok()).is_some_and(|major| major < 7)
+        self.major_version().is_some_and(|major| major < 7)
+    }
+
+    /// Returns what `JSON.DEL` does there. Valkey calls itself version 7.
+    pub(super) fn empty_documents(&self) -> EmptyDocuments {
+        match self.major_version() {
+            Some(8..) => EmptyDocuments::AreDeleted,
+            _ => EmptyDocuments::Stay,
+        }
+    }
+
+    fn major_version(&self) -> Option<u32> {
+        self.info.field("redis_version")?.split('.').next()?.parse().ok()
     }
 
     /// Returns whether the Redis was itself a replica when the link was made.

@@ -11,6 +11,7 @@
 //!
 //! **May call** the files of `follow/`.
 
+mod documents;
 mod finish;
 mod first_copy;
 mod follower;

@@ -66,7 +66,11 @@ pub(super) struct Stream {
 impl Stream {
     /// Begins to receive. `database` is selected where the link's commands begin.
     pub(super) fn start(redis: &Redis, link: Link, database: u32) -> io::Result<Self> {
-        let units = Units::new(Position { offset: link.offset, database }, redis.databases.clone());
+        let units = Units::new(
+            Position { offset: link.offset, database },
+            redis.databases.clone(),
+            link.empty_documents(),
+        );
         let state = State {
             spool: Spool::default(),
             replication_id: link.replication_id.clone(),

@@ -6,6 +6,7 @@ use resp::{Limits, RequestReader};
 use crate::connections::redis_databases::DatabaseMap;
 use crate::keys::entry::End;
 
+use super::documents::{self, EmptyDocuments};
 use super::translate::{Translator, number};
 use crate::moves::checkpoint::Position;
 use crate::writer::batches::Command;
@@ -21,7 +22,7 @@ const FLUSH: &[u8] = b"for _, key in ipairs(redis.call('KEYS', '*')) do redis.ca
 pub(super) struct Change {
     /// The target's databases that it empties. It then has no commands, and may be repeated.
     pub(super) flushed: Vec<u8>,
-    /// Its `FUNCTION` commands, in a form that may be repeated. No transaction can have them.
+    /// The arguments of its `FUNCTION` commands. No transaction can have them.
     pub(super) functions: Vec<Vec<Vec<u8>>>,
     pub(super) commands: Vec<Command>,
     pub(super) end: Position,
@@ -46,19 +47,6 @@ impl Change {
     }
 }
 
-/// Returns a `FUNCTION` command that replaces what it would otherwise refuse to.
-fn repeatable_function(verb: &[u8], args: &[&[u8]]) -> Vec<Vec<u8>> {
-    let args = match (&*verb.to_ascii_uppercase(), args) {
-        (b"LOAD", [.., source]) => vec![b"REPLACE", *source],
-        (b"RESTORE", [payload, policy]) if policy.eq_ignore_ascii_case(b"flush") => {
-            vec![*payload, *policy]
-        }
-        (b"RESTORE", [payload, ..]) => vec![*payload, b"REPLACE"],
-        _ => args.to_vec(),
-    };
-    [b"FUNCTION", verb].into_iter().chain(args).map(<[u8]>::to_vec).collect()
-}
-
 /// The parser.
 #[derive(Debug)]
 pub(super) struct Units {
@@ -68,19 +56,25 @@ pub(super) struct Units {
     /// When the last bytes of `input` arrived.
     received_at: End,
     databases: DatabaseMap,
+    empty_documents: EmptyDocuments,
     position: Position,
     is_in_transaction: bool,
     change: Change,
 }
 
 impl Units {
-    pub(super) fn new(position: Position, databases: DatabaseMap) -> Self {
+    pub(super) fn new(
+        position: Position,
+        databases: DatabaseMap,
+        empty_documents: EmptyDocuments,
+    ) -> Self {
         Self {
             reader: RequestReader::new(LIMITS),
             input: Vec::new(),
             parsed_len: 0,
             received_at: End(0),
             databases,
+            empty_documents,
             position,
             is_in_transaction: false,
             change: Change::default(),
@@ -124,8 +118,8 @@ impl Units {
                 }
                 (b"SWAPDB", [one, other])
                     if [is_followed(one), is_followed(other)] == [Ok(false), Ok(false)] => {}
-                (b"FUNCTION", [verb, rest @ ..]) => {
-                    self.change.functions.push(repeatable_function(verb, rest));
+                (b"FUNCTION", args) => {
+                    self.change.functions.push(args.iter().map(|arg| arg.to_vec()).collect());
                 }
                 (b"SWAPDB", _) => {
                     return Err(refusal("Ringcask lacks it".to_owned()));
@@ -135,14 +129,23 @@ impl Units {
                         "the Redis must replicate the effects of scripts".to_owned(),
                     ));
                 }
-                _ => Translator::route(
-                    &self.databases,
-                    source,
-                    self.received_at,
-                    &name,
-                    &args,
-                    &mut self.change.commands,
-                )?,
+                _ => {
+                    let out = &mut self.change.commands;
+                    let count_before = out.len();
+                    Translator::route(
+                        &self.databases,
+                        source,
+                        self.received_at,
+                        &name,
+                        &args,
+                        out,
+                    )?;
+                    if name.starts_with(b"JSON.") {
+                        for command in out.split_off(count_before) {
+                            out.extend(documents::translate(command, self.empty_documents));
+                        }
+                    }
+                }
             }
             if !self.is_in_transaction {
                 return Ok(Some(Change { end: self.position, ..std::mem::take(&mut self.change) }));
@@ -173,7 +176,11 @@ mod tests {
     fn a_transaction_is_one_change_wherever_the_bytes_are_cut() {
         let bytes = encode("multi,incr a,select 2,publish c m,incr b,exec");
         for cut in 0..bytes.len() {
-            let mut units = Units::new(Position { offset: 7, database: 1 }, DatabaseMap::default());
+            let mut units = Units::new(
+                Position { offset: 7, database: 1 },
+                DatabaseMap::default(),
+                EmptyDocuments::Stay,
+            );
             units.feed(&bytes[..cut], End(0));
             assert_eq!(units.next(), Ok(None));
             units.feed(&bytes[cut..], End(0));
@@ -186,7 +193,11 @@ mod tests {
 
     /// Returns what the target gets for a command in `database`, if 0 becomes 5 and 1 becomes 6.
     fn translate(database: u32, command: &str) -> Result<String, String> {
-        let mut units = Units::new(Position { offset: 0, database }, "0:5,1:6".parse().unwrap());
+        let mut units = Units::new(
+            Position { offset: 0, database },
+            "0:5,1:6".parse().unwrap(),
+            EmptyDocuments::Stay,
+        );
         units.feed(&encode(command), End(2000));
         let commands = units.next()?.unwrap().commands;
         let texts: Vec<_> = commands.iter().map(|command| command.words.join(&b' ')).collect();

@@ -1,0 +1,88 @@
+//! Decides what would not arrive, and what has not arrived. It has no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redis::indexes::SavedIndex;
+
+use super::Inventory;
+use super::gaps::{Gap, Kind, foreign_library};
+use super::present::Present;
+use crate::connections::redis_indexes::IndexName;
+
+impl Inventory {
+    /// Returns what a copy would leave behind, apart from the [setting of events](super::events).
+    /// `own_libraries` are those that an unfinished move has brought, and may replace.
+    pub fn gaps(&self, present: &Present, own_libraries: &BTreeSet<String>) -> Vec<Gap> {
+        let mut gaps = self.unreadable(present);
+        if !self.redis.databases.fills_application() {
+            for source in self.libraries() {
+                let name = rdb::library_name(source);
+                let other = present.libraries.as_ref().and_then(|all| all.get(&name));
+                if other.is_some_and(|it| it != source) && !own_libraries.contains(&name) {
+                    let what = format!("the function library {name}: {}", foreign_library(&name));
+                    gaps.push(Gap { kind: Kind::Functions, what });
+                }
+            }
+        }
+        let named = self.indexes().into_iter().filter(|(_, definition)| definition.is_none());
+        gaps.extend(named.filter_map(|(index, _)| index_difference(&index, None, present)));
+        gaps
+    }
+
+    /// Returns what cannot be read from the source, or has no place in the target.
+    pub fn unreadable(&self, present: &Present) -> Vec<Gap> {
+        let all = self.servers.iter().flat_map(|server| server.gaps.iter().cloned());
+        let mut gaps: BTreeSet<Gap> = all.collect();
+        // Within one store, the applications are at the target already.
+        gaps.retain(|gap| !present.is_same_store || gap.kind != Kind::Applications);
+        gaps.into_iter().collect()
+    }
+
+    /// Returns the libraries and indexes that the target lacks, or defines otherwise.
+    pub fn differences(&self, present: &Present) -> Vec<Gap> {
+        let mut gaps = Vec::new();
+        for source in self.libraries() {
+            let name = rdb::library_name(source);
+            let how = match present.libraries.as_ref().map(|all| all.get(&name)) {
+                None => "Ringcask refuses FUNCTION DUMP",
+                Some(None) => "missing in Ringcask",
+                Some(Some(other)) if other != source => "the code differs",
+                Some(Some(_)) => continue,
+            };
+            let what = format!("the function library {name}: {how}");
+            gaps.push(Gap { kind: Kind::Functions, what });
+        }
+        for (index, definition) in self.indexes() {
+            gaps.extend(index_difference(&index, definition, present));
+        }
+        gaps
+    }
+
+    /// Returns each index, with its definition if the source tells that.
+    pub(crate) fn indexes(&self) -> BTreeMap<IndexName, Option<&SavedIndex>> {
+        let mut all = BTreeMap::new();
+        for indexes in self.servers.iter().map(|server| &server.indexes) {
+            all.extend(indexes.named.iter().map(|index| (index.clone(), None)));
+            all.extend(indexes.defined.iter().map(|index| (IndexName::of(index), Some(index))));
+        }
+        all
+    }
+}
+
+fn index_difference(
+    index: &IndexName,
+    definition: Option<&SavedIndex>,
+    present: &Present,
+) -> Option<Gap> {
+    let listed = present.indexes.get(&index.database);
+    let how = match listed.map(|all| all.iter().find(|other| other.name == index.name)) {
+        None => "Ringcask does not answer FT._LIST",
+        Some(None) if definition.is_some() => "missing in Ringcask",
+        Some(None) => {
+            "missing in Ringcask. The source does not tell all of its definition, so send its FT.CREATE to Ringcask"
+        }
+        Some(Some(other)) if definition.is_some_and(|it| it != other) => "the definition differs",
+        Some(Some(_)) => return None,
+    };
+    Some(Gap { kind: Kind::Indexes, what: format!("{index}: {how}") })
+}
