@@ -97,7 +97,18 @@ impl Removal {
             _ => {
                 settings.applications.remove(&self.name);
                 settings.forget_rules_of(&self.databases);
+                self.disown_siblings(settings);
                 Ok(())
+            }
+        }
+    }
+
+    /// Makes the siblings that stay ordinary closed applications. Otherwise a new application of
+    /// this name would be offered a stranger's data as its own past.
+    fn disown_siblings(&self, settings: &mut Settings) {
+        for entry in settings.applications.values_mut() {
+            if entry.stage == Stage::Ready {
+                entry.sibling_of.take_if(|original| *original == self.name);
             }
         }
     }

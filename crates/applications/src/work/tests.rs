@@ -193,6 +193,16 @@ fn a_restore_needs_an_application_that_is_empty_after_its_closing_r162() {
 }
 
 #[test]
+fn a_sibling_does_not_pass_to_a_new_application_of_its_original_s_name_r126() {
+    let mut site = Site::new();
+    site.swap("shop", &rewind(5));
+    assert_eq!(site.entry("shop-before").sibling_of.as_deref(), Some("shop"));
+    site.change(|it, facts| Removal::begin(it, "shop", facts.new_id)?.finish(it)).unwrap();
+    let sibling = site.entry("shop-before");
+    assert!(sibling.sibling_of.is_none() && sibling.is_closed);
+}
+
+#[test]
 fn a_rewind_in_place_outlives_a_closing_that_fails_r185() {
     let mut site = Site::new();
     site.run(Closing::close("shop", None)).unwrap();
