@@ -31,7 +31,12 @@ pub(crate) fn open_standalone(
             mark(dir);
             Ok(opened)
         }
-        Ok(Origin::Copied) | Err(_) => {
+        // A passing error must not cut the store off from its backups.
+        Err(error) => {
+            log::warn!("cannot read the folder's identity: {error}");
+            Ok(opened)
+        }
+        Ok(Origin::Copied) => {
             drop(opened);
             renew_id(dir);
             open()

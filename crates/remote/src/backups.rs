@@ -204,7 +204,7 @@ mod tests {
         let files = "j-0 j-1 j-2 j-3.backup.7.part j-4.backup.7.part j-5".split(' ').map(file);
         let shelf = Shelf::at_remote(files.chain(labels.clone()).collect());
         for (named, obsolete, label_indexes) in [
-            (None, "j-0 j-1 j-3.backup.7.part", &[0, 2][..]),
+            (None, "j-1 j-3.backup.7.part", &[0, 2][..]),
             (Some(1), "j-0 j-1 j-2 j-3.backup.7.part j-4.backup.7.part", &[0, 1, 2, 3]),
         ] {
             let writer = Writer::new(1, named);

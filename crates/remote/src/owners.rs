@@ -3,7 +3,7 @@
 //! | a backup | belongs to | may be replaced by |
 //! |---|---|---|
 //! | with a store's id | that store | that store |
-//! | without an id, as 0.1.16 wrote it | the first store that has written beside it since | a backup of that store with at least half its size |
+//! | without an id, as 0.1.16 wrote it | the only store that has written beside it since; to none if several have | a backup of that store with at least half its size |
 //!
 //! A store whose id the operator names may replace and delete all backups. That is how a new store
 //! takes the place of a lost one.
@@ -57,11 +57,18 @@ impl Shelf {
         Self { backups, files, stores }
     }
 
-    /// Returns the stores to which a backup belongs; `None` if no store has claimed it yet.
+    /// Returns the stores to which a backup belongs; `None` if no store has left its id here yet.
     #[must_use]
-    pub fn owners_of(&self, name: &str) -> Option<&BTreeSet<u128>> {
-        // Names sort by age, so the first one with an id shows the store that came first.
-        self.stores.get(name).or_else(|| self.stores.values().next())
+    pub fn owners_of(&self, name: &str) -> Option<BTreeSet<u128>> {
+        if let Some(stores) = self.stores.get(name) {
+            return Some(stores.clone());
+        }
+        let all: BTreeSet<u128> = self.stores.values().flatten().copied().collect();
+        match all.len() {
+            0 => None,
+            1 => Some(all),
+            _ => Some(BTreeSet::new()),
+        }
     }
 
     /// Returns the backup of this name.
@@ -152,8 +159,9 @@ mod tests {
             (&[], None, 50, true),
             (&[], None, 49, false),
             (&[], Some(1), 49, true),
-            (&[("a.backup", 1), ("c.backup", 2)], None, 50, true),
-            (&[("a.backup", 2), ("c.backup", 1)], None, 50, false),
+            (&[("a.backup", 1)], None, 50, true),
+            (&[("a.backup", 2)], None, 50, false),
+            (&[("a.backup", 1), ("c.backup", 2)], None, 50, false),
         ] {
             let label = |&(name, store): &_| Listed { name: label_of(name, store), len: 0 };
             let shelf = Shelf::at_remote(labels.iter().map(label).chain([old.clone()]).collect());

@@ -77,7 +77,10 @@ fn a_series_with_any_ending_loses_only_its_own_store_s_backups_r168_r194() {
     back_up(&other, "job-2.bak", &[]);
     let (names, ended) = back_up(&own, "job-3.bak", &[]);
     assert_eq!(names, ["job-0.txt", "job-2.bak", "job-3.bak"]);
-    assert_eq!(back_up(&own, "job-4", &[&named_step(&ended)]).0, ["job-0.txt", "job-4"]);
+
+    fs::copy(home.path().join("job-3.bak"), home.path().join("job-3.bak.keep")).unwrap();
+    let (names, _) = back_up(&own, "job-4.bak", &[&named_step(&ended)]);
+    assert_eq!(names, ["job-0.txt", "job-3.bak.keep", "job-4.bak"]);
 }
 
 #[test]

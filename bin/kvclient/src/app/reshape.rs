@@ -162,8 +162,13 @@ fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), An
     let keys = RedisKeys::of_own_databases(connection, &databases).map_err(failed)?;
     let rules = Rules::for_sibling(client, &sibling, Routes::within(&sibling), sources);
     let source_name = Path::new(&worker.progress.application.name);
-    store_all(client, Box::new(keys), Amount::Unknown, source_name, rules)
-        .map_err(|it| Answer::failed(it.status, "not all keys and indexes could be copied"))?;
+    match store_all(client, Box::new(keys), Amount::Unknown, source_name, rules) {
+        Err(it) if !it.is_all_stored => {
+            return Err(Answer::failed(it.status, "not all keys and indexes could be copied"));
+        }
+        // An index may fit only once, and the original's is about to go.
+        _ => {}
+    }
     if copying.empty {
         return Ok(());
     }

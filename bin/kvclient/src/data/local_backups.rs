@@ -22,28 +22,37 @@ pub(super) fn name_of(path: &Path) -> String {
 /// Returns a shelf with only the file at `path`, if there is one.
 pub(super) fn shelf_of_file(path: &Path) -> Shelf {
     let mut shelf = Shelf::default();
-    add(&mut shelf, path);
+    add(&mut shelf, path, path);
     shelf
 }
 
-/// Returns a shelf with the files of a folder whose names begin with `prefix`.
-pub(super) fn shelf_of_folder(folder: &Path, prefix: &str) -> io::Result<Shelf> {
+/// Returns a shelf with the files beside the `new` backup whose names begin with `prefix`.
+pub(super) fn shelf_beside(new: &Path, prefix: &str) -> io::Result<Shelf> {
     let mut shelf = Shelf::default();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(folder_of(new))? {
         let path = entry?.path();
         if name_of(&path).starts_with(prefix) {
-            add(&mut shelf, &path);
+            add(&mut shelf, &path, new);
         }
     }
     Ok(shelf)
 }
 
-/// Adds a file. It is a backup if its head or its name says so, whatever ending the user has chosen.
-fn add(shelf: &mut Shelf, path: &Path) {
+/// Returns the extension of a file without digits, which may be those of a date.
+fn ending_of(path: &Path) -> String {
+    path.extension()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .replace(|it: char| it.is_ascii_digit(), "")
+}
+
+/// Adds a file. It counts as a backup if its name has the usual ending, or if it has a backup's head
+/// and ends like the `new` one. So a copy such as `job-1.backup.keep` is never deleted.
+fn add(shelf: &mut Shelf, path: &Path, new: &Path) {
     let Some(metadata) = fs::metadata(path).ok().filter(fs::Metadata::is_file) else { return };
     let file = Listed { name: name_of(path), len: metadata.len() };
     let head = File::open(path).and_then(BackupReader::open).ok();
-    if head.is_some() || stem_of(&file.name).is_some() {
+    if (head.is_some() && ending_of(path) == ending_of(new)) || stem_of(&file.name).is_some() {
         shelf.backups.push(file.clone());
     }
     if let Some(store) = head.and_then(|head| head.contents.store) {

@@ -7,6 +7,7 @@ use std::io;
 
 use client::Client;
 use redis::indexes::SavedIndex;
+use terminal::exit_status::complain;
 use terminal::signals::Signals;
 use transfer::connections::clock::Clock;
 use transfer::keys::entry::{End, Found};
@@ -29,13 +30,15 @@ pub(super) fn check(
     signals: &Signals,
 ) -> Result<(), String> {
     let selection = &request.selection;
-    if selection.accept_risks {
-        return Ok(());
-    }
     let mut plan = plan.clone();
     plan.route_present(selection, |_| true);
     let is_selected = |database| plan.selects(database, selection);
     let mut lines = restore_history::lacking(&backup.contents, backup.left_out, is_selected);
+    if selection.accept_risks {
+        // The option may have been given for another risk.
+        lines.iter().for_each(|line| complain(&format!("warning: {line}")));
+        return Ok(());
+    }
     if !plan.refusals.is_empty() {
         // A history's moment is built in temporary stores, which an interruption must remove.
         let keys = signals.finish(|| refused_keys(client, request, backup, &plan));

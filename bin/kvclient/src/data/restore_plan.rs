@@ -16,6 +16,7 @@ use applications::{Description, Stage};
 use eviction::Rule;
 use names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
+use terminal::exit_status::complain;
 use transfer::connections::redis_indexes::IndexName;
 use transfer::connections::routes::{Route, Routes};
 use transfer::connections::scope::Scope;
@@ -267,12 +268,14 @@ pub(super) fn adopted_first(databases: &[u8]) -> Vec<u8> {
 
 /// Checks that the backup has all keys of an application.
 fn check_is_complete(saved: &SavedApplication, selection: &Selection) -> Result<(), String> {
-    if saved.later.is_half_restored && !selection.accept_risks {
-        return Err(format!(
-            "{} was half restored at the backup, and may lack keys; --accept-risks restores those that are there",
-            saved.name
-        ));
+    if !saved.later.is_half_restored {
+        return Ok(());
     }
+    let why = format!("{} was half restored at the backup, and may lack keys", saved.name);
+    if !selection.accept_risks {
+        return Err(format!("{why}; --accept-risks restores those that are there"));
+    }
+    complain(&format!("warning: {why}"));
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use remote::owners::{Shelf, Writer};
 use terminal::exit_status::{Status, complain};
 use transfer::formats::backup_file::BackupReader;
 
-use super::local_backups::{folder_of, name_of, shelf_of_folder};
+use super::local_backups::{folder_of, name_of, shelf_beside};
 
 /// The options that delete old backups.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -73,7 +73,7 @@ impl KeepArgs {
     fn apply_beside(&self, path: &Path, named_store: Option<u128>) -> io::Result<()> {
         let Some(prefix) = &self.series else { return Ok(()) };
         let folder = folder_of(path);
-        let shelf = shelf_of_folder(folder, prefix)?;
+        let shelf = shelf_beside(path, prefix)?;
         let new = Listed { name: name_of(path), len: fs::metadata(path)?.len() };
         let store = BackupReader::open(File::open(path)?)?.contents.store;
         let writer = Writer::new(store.unwrap_or_default(), named_store);

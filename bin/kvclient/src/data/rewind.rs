@@ -87,7 +87,11 @@ fn rewind_by_sibling(
             confirm(&lines, &format!("This rewinds {name}."))?;
         }
     }
-    let fill = |client: &mut Client, worker: &Worker| fill(client, present, point, worker.target());
+    let mut failure = None;
+    let fill = |client: &mut Client, worker: &Worker| {
+        failure = fill(client, present, point, worker.target())?;
+        Ok(())
+    };
     let (outcome, _) = signals.during(|| Worker::run(admin, name, &task, fill));
     let worker = outcome?;
 
@@ -103,7 +107,7 @@ fn rewind_by_sibling(
     if worker.progress.application.is_closed {
         report.notes.push(format!("{name} is still closed; `kvclient app open {name}` opens it"));
     }
-    Ok(Report { worker: Some(worker), ..report })
+    Ok(Report { worker: Some(worker), failure, ..report })
 }
 
 /// Returns how many databases the sibling needs at least. Only while free ones are scarce is it
@@ -128,17 +132,17 @@ fn fill(
     present: &Description,
     point: RestorePoint<'_>,
     sibling: &Description,
-) -> Result<(), Answer> {
+) -> Result<Option<Answer>, Answer> {
     let must_fit = point.must_fit(present);
-    if let Err(mut answer) = point.store(client, &sibling.clone().into()) {
+    let failure = point.store(client, &sibling.clone().into()).map_err(|mut answer| {
         let shortage = room::shortage(&mut Admin::new(client), &sibling.name);
         answer.lines.extend(shortage.map(|why| format!("{why}; {IN_PLACE_ADVICE}")));
-        return Err(answer);
-    }
+        answer
+    })?;
     if !must_fit {
-        return Ok(());
+        return Ok(failure);
     }
     thread::sleep(MEASURING_TIME);
     let excess = excess_for(client, present, &sibling.name)?;
-    excess.map_or(Ok(()), |why| Err(refused(format!("{why}, and --accept-risks accepts it"))))
+    excess.map_or(Ok(failure), |why| Err(refused(format!("{why}, and --accept-risks accepts it"))))
 }

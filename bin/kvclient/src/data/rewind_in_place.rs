@@ -58,15 +58,18 @@ pub(super) fn run(
         } else {
             set_aside(admin, present, &task, file)?
         };
-        replace(admin, worker, point).map_err(|mut answer| {
+        let failure = replace(admin, worker, point).map_err(|mut answer| {
             answer.lines.push(format!(
                 "{name} may be closed and lack keys, and {shown} has what was there; the same command finishes the rewind"
             ));
             answer
         })?;
-        if present.is_closed { Ok(()) } else { open(admin, name) }
+        if !present.is_closed {
+            open(admin, name)?;
+        }
+        Ok::<_, Answer>(failure)
     };
-    signals.during(rewind).0?;
+    let failure = signals.during(rewind).0?;
 
     let lines = vec![
         format!("{name} is as it was at {time}, and {shown} has what was there"),
@@ -81,7 +84,7 @@ pub(super) fn run(
     if present.is_closed {
         report.notes.push(format!("{name} is still closed; `kvclient app open {name}` opens it"));
     }
-    Ok(report)
+    Ok(Report { failure, ..report })
 }
 
 /// Finds all that would fail after the keys are deleted.
@@ -166,16 +169,18 @@ fn save(admin: &mut Admin<'_>, name: &str, file: &Path) -> Result<u64, Answer> {
     Ok(id)
 }
 
-/// Replaces the data of an application that is set aside, and ends the restore.
+/// Replaces the data of an application that is set aside, and ends the restore. Returns a failure
+/// that leaves all keys there.
 fn replace(
     admin: &mut Admin<'_>,
     mut worker: Worker,
     point: RestorePoint<'_>,
-) -> Result<(), Answer> {
+) -> Result<Option<Answer>, Answer> {
     worker.flush_target(admin)?;
     worker.advance(admin)?;
-    point.store(admin.client, &worker.own_scope())?;
-    worker.end(admin)
+    let failure = point.store(admin.client, &worker.own_scope())?;
+    worker.end(admin)?;
+    Ok(failure)
 }
 
 fn open(admin: &mut Admin<'_>, name: &str) -> Result<(), Answer> {

@@ -100,8 +100,14 @@ impl<'r> RestorePoint<'r> {
         Err(refused("nothing was restored: interrupted"))
     }
 
-    /// Stores the keys, indexes and libraries in an application that is closed and empty.
-    pub(super) fn store(mut self, client: &mut Client, target: &Scope) -> Result<(), Answer> {
+    /// Stores the keys, indexes and libraries in an application that is closed and empty. An index
+    /// that does not fit into memory must not keep the keys from coming back, so that failure is
+    /// returned for the command's end.
+    pub(super) fn store(
+        mut self,
+        client: &mut Client,
+        target: &Scope,
+    ) -> Result<Option<Answer>, Answer> {
         let Request { path, selection, .. } = self.request;
         let source = (self.backup.read)(Pass::Storing);
         let source = source.map_err(|error| refused(self.request.unreadable(&error)))?;
@@ -110,11 +116,13 @@ impl<'r> RestorePoint<'r> {
         let rules = Rules::for_sibling(client, target, routes, self.saved.libraries);
         let source =
             Selected::new(source, selection, &self.plan).finished(client, &self.backup.contents);
-        let summary = store_all(client, Box::new(source), self.backup.amount, path, rules)
-            .map_err(|it| {
-                Answer::failed(it.status, "not all keys and indexes could be restored")
-            })?;
-        complain(&format!("note: {summary}"));
-        Ok(())
+        match store_all(client, Box::new(source), self.backup.amount, path, rules) {
+            Ok(summary) => {
+                complain(&format!("note: {summary}"));
+                Ok(None)
+            }
+            Err(it) if it.is_all_stored => Ok(Some(refused("not all indexes fit into memory"))),
+            Err(it) => Err(Answer::failed(it.status, "not all keys and indexes could be restored")),
+        }
     }
 }
