@@ -53,6 +53,7 @@ fn every_way_from_a_redis_translates_deadlines_to_the_clock_of_the_target_r113()
         let mut redis = Redis::of(&program, "--notify-keyspace-events EA", folder());
         let skewed = skewed(ahead_s);
         let target = skewed.server.address();
+        ask(target, "CONFIG SET notify-keyspace-events EA");
         redis.write(&format!("{}, SET far 1 PXAT {LATEST}", writes("1")));
         let note = if ahead_s > 0 { "s behind Ringcask's" } else { "s ahead of Ringcask's" };
         if finish.is_empty() {

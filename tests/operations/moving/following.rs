@@ -133,7 +133,7 @@ fn a_command_that_fails_stops_the_follower_right_before_its_transaction_r74() {
     }
     redis
         .kvclient(target, "import --follow --start-over")
-        .ends(1, "cannot copy 1 key in database 16");
+        .ends(1, "would not arrive: 1 key in database 16");
 }
 
 #[test]

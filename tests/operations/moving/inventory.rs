@@ -175,7 +175,8 @@ impl Source {
             Self::Ringcask => &[],
             Self::Redis => &["book", "the index names"],
             Self::RedisCluster => &["book", "the index names", "second in database 1"],
-            Self::Kvrocks => &["seen", "notify-keyspace-events", "second in database 1"],
+            // Its bitmaps and HyperLogLogs are types of its own, which an import names and fails.
+            Self::Kvrocks => &["bits", "seen", "notify-keyspace-events", "second in database 1"],
         };
         !lacking.contains(&thing.name)
     }

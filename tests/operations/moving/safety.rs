@@ -53,11 +53,11 @@ fn a_move_goes_on_after_a_failover_to_a_real_replica_r86() {
 
 #[test]
 pub(super) fn only_start_over_deletes_what_was_written_after_a_failed_first_copy_r86() {
-    let Some(mut redis) = Redis::start("--databases 17") else { return };
+    let Some(mut redis) = Redis::start("") else { return };
     let server = standalone();
     let target = server.address();
-    redis.write("SET a 1 EX 9000, SELECT 16, SET high 1");
-    redis.kvclient(target, "import --follow").ends(1, "cannot copy 1 key in database 16");
+    redis.write("SET a 1 EX 9000, SELECT 1, SET far 1 EXAT 40000000000");
+    redis.kvclient(target, "import --follow").ends(1, "an expiry time in the years");
     redis.write("FLUSHDB");
     redis.kvclient(target, "import").ends(0, "a move from a Redis is not finished");
     ask(target, "SET order 1");
