@@ -122,7 +122,7 @@ impl Translator<'_> {
                 let name = name.escape_ascii();
                 let subject = show::key(args.first().copied().unwrap_or_default());
                 complain(&format!(
-                    "note: {name} {subject} is left out; send it to Ringcask too, because a move copies no search indexes"
+                    "note: {name} {subject} is left out; a move copies no search indexes"
                 ));
             }
             (_, [KEY, ..]) => return Err("the move keeps its checkpoint in this key".to_owned()),
