@@ -67,7 +67,8 @@ fn the_client_speaks_the_dialect_of_the_server_or_says_what_that_cannot_do() {
         let piped = run_fed(&mut client(&server, &[]), typed.as_bytes()).stdout;
         assert!(piped.starts_with(&format!("replaced path\n{path}\nerror: ")), "{piped}");
         assert!(piped.contains(&format!("its dialect {dialect} has no way to put a key with")));
-        for words in [&["export", "-"][..], &["cluster", "status"], &["bench", "--ops", "9"]] {
+        let scanning = ["export", "-", "--without", "snapshot"];
+        for words in [&scanning[..], &["cluster", "status"], &["bench", "--ops", "9"]] {
             let ended = one_shot(&server, words);
             assert!(ended.code() == 1 && ended.stderr.contains("--dialect"), "{ended:?}");
         }
