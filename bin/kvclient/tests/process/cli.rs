@@ -265,7 +265,13 @@ fn export_and_import_carry_every_record_over() {
     let ran = on_real(&new, &["import", file]);
     assert_eq!((ran.code, ran.stdout.as_str()), (0, "stored 5,000 records\n"), "{ran:?}");
     let again = kvclient().args(["-s", &new.address, "export", "-"]).output().unwrap().stdout;
-    assert!(again == fs::read(&path).unwrap(), "what came back differs");
+    // A snapshot has its keys in no particular order.
+    let [first, second] = [&fs::read(&path).unwrap(), &again].map(|text| {
+        let mut lines: Vec<_> = text.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
+        lines.sort();
+        lines
+    });
+    assert!(first == second, "what came back differs");
     assert_eq!(run_with_input(&["-s", &old.address, "import", "-"], &again).code, 0);
 }
 
