@@ -39,7 +39,6 @@ mod upgrades;
 
 use bitcask::{Config, Lsn, SlotId, Store};
 use cluster::Level;
-use cluster::coordinator::WholeMap;
 use harness::binaries::{LAST_RELEASE, binary, scratch, top};
 use harness::cluster::SLOT_COUNT;
 use harness::copies::assert_equal;
@@ -135,14 +134,11 @@ fn start_servers(cluster: &mut Cluster, folders: &[PathBuf]) {
 
 /// Waits until the ECS and all servers have this version's format level.
 fn wait_for_format_level(cluster: &Cluster) {
-    let level = |server: &Server| {
-        let reply = server.ask("map");
-        let (_, json) = reply.split_once(' ').expect("a word, then JSON");
-        serde_json::from_str::<WholeMap>(json).expect("a map").delta.level
-    };
+    // The reply to `map` can show a level that the server has heard of, and does not use yet.
+    let level = |server: &Server| harness::figure(&server.ask("info"), "format_level");
     eventually("the format level is raised", || {
         cluster.status().level == Some(Level::OWN)
-            && cluster.running().all(|server| level(server) == Level::OWN)
+            && cluster.running().all(|server| level(server) == u64::from(Level::OWN.0))
     });
 }
 
