@@ -9,7 +9,7 @@ use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::tool::Group;
 use harness::{Ended, Launch, Server, eventually, eventually_some, figure};
-use rustix::process::Signal;
+use rustix::process::{Signal, kill_process};
 
 use super::bucket::{Machine, needs_more_permissions, start_server};
 use super::shipping::ship;
@@ -31,6 +31,7 @@ impl Machine {
         let recorder = self.record(server, RECORD);
         wait_for_report(server);
         eventually("the recorder has done its part", is_over);
+        eventually("nothing waits", || self.times_in(STORED) == self.times_in("past"));
         assert_eq!(stop(recorder), Some(0), "{}", self.log());
     }
 
@@ -76,8 +77,9 @@ fn wait_for_report(server: &Server) {
     });
 }
 
+/// Signals only the recorder, so that its `rclone` can finish.
 fn stop(mut recorder: Group) -> Option<i32> {
-    recorder.signal(Signal::TERM);
+    kill_process(recorder.pid(), Signal::TERM).unwrap();
     eventually_some("the recorder ends", || recorder.ended()).code()
 }
 
