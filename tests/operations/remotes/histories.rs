@@ -247,9 +247,10 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
     let Some(machine) = Machine::new() else { return };
     let server = start_server();
     let recorder = machine.record(&server, "backup --to past --follow --every 1s");
+    // A shorter backlog is sent in order.
     eventually("the folder has a backlog", || {
         tick(&server);
-        machine.times_in("past").len() >= 10
+        machine.times_in("past").len() >= 20
     });
     assert_eq!(stop(recorder), Some(0), "{}", machine.log());
     // No upload of an increment is answered before eight are under way.
