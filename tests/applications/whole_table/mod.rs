@@ -242,9 +242,13 @@ fn no_command_changes_anything_with_a_password_that_only_reads_r161() {
             }
         }
         owner.assert_unchanged(example.line);
+        // On a busy machine the reader's own commands are slow, and may push the entry out.
+        if !owner.client.last_of("SLOWLOG GET -1").contains("2e6") {
+            assert!(owner.client.number("SLOWLOG LEN") >= Some(128), "{}", example.line);
+            neighbours::log_slow_script(&mut owner.client, MARKERS[0]);
+        }
     }
     owner.assert_undisturbed();
-    assert!(owner.client.last_of("SLOWLOG GET -1").contains("2e6"));
     assert_eq!(admin.words("APP LIST"), applications);
     assert!(refused_count > 500, "{refused_count}");
 }

@@ -111,10 +111,7 @@ impl Neighbour {
         }
         assert_eq!(client.ask(&["FUNCTION", "LOAD", &library(marker)]), b"$3\r\nlib\r\n");
         let script_sha = client.last_of(&format!("SCRIPT LOAD return('{marker}')"));
-        eventually("the slow log has the marker", || {
-            client.ask(&["EVAL", "for i = 1, 2e6 do end", "0", marker]);
-            client.last_of("SLOWLOG GET -1").contains("2e6")
-        });
+        log_slow_script(&mut client, marker);
 
         let mut blocked = connect();
         let blocked_id = blocked.number("CLIENT ID").unwrap().to_string();
@@ -177,4 +174,12 @@ impl Neighbour {
         assert_eq!(self.client.last_of("RPUSH awaited own"), ":1");
         assert_eq!(self.blocked.gist(), "awaited own");
     }
+}
+
+/// Puts an entry with `2e6` and the marker into the slow log.
+pub(super) fn log_slow_script(client: &mut Resp, marker: &str) {
+    eventually("the slow log has the marker", || {
+        client.ask(&["EVAL", "for i = 1, 2e6 do end", "0", marker]);
+        client.last_of("SLOWLOG GET -1").contains("2e6")
+    });
 }
