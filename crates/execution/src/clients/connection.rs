@@ -20,6 +20,8 @@ pub(super) struct ClientConnection {
     pub(super) pipeline: Pipeline,
     pub(super) meter: Meter,
     pub(super) no_op_writes: NoOpWrites,
+    /// Whether a halted pipeline has ended with the last command that was read.
+    pub(super) was_input_over: bool,
 }
 
 impl ClientConnection {
@@ -36,6 +38,7 @@ impl ClientConnection {
             pipeline: Pipeline::new(node, number),
             meter,
             no_op_writes: NoOpWrites::default(),
+            was_input_over: false,
         }
     }
 

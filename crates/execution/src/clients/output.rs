@@ -59,6 +59,8 @@ pub(super) struct Output<'w> {
     executed: Executed,
     /// The pipeline's halt, as of the replies that the client gets so far (R183).
     halt: Halt,
+    /// Whether the client had sent nothing more when the last reply of a halted pipeline left.
+    was_input_over: bool,
 }
 
 /// Replies that wait for a sync.
@@ -121,6 +123,7 @@ impl<'w> Output<'w> {
             has_claim: false,
             executed: Executed::All,
             halt,
+            was_input_over: false,
         };
         output.publish_due();
         output
@@ -128,6 +131,10 @@ impl<'w> Output<'w> {
 
     pub(super) fn halt(&self) -> Halt {
         self.halt
+    }
+
+    pub(super) fn was_input_over(&self) -> bool {
+        self.was_input_over
     }
 
     /// Counts a request as answered.
@@ -311,6 +318,8 @@ impl Client<Job<'_>> for Output<'_> {
             return;
         }
         self.halt.note(&job.route, &reply);
+        // The reply may leave at once. What the client sends after it is a new pipeline (R183).
+        self.was_input_over = self.halt != Halt::None && !self.replies.has_more_input();
         let has_written = !reply.is_reading() && !matches!(reply, Reply::Refused(_));
         let reply = final_reply(&job.request, &reply, may_repeat, self.replies);
         let unsynced = self.held.as_ref().map(|held| held.position);

@@ -152,6 +152,8 @@ impl RespSession {
                 window.push_text(&error(&why));
             } else if !args.is_empty() {
                 accept(session, args, &mut window, text);
+                // A command that has flushed the window may have taken long since.
+                window.connection.was_input_over = false;
             }
             if session.is_closing() || window.replies.is_dead() {
                 break Next::Close;
@@ -272,7 +274,9 @@ impl net::Session for RespSession {
         }
         // Asking the socket costs a system call, so it is left out after a short read.
         let may_go_on = input.len() >= PIPELINE_PART_LEN || connection.pipeline.has_failed();
-        let has_more_commands = !rest.is_empty() || (may_go_on && replies.has_more_input());
+        let was_input_over = std::mem::take(&mut connection.was_input_over);
+        let has_more_commands =
+            !rest.is_empty() || (may_go_on && !was_input_over && replies.has_more_input());
         if !has_more_commands {
             connection.pipeline.end();
         } else if connection.pipeline.is_grouped() {

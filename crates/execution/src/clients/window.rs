@@ -221,7 +221,8 @@ impl<'a, 'c> Window<'a, 'c> {
     /// Executes the queued requests, and replies. The last one may have to be split by key instead.
     fn execute_jobs(&mut self) -> Executed {
         self.flush_counts();
-        let ClientConnection { server, pipeline, meter, no_op_writes, .. } = self.connection;
+        let ClientConnection { server, pipeline, meter, no_op_writes, was_input_over, .. } =
+            self.connection;
         if !self.messages.is_empty() {
             pipeline.note_effect();
         }
@@ -238,6 +239,7 @@ impl<'a, 'c> Window<'a, 'c> {
             pipeline.run(rest, &mut output);
         }
         let halt = output.halt();
+        *was_input_over = output.was_input_over();
         let executed = output.finish();
         if executed == Executed::AllButLast {
             pipeline.set_halt(halt);
