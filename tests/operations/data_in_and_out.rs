@@ -199,7 +199,9 @@ fn every_command_of_the_pages_about_data_works_as_it_is_typed() {
         include_str!("../../docs/reference/import-and-export.md"),
         include_str!("../../docs/reference/backups.md")
     );
-    let commands: Vec<_> = page.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
+    let typed = page.lines().filter_map(|line| line.strip_prefix("$ "));
+    // The tests in `object_storage.rs` run the commands for remotes, which need rclone.
+    let commands: Vec<_> = typed.filter(|command| !command.contains("s3:")).collect();
     assert!(commands.len() >= 10, "{commands:?}");
     let flags = ["--sync", "never"];
     let (old, new, redis) = (Server::start(&flags), Server::start(&flags), Server::start(&flags));

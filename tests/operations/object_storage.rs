@@ -20,7 +20,7 @@ const OLD_BACKUPS: [&str; 2] =
 
 /// Returns the manual's command that begins so, for the folder `remote`.
 fn from_guide(start: &str) -> String {
-    let pages = ["docs/guide/back-up.md", "docs/reference/remotes.md"];
+    let pages = ["docs/guide/back-up.md", "docs/reference/backups.md"];
     let guide = pages.map(|page| fs::read_to_string(top().join(page)).unwrap()).concat();
     let line =
         guide.lines().filter_map(|it| it.strip_prefix("$ ")).find(|it| it.starts_with(start));

@@ -75,7 +75,7 @@ pub enum Error {
     },
     /// The folder has data for a new cluster, and a pinned database.
     #[error(
-        "database {database} is pinned in the folder {dir}, so a new cluster cannot begin with it; start a server on it without -b, move its data with `kvclient backup --to` and `kvclient restore --cluster`, and choose another folder with --dir"
+        "database {database} is pinned in the folder {dir}, so a new cluster cannot begin with it; start a server on it without -b, move its data with `kvclient backup --to` and `kvclient restore`, and choose another folder with --dir"
     )]
     Pinned {
         /// The folder of `--dir`.

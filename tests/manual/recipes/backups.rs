@@ -15,7 +15,7 @@ pub(super) fn assert_restored(site: &Site, cluster: &Production) {
 
 pub(super) fn back_up_and_restore(site: &mut Site) {
     let page = Page::of_guide("back-up");
-    let restore = |end| page.inline("kvclient restore --cluster", end);
+    let restore = |end| page.inline("kvclient restore", end);
     let mut shell = site.production.shell();
     let commands = &mut page.section("Back up").commands();
     commands.extend(page.section("Back up to object storage").commands());

@@ -68,7 +68,7 @@ fn refusal_text(database: u8, refusal: FormRefusal) -> String {
         }
         FormRefusal::HasKeys(count) => format!(
             "only an empty database changes its form, and this one has keys ({count}): save them with `kvclient backup --to FILE`, \
-             flush it, repeat this command, and run `kvclient restore --cluster --database {database} FILE`. \
+             flush it, repeat this command, and run `kvclient restore --database {database} FILE`. \
              Or move them into another database with `kvclient import --follow`"
         ),
         _ => "not all servers have counted its keys in time: try again when `kvclient cluster health --settled` passes".to_owned(),
