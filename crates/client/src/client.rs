@@ -100,6 +100,11 @@ impl Client {
         self.state.config.limits = limits;
     }
 
+    /// Changes what interrupts later operations. With `None` only their time limits end them.
+    pub fn set_interrupt(&mut self, interrupt: Option<crate::Interrupt>) {
+        self.state.config.interrupt = interrupt;
+    }
+
     /// Checks that a server answers.
     ///
     /// # Errors

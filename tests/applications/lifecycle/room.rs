@@ -1,7 +1,5 @@
 //! A copy that does not fit costs nobody a write, and a removal frees its memory (R186).
 
-use std::process::Stdio;
-
 use harness::resp::Resp;
 use harness::tool::Group;
 use harness::{Server, Setup, eventually, run};
@@ -48,11 +46,12 @@ fn a_rewind_that_cannot_fit_costs_a_neighbour_no_write_r186() {
     site.run("backup --to file --app shop");
 
     let words = "restore --cluster file --app shop --rewind --yes";
-    let mut rewind = Group::spawn(site.command(words).stderr(Stdio::null()));
+    let mut rewind = Group::spawn(&mut site.command(words));
     eventually("the copy is stopped", || {
         write(jobs, "SET job v");
         server.log().contains("refusing writes of the application shop-before")
     });
+    // The signal comes either before the rewind gives up by itself, or during its clean-up.
     rewind.signal(rustix::process::Signal::INT);
     eventually("it ends", || {
         write(jobs, "SET job v");

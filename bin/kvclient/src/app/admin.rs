@@ -141,12 +141,15 @@ impl<'c> Admin<'c> {
         began_at.elapsed() < self.client.config().timeout && !self.is_interrupted()
     }
 
-    /// Runs requests that an earlier Ctrl-C must not prevent, because clients wait for them.
+    /// Runs requests that clients wait for. The first Ctrl-C does not prevent them, whether it has
+    /// come already or comes meanwhile. A second one ends the program.
     pub(crate) fn despite_interrupt<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
-        let interrupt = self.client.config().interrupt.clone().filter(Interrupt::is_raised);
-        interrupt.iter().for_each(Interrupt::clear);
+        let interrupt = self.client.config().interrupt.clone();
+        self.client.set_interrupt(None);
+        // This connection was opened with the interrupt.
+        self.connection = None;
         let outcome = work(self);
-        interrupt.iter().for_each(Interrupt::raise);
+        self.client.set_interrupt(interrupt);
         outcome
     }
 
