@@ -13,6 +13,7 @@ use harness::line::stated;
 use harness::oracle::End;
 use harness::resp::Resp;
 use harness::secrets::Secrets;
+use harness::tool::Group;
 use harness::{Server, eventually, run};
 use serde_json::Value;
 
@@ -218,16 +219,20 @@ fn a_collection_that_cannot_be_read_in_one_request_is_named_and_replaces_no_file
 }
 
 #[test]
-fn an_export_that_gets_no_snapshot_fails_unless_the_user_does_without_r153() {
+fn an_export_waits_for_another_backup_unless_it_needs_no_snapshot_r153() {
     let site = Site::new();
     site.root().last_of("SET city Bern");
     let mut backup = site.server.connect();
     assert_eq!(backup.ask("auth root root-word"), "auth_success");
     assert_eq!(backup.ask(&stated("cut pull")), "cut_success null");
-    let ended = run(&mut site.export("root", "- --format csv"));
-    assert!(ended.code() == 1 && ended.stdout.is_empty(), "{ended:?}");
-    assert!(ended.stderr.contains("another backup") && ended.stderr.contains("--without snapshot"));
+    let log = fs::File::create(site.secrets.path("log")).unwrap();
+    let mut waiting = Group::spawn(site.export("root", "all.txt").stderr(log));
+    eventually("the export waits", || site.read("log").contains("waiting for its end"));
     let live = run(&mut site.export("root", "- --without snapshot")).succeeded();
     assert_eq!(live.stdout, "put city Bern\n");
     assert_eq!(run(&mut site.export("root", "dump.rdb --without snapshot")).code(), 2);
+
+    drop(backup);
+    eventually("the export ends", || waiting.ended().is_some());
+    assert_eq!(site.read("all.txt"), "put city Bern\n");
 }

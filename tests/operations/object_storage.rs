@@ -103,7 +103,7 @@ fn the_new_backup_always_stays_and_so_does_the_newest_that_is_over_twice_as_larg
     // The guide's command keeps two here.
     for (before, kept, warning) in [
         (&[(2001, 9000), (2002, 9000), (2003, 100), (2004, 100)][..], &[2002, 2004][..], "twice"),
-        (&[(2998, 100), (2999, 100)], &[2999], "has a later time than the new backup"),
+        (&[(2998, 100), (2999, 100)], &[2999], "sorts after the new backup"),
     ] {
         let Some(site) = Site::with_backups(before) else { return };
         let said = site.run(BACK_UP).succeeded().stderr;

@@ -333,6 +333,19 @@ fn a_cut_or_damaged_dump_stores_nothing_however_it_arrives() {
 }
 
 #[test]
+fn a_dump_with_an_index_is_refused_unless_the_user_does_without_r113() {
+    let server = Server::start(&FLAGS);
+    let file = saved_by("redis-stack-7.4");
+    for words in [&["import", &file][..], &["import", &file, "--dry-run"]] {
+        let ended = kvclient(&server, words);
+        assert!(ended.code() == 1 && ended.stderr.contains("indexes, 1 in all"), "{ended:?}");
+    }
+    assert_eq!(Resp::connect(server.address()).number("DBSIZE"), Some(0));
+    let ended = kvclient(&server, &["import", &file, "--without", "indexes"]).succeeded();
+    assert_eq!(ended.stdout, "stored 1 record\n");
+}
+
+#[test]
 fn the_databases_of_a_dump_can_be_mapped() {
     let server = Server::start(&FLAGS);
     kvclient(&server, &["import", &saved_by("valkey-9.1"), "--map-db", "9:2"]);

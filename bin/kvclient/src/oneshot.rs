@@ -180,7 +180,14 @@ fn back_up(
                 return Ok(Status::Usage);
             }
             let send = |client: &mut Client| {
-                remote_backup::run(client, folder, application, sending, &keeping, recording.store)
+                remote_backup::run(
+                    client,
+                    folder,
+                    application,
+                    sending,
+                    &keeping,
+                    &recording.stores,
+                )
             };
             let status = with_client(session, send)?;
             Ok(note_moves(session, status))
@@ -188,9 +195,9 @@ fn back_up(
         OneShot::Backup { to: Some(file), no_confirm, keeping, recording, .. } => {
             let confirming = if no_confirm { Confirming::Later } else { Confirming::AtOnce };
             let pull = |client: &mut Client| {
-                pull::run(client, &file, application, confirming, recording.store)
+                pull::run(client, &file, application, confirming, &recording.stores)
             };
-            let status = keeping.around(&file, recording.store, || with_client(session, pull))?;
+            let status = keeping.around(&file, &recording.stores, || with_client(session, pull))?;
             Ok(note_moves(session, status))
         }
         OneShot::Backup { folder: Some(folder), .. } => {

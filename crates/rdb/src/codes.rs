@@ -75,6 +75,8 @@ pub(crate) mod module {
     /// Version 4, since Redis 8.8, has CBOR in that string.
     pub(crate) const CBOR_DOCUMENT: u64 = DOCUMENT + 1;
 
+    /// The tag before an unsigned integer.
+    pub(crate) const UNSIGNED: u64 = 2;
     /// The tag before a string.
     pub(crate) const STRING: u64 = 5;
     /// The tag that ends the value.

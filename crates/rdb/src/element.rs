@@ -35,7 +35,9 @@ pub enum Item {
     ForeignKey(Key, String),
     /// The source of a library of functions.
     Functions(Vec<u8>),
-    /// The name of a module's type that has saved state outside of keys.
+    /// How many search indexes the Redis had. Their definitions were skipped.
+    Indexes(u64),
+    /// The name of another module's type that has saved state outside of keys.
     ModuleState(String),
     /// A module has attached data to the next key.
     KeyMetadata,

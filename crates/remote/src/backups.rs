@@ -6,10 +6,12 @@
 //! newest that is over twice as large as the new one stays too, and likewise the newest that is
 //! over twice as large as that one. The backups of other stores neither count nor go (R194).
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::encryption::ENDING;
-use crate::owners::{Shelf, Writer, label_of};
+use crate::owners::{Shelf, Writer};
 use crate::transport::Listed;
 
 /// How the name of a backup ends, before it is encrypted.
@@ -49,6 +51,17 @@ impl Series<'_> {
     }
 }
 
+/// Returns what orders names by age. Numbers count by their value, so `day10` follows `day9`.
+fn rank_of(name: &str) -> Vec<(usize, &[u8])> {
+    let runs = name.as_bytes().chunk_by(|one, next| one.is_ascii_digit() && next.is_ascii_digit());
+    let ranks = runs.map(|run| {
+        let zero_count = run.iter().take_while(|it| **it == b'0').count().min(run.len() - 1);
+        let rest = run.split_at(zero_count).1;
+        (rest.len(), rest)
+    });
+    ranks.collect()
+}
+
 /// Returns the backup that a file was to become, if a failure has left it.
 fn unfinished_backup(file: &Listed) -> Option<&str> {
     let name = match file.name.strip_suffix(".inconsistent") {
@@ -66,12 +79,12 @@ fn unfinished_backup(file: &Listed) -> Option<&str> {
 pub enum Warning {
     /// This backup sorts after the new one.
     Later(String),
-    /// Other stores have written so many backups of the series, which this store leaves alone.
-    OtherStores {
+    /// Another store has written so many backups of the series, which this store leaves alone.
+    OtherStore {
         /// Their number.
         count: usize,
-        /// This store's id.
-        store: u128,
+        /// The option that makes them this store's.
+        option: String,
     },
     /// This backup stays, because the store may have been emptied by mistake.
     Larger {
@@ -86,14 +99,11 @@ impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Later(name) => {
-                write!(
-                    f,
-                    "{name} has a later time than the new backup, and counts as the newest backup"
-                )
+                write!(f, "{name} sorts after the new backup, and counts as the newest backup")
             }
-            Self::OtherStores { count, store } => write!(
+            Self::OtherStore { count, option } => write!(
                 f,
-                "the backups of other stores stay, {count} in all; with `--store {store:032x}` they count as this store's"
+                "the backups of another store stay, {count} in all; with `{option}` they count as this store's"
             ),
             Self::Larger { old: Listed { name, len }, new_len } => write!(
                 f,
@@ -121,22 +131,27 @@ pub struct Retention {
 pub fn retention(
     shelf: &Shelf,
     new: &Listed,
-    writer: Writer,
+    writer: Writer<'_>,
     series: Series<'_>,
     kept_count: u32,
 ) -> Retention {
     let mut retention = Retention::default();
-    let is_other = |it: &&Listed| {
-        it.name != new.name && series.has(&it.name) && unfinished_backup(it).is_none()
-    };
+    let is_alike = |name: &str| series.has(name) && !writer.has_other_extent(shelf, name);
+    let is_other =
+        |it: &&Listed| it.name != new.name && is_alike(&it.name) && unfinished_backup(it).is_none();
     let (mut others, foreign): (Vec<_>, Vec<_>) =
         shelf.backups.iter().filter(is_other).partition(|it| writer.owns(shelf, &it.name));
-    if !foreign.is_empty() {
-        retention.warnings.push(Warning::OtherStores { count: foreign.len(), store: writer.store });
+    let mut counts = BTreeMap::new();
+    for backup in foreign {
+        *counts.entry(shelf.owner_of(&backup.name)).or_default() += 1;
     }
-    others.sort_by(|one, next| next.name.cmp(&one.name));
+    for (owner, count) in counts {
+        retention.warnings.push(Warning::OtherStore { count, option: writer.option_to_own(owner) });
+    }
+    others.sort_by_cached_key(|it| Reverse(rank_of(&it.name)));
+    let is_later = |name: &str| rank_of(name) > rank_of(&new.name);
     let is_in_series = series.has(&new.name);
-    if let Some(newest) = others.first().filter(|it| is_in_series && it.name > new.name) {
+    if let Some(newest) = others.first().filter(|it| is_in_series && is_later(&it.name)) {
         retention.warnings.push(Warning::Later(newest.name.clone()));
     }
     let other_count = kept_count.saturating_sub(is_in_series.into()) as usize;
@@ -151,16 +166,14 @@ pub fn retention(
         }
     }
     // A later part may be that of a backup which is under way.
-    let is_over =
-        |name: &str| series.has(name) && name <= new.name.as_str() && writer.owns(shelf, name);
+    let is_over = |name: &str| is_alike(name) && !is_later(name) && writer.owns(shelf, name);
     surplus.extend(shelf.files.iter().filter(|file| unfinished_backup(file).is_some_and(is_over)));
     retention.obsolete = surplus.into_iter().map(|file| file.name.clone()).collect();
     retention.obsolete.sort();
 
     let is_gone = |name: &String| shelf.find(name).is_none() || retention.obsolete.contains(name);
-    let unlabelled = shelf.stores.iter().filter(|(name, _)| is_over(name) && is_gone(name));
-    let labels = unlabelled.flat_map(|(name, stores)| stores.iter().map(|it| label_of(name, *it)));
-    retention.labels = labels.collect();
+    let unlabelled = shelf.stores.keys().filter(|name| is_over(name) && is_gone(name));
+    retention.labels = unlabelled.flat_map(|name| shelf.labels_of(name)).collect();
     retention
 }
 
@@ -182,6 +195,7 @@ mod tests {
             ("j-0:21 j-1:21 j-2 j-3", "j-4", "j-0 j-2", 1),
             ("j-0:900 j-1:900 j-2:21 j-3", "j-4", "j-0", 2),
             ("j-8 j-9", "j-1", "j-8", 1),
+            ("j-9 j-10 j-011", "j-12", "j-10 j-9", 0),
             ("j-1 j-2 j-3", "by-hand", "j-1", 0),
             ("j-old k-1 j-1.txt j-2 j-3.backup.zst.age", "j-4", "j-2", 0),
             ("j-1.backup.inconsistent k-1.backup.part", "j-4", "j-1.backup.inconsistent", 0),
@@ -190,7 +204,7 @@ mod tests {
             let files: Vec<_> = before.split(' ').chain([new]).map(file).collect();
             let shelf = Shelf::at_remote(files);
             let decided =
-                retention(&shelf, &file(new), Writer::new(1, None), Series::Prefixed("j-"), 2);
+                retention(&shelf, &file(new), Writer::new(1, None, &[]), Series::Prefixed("j-"), 2);
             let expected: Vec<_> = obsolete.split(' ').map(|word| file(word).name).collect();
             assert_eq!(decided.obsolete, expected, "{before}");
             assert_eq!(decided.warnings.len(), warning_count, "{before}");
@@ -199,20 +213,24 @@ mod tests {
 
     #[test]
     fn a_store_counts_and_deletes_only_its_own_backups_parts_and_labels_r194() {
-        let label = |(name, store)| Listed { name: label_of(&file(name).name, store), len: 0 };
+        let label = |(name, store)| Listed {
+            name: Writer::new(store, None, &[]).label_of(&file(name).name),
+            len: 0,
+        };
         let labels = [("j-1", 1), ("j-2", 2), ("j-3", 1), ("j-4", 2), ("j-5", 1)].map(label);
         let files = "j-0 j-1 j-2 j-3.backup.7.part j-4.backup.7.part j-5".split(' ').map(file);
         let shelf = Shelf::at_remote(files.chain(labels.clone()).collect());
-        for (named, obsolete, label_indexes) in [
-            (None, "j-1 j-3.backup.7.part", &[0, 2][..]),
-            (Some(1), "j-0 j-1 j-2 j-3.backup.7.part j-4.backup.7.part", &[0, 1, 2, 3]),
+        for (named, obsolete, label_indexes, warning_count) in [
+            (&[][..], "j-1 j-3.backup.7.part", &[0, 2][..], 2),
+            (&[1, 3], "j-0 j-1 j-3.backup.7.part", &[0, 2], 1),
+            (&[1, 2], "j-0 j-1 j-2 j-3.backup.7.part j-4.backup.7.part", &[0, 1, 2, 3], 0),
         ] {
-            let writer = Writer::new(1, named);
+            let writer = Writer::new(1, None, named);
             let decided = retention(&shelf, &file("j-5"), writer, Series::Prefixed("j-"), 1);
             let expected: Vec<_> = obsolete.split(' ').map(|word| file(word).name).collect();
             assert_eq!(decided.obsolete, expected);
             assert!(decided.labels.iter().eq(label_indexes.iter().map(|it| &labels[*it].name)));
-            assert_eq!(decided.warnings.len(), usize::from(named.is_none()));
+            assert_eq!(decided.warnings.len(), warning_count);
         }
     }
 

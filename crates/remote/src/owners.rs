@@ -5,14 +5,16 @@
 //! | with a store's id | that store | that store |
 //! | without an id, as 0.1.16 wrote it | the only store that has written beside it since; to none if several have | a backup of that store with at least half its size |
 //!
-//! A store whose id the operator names may replace and delete all backups. That is how a new store
-//! takes the place of a lost one.
+//! The operator lets a new store take the place of a lost one by naming both ids. The option may
+//! then stay in the job: it never reaches the backups of a third store. A store that is named at all
+//! also owns the backups that belong to none.
 //!
 //! A local file has the id in its head. At a remote the head is encrypted, so an empty file
-//! `.NAME.store-ID` *labels* each backup, and a listing shows all owners.
+//! `.NAME.store-ID` *labels* each backup, and a listing shows all owners. The label of one
+//! application's backup ends with `-APPLICATION`. Such a backup replaces and deletes only its like.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::{io, iter};
 
 use crate::backups::stem_of;
 use crate::transport::Listed;
@@ -22,15 +24,26 @@ pub const REFUSED: io::ErrorKind = io::ErrorKind::AlreadyExists;
 
 const LABEL_INFIX: &str = ".store-";
 
-/// Returns the name of the file that says that `store` has written the backup `name`.
-#[must_use]
-pub fn label_of(name: &str, store: u128) -> String {
-    format!(".{name}{LABEL_INFIX}{store:032x}")
+/// Stands for the store of a backup whose head cannot be read.
+pub const UNKNOWN_STORE: u128 = 0;
+
+/// The hexadecimal digits of a store's id.
+const ID_LEN: usize = 32;
+
+/// What the name of a label says.
+struct Label<'a> {
+    backup: &'a str,
+    store: u128,
+    application: Option<&'a str>,
 }
 
-fn parse_label(label: &str) -> Option<(&str, u128)> {
-    let (name, store) = label.strip_prefix('.')?.rsplit_once(LABEL_INFIX)?;
-    Some((name, u128::from_str_radix(store, 16).ok()?))
+impl<'a> Label<'a> {
+    fn parse(name: &'a str) -> Option<Self> {
+        let (backup, rest) = name.strip_prefix('.')?.rsplit_once(LABEL_INFIX)?;
+        let (store, rest) = rest.split_at_checked(ID_LEN)?;
+        let store = u128::from_str_radix(store, 16).ok()?;
+        Some(Self { backup, store, application: rest.strip_prefix('-') })
+    }
 }
 
 /// The backups in a folder, and the stores that have written them.
@@ -43,18 +56,26 @@ pub struct Shelf {
     /// The stores by a backup's name. A name has two if a remote has refused to delete a label,
     /// and a label outlasts an upload that has failed.
     pub stores: BTreeMap<String, BTreeSet<u128>>,
+    /// The application by a backup's name, if the backup has only that.
+    pub applications: BTreeMap<String, String>,
 }
 
 impl Shelf {
     /// Returns the shelf that a remote with these files has.
     #[must_use]
     pub fn at_remote(files: Vec<Listed>) -> Self {
-        let mut stores = BTreeMap::<_, BTreeSet<_>>::new();
-        for (name, store) in files.iter().filter_map(|file| parse_label(&file.name)) {
-            stores.entry(name.to_owned()).or_default().insert(store);
+        let mut shelf = Self::default();
+        for label in files.iter().filter_map(|file| Label::parse(&file.name)) {
+            shelf.add_owner(label.backup, label.store, label.application);
         }
         let backups = files.iter().filter(|it| stem_of(&it.name).is_some()).cloned().collect();
-        Self { backups, files, stores }
+        Self { backups, files, ..shelf }
+    }
+
+    /// Notes that `store` has written the backup `name`, of one `application` or of everything.
+    pub fn add_owner(&mut self, name: &str, store: u128, application: Option<&str>) {
+        self.stores.entry(name.to_owned()).or_default().insert(store);
+        self.applications.extend(application.map(|it| (name.to_owned(), it.to_owned())));
     }
 
     /// Returns the stores to which a backup belongs; `None` if no store has left its id here yet.
@@ -71,57 +92,123 @@ impl Shelf {
         }
     }
 
+    /// Returns one of the stores to which a backup belongs, if there is any.
+    #[must_use]
+    pub fn owner_of(&self, name: &str) -> Option<u128> {
+        self.owners_of(name)?.pop_first()
+    }
+
     /// Returns the backup of this name.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<&Listed> {
         self.backups.iter().find(|backup| backup.name == name)
     }
 
-    /// Returns whether `name` has the label of `store`.
+    /// Returns the labels of the backup `name`.
     #[must_use]
-    pub fn has_label(&self, name: &str, store: u128) -> bool {
-        self.stores.get(name).is_some_and(|stores| stores.contains(&store))
-    }
-
-    /// Returns the labels of `name` that are not those of `store`.
-    #[must_use]
-    pub fn other_labels(&self, name: &str, store: u128) -> Vec<String> {
-        let stores = self.stores.get(name).into_iter().flatten();
-        stores.filter(|other| **other != store).map(|other| label_of(name, *other)).collect()
+    pub fn labels_of(&self, name: &str) -> Vec<String> {
+        let is_label =
+            |file: &&Listed| Label::parse(&file.name).is_some_and(|it| it.backup == name);
+        self.files.iter().filter(is_label).map(|file| file.name.clone()).collect()
     }
 }
 
 /// The store that writes a backup.
 #[derive(Clone, Copy, Debug)]
-pub struct Writer {
+pub struct Writer<'a> {
     /// The store's id.
     pub store: u128,
-    /// Whether the operator has named that id, so that all backups count as this store's.
-    pub is_heir: bool,
+    /// The application, if the backup has only that.
+    application: Option<&'a str>,
+    /// The stores that the operator counts as one, if this is among them. Otherwise none.
+    lineage: &'a [u128],
 }
 
-impl Writer {
-    /// Returns the writer for `store`, given the id that the operator has `named`.
+impl<'a> Writer<'a> {
+    /// Returns the writer for `store` or one of its applications, given the ids that the operator has
+    /// `named`.
     #[must_use]
-    pub fn new(store: u128, named: Option<u128>) -> Self {
-        Self { store, is_heir: named == Some(store) }
+    pub fn new(store: u128, application: Option<&'a str>, named: &'a [u128]) -> Self {
+        Self { store, application, lineage: if named.contains(&store) { named } else { &[] } }
+    }
+
+    /// Returns the name of the file that says that this writer has made the backup `name`.
+    #[must_use]
+    pub fn label_of(self, name: &str) -> String {
+        let suffix = self.application.map(|it| format!("-{it}")).unwrap_or_default();
+        format!(".{name}{LABEL_INFIX}{:032x}{suffix}", self.store)
+    }
+
+    /// Returns whether the backup of this name is known to be of another part of its store.
+    #[must_use]
+    pub fn has_other_extent(self, shelf: &Shelf, name: &str) -> bool {
+        let application = shelf.applications.get(name).map(String::as_str);
+        shelf.stores.contains_key(name) && application != self.application
     }
 
     /// Returns whether the backup of this name is this store's.
     #[must_use]
     pub fn owns(self, shelf: &Shelf, name: &str) -> bool {
-        self.is_heir || shelf.owners_of(name).is_none_or(|stores| stores.contains(&self.store))
+        match shelf.owners_of(name) {
+            None => true,
+            Some(owners) if owners.is_empty() => self.is_named(),
+            Some(owners) => owners.into_iter().any(|owner| self.is_one_with(owner)),
+        }
+    }
+
+    fn is_one_with(self, store: u128) -> bool {
+        store == self.store || self.lineage.contains(&store)
+    }
+
+    fn is_named(self) -> bool {
+        !self.lineage.is_empty()
+    }
+
+    /// Returns the option with which this store also owns the backups of `other`, or those of no
+    /// store.
+    #[must_use]
+    pub fn option_to_own(self, other: Option<u128>) -> String {
+        let others = self.lineage.iter().copied().filter(|it| *it != self.store).chain(other);
+        let ids = iter::once(self.store).chain(others).map(|id| format!("{id:032x}"));
+        format!("--store {}", ids.collect::<Vec<_>>().join(","))
     }
 
     /// Checks that a new backup may get this name, as far as that is known before it is written.
     ///
     /// # Errors
-    /// Another store's backup has the name.
+    /// Another store's backup has the name, or one with other contents.
     pub fn check_name(self, shelf: &Shelf, name: &str) -> io::Result<()> {
-        if shelf.find(name).is_some() && !self.owns(shelf, name) {
-            return Err(self.refusal("it would replace the backup of another store"));
+        if shelf.find(name).is_none() {
+            return Ok(());
+        }
+        if !self.owns(shelf, name) {
+            let why = "it would replace the backup of another store";
+            return Err(self.refusal(why, shelf.owner_of(name)));
+        }
+        if self.has_other_extent(shelf, name) {
+            let what = match shelf.applications.get(name) {
+                Some(application) => format!("the application {application}"),
+                None => "the whole store".to_owned(),
+            };
+            let why = format!("it would replace a backup of {what}; choose another name");
+            return Err(io::Error::new(REFUSED, why));
         }
         Ok(())
+    }
+
+    /// Checks a listing that was made after this writer has labelled a name. Of two stores that want
+    /// one name at once, at least one finds the other's label.
+    ///
+    /// # Errors
+    /// Another store has labelled the name too.
+    pub fn check_claim(self, shelf: &Shelf, name: &str) -> io::Result<()> {
+        let mut stores = shelf.stores.get(name).into_iter().flatten().copied();
+        match stores.find(|store| !self.is_one_with(*store)) {
+            Some(rival) => {
+                Err(self.refusal("another store writes a backup of this name", Some(rival)))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Checks that a new backup of `len` bytes may get this name.
@@ -130,16 +217,18 @@ impl Writer {
     /// A much larger backup without an id has the name, so this store may be a new and empty one.
     pub fn check_len(self, shelf: &Shelf, name: &str, len: u64) -> io::Result<()> {
         let is_much_larger = shelf.find(name).is_some_and(|old| old.len > len.saturating_mul(2));
-        if is_much_larger && !shelf.stores.contains_key(name) && !self.is_heir {
+        if is_much_larger && !shelf.stores.contains_key(name) && !self.is_named() {
             return Err(self.refusal(
                 "it would replace a backup that is over twice as large, and may be another store's",
+                None,
             ));
         }
         Ok(())
     }
 
-    fn refusal(self, why: &str) -> io::Error {
-        let step = format!("add `--store {:032x}` if this store is to take its place", self.store);
+    fn refusal(self, why: &str, owner: Option<u128>) -> io::Error {
+        let step =
+            format!("add `{}` if this store is to take its place", self.option_to_own(owner));
         io::Error::new(REFUSED, format!("{why}; choose another name, or {step}"))
     }
 }
@@ -152,25 +241,44 @@ mod tests {
     fn a_store_replaces_only_its_own_backup_unless_it_is_named_r194() {
         let old = Listed { name: "b.backup".to_owned(), len: 100 };
         for (labels, named, len, is_allowed) in [
-            (&[("b.backup", 1)][..], None, 1, true),
-            (&[("b.backup", 2)], None, 100, false),
-            (&[("b.backup", 2)], Some(2), 100, false),
-            (&[("b.backup", 2)], Some(1), 1, true),
-            (&[], None, 50, true),
-            (&[], None, 49, false),
-            (&[], Some(1), 49, true),
-            (&[("a.backup", 1)], None, 50, true),
-            (&[("a.backup", 2)], None, 50, false),
-            (&[("a.backup", 1), ("c.backup", 2)], None, 50, false),
+            (&[("b.backup", 1)][..], &[][..], 1, true),
+            (&[("b.backup", 2)], &[], 100, false),
+            (&[("b.backup", 2)], &[2], 100, false),
+            (&[("b.backup", 2)], &[1], 100, false),
+            (&[("b.backup", 2)], &[1, 3], 100, false),
+            (&[("b.backup", 2)], &[3, 2], 100, false),
+            (&[("b.backup", 2)], &[1, 2], 1, true),
+            (&[], &[], 50, true),
+            (&[], &[], 49, false),
+            (&[], &[1], 49, true),
+            (&[("a.backup", 1)], &[], 50, true),
+            (&[("a.backup", 2)], &[], 50, false),
+            (&[("a.backup", 1), ("c.backup", 2)], &[], 50, false),
+            (&[("a.backup", 1), ("c.backup", 2)], &[1], 50, true),
         ] {
-            let label = |&(name, store): &_| Listed { name: label_of(name, store), len: 0 };
+            let label = |&(name, store): &_| Listed {
+                name: Writer::new(store, None, &[]).label_of(name),
+                len: 0,
+            };
             let shelf = Shelf::at_remote(labels.iter().map(label).chain([old.clone()]).collect());
-            let writer = Writer::new(1, named);
+            let writer = Writer::new(1, None, named);
             let check = |name| {
                 writer.check_name(&shelf, name).and_then(|()| writer.check_len(&shelf, name, len))
             };
             assert_eq!(check("b.backup").is_ok(), is_allowed, "{labels:?}, {named:?}, {len}");
             assert!(check("new.backup").is_ok());
+        }
+    }
+
+    #[test]
+    fn a_backup_replaces_only_one_of_the_same_application_or_of_the_whole_store_r194() {
+        let writers = [None, Some("shop"), Some("shop-2")].map(|it| Writer::new(1, it, &[]));
+        for (old_index, old) in writers.iter().enumerate() {
+            let names = ["b.backup".to_owned(), old.label_of("b.backup")];
+            let shelf = Shelf::at_remote(names.map(|name| Listed { name, len: 1 }).into());
+            for (index, writer) in writers.iter().enumerate() {
+                assert_eq!(writer.check_name(&shelf, "b.backup").is_ok(), index == old_index);
+            }
         }
     }
 }

@@ -138,7 +138,7 @@ backup:
   existingClaim: ""
   # A backup that takes longer is stopped, so that the next one can begin.
   deadlineSeconds: 21600
-  # The id of this store, if keepCount is also to delete the backups of a store that was lost. The job's log names it.
+  # The ids of this store and of a lost one, if keepCount is also to delete that one's backups. The job's log names them.
   store: ""
   rclone:
     # The pod takes rclone and the root certificates from this image. With "" it uses those of Ringcask's image.

@@ -45,6 +45,24 @@ fn the_indexes_of_a_redis_are_named_once_and_refused_until_ringcask_has_them() {
     way.start("compare").ends(0, ": 0 differences");
 }
 
+#[test]
+fn an_index_of_the_same_name_is_not_replaced_r86() {
+    let [source, server] = [(); 2].map(|()| standalone());
+    let target = server.address();
+    ask(source.address(), "FT.CREATE names SCHEMA a TAG,HSET one a x");
+    ask(target, "FT.CREATE names SCHEMA b TAG,HSET two b y");
+    let way = Move { nodes: &[source.address()], target, options: "" };
+    way.start("import").ends(1, "another definition under this name");
+    assert_eq!(ask(target, "DBSIZE"), ":1");
+
+    let home = harness::folder();
+    let file = home.path().join("all.jsonl").display().to_string();
+    run(&mut kvclient(source.address(), &format!("export {file}"))).succeeded();
+    let ended = run(&mut kvclient(target, &format!("import {file}")));
+    assert!(ended.code() == 1 && ended.stderr.contains("another definition"), "{ended:?}");
+    assert_eq!(ask(target, "FT.SEARCH names @b:{y} NOCONTENT"), ":1 two");
+}
+
 fn load_seven(client: &mut Resp, library: &str) {
     let function = "redis.register_function('seven', function() return 7 end)";
     client.ask(&["FUNCTION", "LOAD", &format!("#!lua name={library}\n{function}")]);

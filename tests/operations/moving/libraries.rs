@@ -30,6 +30,7 @@ fn a_library_of_the_same_name_is_replaced_only_in_an_application_r86() {
         Running::start(import.current_dir(redis.folder()))
     };
     import_dump("").ends(1, advice);
+    assert_eq!(ask(target, "SELECT 1,DBSIZE"), ":0");
     import_dump(" --without functions").ends(0, "stored 1 record");
     redis.kvclient(target, "import --map-db 0:1 --without functions").ends(0, "stored 1 record");
     redis.kvclient(target, "compare --map-db 0:1").ends(1, "library jobs: the code differs");
@@ -44,6 +45,28 @@ fn a_library_of_the_same_name_is_replaced_only_in_an_application_r86() {
     load(shop, "jobs", 3);
     redis.kvclient(target, "import --app shop").ends(0, "function libraries stored: 1");
     assert_eq!(shop.last_of("FCALL jobs 0"), ":1");
+}
+
+#[test]
+fn a_restore_replaces_a_plain_library_only_when_it_is_told_to_r86() {
+    let [old, new] = [1, 2].map(|result| {
+        let server = standalone();
+        load(&mut Resp::connect(server.address()), "jobs", result);
+        server
+    });
+    let home = harness::folder();
+    let start = |server: &harness::Server, words: &str| {
+        Running::start(kvclient(server.address(), words).current_dir(home.path()))
+    };
+    start(&old, "backup --to all.backup").ends(0, "saved");
+    for (option, code, said, result) in [
+        ("", 1, "send FUNCTION DELETE jobs", ":2"),
+        (" --keep-existing", 0, "had other code, which stays", ":2"),
+        (" --replace", 0, "function libraries stored: 1", ":1"),
+    ] {
+        start(&new, &format!("restore all.backup{option}")).ends(code, said);
+        assert_eq!(ask(new.address(), "FCALL jobs 0"), result);
+    }
 }
 
 #[test]

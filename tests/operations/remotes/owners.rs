@@ -1,6 +1,6 @@
 //! A backup replaces and deletes only those of its own store (R194).
 
-use std::fs;
+use std::{fs, thread};
 
 use harness::resp::Resp;
 use harness::{Cluster, Ended, Server, folder, kvclient};
@@ -61,7 +61,7 @@ fn a_backup_without_an_id_is_replaced_only_by_one_of_at_least_half_its_size_r194
 
 #[test]
 fn a_series_with_any_ending_loses_only_its_own_store_s_backups_r168_r194() {
-    let [own, other] = ["own", "other"].map(server_with);
+    let [own, other, third] = ["own", "other", "third"].map(server_with);
     let home = folder();
     fs::write(home.path().join("job-0.txt"), "notes").unwrap();
     let back_up = |server, name: &str, more: &[&str]| {
@@ -81,6 +81,53 @@ fn a_series_with_any_ending_loses_only_its_own_store_s_backups_r168_r194() {
     fs::copy(home.path().join("job-3.bak"), home.path().join("job-3.bak.keep")).unwrap();
     let (names, _) = back_up(&own, "job-4.bak", &[&named_step(&ended)]);
     assert_eq!(names, ["job-0.txt", "job-3.bak.keep", "job-4.bak"]);
+
+    // The option stays in the job.
+    back_up(&third, "job-5.bak", &[]);
+    let (names, _) = back_up(&own, "job-6.bak", &[&named_step(&ended)]);
+    assert_eq!(names, ["job-0.txt", "job-3.bak.keep", "job-5.bak", "job-6.bak"]);
+}
+
+#[test]
+fn a_file_that_may_be_more_than_the_new_one_is_not_replaced_r194() {
+    let server = server_with("own");
+    kvclient(&server, &["app", "add", "shop", "--store"]).succeeded();
+    let home = folder();
+    let path = home.path().join("all.backup");
+    let file = path.to_str().unwrap();
+    kvclient(&server, &["backup", "--to", file]).succeeded();
+    let whole = fs::read(&path).unwrap();
+    let unreadable = whole[..20].to_vec();
+    for (bytes, words, said) in [
+        (&whole, &["backup", "--app", "shop", "--to"][..], "a backup of the whole store"),
+        (&whole, &["export"], "it is a backup"),
+        (&unreadable, &["backup", "--to"], "another store"),
+    ] {
+        fs::write(&path, bytes).unwrap();
+        let refused = kvclient(&server, &[words, &[file]].concat());
+        assert!(refused.code() == 1 && refused.stderr.contains(said), "{refused:?}");
+        assert_eq!(&fs::read(&path).unwrap(), bytes);
+    }
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn two_stores_that_back_up_at_once_never_take_one_name_r194() {
+    let Some(machine) = Machine::new() else { return };
+    let servers = ["production", "staging"].map(server_with);
+    let count_saved = |words: &str| {
+        thread::scope(|scope| {
+            let runs = servers.each_ref().map(|server| scope.spawn(|| machine.run(server, words)));
+            runs.map(|run| run.join().unwrap()).iter().filter(|it| it.code() == 0).count()
+        })
+    };
+    assert_eq!(count_saved("backup --remote s3:bucket/timed --recipient KEY"), 2);
+    assert_eq!(machine.names_in("s3/bucket/timed").len(), 2);
+
+    let saved_count = count_saved("backup --remote s3:bucket/named --recipient KEY --name all");
+    assert_eq!(machine.names_in("s3/bucket/named").len(), saved_count);
+    let file_count = fs::read_dir(machine.path("s3/bucket/named")).unwrap().count();
+    assert_eq!(file_count, 2 * saved_count, "a backup has one label");
 }
 
 #[test]
@@ -95,7 +142,7 @@ fn two_stores_that_share_a_remote_keep_their_backups_and_a_restore_asks_whose_r1
     };
     machine.run(&production, &back_up(2001)).succeeded();
     machine.run(&staging, &back_up(2002)).succeeded();
-    machine.ends(&staging, &back_up(2003), 0, "other stores stay");
+    machine.ends(&staging, &back_up(2003), 0, "another store stay");
     machine.ends(&staging, &back_up(2001), 1, "another store");
     let [kept, newest] = [2001, 2003].map(|year| format!("{}.backup.zst.age", name_of(year)));
     assert_eq!(machine.names_in("s3/bucket/all"), [kept.clone(), newest]);

@@ -1,9 +1,8 @@
 //! `import`: stores every entry of a file or of a running Redis.
 //!
-//! A Redis of which something would not arrive is refused before the first write (R113). Databases
+//! A Redis or a dump of which something would not arrive is refused before the first write (R113). Databases
 //! that have keys and were not chosen are named, and the exit code stays 0.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 
@@ -15,8 +14,9 @@ use transfer::connections::routes::Routes;
 use transfer::connections::server_info;
 use transfer::formats::reading::{Form, Reading};
 use transfer::inventory::Inventory;
+use transfer::inventory::dump::DumpInventory;
 use transfer::inventory::gaps::Without;
-use transfer::inventory::present::Present;
+use transfer::inventory::present::{Brought, Present};
 use transfer::moves::unfinished::Unfinished;
 use transfer::preflight::admission::{Admission, Intake};
 use transfer::sources::open::Origin;
@@ -58,7 +58,7 @@ pub(crate) struct ImportArgs {
 pub(crate) fn show(
     args: &ImportArgs,
     config: &client::Config,
-    client: Option<&mut Client>,
+    mut client: Option<&mut Client>,
 ) -> io::Result<Status> {
     let Ok(inventory) = inventory_of(args, config).inspect_err(|why| complain(why)) else {
         return Ok(Status::Refused);
@@ -66,7 +66,7 @@ pub(crate) fn show(
     let has_limits = client.is_some();
     let mut status = Status::Done;
     if let Some(inventory) = &inventory {
-        let present = client.map(|client| Present::beside(client, inventory)).transpose()?;
+        let present = client.as_deref_mut().map(|it| Present::beside(it, inventory)).transpose()?;
         if let Err(why) = refuse_gaps(inventory, &present.unwrap_or_default(), args) {
             complain(&why);
             status = Status::Refused;
@@ -74,6 +74,12 @@ pub(crate) fn show(
     }
     let origin = origin_of(args, config, Clock::LOCAL, inventory.as_ref());
     let Some((mut source, _)) = open(&origin, args) else { return Ok(Status::Refused) };
+    if let Some(dump) = source.inventory()
+        && let Err(why) = refuse_gaps_of_dump(client, dump, args)
+    {
+        complain(&why);
+        status = Status::Refused;
+    }
     let name = shown(&args.file);
     let scope = &args.redis.scope;
     let read = dry_run::run(&mut *source, &name, args.from_line, config.limits, scope, has_limits)?;
@@ -104,9 +110,12 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
     else {
         return Ok(Status::Refused);
     };
-    if let Some(inventory) = inventory
-        && let Err(why) = admit_inventory(client, inventory, args)
-    {
+    let admitted = match (inventory, source.inventory()) {
+        (Some(inventory), _) => admit_inventory(client, inventory, args),
+        (None, Some(dump)) => refuse_gaps_of_dump(Some(client), dump, args),
+        (None, None) => Ok(()),
+    };
+    if let Err(why) = admitted {
         complain(&why);
         return Ok(Status::Refused);
     }
@@ -174,8 +183,22 @@ fn admit_inventory(
 
 fn refuse_gaps(inventory: &Inventory, present: &Present, args: &ImportArgs) -> Result<(), String> {
     inventory.print_notes("imported");
-    let mut gaps = inventory.gaps(present, &BTreeSet::new());
+    let mut gaps = inventory.gaps(present, &Brought::default());
     gaps.extend(inventory.event_gap(present));
+    args.without.refuse(&gaps)
+}
+
+/// Refuses a dump of which something would not arrive. A dry run may have no `client`.
+fn refuse_gaps_of_dump(
+    client: Option<&mut Client>,
+    dump: &DumpInventory,
+    args: &ImportArgs,
+) -> Result<(), String> {
+    let mut gaps = Vec::from_iter(dump.index_gap(&args.without));
+    if let Some(client) = client.filter(|_| !args.redis.fills_application()) {
+        let clashes = dump.library_gaps(client, &args.redis.scope, &args.without);
+        gaps.extend(clashes.map_err(|error| format!("Ringcask: {error}; nothing was stored"))?);
+    }
     args.without.refuse(&gaps)
 }
 

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use remote::Listed;
 use remote::backups::stem_of;
-use remote::owners::Shelf;
-use transfer::formats::backup_file::BackupReader;
+use remote::owners::{Shelf, UNKNOWN_STORE};
+use transfer::formats::backup_file::{BackupReader, is_backup};
 
 /// Returns the folder of a file.
 pub(super) fn folder_of(path: &Path) -> &Path {
@@ -46,17 +46,27 @@ fn ending_of(path: &Path) -> String {
         .replace(|it: char| it.is_ascii_digit(), "")
 }
 
-/// Adds a file. It counts as a backup if its name has the usual ending, or if it has a backup's head
-/// and ends like the `new` one. So a copy such as `job-1.backup.keep` is never deleted.
+/// Adds a file. It counts as a backup if the `new` one would replace it, if its name has the usual
+/// ending, or if it has a backup's head and ends like the new one. So a copy such as
+/// `job-1.backup.keep` is never deleted.
 fn add(shelf: &mut Shelf, path: &Path, new: &Path) {
     let Some(metadata) = fs::metadata(path).ok().filter(fs::Metadata::is_file) else { return };
     let file = Listed { name: name_of(path), len: metadata.len() };
-    let head = File::open(path).and_then(BackupReader::open).ok();
-    if (head.is_some() && ending_of(path) == ending_of(new)) || stem_of(&file.name).is_some() {
-        shelf.backups.push(file.clone());
+    let opened = File::open(path);
+    // Another user's file, or one of a later version, may be any store's.
+    let may_be_backup = opened.is_err() || is_backup(path);
+    match opened.and_then(BackupReader::open) {
+        Ok(BackupReader { contents, .. }) => {
+            if let Some(store) = contents.store {
+                shelf.add_owner(&file.name, store, contents.only_application());
+            }
+        }
+        Err(_) if may_be_backup => shelf.add_owner(&file.name, UNKNOWN_STORE, None),
+        Err(_) => {}
     }
-    if let Some(store) = head.and_then(|head| head.contents.store) {
-        shelf.stores.insert(file.name.clone(), [store].into());
+    let is_alike = may_be_backup && ending_of(path) == ending_of(new);
+    if is_alike || path == new || stem_of(&file.name).is_some() {
+        shelf.backups.push(file.clone());
     }
     shelf.files.push(file);
 }

@@ -2,8 +2,6 @@
 //!
 //! A backup is of one moment, or fails and leaves no file (R154).
 //!
-//! Servers refuse this command, and an export as a Redis dump, of a `kvclient` before 0.1.15. A
-//! file from servers before 0.1.15 has the libraries of functions as they were just after its moment.
 //! `backup --confirm` exits with 1 if no server has noted the backup.
 
 use std::fs::{self, File};
@@ -24,6 +22,7 @@ use terminal::signals::Signals;
 use transfer::formats::part::Part;
 use transfer::sources::source::Source as _;
 
+use transfer::formats::backup_contents::Contents;
 use transfer::formats::backup_file::BackupWriter;
 use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy, confirm_backup};
 use transfer::sources::cluster::pulled_share::SERVER_LOST;
@@ -73,7 +72,7 @@ pub(crate) fn run(
     path: &Path,
     application: Option<&str>,
     confirming: Confirming,
-    named_store: Option<u128>,
+    named_stores: &[u128],
 ) -> io::Result<Status> {
     let extent = application.map_or(Extent::Everything, Extent::Application);
     if path == Path::new("-") {
@@ -98,7 +97,8 @@ pub(crate) fn run(
     signals.finish(|| {
         let is_server_lost = |error: &io::Error| error.kind() == SERVER_LOST;
         let pulled = with_retries(client, is_server_lost, |client| {
-            replace_file(client, extent, path, named_store)
+            let copy = PulledCopy::open(client, extent, b"").map_err(io::Error::other)?;
+            replace_file(copy, path, named_stores)
         });
         Ok(report(pulled, &name, confirming))
     })
@@ -146,25 +146,29 @@ fn pause(interrupt: Option<&Interrupt>) -> bool {
 }
 
 /// Pulls a backup to a file, which gets its name when it is complete and synced. It replaces
-/// another store's backup only if `named_store` is this one's id (R194).
+/// another store's backup only if both ids are among `named_stores` (R194).
 pub(super) fn replace_file(
-    client: &mut Client,
-    extent: Extent<'_>,
+    copy: PulledCopy,
     path: &Path,
-    named_store: Option<u128>,
+    named_stores: &[u128],
 ) -> io::Result<Pulled> {
-    let copy = PulledCopy::open(client, extent, b"").map_err(io::Error::other)?;
     // A symbolic link stays, and its target is replaced.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let name = name_of(&path);
     let shelf = shelf_of_file(&path);
-    let writer = Writer::new(copy.contents.store.unwrap_or_default(), named_store);
+    let contents = copy.contents.clone();
+    let writer = writer_of(&contents, named_stores);
     writer.check_name(&shelf, &name)?;
     let (part, file) = Part::create_file(&path, 0o600)?;
     let pulled = pull(copy, &file)?;
     writer.check_len(&shelf, &name, pulled.len)?;
     part.finish()?;
     Ok(pulled)
+}
+
+/// Returns whose backup has these contents.
+pub(super) fn writer_of<'a>(contents: &'a Contents, named_stores: &'a [u128]) -> Writer<'a> {
+    Writer::new(contents.store.unwrap_or_default(), contents.only_application(), named_stores)
 }
 
 fn pull_to_pipe(client: &mut Client, extent: Extent<'_>, output: &File) -> io::Result<Pulled> {

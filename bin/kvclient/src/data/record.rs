@@ -59,9 +59,9 @@ pub(crate) struct RecordArgs {
     /// With --follow: also record caches: the databases that are relaxed and may evict any key.
     #[arg(long, requires = "follow")]
     with_caches: bool,
-    /// Let the store of this id take another's place: go on in its history, or replace and delete its backups. A refusal names the id.
-    #[arg(long, value_name = "ID", value_parser = parse_store)]
-    pub(crate) store: Option<u128>,
+    /// Let the store of the first id take another's place: go on in its history, or replace and delete the backups of the stores that follow. A refusal names the ids.
+    #[arg(long = "store", value_name = "ID[,ID...]", value_delimiter = ',', value_parser = parse_store)]
+    pub(crate) stores: Vec<u128>,
 }
 
 fn parse_store(text: &str) -> Result<u128, &'static str> {
@@ -99,12 +99,12 @@ pub(crate) fn run(
         remote,
         recipient,
         keep,
-        store: args.store,
+        store: args.stores.first().copied(),
     });
     let has_remote = destination.is_some();
     let mut shipping = None;
     let settings = history::Config {
-        store: args.store,
+        store: args.stores.first().copied(),
         has_remote,
         ..history::Config::new(servers, every, keep)
     };

@@ -4,15 +4,18 @@
 //! the remote lists it.
 
 use std::io::{self, Write};
+use std::thread;
+use std::time::Duration;
 
 use client::Client;
 use remote::backups::{PLAIN_ENDING, Series};
-use remote::owners::{REFUSED, Shelf, Writer, label_of};
+use remote::owners::{REFUSED, Shelf, Writer};
 use remote::{ENDING, Listed, Recipient, Remote};
 
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
 use transfer::connections::clock::Clock;
+use transfer::formats::backup_contents::Contents;
 use transfer::histories::times::Now;
 use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
 
@@ -21,6 +24,11 @@ use super::retention::KeepArgs;
 
 /// The chunks of an upload are chosen to hold so many bytes, or four times the largest backup so far.
 const EXPECTED_LEN_MIN: u64 = 625 << 30;
+
+/// How often a backup asks for a name that is a time, and the longest pause between two tries. The
+/// pause is random, so that jobs with the same schedule come apart.
+const NAME_TRY_COUNT: usize = 16;
+const NAME_PAUSE_MAX: Duration = Duration::from_secs(4);
 
 /// The options that send a backup or a history to a remote.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -67,15 +75,10 @@ pub(crate) fn run(
     application: Option<&str>,
     args: &RemoteArgs,
     keeping: &KeepArgs,
-    named_store: Option<u128>,
+    named_stores: &[u128],
 ) -> io::Result<Status> {
     // The backup of one application must not pass for a whole one, nor take its place.
     let own_prefix = application.map(|name| format!("{name}-")).unwrap_or_default();
-    // The names decide which backup is the newest, so they come from the store's clock.
-    let by_time = || format!("{own_prefix}{}", Now::local().by(Clock::beside(client)).basic_utc());
-    let stem = args.name.clone().unwrap_or_else(by_time);
-    let ending = if args.recipient.is_some() { ENDING } else { "" };
-    let name = format!("{stem}{PLAIN_ENDING}{ending}");
     let series = match &keeping.series {
         Some(prefix) => Series::Prefixed(prefix),
         None if args.name.is_some() && keeping.keep_count.is_some() => {
@@ -86,22 +89,25 @@ pub(crate) fn run(
     };
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let remote = Remote::new(folder, interrupt.clone());
-    let target =
-        Target { remote: &remote, name: &name, recipient: args.recipient.as_ref(), named_store };
+    let target = Target { remote: &remote, args, own_prefix: &own_prefix, named_stores };
     let extent = application.map_or(Extent::Everything, Extent::Application);
     Signals::take_all(interrupt)?.finish(|| {
-        let shown = format!("{remote}/{name}");
         let stored = remote.check_program().and_then(|()| {
             let is_passing = |error: &io::Error| error.kind() != REFUSED;
             pull::with_retries(client, is_passing, |client| target.store(client, extent))
         });
-        let Stored { pulled, shelf, new, writer } = match stored {
+        let Stored { pulled, contents, shelf, new } = match stored {
             Ok(stored) => stored,
-            Err(error) => return Ok(pull::report(Err(error), &shown, Confirming::AtOnce)),
+            Err(error) => {
+                return Ok(pull::report(Err(error), &remote.to_string(), Confirming::AtOnce));
+            }
         };
+        let shown = format!("{remote}/{}", new.name);
         let status = pull::report(Ok(pulled), &shown, Confirming::AtOnce);
+        let writer = pull::writer_of(&contents, named_stores);
         let mut labels = keeping.apply(&shelf, &new, writer, series, |names| remote.delete(names));
-        labels.extend(shelf.other_labels(&name, writer.store));
+        let own_label = writer.label_of(&new.name);
+        labels.extend(shelf.labels_of(&new.name).into_iter().filter(|it| *it != own_label));
         // A label that stays is an empty file, which the next backup tries again.
         drop(remote.delete(&labels));
         Ok(status)
@@ -111,18 +117,19 @@ pub(crate) fn run(
 /// The file that a backup becomes.
 struct Target<'a> {
     remote: &'a Remote,
-    name: &'a str,
-    recipient: Option<&'a Recipient>,
-    /// The id that the operator has given with `--store`.
-    named_store: Option<u128>,
+    args: &'a RemoteArgs,
+    /// What precedes the time in a name.
+    own_prefix: &'a str,
+    /// The ids that the operator has given with `--store`.
+    named_stores: &'a [u128],
 }
 
 /// A backup that the remote lists, with all files there.
 struct Stored {
     pulled: Pulled,
+    contents: Contents,
     new: Listed,
     shelf: Shelf,
-    writer: Writer,
 }
 
 impl Target<'_> {
@@ -131,32 +138,74 @@ impl Target<'_> {
         let largest_len = shelf.files.iter().map(|it| it.len).max();
         let len_max = largest_len.unwrap_or_default().saturating_mul(4).max(EXPECTED_LEN_MIN);
         let copy = PulledCopy::open(client, extent, b"").map_err(io::Error::other)?;
-        let writer = Writer::new(copy.contents.store.unwrap_or_default(), self.named_store);
-        writer.check_name(&shelf, self.name)?;
-
-        // A new name gets its label first, so that no other store's retention deletes the part. An
-        // old backup must not get this store's label before the new one may replace it.
-        let label = || self.remote.touch(&label_of(self.name, writer.store));
-        let needs_label = !shelf.has_label(self.name, writer.store);
-        let is_replacing = shelf.find(self.name).is_some();
-        if needs_label && !is_replacing {
-            label()?;
-        }
-        let mut upload = self.remote.upload(self.name, len_max)?;
+        let contents = copy.contents.clone();
+        let writer = pull::writer_of(&contents, self.named_stores);
+        let name = self.choose_name(client, &shelf, writer)?;
+        let mut upload = self.remote.upload(&name, len_max)?;
         let write = |output: &mut dyn Write| pull::write(copy, output);
-        let pulled = match self.recipient {
+        let pulled = match &self.args.recipient {
             Some(recipient) => recipient.encrypt(&mut upload, write)?,
             None => write(&mut upload)?,
         };
-        writer.check_len(&shelf, self.name, upload.written_len())?;
-        if needs_label && is_replacing {
-            label()?;
+        // An old backup must not get this store's label before the new one may replace it.
+        if shelf.find(&name).is_some() {
+            writer.check_len(&shelf, &name, upload.written_len())?;
+            self.claim(&shelf, &name, writer)?;
         }
         upload.finish()?;
-
         let shelf = Shelf::at_remote(self.remote.list()?);
-        let new = shelf.find(self.name).cloned();
+        let new = shelf.find(&name).cloned();
         let new = new.ok_or_else(|| io::Error::other("the remote does not list it"))?;
-        Ok(Stored { pulled, new, shelf, writer })
+        Ok(Stored { pulled, contents, new, shelf })
+    }
+
+    /// Returns the name of the backup. If another store has taken the present time, that is a later
+    /// time.
+    fn choose_name(
+        &self,
+        client: &mut Client,
+        shelf: &Shelf,
+        writer: Writer<'_>,
+    ) -> io::Result<String> {
+        if let Some(stem) = &self.args.name {
+            return self.reserve(shelf, stem, writer);
+        }
+        // The names decide which backup is the newest, so they come from the store's clock.
+        let clock = Clock::beside(client);
+        let reserve_now = || {
+            let stem = format!("{}{}", self.own_prefix, Now::local().by(clock).basic_utc());
+            self.reserve(shelf, &stem, writer)
+        };
+        for _ in 1..NAME_TRY_COUNT {
+            match reserve_now() {
+                Err(error) if error.kind() == REFUSED => {}
+                outcome => return outcome,
+            }
+            thread::sleep(NAME_PAUSE_MAX.mul_f64(fastrand::f64()));
+        }
+        reserve_now()
+    }
+
+    /// Returns the name with this stem, if the writer may use it. A new name gets its label now, so
+    /// that no other store takes it, or deletes the part.
+    fn reserve(&self, shelf: &Shelf, stem: &str, writer: Writer<'_>) -> io::Result<String> {
+        let ending = if self.args.recipient.is_some() { ENDING } else { "" };
+        let name = format!("{stem}{PLAIN_ENDING}{ending}");
+        writer.check_name(shelf, &name)?;
+        if shelf.find(&name).is_none() {
+            self.claim(shelf, &name, writer)?;
+        }
+        Ok(name)
+    }
+
+    /// Labels a name, unless another store does so too.
+    fn claim(&self, shelf: &Shelf, name: &str, writer: Writer<'_>) -> io::Result<()> {
+        let label = writer.label_of(name);
+        if shelf.find(name).is_some() && shelf.labels_of(name).contains(&label) {
+            return Ok(());
+        }
+        self.remote.touch(&label)?;
+        let claimed = writer.check_claim(&Shelf::at_remote(self.remote.list()?), name);
+        claimed.inspect_err(|_| drop(self.remote.delete(&[label])))
     }
 }

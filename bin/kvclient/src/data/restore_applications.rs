@@ -22,7 +22,7 @@ use client::Client;
 use terminal::exit_status::complain;
 use transfer::connections::redis_connection::RedisConnection;
 use transfer::connections::scope::Scope;
-use transfer::sinks::omissions;
+use transfer::inventory::own;
 
 use super::restore_plan::{Wanted, adopted_first};
 use crate::answer::Answer;
@@ -137,7 +137,7 @@ pub(super) fn free_databases(client: &mut Client, present: &[Description]) -> io
     let counts = RedisConnection::beside(client)?.key_counts()?;
     let empty = counts.into_iter().filter(|(_, count)| *count == 0);
     let empty = empty.filter_map(|(database, _)| u8::try_from(database).ok());
-    let indexes = omissions::indexes_in(client, &Scope::PLAIN)?;
+    let indexes = own::indexes_in(client, &Scope::PLAIN)?;
     let unused = empty.filter(|database| indexes.iter().all(|index| index.database != *database));
     Ok(unused
         .filter(|database| present.iter().all(|it| !it.databases.contains(database)))

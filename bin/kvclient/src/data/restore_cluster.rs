@@ -141,7 +141,10 @@ impl Restore<'_> {
             scope: plan.plain_scope(),
             routes: plan.routes.clone(),
             libraries,
-            library_rule: LibraryRule::default(),
+            library_rule: LibraryRule {
+                protects_present: !selection.replace,
+                ..LibraryRule::default()
+            },
             moves: Unfinished::default(),
             from: from_part,
             is_resumable: true,

@@ -12,6 +12,7 @@ use terminal::exit_status::{Status, complain};
 use transfer::formats::backup_file::BackupReader;
 
 use super::local_backups::{folder_of, name_of, shelf_beside};
+use super::pull::writer_of;
 
 /// The options that delete old backups.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -32,7 +33,7 @@ impl KeepArgs {
         &self,
         shelf: &Shelf,
         new: &Listed,
-        writer: Writer,
+        writer: Writer<'_>,
         series: Series<'_>,
         delete: impl FnOnce(&[String]) -> io::Result<()>,
     ) -> Vec<String> {
@@ -52,7 +53,7 @@ impl KeepArgs {
     pub(crate) fn around(
         &self,
         path: &Path,
-        named_store: Option<u128>,
+        named_stores: &[u128],
         back_up: impl FnOnce() -> io::Result<Status>,
     ) -> io::Result<Status> {
         let is_file = path != Path::new("-") && (path.is_file() || !path.exists());
@@ -64,19 +65,19 @@ impl KeepArgs {
         }
         let status = back_up()?;
         if status == Status::Done {
-            self.apply_beside(path, named_store)
+            self.apply_beside(path, named_stores)
                 .unwrap_or_else(|error| complain(&format!("warning: old files stay: {error}")));
         }
         Ok(status)
     }
 
-    fn apply_beside(&self, path: &Path, named_store: Option<u128>) -> io::Result<()> {
+    fn apply_beside(&self, path: &Path, named_stores: &[u128]) -> io::Result<()> {
         let Some(prefix) = &self.series else { return Ok(()) };
         let folder = folder_of(path);
         let shelf = shelf_beside(path, prefix)?;
         let new = Listed { name: name_of(path), len: fs::metadata(path)?.len() };
-        let store = BackupReader::open(File::open(path)?)?.contents.store;
-        let writer = Writer::new(store.unwrap_or_default(), named_store);
+        let contents = BackupReader::open(File::open(path)?)?.contents;
+        let writer = writer_of(&contents, named_stores);
         self.apply(&shelf, &new, writer, Series::Prefixed(prefix), |names| {
             names.iter().try_for_each(|name| fs::remove_file(folder.join(name)))
         });

@@ -8,13 +8,14 @@
 //! application's entry names the file. So a repeated command knows that the file is complete, and
 //! does not save what is left after the flush (R160).
 
+use std::io;
 use std::path::Path;
 
 use applications::{Description, Task};
 use serde_json::json;
 use terminal::exit_status::Status;
 use terminal::signals::Signals;
-use transfer::sources::cluster::pulled_copy::Extent;
+use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
 
 use super::pull::{self, Confirming};
 use super::rewind_point::RestorePoint;
@@ -162,7 +163,9 @@ fn set_aside(
 /// Saves a closed application to a file. Returns the id that it had before.
 fn save(admin: &mut Admin<'_>, name: &str, file: &Path) -> Result<u64, Answer> {
     let id = admin.get_ready(name)?.id;
-    let pulled = pull::replace_file(admin.client, Extent::Application(name), file, None);
+    let copy = PulledCopy::open_at_once(admin.client, Extent::Application(name));
+    let pulled =
+        copy.map_err(io::Error::other).and_then(|copy| pull::replace_file(copy, file, &[]));
     if pull::report(pulled, &file.display().to_string(), Confirming::Later) != Status::Done {
         return Err(refused(format!("nothing was restored, because {name} could not be saved")));
     }

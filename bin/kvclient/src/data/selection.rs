@@ -48,7 +48,7 @@ pub(crate) struct Selection {
     keep_existing: bool,
     /// Restore into a cluster that has data, and replace its keys by those of the backup.
     #[arg(long)]
-    replace: bool,
+    pub(super) replace: bool,
     /// With --app: restore it under this name; a new application gets a new password. With --database alone: restore it into this application, which has adopted it. With --map-db alone: into this application's databases.
     #[arg(long = "as", value_name = "NAME", value_parser = parse_name)]
     pub(super) new_name: Option<String>,

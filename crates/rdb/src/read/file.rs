@@ -111,9 +111,7 @@ impl State {
             code @ ..opcode::LOWEST => return self.key(code, input).map(Some),
             opcode::PROPERTY => return Ok(Some(Item::Property(input.string()?, input.string()?))),
             opcode::FUNCTIONS => return Ok(Some(Item::Functions(input.string()?))),
-            opcode::MODULE_STATE => {
-                return Ok(Some(Item::ModuleState(foreign::skip_module(input)?)));
-            }
+            opcode::MODULE_STATE => return foreign::read_module_state(input).map(Some),
             opcode::KEY_METADATA if self.dialect == Dialect::Redis => {
                 foreign::skip_key_metadata(input)?;
                 return Ok(Some(Item::KeyMetadata));

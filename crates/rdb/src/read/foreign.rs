@@ -4,10 +4,14 @@
 use super::cbor;
 use super::input::{Input, check_len};
 use crate::codes::module;
+use crate::element::Item;
 use crate::error::{Error, Result, ensure};
 
 /// The letters of a module type's name. Its id has nine of them, and then 10 bits of version.
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+/// The type under which Redis's search saves the definitions of its indexes.
+const INDEXES_TYPE: &str = "ft_index0";
 
 /// The value of a module's key.
 pub(super) enum ModuleValue {
@@ -36,12 +40,23 @@ pub(super) fn read_module_value(input: &mut Input<'_>) -> Result<ModuleValue> {
     Ok(ModuleValue::Document(text))
 }
 
-/// Skips a module's id and data, and returns the name of its type.
-pub(super) fn skip_module(input: &mut Input<'_>) -> Result<String> {
-    skip_behind(input.number()?, input)
+/// Reads a module's id, and skips the state that it has saved outside of keys.
+pub(super) fn read_module_state(input: &mut Input<'_>) -> Result<Item> {
+    let id = input.number()?;
+    if type_name(id) != INDEXES_TYPE {
+        return skip_behind(id, input).map(Item::ModuleState);
+    }
+    // Redis's number says whether the state precedes the keys. The module's first is the count.
+    let mut count = 0;
+    for _ in 0..2 {
+        ensure(input.number()? == module::UNSIGNED, "the number of search indexes")?;
+        count = input.number()?;
+    }
+    skip_module_data(input)?;
+    Ok(Item::Indexes(count))
 }
 
-/// Does the same when the id has been read.
+/// Skips the data behind a module's id, and returns the name of its type.
 fn skip_behind(id: u64, input: &mut Input<'_>) -> Result<String> {
     skip_module_data(input)?;
     Ok(type_name(id))
@@ -57,7 +72,7 @@ fn skip_module_data(input: &mut Input<'_>) -> Result<()> {
     loop {
         match input.number()? {
             module::END => return Ok(()),
-            1 | 2 => _ = input.number()?,
+            1 | module::UNSIGNED => _ = input.number()?,
             3 => _ = input.array::<4>()?,
             4 => _ = input.array::<8>()?,
             module::STRING => _ = input.string()?,

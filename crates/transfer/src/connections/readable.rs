@@ -39,7 +39,7 @@ impl Readable {
             }
         }
         let has_all_keys = match databases.first() {
-            Some(database) => may_read(scope.beside(client)?, *database, prefix)?,
+            Some(database) => may_read(&mut scope.beside(client)?, (*database).into(), prefix)?,
             None => false,
         };
         Ok(Self { databases, denied_databases, has_all_keys })
@@ -63,13 +63,21 @@ fn may_use(connection: &mut RedisConnection, database: u8) -> io::Result<bool> {
     }
 }
 
-/// Permissions name prefixes, so a user who may read the key `prefix` may read all that begin with it.
-fn may_read(mut connection: RedisConnection, database: u8, prefix: &[u8]) -> io::Result<bool> {
-    connection.select(database.into())?;
-    // The server checks a command when it queues it. The transaction ends with the connection.
+/// Returns whether the user may read all keys that begin with `prefix`, in a database that it may
+/// select. Permissions name prefixes, so it asks for the key `prefix`.
+pub(crate) fn may_read(
+    connection: &mut RedisConnection,
+    database: u32,
+    prefix: &[u8],
+) -> io::Result<bool> {
+    connection.select(database)?;
+    // The server checks a command when it queues it.
     connection.add(&[b"MULTI"]);
     connection.add(&[b"TYPE", prefix]);
+    connection.add(&[b"DISCARD"]);
     connection.send()?;
     connection.reply(|_| ())?;
-    Ok(connection.reply(error_of)?.is_none_or(|why| !why.starts_with(DENIED)))
+    let refusal = connection.reply(error_of)?;
+    connection.reply(|_| ())?;
+    Ok(refusal.is_none_or(|why| !why.starts_with(DENIED)))
 }

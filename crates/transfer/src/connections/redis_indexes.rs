@@ -1,9 +1,15 @@
-//! How messages and checkpoints name a search index.
+//! How messages and checkpoints name a search index, and whether it can be searched.
 
-use std::fmt;
+use std::{fmt, io};
 
 use redis::indexes::SavedIndex;
+use resp::Reply;
 use serde::{Deserialize, Serialize};
+
+use super::redis_connection::RedisConnection;
+
+/// What is wrong with an index that [`is_unloaded`].
+pub(crate) const UNLOADED: &str = "it is defined, but does not fit into memory, so its searches get OOM; raise the servers' --max-memory";
 
 /// Identifies an index. It is shown as in `the index books of database 0`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -28,4 +34,19 @@ impl fmt::Display for IndexName {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "the index {} of database {}", self.name.escape_ascii(), self.database)
     }
+}
+
+/// Returns whether a server has unloaded an index for lack of memory (R175).
+pub(crate) fn is_unloaded(target: &mut RedisConnection, index: &SavedIndex) -> io::Result<bool> {
+    target.select(index.database.into())?;
+    target.call(&[b"FT.INFO", &index.name], has_memory_failure)
+}
+
+fn has_memory_failure(info: &Reply<'_>) -> Option<bool> {
+    let Reply::Array(items) = info else { return None };
+    let mut pairs = items.as_chunks().0.iter();
+    let [_, errors] = pairs.find(|[name, _]| *name == Reply::Bulk(b"Index Errors"))?;
+    let Reply::Array(errors) = errors else { return None };
+    let failure = [Reply::Bulk(b"background indexing status"), Reply::Bulk(b"OOM failure")];
+    Some(errors.as_chunks().0.contains(&failure))
 }

@@ -5,7 +5,7 @@ use terminal::exit_status::complain;
 use super::libraries;
 use crate::inventory::Inventory;
 use crate::inventory::gaps::{Gap, Kind};
-use crate::inventory::present::Present;
+use crate::inventory::present::{Brought, Present};
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
@@ -21,7 +21,10 @@ impl<'a> Completeness<'a> {
     /// Returns that of a move by events.
     pub(super) fn of(inventory: &'a Inventory, target: &mut Target) -> Result<Self, Stop> {
         let present = target.retry(|connection| Present::read(connection, inventory))?;
-        let gaps = inventory.gaps(&present, &libraries::own(target));
+        let events = target.checkpoint.as_ref().and_then(|stored| stored.events.as_ref());
+        let indexes = events.map(|state| state.indexes.clone()).unwrap_or_default();
+        let gaps =
+            inventory.gaps(&present, &Brought { libraries: libraries::own(target), indexes });
         Ok(Self { inventory, present, gaps })
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::RedisConnection;
-use crate::inventory::gaps::foreign_library;
+use crate::inventory::gaps::library_clash;
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
@@ -74,13 +74,13 @@ fn claim(redis: &Redis, target: &mut Target, sources: &[&[u8]]) -> Result<(), St
     for source in sources {
         let name = rdb::library_name(source);
         let is_free = names.contains(&name) || redis.databases.fills_application();
-        match present.get(&name).filter(|_| !is_free) {
-            None => drop(names.insert(name)),
-            Some(other) if other == source => {}
-            Some(_) => {
-                let why = foreign_library(&name);
-                return Err(format!("cannot store the function library {name}: {why}").into());
-            }
+        if is_free || !present.contains_key(&name) {
+            names.insert(name);
+        } else if let Some(why) = library_clash(&present, source) {
+            return Err(format!(
+                "cannot store the function library {name}: {why}, or add --without functions"
+            )
+            .into());
         }
     }
     target.update(|checkpoint| checkpoint.libraries.clone_from(&names))

@@ -133,6 +133,11 @@ impl Default for Contents {
 }
 
 impl Contents {
+    /// Returns the name of the application, if the backup is of that alone.
+    pub fn only_application(&self) -> Option<&str> {
+        self.applications.first().filter(|_| self.is_partial).map(|it| it.name.as_str())
+    }
+
     /// Returns those of a copy with these settings, still without libraries. A half-added application
     /// has no keys yet, and those of a half-removed one or of a temporary sibling are about to go.
     pub(crate) fn of(settings: &Settings) -> Self {

@@ -20,7 +20,9 @@
 //! Version 4 has each index [in the place of a library's source](SavedIndex::to_source). A store at
 //! format level 9 still gets such files.
 
+use std::fs::File;
 use std::io::{self, Read, Write};
+use std::path::Path;
 
 use cluster::{Feature, Level};
 use history::frames::{FrameError, Framer, Frames, OVERHEAD_LEN};
@@ -384,6 +386,14 @@ fn unreadable(error: FrameError) -> io::Error {
 
 fn invalid(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
+/// Returns whether a plain file begins as a backup of any version does.
+pub fn is_backup(path: &Path) -> bool {
+    let mut start = [0; MAGIC.len()];
+    path.is_file()
+        && File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
+        && start == MAGIC
 }
 
 #[cfg(test)]

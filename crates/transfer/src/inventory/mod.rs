@@ -1,4 +1,4 @@
-//! What a running source has, and which of that would not arrive at the target (R113).
+//! What a source has, and which of that would not arrive at the target (R113).
 //!
 //! ```text
 //!   each primary ──▶ server ──▶ Inventory ──┬──▶ rule ──▶ gaps ──▶ a refusal, unless --without
@@ -7,14 +7,17 @@
 //!
 //! `import`, `--follow`, `--finish` and `compare` all begin here, and read only the servers and
 //! databases that the inventory lists. `events` has the one setting that programs depend on.
+//! `dump` finds the gaps of a Redis dump, and `own` those of an export.
 //!
 //! **Owns** the lists of both sides. Only `events` changes anything, at the target.
 //!
 //! **May call** `connections/`.
 
+pub mod dump;
 pub mod events;
 pub mod gaps;
 mod indexes;
+pub mod own;
 pub mod present;
 mod rule;
 pub(crate) mod server;

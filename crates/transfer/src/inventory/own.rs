@@ -1,88 +1,99 @@
-//! What an export would leave out. It may do so only if the user has asked for that (R153).
+//! The inventory of a Ringcask that is exported: what its file would lack (R153).
 
 use std::io;
 
 use applications::Stage;
-use clap::ValueEnum;
 use client::Client;
 use names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 
+use super::events;
+use super::gaps::{Gap, Kind};
+use crate::connections::readable::Readable;
 use crate::connections::redis_connection::{RedisConnection, prefix_pattern, unless_refused};
-use crate::connections::redis_indexes::IndexName;
 use crate::connections::scope::{self, Scope};
 
-/// A part of the data that an export can be told to leave out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub enum Omittable {
-    /// The applications, each of which needs an export of its own.
-    Applications,
-    /// The libraries of functions.
-    Functions,
-    /// The definitions of search indexes.
-    Indexes,
-    /// All keys but the strings of database 0.
-    OtherKeys,
-    /// The times at which keys expire.
-    Expiry,
-    /// All that the user may not read.
-    Hidden,
-    /// The snapshot. Keys are then read one by one, through one server.
-    Snapshot,
+/// What an export asks for, and what its format can hold.
+#[derive(Debug)]
+pub struct Selection<'a> {
+    /// The plain databases, or an application.
+    pub scope: &'a Scope,
+    /// Only the keys that begin with this are wanted.
+    pub prefix: &'a [u8],
+    /// The kinds that the user wants.
+    pub wanted: Vec<Kind>,
+    /// The kinds that the file has a place for.
+    pub held: &'a [Kind],
 }
 
-impl Omittable {
-    /// Returns what saves this part.
-    fn remedy(self) -> &'static str {
-        match self {
-            Self::Applications => "--app NAME exports an application, and `backup --to` saves all",
-            Self::Functions => "a file named .rdb holds functions, except for Redis 6",
-            Self::Indexes => "a file named .jsonl holds indexes",
-            Self::OtherKeys => "a file named .jsonl or .rdb holds all keys",
-            Self::Expiry => "a file named .csv, .tsv, .jsonl or .rdb holds expiry times",
-            Self::Hidden => "a user with `admin` and `read`, and without db=, exports everything",
-            Self::Snapshot => "a user who may make backups exports a snapshot",
+/// What an export is known to lack before any key is read.
+#[derive(Debug, Default)]
+pub struct Foreseen {
+    /// What the store has or may hide, and the file would lack.
+    pub gaps: Vec<Gap>,
+    /// What the store does not tell. One that has lost slots must still give the keys that it has.
+    pub unread: Vec<String>,
+}
+
+impl Selection<'_> {
+    /// Asks the store for what is wanted and would not arrive.
+    pub fn foresee(&self, client: &mut Client) -> Foreseen {
+        let Self { scope, prefix, .. } = *self;
+        let mut foreseen = Foreseen::default();
+        let mut add = |what: &str, found: io::Result<Vec<Gap>>| match found {
+            Ok(gaps) => foreseen.gaps.extend(gaps),
+            Err(error) => foreseen.unread.push(format!("{what}, if there are any: {error}")),
+        };
+        let would_lack = |kind| self.wanted.contains(&kind) && !self.held.contains(&kind);
+        add("hidden keys", Readable::of(client, scope, prefix).map(|it| self.hidden_keys(&it)));
+        if would_lack(Kind::Applications) && scope.name().is_none() {
+            add("applications", applications(client, prefix));
         }
+        if would_lack(Kind::Functions) {
+            add("libraries of functions", functions(client, scope));
+        }
+        if would_lack(Kind::Indexes) {
+            let indexes = indexes_in(client, scope);
+            add("indexes", indexes.map(|all| all.iter().map(Gap::index).collect()));
+        }
+        if would_lack(Kind::Events) {
+            add("keyspace events", event_letters(client, scope));
+        }
+        foreseen.gaps.retain(|gap| self.wanted.contains(&gap.kind));
+        foreseen
+    }
+
+    /// Returns what is wanted, and the user may not read.
+    fn hidden_keys(&self, readable: &Readable) -> Vec<Gap> {
+        let mut hidden = Vec::new();
+        if !readable.has_all_keys {
+            hidden.push(Gap::hidden("keys outside the user's prefixes"));
+        }
+        let wants_all = [Kind::OtherKeys, Kind::Indexes].iter().any(|it| self.wanted.contains(it));
+        let denied = readable.denied_databases.iter().filter(|it| **it == 0 || wants_all);
+        let numbers: Vec<String> = denied.map(ToString::to_string).collect();
+        if !numbers.is_empty() {
+            hidden.push(Gap::hidden(&format!("the data of database {}", numbers.join(", "))));
+        }
+        hidden
     }
 }
 
-/// Data that is there, and that an export does not hold.
-#[derive(Clone, Debug)]
-pub struct Omission {
-    /// The kind of data, as the user names it to leave it out.
-    pub part: Omittable,
-    /// What it is, such as `the function library jobs`.
-    pub what: String,
-}
-
-/// Returns how to get what is omitted, and how to do without it. `asked` is left out already.
-pub fn advice(omissions: &[Omission], asked: &[Omittable]) -> String {
-    let mut parts: Vec<Omittable> = omissions.iter().map(|omission| omission.part).collect();
-    parts.sort();
-    parts.dedup();
-    let remedies: Vec<&str> = parts.iter().map(|part| part.remedy()).collect();
-    let values = asked.iter().chain(&parts).filter_map(Omittable::to_possible_value);
-    let words: Vec<String> = values.map(|value| value.get_name().to_owned()).collect();
-    format!("{}. To export only the rest, add --without {}", remedies.join("; "), words.join(","))
-}
-
-/// Returns the omission of something that the user may not read, so that it may or may not exist.
-pub fn hidden(what: &str) -> Omission {
-    Omission { part: Omittable::Hidden, what: format!("{what}, which this user may not read") }
-}
-
 /// Returns the libraries of functions of a scope.
-pub fn functions(client: &mut Client, scope: &Scope) -> io::Result<Vec<Omission>> {
+fn functions(client: &mut Client, scope: &Scope) -> io::Result<Vec<Gap>> {
     Ok(match unless_refused(scope.beside(client)?.libraries())? {
-        Some(sources) => sources.iter().map(|source| of_library(source)).collect(),
-        None => vec![hidden("any libraries of functions")],
+        Some(sources) => sources.iter().map(|source| Gap::library(source)).collect(),
+        None => vec![Gap::hidden("any libraries of functions")],
     })
 }
 
-/// Returns the omission of the library that has this source.
-pub fn of_library(source: &[u8]) -> Omission {
-    let what = format!("the function library {}", rdb::library_name(source));
-    Omission { part: Omittable::Functions, what }
+/// Returns the setting of events, if the scope has any switched on and tells that.
+fn event_letters(client: &mut Client, scope: &Scope) -> io::Result<Vec<Gap>> {
+    let letters = scope.beside(client)?.setting(events::SETTING)?.map(events::effective);
+    let letters = letters.filter(|letters| !letters.is_empty());
+    let gap =
+        letters.map(|it| Gap { kind: Kind::Events, what: format!("{} {it}", events::SETTING) });
+    Ok(gap.into_iter().collect())
 }
 
 /// Returns the search indexes of those databases of a scope that the user may select.
@@ -95,26 +106,21 @@ pub fn indexes_in(client: &mut Client, scope: &Scope) -> io::Result<Vec<SavedInd
     Ok(indexes)
 }
 
-/// Returns the omission of an index.
-pub fn of_index(index: &SavedIndex) -> Omission {
-    Omission { part: Omittable::Indexes, what: IndexName::of(index).to_string() }
-}
-
 /// Returns the applications with data that an export of the plain databases lacks. A prefix asks
 /// only for the keys of those that the user can list.
-pub fn applications(client: &mut Client, prefix: &[u8]) -> io::Result<Vec<Omission>> {
+fn applications(client: &mut Client, prefix: &[u8]) -> io::Result<Vec<Gap>> {
     let listed = unless_refused(scope::applications(&mut RedisConnection::beside(client)?))?;
     if listed.is_none() && prefix.is_empty() {
-        return Ok(vec![hidden("any applications")]);
+        return Ok(vec![Gap::hidden("any applications")]);
     }
-    let mut omissions = Vec::new();
+    let mut gaps = Vec::new();
     for application in listed.into_iter().flatten().filter(|it| it.stage == Stage::Ready) {
         let what = format!("the application {}", application.name);
         if has_own_data(client, &application.into(), prefix)? {
-            omissions.push(Omission { part: Omittable::Applications, what });
+            gaps.push(Gap { kind: Kind::Applications, what });
         }
     }
-    Ok(omissions)
+    Ok(gaps)
 }
 
 /// Returns whether an application has functions, or keys or indexes outside the plain databases that it has adopted.

@@ -8,6 +8,7 @@ use redis::indexes::SavedIndex;
 
 use super::{Inventory, events};
 use crate::connections::redis_connection::{RedisConnection, unless_refused};
+use crate::connections::redis_indexes::{IndexName, is_unloaded};
 
 /// The target's side. It lacks what the target refuses to tell, so the default is a target that
 /// tells nothing.
@@ -19,8 +20,17 @@ pub struct Present {
     pub(super) libraries: Option<BTreeMap<String, Vec<u8>>>,
     /// The indexes of the databases in which the source has any.
     pub(super) indexes: BTreeMap<u8, Vec<SavedIndex>>,
+    /// Those of them that do not fit into memory.
+    pub(super) unloaded: BTreeSet<IndexName>,
     /// Its `notify-keyspace-events`.
     pub(super) event_letters: Option<String>,
+}
+
+/// The names of what an unfinished move has stored at the target, and so may replace.
+#[derive(Debug, Default)]
+pub struct Brought {
+    pub(crate) libraries: BTreeSet<String>,
+    pub(crate) indexes: BTreeSet<IndexName>,
 }
 
 impl Present {
@@ -45,6 +55,11 @@ impl Present {
         let databases: BTreeSet<u8> = inventory.indexes().keys().map(|it| it.database).collect();
         for database in databases {
             if let Some(indexes) = unless_refused(target.indexes_of(database))? {
+                for index in &indexes {
+                    if unless_refused(is_unloaded(target, index))? == Some(true) {
+                        present.unloaded.insert(IndexName::of(index));
+                    }
+                }
                 present.indexes.insert(database, indexes);
             }
         }

@@ -5,27 +5,38 @@ use std::collections::{BTreeMap, BTreeSet};
 use redis::indexes::SavedIndex;
 
 use super::Inventory;
-use super::gaps::{Gap, Kind, foreign_library};
-use super::present::Present;
-use crate::connections::redis_indexes::IndexName;
+use super::gaps::{Gap, Kind, index_clash, library_clash};
+use super::present::{Brought, Present};
+use crate::connections::redis_indexes::{IndexName, UNLOADED};
 
 impl Inventory {
     /// Returns what a copy would leave behind, apart from the [setting of events](super::events).
-    /// `own_libraries` are those that an unfinished move has brought, and may replace.
-    pub fn gaps(&self, present: &Present, own_libraries: &BTreeSet<String>) -> Vec<Gap> {
+    pub fn gaps(&self, present: &Present, brought: &Brought) -> Vec<Gap> {
         let mut gaps = self.unreadable(present);
         if !self.redis.databases.fills_application() {
-            for source in self.libraries() {
-                let name = rdb::library_name(source);
-                let other = present.libraries.as_ref().and_then(|all| all.get(&name));
-                if other.is_some_and(|it| it != source) && !own_libraries.contains(&name) {
-                    let what = format!("the function library {name}: {}", foreign_library(&name));
-                    gaps.push(Gap { kind: Kind::Functions, what });
-                }
-            }
+            gaps.extend(self.clashes(present, brought));
         }
         let named = self.indexes().into_iter().filter(|(_, definition)| definition.is_none());
         gaps.extend(named.filter_map(|(index, _)| index_difference(&index, None, present)));
+        gaps
+    }
+
+    /// Returns the libraries and indexes that would replace another program's.
+    fn clashes(&self, present: &Present, brought: &Brought) -> Vec<Gap> {
+        let mut gaps = Vec::new();
+        for source in self.libraries() {
+            if !brought.libraries.contains(&rdb::library_name(source)) {
+                let clash = present.libraries.as_ref().and_then(|all| library_clash(all, source));
+                gaps.extend(clash.map(|why| Gap::library(source).because(&why)));
+            }
+        }
+        for (name, definition) in self.indexes() {
+            if let (Some(index), Some(all)) = (definition, present.indexes.get(&name.database))
+                && !brought.indexes.contains(&name)
+            {
+                gaps.extend(index_clash(all, index).map(|why| Gap::index(index).because(&why)));
+            }
+        }
         gaps
     }
 
@@ -49,11 +60,13 @@ impl Inventory {
                 Some(Some(other)) if other != source => "the code differs",
                 Some(Some(_)) => continue,
             };
-            let what = format!("the function library {name}: {how}");
-            gaps.push(Gap { kind: Kind::Functions, what });
+            gaps.push(Gap::library(source).because(how));
         }
         for (index, definition) in self.indexes() {
             gaps.extend(index_difference(&index, definition, present));
+            if present.unloaded.contains(&index) {
+                gaps.push(Gap { kind: Kind::Indexes, what: format!("{index}: {UNLOADED}") });
+            }
         }
         gaps
     }

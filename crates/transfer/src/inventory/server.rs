@@ -10,6 +10,7 @@ use terminal::show;
 use super::events;
 use super::gaps::{Gap, Kind, Without};
 use super::indexes::SourceIndexes;
+use crate::connections::readable::may_read;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_cluster::{CLUSTER_REPLICA, Shard};
 use crate::connections::redis_connection::{
@@ -112,7 +113,8 @@ impl ServerInventory {
     fn list_databases(&mut self, connection: &mut RedisConnection) -> io::Result<()> {
         let map = self.redis.databases.clone();
         let mut counts = self.count_keys(connection)?;
-        if self.info.is_ringcask() && hides_keys(connection, counts.keys().next().copied())? {
+        let selectable = counts.keys().next().copied().unwrap_or(0);
+        if self.info.is_ringcask() && !may_read(connection, selectable, b"")? {
             let what =
                 "the keys that the source's user may not read; it needs `read` without a prefix";
             self.add_gap(Kind::Hidden, what.to_owned());
@@ -203,7 +205,6 @@ impl ServerInventory {
             Ok(libraries) => self.libraries = libraries,
             Err(error) if is_transient(&error) => return Err(error),
             // Redis 6 has no functions. Kvrocks has some, but cannot dump them.
-            Err(error) if count.is_none() && is_unknown_command(&error) => {}
             Err(_) if count.is_none() && lists_no_library(connection)? => {}
             Err(error) => self.add_gap(
                 Kind::Functions,
@@ -249,18 +250,11 @@ impl ServerInventory {
     }
 }
 
-/// Returns whether a Ringcask's `SCAN` leaves keys out. Only a user who may read all keys may read
-/// the empty one. `database` is one that the user may select.
-fn hides_keys(connection: &mut RedisConnection, database: Option<u32>) -> io::Result<bool> {
-    connection.select(database.unwrap_or(0))?;
-    match connection.call(&[b"TYPE", b""], |_| Some(())) {
-        Err(error) if error.to_string().starts_with("NOPERM") => Ok(true),
-        answered => unless_refused(answered).map(|_| false),
-    }
-}
-
 fn lists_no_library(connection: &mut RedisConnection) -> io::Result<bool> {
     let is_empty =
         |reply: &resp::Reply<'_>| Some(matches!(reply, resp::Reply::Array(all) if all.is_empty()));
-    Ok(unless_refused(connection.call(&[b"FUNCTION", b"LIST"], is_empty))? == Some(true))
+    match connection.call(&[b"FUNCTION", b"LIST"], is_empty) {
+        Err(error) if is_unknown_command(&error) => Ok(true),
+        listed => Ok(unless_refused(listed)? == Some(true)),
+    }
 }

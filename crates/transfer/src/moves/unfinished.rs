@@ -131,14 +131,16 @@ impl Unfinished {
 
     /// Returns the notes for an export whose keys have passed [`as_finished`](Self::as_finished).
     pub fn notes_of_export(&self) -> Vec<String> {
-        let mut notes = self.notes("Expiry times in this export are those that --finish will set");
-        if let Some(why) = self.doubt.as_ref().filter(|_| self.shifted_count > 0) {
-            notes.push(format!(
-                "note: {} may be 1,115 years late because of an unfinished move from a Redis, whose checkpoint cannot be read: {why}",
-                show::count(self.shifted_count, "expiry time")
-            ));
-        }
-        notes
+        self.notes("Expiry times in this export are those that --finish will set")
+    }
+
+    /// Returns which deadlines of such an export may be wrong.
+    pub fn unread_deadlines(&self) -> Option<String> {
+        let why = self.doubt.as_ref().filter(|_| self.shifted_count > 0)?;
+        Some(format!(
+            "the true value of {}, which may be 1,115 years late because of an unfinished move from a Redis, whose checkpoint cannot be read: {why}",
+            show::count(self.shifted_count, "expiry time")
+        ))
     }
 
     /// Adds a key of a backup with these `contents` if it is a checkpoint, and returns whether it is.

@@ -7,6 +7,5 @@
 //! **May call** `connections/`, `formats/` and `keys/`, and `sources/` for its trait.
 
 pub mod entry_writer;
-pub mod omissions;
 pub mod rdb_sink;
 pub mod sink;

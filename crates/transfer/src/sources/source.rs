@@ -2,6 +2,7 @@
 
 use std::io;
 
+use crate::inventory::dump::DumpInventory;
 use crate::keys::entry::{End, Found, Place};
 
 /// How much there is to read.
@@ -36,6 +37,11 @@ pub trait Source {
     /// Returns whether the next entry is not there yet, and it is not known when it will come.
     fn is_quiet(&mut self) -> bool {
         false
+    }
+
+    /// Returns what a file is known to have besides its keys, before any of them is read.
+    fn inventory(&self) -> Option<&DumpInventory> {
+        None
     }
 
     /// Returns the sources of the libraries of functions that have been found.

@@ -9,7 +9,7 @@ use terminal::exit_status::complain;
 
 use super::pieces::Existing;
 use crate::connections::redis_connection::RedisConnection;
-use crate::connections::redis_indexes::IndexName;
+use crate::connections::redis_indexes::{IndexName, UNLOADED, is_unloaded};
 
 /// The pause between two looks at an index that is being built.
 const BUILD_PAUSE: Duration = Duration::from_millis(50);
@@ -61,22 +61,7 @@ pub(crate) fn remove(connection: &mut RedisConnection, index: &IndexName) -> io:
 
 /// Checks that no server has unloaded an index for lack of memory (R175).
 pub(super) fn check_fits(connection: &mut RedisConnection, index: &SavedIndex) -> io::Result<()> {
-    connection.select(index.database.into())?;
-    if connection.call(&[b"FT.INFO", &index.name], is_unloaded)? {
-        return Err(io::Error::other(
-            "it is defined, but does not fit into memory, so its searches get OOM; raise the servers' --max-memory",
-        ));
-    }
-    Ok(())
-}
-
-fn is_unloaded(info: &Reply<'_>) -> Option<bool> {
-    let Reply::Array(items) = info else { return None };
-    let mut pairs = items.as_chunks().0.iter();
-    let [_, errors] = pairs.find(|[name, _]| *name == Reply::Bulk(b"Index Errors"))?;
-    let Reply::Array(errors) = errors else { return None };
-    let failure = [Reply::Bulk(b"background indexing status"), Reply::Bulk(b"OOM failure")];
-    Some(errors.as_chunks().0.contains(&failure))
+    if is_unloaded(connection, index)? { Err(io::Error::other(UNLOADED)) } else { Ok(()) }
 }
 
 fn is_indexing(info: &Reply<'_>) -> Option<bool> {

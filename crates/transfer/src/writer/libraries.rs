@@ -3,13 +3,14 @@
 use std::{io, thread};
 
 use redis::indexes::SavedIndex;
+use terminal::exit_status::complain;
 
 use super::indexes;
 use super::link::{Link, final_refusal};
 use super::pieces::Existing;
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::scope::Scope;
-use crate::inventory::gaps::{Kind, Without, foreign_library};
+use crate::inventory::gaps::{Kind, Without, index_clash, library_clash};
 
 /// Returns what a source is, such as `the function library jobs` or `the index books`.
 pub fn describe(source: &[u8]) -> String {
@@ -31,7 +32,7 @@ pub fn counts<'s>(sources: impl IntoIterator<Item = &'s Vec<u8>>) -> (usize, usi
 pub struct LibraryRule {
     /// The kinds that the user does not want.
     pub without: Without,
-    /// Whether a library of the target may be another program's, and so is never replaced (R86).
+    /// Whether a library or an index of the target may be another program's, and so is never replaced (R86).
     pub protects_present: bool,
 }
 
@@ -49,21 +50,33 @@ impl LibraryRule {
         source: &[u8],
         existing: Existing,
     ) -> io::Result<()> {
+        let is_protected = existing == Existing::Replace && self.protects_present;
         if let Some(index) = SavedIndex::in_source(source) {
+            if is_protected {
+                refuse(index_clash(&connection.indexes_of(index.database)?, &index))?;
+            }
             return indexes::create(connection, &index, existing);
         }
-        if existing == Existing::Replace && !self.protects_present {
+        if existing == Existing::Replace && !is_protected {
             return connection.call(&[b"FUNCTION", b"LOAD", b"REPLACE", source], |_| Some(()));
         }
         match connection.call(&[b"FUNCTION", b"LOAD", source], |_| Some(())) {
             Err(error) if error.to_string().starts_with("ERR Library '") => {}
             loaded => return loaded,
         }
-        if existing == Existing::Keep || connection.libraries()?.iter().any(|it| it == source) {
-            return Ok(());
+        let clash = library_clash(&connection.libraries_by_name()?, source);
+        if is_protected {
+            return refuse(clash);
         }
-        Err(io::Error::other(foreign_library(&rdb::library_name(source))))
+        if clash.is_some() {
+            complain(&format!("note: {} had other code, which stays", describe(source)));
+        }
+        Ok(())
     }
+}
+
+fn refuse(clash: Option<String>) -> io::Result<()> {
+    clash.map_or(Ok(()), |why| Err(io::Error::other(why)))
 }
 
 /// The sources of libraries, and the scope that gets them.
@@ -104,6 +117,24 @@ impl Libraries {
         });
         failures
     }
+}
+
+/// Loads the libraries of applications, and then the source's `own` by its rule. Returns those that
+/// the cluster has taken, and a line for each other one.
+pub(super) fn load_all(
+    mut all: Vec<Libraries>,
+    mut own: Libraries,
+    rule: &LibraryRule,
+    link: &mut Link,
+    existing: Existing,
+) -> (Vec<Libraries>, Vec<String>) {
+    let mut failures = Vec::new();
+    for of_application in &mut all {
+        failures.extend(of_application.load(link, &LibraryRule::default(), existing));
+    }
+    failures.extend(own.load(link, rule, existing));
+    all.push(own);
+    (all, failures)
 }
 
 /// Removes the indexes that do not fit into memory, and returns a line for each. Call it when all

@@ -32,7 +32,7 @@ use terminal::{progress, show};
 use super::eviction_pause::EvictionPause;
 use super::expired::Expired;
 use super::kept_keys::KeptKeys;
-use super::libraries::{Libraries, LibraryRule, counts, remove_unloaded};
+use super::libraries::{Libraries, LibraryRule, counts, load_all, remove_unloaded};
 use super::link::Link;
 use super::pieces::{self, Existing, PieceWriter, Written};
 use super::slot_streak::SlotStreak;
@@ -59,7 +59,7 @@ pub struct Rules {
     pub routes: Routes,
     /// Libraries that the source does not name, because they belong to its applications.
     pub libraries: Vec<Libraries>,
-    /// Which libraries and indexes are stored.
+    /// Which of the source's own libraries and indexes are stored.
     pub library_rule: LibraryRule,
     /// The moves whose databases must not be written.
     pub moves: Unfinished,
@@ -145,7 +145,7 @@ pub fn store_all(
     path: &Path,
     rules: Rules,
 ) -> Result<String, Incomplete> {
-    let Rules { scope, routes, mut libraries, existing, .. } = rules;
+    let Rules { scope, routes, libraries, existing, .. } = rules;
     let mut link = Link::beside(client, scope.clone());
     // Pieces are repeated for as long as the client repeats a string.
     link.time_limit = link.config.timeout;
@@ -200,15 +200,12 @@ pub fn store_all(
     let read = import.feed();
     // Those that were met are stored after an early end too, because a later run may skip them. But
     // a source that could not be read may be damaged.
-    if read.is_ok() {
-        libraries.push(Libraries { scope, sources: import.source.libraries() });
+    let (mut libraries, failures) = if read.is_ok() {
+        let own = Libraries { scope, sources: import.source.libraries() };
+        load_all(libraries, own, &rules.library_rule, &mut link, existing)
     } else {
-        libraries.clear();
-    }
-    let failures: Vec<_> = libraries
-        .iter_mut()
-        .flat_map(|it| it.load(&mut link, &rules.library_rule, existing))
-        .collect();
+        (Vec::new(), Vec::new())
+    };
     let unloaded = remove_unloaded(&mut libraries, &mut link);
     let (library_count, index_count) = counts(libraries.iter().flat_map(|it| &it.sources));
     if library_count > 0 {

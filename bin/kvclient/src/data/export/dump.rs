@@ -6,7 +6,7 @@ use std::io::{self, Seek as _, Write};
 
 use client::Client;
 
-use transfer::sinks::omissions::{Omission, of_library};
+use transfer::inventory::gaps::{Gap, Kind};
 use transfer::sinks::rdb_sink::RdbSink;
 
 use super::form::Form;
@@ -17,18 +17,16 @@ use super::snapshot::Snapshot;
 pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::Result<Written> {
     let mut snapshot = Snapshot::open(client, form)?;
     let mut sink = RdbSink::new(file, form.loader, snapshot.taken_at())?;
-    let mut omissions = Vec::new();
-    let functions = if form.wants_functions() { snapshot.functions() } else { Vec::new() };
+    let mut gaps = Vec::new();
+    let functions = if form.wants(Kind::Functions) { snapshot.functions() } else { Vec::new() };
     for source in functions {
         if !sink.write_library(&source)? {
-            let library = of_library(&source);
-            let what = format!("{}; Redis 6 has no functions", library.what);
-            omissions.push(Omission { what, ..library });
+            gaps.push(Gap::library(&source).because("Redis 6 has no functions"));
         }
     }
     let mut written = snapshot.write(&mut sink, form)?;
     written.notes.push(format!("note: loading this dump needs {}", sink.finish()?));
-    Ok(Written { omissions, ..written })
+    Ok(Written { gaps, ..written })
 }
 
 /// Writes them to a pipe. The dump's header is written last, so it is made in a temporary file.

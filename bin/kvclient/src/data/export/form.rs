@@ -4,8 +4,9 @@ use std::os::unix::ffi::OsStrExt as _;
 
 use transfer::connections::scope::Scope;
 use transfer::formats::format::Format;
+use transfer::inventory::gaps::Kind;
+use transfer::inventory::own::Selection;
 use transfer::keys::entry::Found;
-use transfer::sinks::omissions::Omittable;
 use transfer::sinks::rdb_sink::Loader;
 
 use super::ExportArgs;
@@ -19,7 +20,7 @@ pub(super) struct Form<'a> {
     pub(super) format: Format,
     pub(super) has_versions: bool,
     /// The parts that the user has asked to leave out.
-    pub(super) without: &'a [Omittable],
+    pub(super) without: &'a [Kind],
     /// Whether the user has named the format `put`, which asks only for what that can hold.
     is_put_named: bool,
 }
@@ -37,19 +38,28 @@ impl<'a> Form<'a> {
         }
     }
 
-    pub(super) fn wants(self, part: Omittable) -> bool {
-        let is_content = !matches!(part, Omittable::Hidden | Omittable::Snapshot);
-        !(self.without.contains(&part) || self.is_put_named && is_content)
+    pub(super) fn wants(self, kind: Kind) -> bool {
+        // A prefix asks only for keys.
+        if !self.prefix.is_empty() && matches!(kind, Kind::Functions | Kind::Indexes | Kind::Events)
+        {
+            return false;
+        }
+        let is_content = !matches!(kind, Kind::Hidden | Kind::Snapshot);
+        !(self.without.contains(&kind) || self.is_put_named && is_content)
     }
 
-    /// Returns whether libraries of functions belong to the export. A prefix asks only for keys.
-    pub(super) fn wants_functions(self) -> bool {
-        self.wants(Omittable::Functions) && self.prefix.is_empty()
-    }
-
-    /// Returns whether the definitions of indexes belong to the export.
-    pub(super) fn wants_indexes(self) -> bool {
-        self.wants(Omittable::Indexes) && self.prefix.is_empty()
+    /// Returns what the inventory must look for.
+    pub(super) fn selection(self) -> Selection<'a> {
+        Selection {
+            scope: self.scope,
+            prefix: self.prefix,
+            wanted: Kind::OF_EXPORTS.iter().copied().filter(|kind| self.wants(*kind)).collect(),
+            held: match self.format {
+                Format::Rdb => &[Kind::Functions],
+                Format::Jsonl => &[Kind::Indexes],
+                Format::Put | Format::Csv | Format::Tsv => &[],
+            },
+        }
     }
 
     /// Returns a key without what the user has asked to leave out.
@@ -59,10 +69,10 @@ impl<'a> Form<'a> {
             Found::Entry(entry) => (entry.key.is_empty(), &mut entry.end),
             _ => return found,
         };
-        if is_other_key && !self.wants(Omittable::OtherKeys) {
+        if is_other_key && !self.wants(Kind::OtherKeys) {
             return Found::Nothing;
         }
-        if !self.wants(Omittable::Expiry) {
+        if !self.wants(Kind::Expiry) {
             *end = None;
         }
         found

@@ -14,9 +14,9 @@ use indicatif::ProgressBar;
 use terminal::progress;
 use transfer::connections::readable::Readable;
 use transfer::connections::server_info;
+use transfer::inventory::gaps::Kind;
 use transfer::keys::entry::{Entry, Found};
 use transfer::moves::unfinished::Unfinished;
-use transfer::sinks::omissions::Omittable;
 use transfer::sinks::sink::Sink;
 use transfer::sources::source::Source as _;
 use transfer::sources::whole_keys::WholeKeys;
@@ -55,7 +55,7 @@ pub(super) fn write(
     // The limits may have been lowered since a key was stored.
     client.set_limits(server_info::CEILINGS);
     let mut databases = Readable::of(client, form.scope, form.prefix)?.databases;
-    databases.retain(|database| *database == 0 || form.wants(Omittable::OtherKeys));
+    databases.retain(|database| *database == 0 || form.wants(Kind::OtherKeys));
     let mut export = LiveExport {
         moves: Unfinished::find(client, form.scope),
         progress: progress::bar(progress::KEYS_SO_FAR, "exporting", None),
@@ -68,9 +68,10 @@ pub(super) fn write(
     if is_plain && databases.contains(&0) {
         export.write_strings()?;
     }
-    if !is_plain || form.wants(Omittable::OtherKeys) {
+    if !is_plain || form.wants(Kind::OtherKeys) {
         export.write_other_keys(&databases)?;
     }
+    export.unread.extend(export.moves.unread_deadlines());
     Ok(Written {
         notes: export.moves.notes_of_export(),
         unread: export.unread,
@@ -82,7 +83,7 @@ impl LiveExport<'_> {
     /// Writes the strings of the plain database 0.
     fn write_strings(&mut self) -> io::Result<()> {
         let mut expiries = None;
-        if self.form.wants(Omittable::Expiry) {
+        if self.form.wants(Kind::Expiry) {
             expiries = Some(Expiries::open(self.client)?);
         }
         let mut page_count = PAGE_COUNT_FIRST;

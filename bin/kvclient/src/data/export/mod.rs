@@ -46,12 +46,13 @@ use super::pull::with_retries;
 use crate::announcement::announce;
 use crate::answer::{self, Answer};
 use terminal::exit_status::Status;
-use transfer::connections::readable::Readable;
 use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
+use transfer::formats::backup_file::is_backup;
 use transfer::formats::format::Format;
 use transfer::formats::part::Part;
-use transfer::sinks::omissions::{self, Omission, Omittable};
+use transfer::inventory::gaps::{Kind, parser_of};
+use transfer::inventory::own::Foreseen;
 use transfer::sinks::rdb_sink::Loader;
 use transfer::sources::cluster::pulled_share::SERVER_LOST;
 
@@ -65,8 +66,8 @@ pub(crate) struct ExportArgs {
     #[arg(long, value_enum)]
     format: Option<Format>,
     /// Leave these parts out. An export that would lack any other is refused.
-    #[arg(long, value_enum, value_name = "PART[,PART...]", value_delimiter = ',')]
-    without: Vec<Omittable>,
+    #[arg(long, value_parser = parser_of(Kind::OF_EXPORTS), value_name = "PART[,PART...]", value_delimiter = ',')]
+    without: Vec<Kind>,
     /// Also write the version of each value. Not in the format put.
     #[arg(long)]
     with_version: bool,
@@ -116,9 +117,10 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs, application: Option<&s
     announce(client, "export", application);
     let is_stdout = path == Path::new("-");
     let name = if is_stdout { "standard output".into() } else { path.display().to_string() };
-    let foreseen = foresee(client, form);
-    let written = if !foreseen.omissions.is_empty() {
-        Ok(Written { outcome: Outcome::Withheld, ..foreseen })
+    let foreseen = form.selection().foresee(client);
+    let written = if !foreseen.gaps.is_empty() {
+        let Foreseen { gaps, unread } = foreseen;
+        Ok(Written { gaps, unread, outcome: Outcome::Withheld, ..Written::default() })
     } else if is_stdout {
         to_pipe(client, io::stdout().lock(), form).map(|written| written.after(&foreseen))
     } else {
@@ -161,7 +163,7 @@ fn misuse(args: &ExportArgs, form: Form<'_>) -> Option<&'static str> {
             Some("the keys of an application show no versions; leave out --with-version")
         }
         Format::Rdb if args.with_version => Some("a Redis dump has no place for versions"),
-        Format::Rdb if !form.wants(Omittable::Snapshot) => {
+        Format::Rdb if !form.wants(Kind::Snapshot) => {
             Some("a Redis dump is always a snapshot; choose another format, such as jsonl")
         }
         Format::Rdb if args.file == Path::new("-") && io::stdout().is_terminal() => {
@@ -171,55 +173,19 @@ fn misuse(args: &ExportArgs, form: Form<'_>) -> Option<&'static str> {
     }
 }
 
-/// Returns what an export is known to lack before any key is read.
-fn foresee(client: &mut Client, form: Form<'_>) -> Written {
-    let mut foreseen = Written::default();
-    // A cluster that has lost slots may not tell, and must still give the keys that it has.
-    let mut add = |what: &str, found: io::Result<Vec<Omission>>| match found {
-        Ok(omissions) => foreseen.omissions.extend(omissions),
-        Err(error) => foreseen.unread.push(format!("{what}, if there are any: {error}")),
-    };
-    let readable = Readable::of(client, form.scope, form.prefix);
-    add("hidden keys", readable.map(|readable| hidden_keys(&readable, form)));
-    if form.wants(Omittable::Applications) && form.scope.name().is_none() {
-        add("applications", omissions::applications(client, form.prefix));
-    }
-    if form.wants_functions() && form.format != Format::Rdb {
-        add("libraries of functions", omissions::functions(client, form.scope));
-    }
-    if form.wants_indexes() && form.format != Format::Jsonl {
-        let indexes = omissions::indexes_in(client, form.scope);
-        add("indexes", indexes.map(|indexes| indexes.iter().map(omissions::of_index).collect()));
-    }
-    foreseen.omissions.retain(|omission| form.wants(omission.part));
-    foreseen
-}
-
-/// Returns what the export asks for, and its user may not read.
-fn hidden_keys(readable: &Readable, form: Form<'_>) -> Vec<Omission> {
-    let mut hidden = Vec::new();
-    if !readable.has_all_keys {
-        hidden.push(omissions::hidden("keys outside the user's prefixes"));
-    }
-    let wants_all_databases = form.wants(Omittable::OtherKeys) || form.wants_indexes();
-    let denied = readable.denied_databases.iter().filter(|it| **it == 0 || wants_all_databases);
-    let numbers: Vec<String> = denied.map(ToString::to_string).collect();
-    if !numbers.is_empty() {
-        hidden.push(omissions::hidden(&format!("the data of database {}", numbers.join(", "))));
-    }
-    hidden
-}
-
 fn to_path(
     client: &mut Client,
     named: &Path,
     form: Form<'_>,
-    foreseen: &Written,
+    foreseen: &Foreseen,
 ) -> io::Result<Written> {
     // A symbolic link stays, and its target is replaced.
     let path = fs::canonicalize(named).unwrap_or_else(|_| named.to_owned());
     if path.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());
+    }
+    if is_backup(&path) {
+        return Err(io::Error::other("it is a backup, which an export never replaces"));
     }
     // A device or a pipe cannot be replaced, so it is written directly.
     if path.exists() && !path.is_file() {
@@ -233,7 +199,7 @@ fn replace_file(
     client: &mut Client,
     path: &Path,
     form: Form<'_>,
-    foreseen: &Written,
+    foreseen: &Foreseen,
 ) -> io::Result<Written> {
     let (part, file) = Part::create_file(path, 0o600)?;
     let written = match form.format {
@@ -241,7 +207,7 @@ fn replace_file(
         _ => text::export(client, &file, form)?,
     };
     let mut written = written.after(foreseen);
-    if !written.omissions.is_empty() {
+    if !written.gaps.is_empty() {
         written.notes.clear();
         written.outcome = Outcome::Withheld;
         return Ok(written);

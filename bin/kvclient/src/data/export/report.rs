@@ -1,11 +1,13 @@
 //! What an export has written and left out, and how the user is told.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use terminal::exit_status::{Status, complain};
 use terminal::show;
-use transfer::sinks::omissions::{self, Omission};
+use transfer::inventory::gaps::{Gap, Kind, option_without};
+use transfer::inventory::own::Foreseen;
 
 use super::form::Form;
 
@@ -37,7 +39,7 @@ impl Exported {
 pub(super) struct Written {
     pub(super) count: u64,
     /// What the export cannot hold, and the user has not asked to leave out.
-    pub(super) omissions: Vec<Omission>,
+    pub(super) gaps: Vec<Gap>,
     /// What could not be read.
     pub(super) unread: Vec<String>,
     pub(super) notes: Vec<String>,
@@ -57,20 +59,18 @@ pub(super) enum Outcome {
 
 impl Written {
     /// Adds what could not be read before the first key.
-    pub(super) fn after(self, foreseen: &Self) -> Self {
+    pub(super) fn after(self, foreseen: &Foreseen) -> Self {
         Self { unread: [foreseen.unread.clone(), self.unread].concat(), ..self }
     }
 
     /// Returns what the user is told of an export to `name`.
     pub(super) fn report(self, name: &str, form: Form<'_>) -> Exported {
-        let omitted = self.omissions.iter().map(|omission| &omission.what);
+        let omitted = self.gaps.iter().map(|gap| &gap.what);
         let lacking: Vec<_> =
             omitted.chain(&self.unread).map(|what| format!("not exported: {what}")).collect();
         let status = if lacking.is_empty() { Status::Done } else { Status::Refused };
         let mut remarks = [self.notes, lacking].concat();
-        if !self.omissions.is_empty() {
-            remarks.push(omissions::advice(&self.omissions, form.without));
-        }
+        remarks.extend(advice(&self.gaps, form.without));
         let records = show::count(self.count, "record");
         let summary = match self.outcome {
             Outcome::Delivered if status == Status::Done => format!("exported {records} to {name}"),
@@ -82,4 +82,26 @@ impl Written {
         };
         Exported { status, remarks, summary: Some(summary) }
     }
+}
+
+/// Returns how to get what an export lacks, and how to do without it. `asked` is left out already.
+fn advice(gaps: &[Gap], asked: &[Kind]) -> Option<String> {
+    let option = option_without(asked, gaps)?;
+    let kinds: BTreeSet<Kind> = gaps.iter().map(|gap| gap.kind).collect();
+    let remedies: Vec<&str> = kinds.into_iter().filter_map(remedy).collect();
+    Some(format!("{}. To export only the rest, add {option}", remedies.join("; ")))
+}
+
+/// Returns what saves the things of a kind.
+fn remedy(kind: Kind) -> Option<&'static str> {
+    Some(match kind {
+        Kind::Applications => "--app NAME exports an application, and `backup --to` saves all",
+        Kind::Functions => "a file named .rdb holds functions, except for Redis 6",
+        Kind::Indexes => "a file named .jsonl holds indexes",
+        Kind::OtherKeys => "a file named .jsonl or .rdb holds all keys",
+        Kind::Expiry => "a file named .csv, .tsv, .jsonl or .rdb holds expiry times",
+        Kind::Hidden => "a user with `admin` and `read`, and without db=, exports everything",
+        Kind::Events => "a backup holds the settings",
+        Kind::Databases | Kind::Snapshot => return None,
+    })
 }

@@ -57,7 +57,8 @@ impl Snapshot {
         let progress = progress::bar(progress::RECORDS, "exporting", Some(self.copy.key_count));
         let count = sink::copy(self, sink, &progress, |found| form.wanted_part(found))?;
         let notes = [self.copy.notes(), self.moves.notes_of_export()].concat();
-        Ok(Written { count, notes, ..Written::default() })
+        let unread = self.moves.unread_deadlines().into_iter().collect();
+        Ok(Written { count, unread, notes, ..Written::default() })
     }
 
     /// Returns a key in the database in which its application has it.

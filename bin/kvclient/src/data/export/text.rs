@@ -6,10 +6,11 @@ use client::Client;
 
 use terminal::show;
 use transfer::formats::format::Format;
+use transfer::inventory::gaps::{Gap, Kind};
+use transfer::inventory::own::indexes_in;
 use transfer::keys::entry::{Entry, Found};
 use transfer::keys::piece::{Part, Piece, Tally};
 use transfer::sinks::entry_writer::{EntryWriter, Extras};
-use transfer::sinks::omissions::{self, Omission, Omittable};
 use transfer::sinks::sink::Sink;
 use transfer::sources::cluster::pulled_copy::may_pull;
 
@@ -44,8 +45,8 @@ pub(super) fn export(
     output: impl Write,
     form: Form<'_>,
 ) -> io::Result<Written> {
-    let wants_indexes = form.wants_indexes() && form.format == Format::Jsonl;
-    if form.wants(Omittable::Snapshot) && may_pull(client)? {
+    let wants_indexes = form.wants(Kind::Indexes) && form.format == Format::Jsonl;
+    if form.wants(Kind::Snapshot) && may_pull(client)? {
         let mut snapshot = Snapshot::open(client, form)?;
         let mut sink = TextSink::new(client, output, form)?;
         let written = snapshot.write(&mut sink, form)?;
@@ -57,7 +58,7 @@ pub(super) fn export(
     let mut sink = TextSink::new(client, output, form)?;
     let mut written = live::write(client, &mut sink, form)?;
     if wants_indexes {
-        match omissions::indexes_in(client, form.scope) {
+        match indexes_in(client, form.scope) {
             Ok(indexes) => indexes.iter().try_for_each(|index| sink.writer.write_index(index))?,
             Err(error) => written.unread.push(format!("indexes, if there are any: {error}")),
         }
@@ -67,8 +68,7 @@ pub(super) fn export(
 
 impl<W: Write> TextSink<W> {
     fn new(client: &Client, output: W, form: Form<'_>) -> io::Result<Self> {
-        let extras =
-            Extras { has_ends: form.wants(Omittable::Expiry), has_versions: form.has_versions };
+        let extras = Extras { has_ends: form.wants(Kind::Expiry), has_versions: form.has_versions };
         let output = BufWriter::with_capacity(WRITE_LEN, output);
         Ok(Self {
             writer: EntryWriter::new(output, form.format, extras)?,
@@ -100,11 +100,11 @@ impl<W: Write> TextSink<W> {
         self.writer.finish()?;
         let mut written = Written { count: self.count, ..read };
         for what in self.others.lines(ONLY_STRINGS) {
-            written.omissions.push(Omission { part: Omittable::OtherKeys, what });
+            written.gaps.push(Gap { kind: Kind::OtherKeys, what });
         }
         if self.format == Format::Put && self.expiring_count > 0 {
             let what = format!("the expiry of {}", show::count(self.expiring_count, "key"));
-            written.omissions.push(Omission { part: Omittable::Expiry, what });
+            written.gaps.push(Gap { kind: Kind::Expiry, what });
         }
         Ok(written)
     }

@@ -2,8 +2,8 @@
 //!
 //! No event tells of either. So they are copied after each scan, and again by the finishing step.
 //! Both first delete those that the source no longer has. The checkpoint has the names of all that
-//! the move has brought, and only those are deleted. A source's index replaces the target's own
-//! of the same name, as in any import, and then counts as the move's.
+//! the move has brought, and only those are replaced and deleted. An index that the target has with
+//! the same definition stays the other program's.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::sides::Relation;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_indexes::IndexName;
 use crate::follow::libraries;
-use crate::inventory::gaps::Kind;
+use crate::inventory::gaps::{Kind, index_clash};
 use crate::moves::stop::Stop;
 use crate::writer::indexes;
 use crate::writer::pieces::Existing;
@@ -29,11 +29,17 @@ pub(super) fn copy(
     if relation != Relation::SameScope {
         libraries::load(redis, target, &Vec::from_iter(origin.libraries()))?;
     }
-    // The names come first, so that an interrupted copy leaves nothing that is not known.
-    update_state(target, |state| {
-        state.indexes.extend(origin.indexes().into_iter().map(IndexName::of));
-    })?;
     for index in origin.indexes() {
+        let name = IndexName::of(index);
+        let is_free =
+            state_of(target).indexes.contains(&name) || redis.databases.fills_application();
+        let present = target.retry(|connection| connection.indexes_of(index.database))?;
+        if is_free || present.iter().all(|other| other.name != index.name) {
+            // The name comes first, so that an interrupted copy leaves nothing that is not known.
+            update_state(target, |state| state.indexes.extend([name.clone()]))?;
+        } else if let Some(why) = index_clash(&present, index) {
+            return Err(format!("cannot store {name}: {why}, or add --without indexes").into());
+        }
         target.retry(|connection| indexes::create(connection, index, Existing::Replace))?;
     }
     Ok(())

@@ -54,7 +54,7 @@ impl LinkedCopies {
     /// # Errors
     /// Why some slot is in no undamaged copy. No copy stays then.
     pub fn of_all(client: &mut Client, folder: &str) -> Result<Self, String> {
-        let sealed = moment::seal(client, Purpose::AllFolders(folder))?;
+        let sealed = moment::seal(client, Purpose::AllFolders(folder), moment::TURN_WAIT_MAX)?;
         Self::link(sealed, |server| path_in(folder, server)).keep_if_whole()
     }
 
@@ -63,7 +63,7 @@ impl LinkedCopies {
     /// # Errors
     /// Why it cannot copy all slots. No copy stays then.
     pub fn of_one(client: &mut Client, folder: &str) -> Result<Self, String> {
-        let sealed = moment::seal(client, Purpose::OneFolder(folder))?;
+        let sealed = moment::seal(client, Purpose::OneFolder(folder), moment::TURN_WAIT_MAX)?;
         Self::link(sealed, |_| folder.to_owned()).keep_if_whole()
     }
 

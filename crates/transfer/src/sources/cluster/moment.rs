@@ -6,7 +6,8 @@
 //!                       ▲─ a longer pause ─┘
 //! ```
 //!
-//! If no try succeeds, the backup fails. These steps may be repeated:
+//! A server takes part in one backup or export at a time, so a later one waits for its turn. If no
+//! try succeeds, the backup fails. These steps may be repeated:
 //!
 //! * `cut at <moment>` seals the server's files, and returns the slots that it has led at that
 //!   moment. The argument is the whole reply that gave the moment, and may exceed the limit of
@@ -14,12 +15,13 @@
 //! * `cut copies <moment>` also returns the slots of which it has had a replica.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{iter, thread};
 
 use client::{Client, Error};
 use cluster::history::{MomentId, PAUSE_MAX, PAUSE_USUAL, Reply, Request, Take};
 use terminal::advice::explain;
+use terminal::exit_status::complain;
 
 use super::linked_copies::path_in;
 use super::pulled_share::Holder;
@@ -32,6 +34,16 @@ use crate::threads::at_once;
 /// How often a moment is taken. The rests between the tries add up to five seconds, which outlasts a
 /// failover.
 const TRY_COUNT: usize = 8;
+
+/// The usual limit of the wait for another backup. A job that runs each hour then does not pile up.
+pub(super) const TURN_WAIT_MAX: Duration = Duration::from_hours(1);
+
+/// The longest pause between two asks for the turn. It is random, because two backups that each
+/// have some of the servers would otherwise meet again.
+const TURN_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// How a server refuses a backup while it takes part in another.
+const BUSY: &str = "another backup of the cluster is under way";
 
 /// What becomes of the sealed files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,11 +85,31 @@ struct Sealing<'a> {
     servers: Sealed,
 }
 
-/// Has the servers of `client` seal their files.
+/// Has the servers of `client` seal their files. Waits up to `wait_max` for another backup's end.
 ///
 /// # Errors
 /// Why they have no moment with all slots.
-pub(super) fn seal(client: &mut Client, purpose: Purpose<'_>) -> Result<Sealed, String> {
+pub(super) fn seal(
+    client: &mut Client,
+    purpose: Purpose<'_>,
+    wait_max: Duration,
+) -> Result<Sealed, String> {
+    let begun_at = Instant::now();
+    let mut has_told = false;
+    loop {
+        match try_to_seal(client, purpose) {
+            Err(why) if why.contains(BUSY) && begun_at.elapsed() < wait_max => {}
+            outcome => return outcome,
+        }
+        if !has_told {
+            complain(&"another backup or export is under way; waiting for its end");
+            has_told = true;
+        }
+        thread::sleep(TURN_PAUSE_MAX.mul_f64(fastrand::f64()));
+    }
+}
+
+fn try_to_seal(client: &mut Client, purpose: Purpose<'_>) -> Result<Sealed, String> {
     let mut sealing = Sealing { purpose, asked: BTreeSet::new(), servers: Sealed::default() };
     sealing.add_new(client).map_err(|error| explain(&error))?;
     if sealing.seal_at_moment(client) {
@@ -91,8 +123,8 @@ pub(super) fn seal(client: &mut Client, purpose: Purpose<'_>) -> Result<Sealed, 
 ///
 /// # Errors
 /// Why they have no moment with all slots.
-pub(super) fn hold(client: &mut Client) -> Result<Held, String> {
-    let Sealed { mut parts, mut problems, store, .. } = seal(client, Purpose::Pull)?;
+pub(super) fn hold(client: &mut Client, wait_max: Duration) -> Result<Held, String> {
+    let Sealed { mut parts, mut problems, store, .. } = seal(client, Purpose::Pull, wait_max)?;
     let times = at_once(&mut parts, |part| part.ask("hold").map(End));
     problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
     let holders = parts

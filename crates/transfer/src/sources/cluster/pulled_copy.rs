@@ -91,11 +91,31 @@ pub struct PulledCopy {
 
 impl PulledCopy {
     /// Has the servers of `client` hold a moment, to read the keys that begin with `prefix`.
+    /// Waits for the end of another backup.
     ///
     /// # Errors
     /// Why there is no copy of all slots, or none of one moment.
     pub fn open(client: &mut Client, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
-        let Held { mut holders, problems, store } = hold(client)?;
+        let held = hold(client, moment::TURN_WAIT_MAX)?;
+        Self::of(held, client, extent, prefix)
+    }
+
+    /// Has them hold a moment with all keys of `extent`, whose clients wait meanwhile.
+    ///
+    /// # Errors
+    /// The same, or another backup is under way.
+    pub fn open_at_once(client: &mut Client, extent: Extent<'_>) -> Result<Self, String> {
+        let held = hold(client, Duration::ZERO)?;
+        Self::of(held, client, extent, b"")
+    }
+
+    fn of(
+        held: Held,
+        client: &mut Client,
+        extent: Extent<'_>,
+        prefix: &[u8],
+    ) -> Result<Self, String> {
+        let Held { mut holders, problems, store } = held;
         let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
         let shares = share_out(&whole).ok_or_else(|| problems.join("\n"))?;
         let mut contents = read_contents(&mut holders, &shares, extent)?;
@@ -222,11 +242,11 @@ pub fn may_pull(client: &mut Client) -> io::Result<bool> {
 }
 
 /// Has the servers hold their copies, and shows meanwhile that it waits.
-fn hold(client: &mut Client) -> Result<Held, String> {
+fn hold(client: &mut Client, wait_max: Duration) -> Result<Held, String> {
     let sign = progress::bar(progress::WAIT, "the servers are choosing a moment", None);
     sign.enable_steady_tick(Duration::from_millis(100));
     server_info::adopt_limits(client)?;
-    moment::hold(client)
+    moment::hold(client, wait_max)
 }
 
 /// Reads whose keys the copy has, as far as they are wanted.

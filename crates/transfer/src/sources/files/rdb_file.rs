@@ -14,6 +14,7 @@ use super::foreign::{OF_REDIS, OF_REDIS_LOG};
 use super::input::Input;
 use super::rdb_source::RdbSource;
 use crate::connections::redis_databases::DatabaseMap;
+use crate::inventory::dump::DumpInventory;
 use crate::sources::source::{Amount, Opened};
 
 /// How many bytes are read at once.
@@ -40,8 +41,8 @@ pub(crate) fn open(
     let form = if file_len.is_some() { progress::BYTES } else { progress::BYTES_SO_FAR };
     let progress = progress::bar(form, "checking", file_len);
     let mut pass = FirstPass { input, copy: file_len.is_none().then(Spool::default), progress };
-    let len = match check(&mut pass) {
-        Ok(len) => len,
+    let (len, inventory) = match check(&mut pass) {
+        Ok(checked) => checked,
         Err(why) => return Ok(Err(why)),
     };
     let again: Box<dyn Read> = match pass.copy {
@@ -49,17 +50,20 @@ pub(crate) fn open(
         None => Box::new(pass.input.rewound()?),
     };
     let source = RdbSource::open(BufReader::with_capacity(READ_LEN, again), limits, databases)?;
-    Ok(Ok((Box::new(source), Amount::Bytes(len))))
+    Ok(Ok((Box::new(source.with_inventory(inventory)), Amount::Bytes(len))))
 }
 
-/// Reads a dump to its end. Returns its length, or why it cannot be imported.
-fn check(pass: &mut FirstPass) -> Result<u64, String> {
+/// Reads a dump to its end. Returns its length and inventory, or why it cannot be imported.
+fn check(pass: &mut FirstPass) -> Result<(u64, DumpInventory), String> {
     let reader = BufReader::with_capacity(READ_LEN, pass);
     let mut file = FileReader::open(reader).map_err(|error| explain(&error, ""))?;
     let mut last_key = None;
+    let mut inventory = DumpInventory::default();
     loop {
         match file.next_item() {
             Ok(Some(Item::Key(key, _))) => last_key = Some(key.name),
+            Ok(Some(Item::Functions(source))) => inventory.libraries.push(source),
+            Ok(Some(Item::Indexes(count))) => inventory.index_count = count,
             Ok(Some(_)) => {}
             Ok(None) => break,
             Err(error) => {
@@ -78,7 +82,7 @@ fn check(pass: &mut FirstPass) -> Result<u64, String> {
             "bytes follow the dump's end; if this is a Redis log (AOF), {OF_REDIS_LOG}"
         ));
     }
-    Ok(file.offset())
+    Ok((file.offset(), inventory))
 }
 
 fn explain(error: &rdb::Error, place: &str) -> String {

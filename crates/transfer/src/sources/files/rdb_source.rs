@@ -13,6 +13,7 @@ use terminal::show;
 
 use super::foreign::OF_REDIS_LOG;
 use crate::connections::redis_databases::DatabaseMap;
+use crate::inventory::dump::DumpInventory;
 use crate::keys::entry::{End, Entry, Found, Place};
 use crate::keys::held_key::HeldKey;
 use crate::keys::piece::{Part, Row, Tally};
@@ -38,6 +39,7 @@ pub(crate) struct RdbSource<R> {
     /// The number of keys in each database that is not wanted.
     unchosen_databases: BTreeMap<u32, u64>,
     libraries: Vec<Vec<u8>>,
+    inventory: Option<DumpInventory>,
     left_out: BTreeSet<String>,
     notes: BTreeSet<String>,
 }
@@ -56,9 +58,15 @@ impl<R: Read> RdbSource<R> {
             high_databases: BTreeMap::new(),
             unchosen_databases: BTreeMap::new(),
             libraries: Vec::new(),
+            inventory: None,
             left_out: BTreeSet::new(),
             notes: BTreeSet::new(),
         })
+    }
+
+    /// Notes what an earlier reading of the whole dump has found.
+    pub(crate) fn with_inventory(self, inventory: DumpInventory) -> Self {
+        Self { inventory: Some(inventory), ..self }
     }
 
     /// Returns the database that a key gets, or counts the key as left out.
@@ -112,9 +120,6 @@ impl<R: Read> RdbSource<R> {
             Item::KeyMetadata => {
                 self.left_out.insert("the data that a module has attached to keys".to_owned());
             }
-            Item::ModuleState(name) if name == "ft_index0" => self.note(
-                "search indexes, if the Redis had any, are left out; FT.CREATE builds them from the keys",
-            ),
             // The modules that come with Redis 8 save a state even if nobody uses them.
             Item::ModuleState(name) => {
                 self.note(&format!("the state of the module {name} was skipped"))
@@ -124,7 +129,8 @@ impl<R: Read> RdbSource<R> {
                     "the later writes, because this is only the base of a Redis log (AOF); {OF_REDIS_LOG}"
                 ));
             }
-            Item::Property(..) => {}
+            // The inventory has named the indexes.
+            Item::Indexes(_) | Item::Property(..) => {}
         }
         Ok(None)
     }
@@ -159,6 +165,10 @@ impl<R: Read> Source for RdbSource<R> {
 
     fn libraries(&self) -> Vec<Vec<u8>> {
         self.libraries.clone()
+    }
+
+    fn inventory(&self) -> Option<&DumpInventory> {
+        self.inventory.as_ref()
     }
 
     fn position(&self) -> u64 {
