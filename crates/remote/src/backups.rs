@@ -79,6 +79,8 @@ fn unfinished_backup(file: &Listed) -> Option<&str> {
 pub enum Warning {
     /// This backup sorts after the new one.
     Later(String),
+    /// No backup is of the series, so its prefix may be mistyped.
+    EmptySeries,
     /// Another store has written so many backups of the series, which this store leaves alone.
     OtherStore {
         /// Their number.
@@ -101,6 +103,9 @@ impl fmt::Display for Warning {
             Self::Later(name) => {
                 write!(f, "{name} sorts after the new backup, and counts as the newest backup")
             }
+            Self::EmptySeries => f.write_str(
+                "nothing is deleted, because no backup's name begins with --series and a digit",
+            ),
             Self::OtherStore { count, option } => write!(
                 f,
                 "the backups of another store stay, {count} in all; with `{option}` they count as this store's"
@@ -154,6 +159,9 @@ pub fn retention(
     if let Some(newest) = others.first().filter(|it| is_in_series && is_later(&it.name)) {
         retention.warnings.push(Warning::Later(newest.name.clone()));
     }
+    if !shelf.backups.iter().any(|it| series.has(&it.name)) {
+        retention.warnings.push(Warning::EmptySeries);
+    }
     let other_count = kept_count.saturating_sub(is_in_series.into()) as usize;
     let mut surplus = Vec::new();
     let mut largest_len = new.len;
@@ -197,6 +205,7 @@ mod tests {
             ("j-8 j-9", "j-1", "j-8", 1),
             ("j-9 j-10 j-011", "j-12", "j-10 j-9", 0),
             ("j-1 j-2 j-3", "by-hand", "j-1", 0),
+            ("k-1 k-2 k-3", "k-4", "", 1),
             ("j-old k-1 j-1.txt j-2 j-3.backup.zst.age", "j-4", "j-2", 0),
             ("j-1.backup.inconsistent k-1.backup.part", "j-4", "j-1.backup.inconsistent", 0),
             ("j-1.backup.7.part j-5.backup.7.part", "j-4", "j-1.backup.7.part", 0),
@@ -205,7 +214,7 @@ mod tests {
             let shelf = Shelf::at_remote(files);
             let decided =
                 retention(&shelf, &file(new), Writer::new(1, None, &[]), Series::Prefixed("j-"), 2);
-            let expected: Vec<_> = obsolete.split(' ').map(|word| file(word).name).collect();
+            let expected: Vec<_> = obsolete.split_whitespace().map(|it| file(it).name).collect();
             assert_eq!(decided.obsolete, expected, "{before}");
             assert_eq!(decided.warnings.len(), warning_count, "{before}");
         }

@@ -124,6 +124,13 @@ fn two_stores_that_back_up_at_once_never_take_one_name_r194() {
     assert_eq!(count_saved("backup --remote s3:bucket/timed --recipient KEY"), 2);
     assert_eq!(machine.names_in("s3/bucket/timed").len(), 2);
 
+    // An application's backup does not hide which whole one is the newest.
+    machine.run(&servers[0], "app add shop --store").succeeded();
+    machine
+        .run(&servers[0], "backup --remote s3:bucket/timed --recipient KEY --app shop")
+        .succeeded();
+    machine.run(&servers[0], "verify s3:bucket/timed --identity backup.key").succeeded();
+
     let saved_count = count_saved("backup --remote s3:bucket/named --recipient KEY --name all");
     assert_eq!(machine.names_in("s3/bucket/named").len(), saved_count);
     let file_count = fs::read_dir(machine.path("s3/bucket/named")).unwrap().count();

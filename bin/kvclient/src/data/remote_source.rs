@@ -39,9 +39,11 @@ pub(crate) fn is_remote(path: &Path, identity: Option<&Path>) -> bool {
 
 impl RemoteSource {
     /// Opens the backup that `path` names. Of a folder it opens the history, or else the newest backup.
+    /// A backup of one application counts only if that `application` is wanted.
     pub(super) fn open(
         path: &Path,
         identity: Option<&Path>,
+        application: Option<&str>,
         interrupt: Interrupt,
     ) -> io::Result<Self> {
         let keys = identity.map(Identities::read).transpose()?.unwrap_or_default();
@@ -71,7 +73,13 @@ impl RemoteSource {
             return Ok(Self::History(RemoteFolder::new(remote, &listed, keys)));
         }
         let shelf = Shelf::at_remote(listed);
-        let backups: Vec<_> = shelf.backups.iter().rev().collect();
+        let mut backups: Vec<_> = shelf.backups.iter().rev().collect();
+        let is_unwanted = |backup: &&Listed| {
+            shelf.applications.get(&backup.name).is_some_and(|it| Some(it.as_str()) != application)
+        };
+        if !backups.iter().all(is_unwanted) {
+            backups.retain(|backup| !is_unwanted(backup));
+        }
         // Only names that are times say which backup is the newest.
         match &backups[..] {
             [] => Err(io::Error::other("found no history and no backup there")),

@@ -52,7 +52,8 @@ impl Request<'_> {
         let mut remote_backup = None;
         let mut history: Option<Arc<dyn Folder + Send + Sync>> = None;
         if is_remote(path, self.identity) {
-            let source = RemoteSource::open(path, self.identity, interrupt.clone());
+            let source =
+                RemoteSource::open(path, self.identity, self.application, interrupt.clone());
             match source.map_err(|error| self.unreadable(&error))? {
                 RemoteSource::History(folder) => history = Some(Arc::new(folder)),
                 RemoteSource::Backup(backup) => remote_backup = Some(backup),

@@ -67,7 +67,7 @@ fn run_for_remote(
     out: &mut impl Write,
 ) -> io::Result<Status> {
     let interrupt = Interrupt::default();
-    let open = || RemoteSource::open(path, identity, interrupt.clone());
+    let open = || RemoteSource::open(path, identity, None, interrupt.clone());
     let reopen = &|| match open() {
         Ok(RemoteSource::History(folder)) => Some(folder),
         _ => None,
