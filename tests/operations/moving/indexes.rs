@@ -147,10 +147,24 @@ fn a_command_fails_if_the_source_refuses_to_name_its_indexes_unless_it_has_none(
 }
 
 #[test]
+fn a_ringcask_that_is_still_the_target_of_a_move_is_no_source_r86() {
+    let Some(mut redis) = Redis::start("") else { return };
+    redis.write("SET session 1 EX 9000");
+    let [middle, last] = [(); 2].map(|()| standalone());
+    drop(redis.follow(middle.address()));
+    let way = Move { nodes: &[middle.address()], target: last.address(), options: "" };
+    way.start("import").ends(1, "--finish it first");
+    assert_eq!(ask(last.address(), "DBSIZE"), ":0");
+    redis.kvclient(middle.address(), "import --finish").ends(0, "");
+    way.start("import").ends(0, "stored 1 record");
+}
+
+#[test]
 fn kvrocks_has_one_database_whatever_is_selected() {
     let Some(kvrocks) = Kvrocks::start() else { return };
     let address = kvrocks.address;
-    ask(address, "SET a 1,DBSIZE SCAN");
+    Resp::connect(address).ask(&["SET", "empty", ""]);
+    ask(address, "DBSIZE SCAN");
     eventually("it has counted its keys", || ask(address, "SELECT 3,DBSIZE") == ":1");
     let server = standalone();
     let way = Move { nodes: &[address], target: server.address(), options: "" };

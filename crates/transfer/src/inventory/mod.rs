@@ -11,7 +11,7 @@
 //!
 //! **Owns** the lists of both sides. Only `events` changes anything, at the target.
 //!
-//! **May call** `connections/`.
+//! **May call** `connections/`, and `moves/` to find the unfinished ones.
 
 pub mod dump;
 pub mod events;

@@ -19,6 +19,7 @@ use crate::connections::redis_connection::{
 use crate::connections::redis_databases::keys_in;
 use crate::connections::redis_info::Info;
 use crate::connections::scope;
+use crate::moves::unfinished::Unfinished;
 
 /// What one server has.
 #[derive(Clone, Debug)]
@@ -65,6 +66,9 @@ impl ServerInventory {
         };
         server.read_info(connection)?;
         server.list_databases(connection)?;
+        if server.info.is_ringcask() {
+            server.list_moves()?;
+        }
         // A user who has chosen databases wants no applications.
         let is_plain_ringcask = server.info.is_ringcask() && !connection.has_application_password;
         if is_plain_ringcask && !server.redis.databases.is_chosen() {
@@ -178,6 +182,20 @@ impl ServerInventory {
             self.add_gap(Kind::Hidden, what);
         }
         Ok(counts)
+    }
+
+    /// The databases that a move still fills have shifted deadlines, and may lack keys.
+    fn list_moves(&mut self) -> io::Result<()> {
+        let moves = Unfinished::at_source(self.redis.connect()?)?;
+        let is_filled = |number: &u32| u8::try_from(*number).is_ok_and(|it| moves.fills(it));
+        let mut filled = self.key_counts.iter().filter(|(it, count)| **count > 0 && is_filled(it));
+        if let Some((number, _)) = filled.next() {
+            let what = format!(
+                "the keys and expiry times of database {number}, which belongs to a move from a Redis into the source; --finish it first"
+            );
+            self.add_gap(Kind::Databases, what);
+        }
+        Ok(())
     }
 
     fn list_applications(&mut self, connection: &mut RedisConnection) -> io::Result<()> {

@@ -45,6 +45,18 @@ impl Unfinished {
         moves
     }
 
+    /// Reads those of a source, with the numbers that its connection uses.
+    pub(crate) fn at_source(connection: RedisConnection) -> io::Result<Self> {
+        let mut moves = Self::default();
+        moves.read(connection, &Scope::PLAIN)?;
+        Ok(moves)
+    }
+
+    /// Returns whether a move fills this database.
+    pub(crate) fn fills(&self, database: u8) -> bool {
+        self.owners.contains_key(&database)
+    }
+
     fn read(&mut self, mut connection: RedisConnection, scope: &Scope) -> io::Result<()> {
         for database in 0..scope.database_count() {
             connection.add(&[b"SELECT", database.to_string().as_bytes()]);

@@ -112,7 +112,7 @@ impl ValueReader {
         let (name, value, ms) = if self.has_transactions {
             read_transaction(connection)?
         } else {
-            (connection.reply(word)?, connection.reply(word)?, connection.reply(number)?)
+            (connection.reply(word)?, connection.reply(range)?, connection.reply(number)?)
         };
         let name = name?;
         let ms = ms?;
@@ -142,7 +142,7 @@ fn read_transaction(connection: &mut RedisConnection) -> io::Result<Replies> {
         if let Reply::Array(items) = reply
             && let [name, value, ms] = items.as_slice()
         {
-            return Ok((word(name), word(value), number(ms)));
+            return Ok((word(name), range(value), number(ms)));
         }
         Err(refused(refusal.or(error_of(reply))))
     })?
@@ -153,6 +153,11 @@ fn word(reply: &Reply<'_>) -> io::Result<Vec<u8>> {
         Reply::Simple(bytes) | Reply::Bulk(bytes) => Ok(bytes.to_vec()),
         other => Err(refused(error_of(other))),
     }
+}
+
+/// Kvrocks answers with a null for some ranges of an empty string.
+fn range(reply: &Reply<'_>) -> io::Result<Vec<u8>> {
+    if *reply == Reply::Null { Ok(Vec::new()) } else { word(reply) }
 }
 
 fn number(reply: &Reply<'_>) -> io::Result<i64> {

@@ -5,7 +5,7 @@ use std::io;
 use protocol::Limits;
 
 use super::record::{self, Readings};
-use terminal::lines::{self, Line};
+use terminal::lines::{self, Line, LineCount};
 
 use super::input::Input;
 use crate::keys::entry::{Entry, Found, Place};
@@ -18,11 +18,20 @@ pub(crate) struct PutLines {
     line: Vec<u8>,
     number: u64,
     readings: Readings,
+    /// Editors leave a last line without an end too, so it is stored.
+    unended: LineCount,
 }
 
 impl PutLines {
     pub(crate) fn new(input: Input, limits: Limits) -> Self {
-        Self { input, limits, line: Vec::new(), number: 0, readings: Readings::default() }
+        Self {
+            input,
+            limits,
+            line: Vec::new(),
+            number: 0,
+            readings: Readings::default(),
+            unended: LineCount::default(),
+        }
     }
 }
 
@@ -35,6 +44,7 @@ impl Source for PutLines {
             Some(Line::TooLong) => {
                 return Ok(Found::Bad(format!("longer than {len_max} bytes")));
             }
+            Some(Line::Unended) => self.unended.add(self.number),
             Some(Line::Whole) => {}
         }
         Ok(match record::parse(&self.line, &self.limits) {
@@ -61,6 +71,7 @@ impl Source for PutLines {
     }
 
     fn notes(&self) -> Vec<String> {
-        self.readings.notes()
+        let unended = self.unended.note("no line end. If the file is cut off, that value is too");
+        self.readings.notes().into_iter().chain(unended).collect()
     }
 }
