@@ -1,7 +1,7 @@
 //! Default settings lose nothing, let nobody in, and give no wrong result.
 
 mod access;
-mod backups;
+pub(crate) mod backups;
 mod exports;
 mod listings;
 mod logins;

@@ -28,6 +28,7 @@ mod held_values;
 mod history;
 mod incidents;
 mod level_ten;
+mod linked_copies;
 mod old_programs;
 mod outdated;
 mod pinned;

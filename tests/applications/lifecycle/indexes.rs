@@ -174,12 +174,14 @@ fn the_indexes_of_an_application_with_many_databases_do_not_push_out_a_neighbour
     assert_eq!(neighbour.last_of("FT.SEARCH words 1x1 NOCONTENT"), ":1 k1");
 }
 
-#[test]
-fn a_restored_index_that_does_not_fit_is_named_and_its_keys_are_served_r175() {
-    let site = Site::standalone();
+/// How a restore names the index of [`back_up_large_index`] where it does not fit.
+const DOES_NOT_FIT: &str = "it is defined, but does not fit";
+
+/// Adds `shop` with 300 keys, and an index that a server with 64 MiB cannot hold. Saves all to `file`,
+/// and returns the password.
+fn back_up_large_index(site: &Site) -> String {
     let password = site.add("shop --store");
     let shop = &mut site.log_in(&password);
-    write(&mut site.plain(), SEED);
     for number in 0..300 {
         // Each word is new, and takes far more memory than disk.
         let words: Vec<_> = (0..2000).map(|word| format!("{number}x{word}")).collect();
@@ -187,13 +189,42 @@ fn a_restored_index_that_does_not_fit_is_named_and_its_keys_are_served_r175() {
     }
     write(shop, "FT.CREATE words SCHEMA text TEXT NOSTEM");
     site.run("backup --to file");
+    password
+}
+
+#[test]
+fn a_restored_index_that_does_not_fit_is_named_and_its_keys_are_served_r175() {
+    let site = Site::standalone();
+    write(&mut site.plain(), SEED);
+    let password = back_up_large_index(&site);
 
     let small = Site::standalone_with(&["--max-memory=64MiB"]);
     let ended = run(&mut small.command(&format!("restore {}", site.path("file").display())));
-    let texts = ["the index words of shop: it is defined, but does not fit", "indexes ready: 1"];
+    let texts = [&format!("the index words of shop: {DOES_NOT_FIT}"), "indexes ready: 1"];
     assert!(ended.code() == 1 && texts.iter().all(|it| ended.stderr.contains(it)), "{ended:?}");
     assert_eq!(small.log_in(&password).last_of("DBSIZE"), ":300");
     assert_eq!(state(small.plain()), ["books", ":1 book"]);
+}
+
+#[test]
+fn a_rewind_whose_index_does_not_fit_brings_its_keys_back_and_then_exits_with_1_r175() {
+    let site = Site::standalone();
+    back_up_large_index(&site);
+    let rewind = format!("restore {} --app shop --rewind --yes", site.path("file").display());
+    for words in [rewind.clone(), format!("{rewind} --set-aside aside")] {
+        let small = Site::standalone_with(&["--max-memory=64MiB"]);
+        let password = small.add("shop --store");
+        write(&mut small.log_in(&password), "SET later 1");
+
+        let ended = run(&mut small.command(&words));
+        let texts = ["the index words", DOES_NOT_FIT, "not all indexes fit into memory"];
+        assert!(ended.code() == 1 && texts.iter().all(|it| ended.stderr.contains(it)), "{ended:?}");
+        assert!(ended.stdout.contains("shop is as it was"), "{ended:?}");
+        assert!(small.entry("shop")["work"].is_null(), "{words}");
+        let shop = &mut small.log_in(&password);
+        let replies = ["DBSIZE", "EXISTS later", "FT._LIST"].map(|it| shop.last_of(it));
+        assert_eq!(replies, [":300", ":0", "words"], "{words}");
+    }
 }
 
 /// Runs `tests/clients/agents/run.sh`, and returns what it prints, unless PyPI cannot be reached.

@@ -72,6 +72,9 @@ fn a_restore_that_ends_early_leaves_its_application_closed_and_is_finished_by_a_
         let text = "nothing was restored: shop was half restored at the backup";
         site.refuses(&format!("restore --cluster half {options}"), text);
     }
+    let other = Site::standalone();
+    let said = other.run(&format!("restore {} --accept-risks", site.path("half").display())).stderr;
+    assert!(said.contains("warning: shop was half restored at the backup"), "{said}");
     for options in ["--app shop --prefix k1", "--keep-existing"] {
         site.refuses(
             &format!("restore --cluster file {options}"),

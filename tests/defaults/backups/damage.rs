@@ -47,7 +47,7 @@ fn zero(dir: &Path, age: &str, number: usize) {
 }
 
 /// Zeroes 512 bytes that begin within a text in a server's data files.
-pub(super) fn zero_within(dir: &Path, text: &str) {
+pub(crate) fn zero_within(dir: &Path, text: &str) {
     let find = |path: PathBuf| {
         let bytes = fs::read(&path).unwrap();
         Some((path, bytes.windows(text.len()).position(|it| it == text.as_bytes())?))

@@ -1,6 +1,6 @@
 //! A backup that succeeds is whole, and damage is never served unasked.
 
-mod damage;
+pub(crate) mod damage;
 mod moments;
 
 use std::fs;

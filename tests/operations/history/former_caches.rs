@@ -39,6 +39,7 @@ fn no_moment_restores_a_cache_that_has_become_a_queue_without_its_jobs_r131() {
     site.fails(target, "verify past --newest", 1, &[lack]);
     assert_eq!(execute(target, "DBSIZE"), [":0\r\n"]);
     site.run(target, "restore past --database 0");
-    site.run(target, "restore past --keep-existing --accept-risks");
+    let said = site.run(target, "restore past --keep-existing --accept-risks").stderr;
+    assert!(said.contains(&format!("warning: {lack}")), "{said}");
     assert_eq!(job_count(target), ":0\r\n");
 }

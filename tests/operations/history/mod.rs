@@ -11,7 +11,7 @@ mod one_file;
 mod past_jobs;
 mod recorder;
 mod renewals;
-mod site;
+pub(super) mod site;
 mod source;
 mod stores;
 pub(crate) mod watching;

@@ -15,17 +15,17 @@ use tempfile::TempDir;
 
 pub(super) const FLAGS: [&str; 2] = ["--sync", "never"];
 
-pub(super) const FOLLOW: &str = "backup --to past --follow --every 1s";
+pub(crate) const FOLLOW: &str = "backup --to past --follow --every 1s";
 
 /// A machine on which `kvclient` runs, two hours east of UTC. Its history is the folder `past`.
-pub(super) struct Site(TempDir);
+pub(crate) struct Site(TempDir);
 
 impl Site {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(folder())
     }
 
-    pub(super) fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
@@ -37,7 +37,7 @@ impl Site {
         command
     }
 
-    pub(super) fn run(&self, server: &Server, words: &str) -> Ended {
+    pub(crate) fn run(&self, server: &Server, words: &str) -> Ended {
         run(&mut self.command(server, words)).succeeded()
     }
 
@@ -48,7 +48,7 @@ impl Site {
         assert!(ended.code() == code && says_all, "{words}: {texts:?}: {ended:?}");
     }
 
-    pub(super) fn record(&self, server: &Server, words: &str) -> Group {
+    pub(crate) fn record(&self, server: &Server, words: &str) -> Group {
         let log = File::options().create(true).append(true).open(self.path("log")).unwrap();
         Group::spawn(self.command(server, words).stderr(log))
     }
@@ -67,7 +67,7 @@ impl Site {
     }
 
     /// Waits for a moment that has all writes so far, and returns its time in UTC.
-    pub(super) fn moment(&self, server: &Server) -> String {
+    pub(crate) fn moment(&self, server: &Server) -> String {
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
         let mut own = Resp::connect(server.address());
         eventually_some("a new moment is recorded", || {
@@ -79,7 +79,7 @@ impl Site {
     }
 
     /// Adds an application, and returns its password.
-    pub(super) fn add(&self, server: &Server, words: &str) -> String {
+    pub(crate) fn add(&self, server: &Server, words: &str) -> String {
         password_in(&self.run(server, &format!("app add {words}")).stdout)
     }
 }
@@ -102,7 +102,7 @@ pub(super) fn shown_time_of(file: &str) -> String {
     time_in("EET-2", "+%FT%T.%3N%:z", file)
 }
 
-pub(super) fn password_in(text: &str) -> String {
+pub(crate) fn password_in(text: &str) -> String {
     let rest = &text[text.find("rca_").unwrap_or_else(|| panic!("no password in {text}"))..];
     rest.chars().take_while(|it| it.is_ascii_alphanumeric() || *it == '_').collect()
 }
@@ -124,7 +124,7 @@ pub(super) fn text(server: &Server, requests: &str) -> Option<String> {
     execute(server, requests).pop().unwrap().lines().nth(1).map(str::to_owned)
 }
 
-pub(super) fn stop(mut recorder: Group) {
+pub(crate) fn stop(mut recorder: Group) {
     recorder.signal(Signal::TERM);
     assert!(eventually_some("the recorder ends", || recorder.ended()).success());
 }

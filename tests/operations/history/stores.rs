@@ -102,6 +102,34 @@ fn a_copy_of_a_standalone_folder_is_another_store_and_a_renamed_folder_is_not_r1
 }
 
 #[test]
+fn a_standalone_folder_whose_identity_is_unreadable_stays_the_same_store_r133() {
+    const WARNING: &str = "cannot read the folder's identity";
+    let site = Site::new();
+    let mut server = Server::start(&FLAGS);
+    execute(&server, "SET text own");
+    site.run(&server, "backup --to file");
+    server.terminate();
+
+    // Root reads a file without permissions, but nobody can read a folder as a file.
+    let identity = server.dir().join("identity");
+    fs::rename(&identity, site.path("identity")).unwrap();
+    fs::create_dir(&identity).unwrap();
+    server.start_again();
+    assert!(server.log().contains(WARNING), "{}", server.log());
+    assert_eq!(text(&server, "GET text").unwrap(), "own");
+    // Another store could not replace this backup.
+    site.run(&server, "backup --to file");
+    server.terminate();
+
+    fs::remove_dir(&identity).unwrap();
+    fs::rename(site.path("identity"), &identity).unwrap();
+    server.start_again();
+    site.run(&server, "backup --to file");
+    let log = server.log();
+    assert!(log.matches(WARNING).count() == 1 && !log.contains("is a copy"), "{log}");
+}
+
+#[test]
 fn another_store_at_the_address_of_a_lost_server_costs_no_chain_and_gets_no_report_r133() {
     let mut cluster = Setup::of(3).with_servers(&FLAGS).start_with_past();
     let site = Site::new();
