@@ -60,7 +60,7 @@ fn a_read_only_user_imports_and_maps_the_databases_of_a_full_redis() {
     let server = standalone();
     let url = format!("redis://reader:word@{}", redis.address);
     let start = |words| Running::start(&mut kvclient(server.address(), &format!("{words} {url}")));
-    start("import").says("it refuses INFO").ends(1, "add --without hidden,functions");
+    start("import").says("it refuses INFO").ends(1, "add --without functions,hidden");
     start("import --without hidden,functions")
         .says("does not tell whether it changed")
         .ends(0, "stored 3 records");
