@@ -27,8 +27,6 @@ pub const ENDED_BY_CR: &str = "the lines end in carriage returns alone; convert 
 pub enum Line {
     /// The buffer has the whole line.
     Whole,
-    /// The buffer has the last line, which has no line end.
-    Unended,
     /// The line was longer than the limit, and was skipped.
     TooLong,
 }
@@ -43,9 +41,8 @@ pub fn read(
     // One more for the LF.
     let limit = u64::try_from(len_max).unwrap_or(u64::MAX).saturating_add(1);
     let mut taken = input.by_ref().take(limit).read_until(b'\n', line)?;
-    let has_end = line.pop_if(|last| *last == b'\n').is_some();
-    let mut found = if has_end { Line::Whole } else { Line::Unended };
-    if !has_end && line.len() > len_max {
+    let mut found = Line::Whole;
+    if line.pop_if(|last| *last == b'\n').is_none() && line.len() > len_max {
         taken = taken.saturating_add(input.skip_until(b'\n')?);
         line.clear();
         found = Line::TooLong;

@@ -74,7 +74,6 @@ fn what_was_assumed_is_told_with_the_option_for_the_other_meaning() {
         ("x.csv", "key,value\na,\"\nb,x\nc,\"\n", "a=\nb,x\nc,", "--no-quotes"),
         ("x.csv", "key,value\n7,Ann\n7,Bob\n", "7=Bob", "1 record replaced"),
         ("x", "put 7 Ann\nput 7 Bob\n", "7=Bob", "1 record replaced"),
-        ("x", "put 7 Ann\nput 8 Bo", "7=Ann 8=Bo", "line 2 has no line end"),
         ("x.csv", "key,value\na,1\nkey,value\nb,2\n", "a=1 b=2", "line 3 has the header again"),
         ("x.csv", "key,value\na,1\n\u{feff}\"Value\",Key\n2,b\n", "a=1 b=2", "the header again"),
         ("x.csv", "key,value,color\na,1\n", "a=1", "line 2 has fewer cells"),

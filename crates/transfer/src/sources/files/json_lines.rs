@@ -153,7 +153,7 @@ impl Source for JsonLines {
             Some(Line::TooLong) => {
                 return Ok(Found::Bad(format!("longer than {len_max} bytes")));
             }
-            Some(Line::Whole | Line::Unended) => {}
+            Some(Line::Whole) => {}
         }
         Ok(match self.line.trim_ascii() {
             [] => Found::Nothing,

@@ -5,7 +5,7 @@ use std::io;
 use protocol::Limits;
 
 use super::record::{self, Readings};
-use terminal::lines::{self, Line, LineCount};
+use terminal::lines::{self, Line};
 
 use super::input::Input;
 use crate::keys::entry::{Entry, Found, Place};
@@ -18,20 +18,11 @@ pub(crate) struct PutLines {
     line: Vec<u8>,
     number: u64,
     readings: Readings,
-    /// Editors leave a last line without an end too, so it is stored.
-    unended: LineCount,
 }
 
 impl PutLines {
     pub(crate) fn new(input: Input, limits: Limits) -> Self {
-        Self {
-            input,
-            limits,
-            line: Vec::new(),
-            number: 0,
-            readings: Readings::default(),
-            unended: LineCount::default(),
-        }
+        Self { input, limits, line: Vec::new(), number: 0, readings: Readings::default() }
     }
 }
 
@@ -44,7 +35,6 @@ impl Source for PutLines {
             Some(Line::TooLong) => {
                 return Ok(Found::Bad(format!("longer than {len_max} bytes")));
             }
-            Some(Line::Unended) => self.unended.add(self.number),
             Some(Line::Whole) => {}
         }
         Ok(match record::parse(&self.line, &self.limits) {
@@ -71,7 +61,6 @@ impl Source for PutLines {
     }
 
     fn notes(&self) -> Vec<String> {
-        let unended = self.unended.note("no line end. If the file is cut off, that value is too");
-        self.readings.notes().into_iter().chain(unended).collect()
+        self.readings.notes()
     }
 }
