@@ -164,7 +164,7 @@ impl<'d> Reader<'d> {
 }
 
 /// Writes a number as Redis does: an integer in full, and any other as C's `%.12g`.
-fn number_text(number: f64) -> Vec<u8> {
+pub(crate) fn number_text(number: f64) -> Vec<u8> {
     let scientific = format!("{:.*e}", DIGIT_COUNT - 1, number);
     let text = match scientific.split_once('e').map(|(digits, power)| (digits, power.parse())) {
         _ if number.fract() == 0.0 && number.abs() < i64::MAX as f64 => number.to_string(),
