@@ -94,3 +94,21 @@ fn a_command_for_many_documents_needs_memory_for_one_parsed_document_at_a_time_r
         assert!(reply == format!("*100 {}", vec![bulk(text); 100].join(" ")), "{reply:.200}");
     }
 }
+
+#[test]
+fn many_paths_into_one_document_take_steps_for_that_document_only_once() {
+    let server = Server::start(&NO_SYNC);
+    let client = &mut Resp::connect(server.address());
+    // To parse and write the documents for each path would take eight times the steps of a command.
+    let document = format!("[{}]", vec!["0"; 100_000].join(","));
+    let triples = (0..4000).map(|it| format!("k{} $[{it}] {it}", it % 2));
+    let triples = Vec::from_iter(triples).join(" ");
+    let request = format!("JSON.MSET k0 $ {document} k1 $ {document} {triples}");
+    assert_eq!(ask(client, &request), "+OK");
+    assert_eq!(ask(client, "JSON.GET k1 $[3997:4002]"), bulk("[3997,0,3999,0,0]"));
+
+    let deepest = format!("k0 $[0] {} k0 ${} [] k0 $[0] 1", nested(127), "[0]".repeat(127));
+    assert_eq!(ask(client, &format!("JSON.MSET {deepest}")), "+OK");
+    let too_deep = deepest.replace(" [] ", " [[]] ");
+    assert!(ask(client, &format!("JSON.MSET {too_deep}")).contains("at most 128 levels"));
+}

@@ -21,6 +21,12 @@ impl Location {
         locations.dedup_by(|later, kept| later.0.starts_with(&kept.0));
     }
 
+    /// Returns how many arrays and objects lie around the value.
+    #[must_use]
+    pub fn depth(&self) -> usize {
+        self.0.len()
+    }
+
     fn parent(&self) -> Option<&[usize]> {
         self.0.split_last().map(|(_, parent)| parent)
     }

@@ -37,6 +37,7 @@ pub use self::{
     cost::{Cost, Meter, STEP_COUNT_MAX, STEP_LEN},
     edit::Location,
     error::Error,
+    parse::parsed_len,
     path::{FILTER_DEPTH_MAX, PATH_LEN_MAX, Path, Target, Tilde},
     value::{DEPTH_MAX, Members, Value},
     write::{Layout, TextWriter},

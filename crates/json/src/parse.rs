@@ -28,6 +28,35 @@ impl<'t> Value<'t> {
     }
 }
 
+/// Returns at least the memory that [`Value::parse`] counts for a valid text, and seldom much more.
+/// It allocates nothing, so a caller can claim the memory first.
+#[must_use]
+pub fn parsed_len(text: &[u8]) -> usize {
+    let mut len = 0;
+    let mut bytes = text.iter();
+    while let Some(byte) = bytes.next() {
+        len += match byte {
+            b'[' | b'{' => CONTAINER_LEN + ELEMENT_LEN,
+            b',' => ELEMENT_LEN,
+            b':' => MEMBER_LEN,
+            b'"' => skip_string(&mut bytes),
+            _ => 0,
+        };
+    }
+    len
+}
+
+/// Skips the rest of a string, and returns the bytes of its copy. Only escapes need a copy.
+fn skip_string(bytes: &mut std::slice::Iter<'_, u8>) -> usize {
+    let rest_len = bytes.len();
+    let mut has_escape = false;
+    while bytes.find(|byte| matches!(byte, b'"' | b'\\')) == Some(&b'\\') {
+        has_escape = true;
+        bytes.next();
+    }
+    if has_escape { rest_len - bytes.len() } else { 0 }
+}
+
 fn build<'t>(
     mut reader: serde_json::Deserializer<impl serde_json::de::Read<'t>>,
     meter: &mut dyn Meter,

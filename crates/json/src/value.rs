@@ -99,6 +99,17 @@ impl<'t> Value<'t> {
         }
     }
 
+    /// Returns how many arrays and objects lie around each other in it, itself included.
+    #[must_use]
+    pub fn depth(&self) -> usize {
+        match self {
+            Self::Array(_) | Self::Object(_) => {
+                1 + self.children().map(Self::depth).max().unwrap_or(0)
+            }
+            _ => 0,
+        }
+    }
+
     pub(crate) fn child(&self, index: usize) -> Option<&Self> {
         match self {
             Self::Array(elements) => elements.get(index),

@@ -5,10 +5,17 @@
 
 use json::{Cost, Meter};
 
+use crate::document::{Body, Document};
+use crate::error::Error;
+use crate::index::Search;
 use crate::limits::{
     PARSED_PATHS_LEN_MAX, SELECTION_BASE_LEN, SELECTION_FACTOR, STEPS_BASE_COUNT, STEPS_FACTOR,
     VALUES_BASE_LEN, VALUES_FACTOR,
 };
+use crate::request::Order;
+
+/// A shorter JSON text takes so little memory when it is parsed that nothing counts it.
+const COUNTED_TEXT_LEN_MIN: usize = 1024;
 
 /// A meter that stops the work with [`json::Error::TooLong`] when its bytes are used up. The steps
 /// count in `cost`, which several budgets may share, and end it with [`json::Error::Stopped`].
@@ -64,5 +71,32 @@ impl Allowance {
     pub(crate) fn take(&mut self, len: usize) -> Result<(), &'static str> {
         self.0 = self.0.checked_sub(len).ok_or("fewer repetitions of the same values")?;
         Ok(())
+    }
+}
+
+impl Document {
+    /// Returns about how many more bytes it needs while its values are looked up.
+    #[must_use]
+    pub fn parsed_len(&self) -> usize {
+        match &self.body {
+            Body::Json(text) if text.len() >= COUNTED_TEXT_LEN_MIN => json::parsed_len(text),
+            _ => 0,
+        }
+    }
+}
+
+impl Search<'_> {
+    /// Returns the search with the memory that is left for the content of its hits, beside their
+    /// documents of `held_len` bytes. These are parsed one at a time.
+    pub(crate) fn beside<'d>(
+        self,
+        held_len: usize,
+        documents: impl Iterator<Item = &'d Document>,
+    ) -> Result<Self, Error> {
+        let Self { request, len_max, .. } = self;
+        let may_parse = request.returned.is_some() || matches!(request.order, Order::Field(_));
+        let parsed_len = if may_parse { documents.map(Document::parsed_len).max() } else { None };
+        let len_max = len_max.checked_sub(held_len + parsed_len.unwrap_or(0));
+        Ok(Self { len_max: len_max.ok_or(Error::TooLarge)?, ..self })
     }
 }

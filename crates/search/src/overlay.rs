@@ -16,20 +16,41 @@ pub struct Overlay {
     schema: Arc<Schema>,
     index: Index,
     documents: BTreeMap<Place, Document>,
+    documents_len: usize,
 }
 
 impl Overlay {
     /// Returns one without documents.
     #[must_use]
     pub fn new(schema: &Arc<Schema>) -> Self {
-        Self { schema: Arc::clone(schema), index: Index::new(schema), documents: BTreeMap::new() }
+        Self {
+            schema: Arc::clone(schema),
+            index: Index::new(schema),
+            documents: BTreeMap::new(),
+            documents_len: 0,
+        }
     }
 
-    /// Adds the document that has this [stored name](names).
+    /// Adds or replaces the document that has this [stored name](names).
     pub fn add(&mut self, name: &[u8], document: Document) {
+        self.remove(name);
+        self.documents_len += document.memory_len();
         let place = Place { slot: 0, name: name.to_vec() };
         self.index.put(&place, &document, document.entry(&self.schema));
         self.documents.insert(place, document);
+    }
+
+    /// Removes the document that has this stored name, if there is one.
+    pub fn remove(&mut self, name: &[u8]) {
+        let place = Place { slot: 0, name: name.to_vec() };
+        self.index.remove(&place);
+        self.documents_len -= self.documents.remove(&place).map_or(0, |it| it.memory_len());
+    }
+
+    /// Returns about how many bytes of memory it holds.
+    #[must_use]
+    pub fn memory_len(&self) -> usize {
+        self.documents_len + self.index.memory_len()
     }
 
     /// Executes a search.
@@ -41,6 +62,8 @@ impl Overlay {
         if !search.request.has_content {
             return Ok(found.part);
         }
+        let hits = found.sources.iter().filter_map(|(place, _)| self.documents.get(place));
+        let search = &search.beside(0, hits)?;
         found.with_content(search, &self.schema, |place| self.documents.get(place))
     }
 }

@@ -2,8 +2,11 @@
 
 use std::thread;
 
+use bitcask::{Config, Lsn, Store, Write};
 use harness::resp::Resp;
 use harness::{Server, Setup, eventually, kvclient};
+
+use crate::server::memory_limit::{info, peak_len};
 
 /// Sends requests that must succeed.
 fn send_all(client: &mut Resp, requests: impl Iterator<Item = String>) {
@@ -88,4 +91,133 @@ fn the_deepest_query_fits_on_the_stacks_of_connections_scripts_and_links() {
         client.send(&format!("{head}{search}").split(' ').collect::<Vec<_>>());
         assert_eq!(client.gist(), ":1 k");
     }
+}
+
+/// Has 40 clients send each request at once, and checks that the server stays within its limit.
+fn ask_from_forty_clients(server: &Server, requests: &[(&str, &str)]) {
+    let mut clients: Vec<_> = (0..40).map(|_| Resp::connect(server.address())).collect();
+    for (request, expected) in requests {
+        clients.iter_mut().for_each(|it| it.send(&Vec::from_iter(request.split(' '))));
+        let replies: Vec<_> = thread::scope(|scope| {
+            let readers = Vec::from_iter(clients.iter_mut().map(|it| scope.spawn(|| it.gist())));
+            readers.into_iter().map(|reader| reader.join().unwrap()).collect()
+        });
+        for reply in &replies {
+            let is_refused = reply.starts_with("-OOM") || reply.contains("takes too long");
+            assert!(reply.starts_with(expected) || is_refused, "{request}: {reply:.200}");
+        }
+        assert!(replies.iter().any(|reply| reply.starts_with(expected)), "{request}");
+        assert!(peak_len(server) < info(server, "max_memory_bytes"), "{request}");
+    }
+}
+
+#[test]
+fn forty_searches_and_reads_of_one_large_document_wait_for_their_memory_r78() {
+    let server = Server::start(&["--sync=never", "--max-memory=128MiB", "--request-timeout-s=60"]);
+    let client = &mut Resp::connect(server.address());
+    // The text needs a claim, and parsed it takes twenty times as much.
+    let objects = vec![r#"{"n":1,"s":"text","t":true}"#; 10_000].join(",");
+    let document = format!(r#"{{"v":7,"a":[{objects}]}}"#);
+    assert_eq!(client.ask(&["JSON.SET", "j", "$", &document]), b"+OK\r\n");
+    client.last_of("FT.CREATE all ON JSON SCHEMA $.v AS v NUMERIC");
+    eventually("it is built", || client.last_of("FT.SEARCH all * LIMIT 0 0") == ":1");
+    let requests = [("FT.SEARCH all * RETURN 1 v", ":1 j v 7"), ("JSON.OBJLEN j", ":2")];
+    ask_from_forty_clients(&server, &requests);
+}
+
+#[test]
+fn forty_large_pages_wait_for_their_memory_r78() {
+    let flags = ["--sync=never", "--max-memory=128MiB", "--request-timeout-s=60"];
+    let cluster = Setup::steady(2).with_servers(&flags).start();
+    let client = &mut Resp::connect(cluster.servers[0].address());
+    client.last_of("FT.CREATE all SCHEMA n NUMERIC");
+    let value = "v".repeat(30_000);
+    send_all(client, (0..100).map(|number| format!("HSET k{number} text {value}")));
+    ask_from_forty_clients(&cluster.servers[0], &[("FT.SEARCH all * LIMIT 0 100", ":100 k0 text")]);
+    let in_request = client.last_of("MULTI,FT.SEARCH all * LIMIT 0 100,EXEC");
+    assert!(in_request.len() > 100 * value.len(), "{in_request:.200}");
+}
+
+#[test]
+fn a_cache_evicts_for_an_index_beside_it_r175() {
+    let server = Server::start(&["--sync=never", "--max-memory=96MiB"]);
+    let client = &mut Resp::connect(server.address());
+    client.last_of("FT.CREATE all SCHEMA text TEXT NOSTEM");
+    let len_max = info(&server, "key_memory_max_bytes");
+    let mut numbers = 0..;
+    while info(&server, "index_memory_bytes") < len_max * 2 / 5 {
+        let number = numbers.next().unwrap();
+        let words = Vec::from_iter((0..2000).map(|word| format!("{number}x{word}")));
+        client.last_of(&format!("HSET k{number} text {},FT.INFO all", words.join(".")));
+    }
+
+    // The cache gets three quarters of what the index leaves. Alone, it could have more.
+    let left_len = len_max - info(&server, "index_memory_bytes") * 4 / 3;
+    client.last_of("SELECT 1");
+    let mut key_count = 0;
+    while key_count * 4000 < left_len * 3 / 4 {
+        assert_eq!(client.last_of(&format!("SET {key_count:0>4000} v EX 9999")), "+OK");
+        key_count += 1;
+    }
+    assert_eq!(client.last_of("CONFIG SET maxmemory-policy volatile-lru"), "+OK");
+    eventually("the cache evicts", || {
+        client.number("DBSIZE").unwrap() < key_count.try_into().unwrap()
+    });
+    assert_eq!(client.last_of("SELECT 0,FT.SEARCH all 0x1 NOCONTENT"), ":1 k0");
+}
+
+#[test]
+fn a_stored_definition_that_no_longer_parses_fails_only_its_index_r174() {
+    let mut server = Server::start(&[]);
+    let client = &mut Resp::connect(server.address());
+    client.last_of("FT.CREATE old SCHEMA a NUMERIC,FT.CREATE good SCHEMA a TAG,HSET k a 1");
+    client.last_of("SELECT 1,FT.CREATE other SCHEMA a TAG");
+    server.kill();
+    let (store, _) = Store::open(server.dir(), Config::default()).unwrap();
+    let name = names::of_key(names::SYSTEM_DATABASE, b"{i}0");
+    let slot = bitcask::SlotId::new(names::token_of(&name).slot().index()).unwrap();
+    let buf = &mut Vec::new();
+    let found = store.get(slot, &name, buf).unwrap().unwrap();
+    let changed = str::from_utf8(found.value).unwrap().replace("NUMERIC", "RETIRED");
+    let lsn = Lsn(found.lsn.0 + 1000);
+    store
+        .commit(store.append(&[Write::put(slot, lsn, &name, changed.as_bytes())]).unwrap())
+        .unwrap();
+    store.sync().unwrap();
+    drop(store);
+
+    server.start_again();
+    let client = &mut Resp::connect(server.address());
+    for request in ["FT.SEARCH old *", "FT.INFO old"] {
+        let reply = client.last_of(request);
+        assert!(reply.starts_with("-ERR the definition of the index old is not valid"), "{reply}");
+    }
+    for (request, expected) in [
+        ("FT.SEARCH good * NOCONTENT", ":1 k"),
+        ("SELECT 1,FT.SEARCH other *", ":0"),
+        ("FLUSHDB", "+OK"),
+        ("SELECT 0,FT.CREATE new SCHEMA a TAG,FT._LIST", "old good new"),
+        ("FT.DROPINDEX old,FT._LIST", "good new"),
+    ] {
+        assert_eq!(client.last_of(request), expected, "{request}");
+    }
+}
+
+#[test]
+fn each_search_of_a_script_sees_the_changes_since_the_one_before_r88() {
+    let server = Server::start(&["--sync=never"]);
+    let client = &mut Resp::connect(server.address());
+    client.last_of("FT.CREATE all SCHEMA n NUMERIC SORTABLE,HSET old n 0");
+    let script = "local seen = {}
+        local function look(...)
+            table.insert(seen, redis.call('FT.SEARCH', 'all', '*', 'SORTBY', 'n', ...))
+        end
+        redis.call('HSET', 'a', 'n', 1, 'x', 'X', 'y', 'Y') look('RETURN', 1, 'n')
+        redis.call('DEL', 'old') look('RETURN', 1, 'x')
+        redis.call('HSET', 'b', 'n', 2) look()
+        redis.call('HSET', 'a', 'n', 3) look('NOCONTENT')
+        redis.call('SET', 'a', 'text') look('NOCONTENT')
+        return seen";
+    client.send(&["EVAL", script, "0"]);
+    assert_eq!(client.gist(), ":2 old n 0 a n 1 :1 a x X :2 a n 1 x X y Y b n 2 :2 b a :1 b");
 }

@@ -55,12 +55,8 @@ pub(super) fn report(
     let holdings = Holdings { primary, held, disk, memory: Some(memory), evicted_count };
     let slots_digest = Some(digest_of(slots.iter().map(SlotId::index)));
     let overruns = context.redis.divide_space(settings, &holdings);
-    Report {
-        slots_digest,
-        coldest,
-        overruns,
-        ..Report::new(id.0, &settings.rules(wall_clock::now_ms()), &holdings)
-    }
+    let report = context.indexes.report(id.0, &settings.rules(wall_clock::now_ms()), holdings);
+    Report { slots_digest, coldest, overruns, ..report }
 }
 
 /// Returns the data of the slots that this server leads, while it makes rounds.

@@ -11,6 +11,7 @@ use names::Pinned;
 use node::Node;
 use redis::indexes::{Definition, failure_of};
 use redis::memory_limits::request_len_max;
+use search::schema::KeyType;
 use search::{LiveIndex, Progress, Request, Scope, Search, Summary, View};
 
 use super::copies::IndexedCopies;
@@ -66,6 +67,11 @@ pub(crate) fn answer(
     let may_send_nulls = node.map().allows(Feature::SearchAnswers);
     let asked = Asked { head, definition: &definition, state, args, login, may_send_nulls };
     let look = |slots: &SlotSet, now_ms| {
+        definition.check()?;
+        let has_pages = definition.schema.key_type == KeyType::Hash;
+        if has_pages && indexes.note_pages(&context.store, &timer(CATCH_UP_MAX)) != Progress::Done {
+            return Ok(None);
+        }
         asked.look(slots, now_ms, IndexedCopies::at(now_ms, context, node, &definition))
     };
     let answer = match node.list_together(&head.slots, look) {
@@ -78,7 +84,7 @@ pub(crate) fn answer(
 }
 
 /// Returns a function that tells whether `limit` has passed since now.
-fn timer(limit: Duration) -> impl Fn() -> bool {
+pub(super) fn timer(limit: Duration) -> impl Fn() -> bool {
     let begun_at = Instant::now();
     move || begun_at.elapsed() >= limit
 }
@@ -131,10 +137,9 @@ impl Asked<'_> {
             return Ok(None);
         }
         let len_max = request_len_max().min(redis::REPLY_LEN_MAX / 2);
+        let len_max = len_max.min(self.head.len_max.unwrap_or(usize::MAX));
         let search = Search { request, view, scope, is_late: &timer(SEARCH_MAX), len_max };
-        let mut hits = records;
-        hits.are_uses = true;
-        let mut part = index.search(&search, &hits)?;
+        let mut part = index.search(&search, &records.for_search(len_max))?;
         if !self.may_send_nulls {
             part.drop_nulls();
         }
@@ -151,7 +156,7 @@ impl Asked<'_> {
                 drop(index.catch_up(view, records, &timer(CATCH_UP_MAX)));
                 index.summary(view)
             }
-            IndexState::Freed(_) => {
+            IndexState::Freed(_) | IndexState::Invalid => {
                 Summary { unfinished_count: slot_count, is_freed: true, ..Summary::default() }
             }
         };

@@ -5,6 +5,8 @@
 //! that has changed in between is read again in the same way. The last try reads while nothing is
 //! published. That stops all writes of the server, so it gives up on a large hash.
 
+use std::time::{Duration, Instant};
+
 use bitcask::{Lsn, ScanHash, SlotId, Store};
 use collections::{Keys, Outcome, PresentValue, Saved, Written};
 use names::PagesId;
@@ -15,6 +17,7 @@ use redis::memory_limits::request_len_max;
 use search::schema::KeyType;
 use search::{Document, Error, Place, Source};
 
+use super::memory::IndexMemory;
 use crate::context::server_context::ServerContext;
 
 /// An expired key stays in its index for so long. That is longer than any search takes from its
@@ -35,6 +38,9 @@ const REREAD_COUNT_MAX: usize = 3;
 /// Most bytes of pages that are read while nothing is published: a few reads from the disk.
 const LOCKED_LEN_MAX: usize = 64 << 10;
 
+/// A search is slow from this time on. Other searches of its index may wait for it until then.
+const QUICK_MAX: Duration = Duration::from_millis(50);
+
 /// This server's records of an index's database.
 #[derive(Clone, Copy)]
 pub(super) struct IndexedCopies<'a> {
@@ -42,8 +48,16 @@ pub(super) struct IndexedCopies<'a> {
     node: &'a Node,
     key_type: KeyType,
     cx: CallContext,
-    /// Whether reads count as uses of their keys, for eviction (R94).
-    pub(super) are_uses: bool,
+    memory: &'a IndexMemory,
+    /// `None` unless the reads are those of a search's hits.
+    search: Option<RunningSearch>,
+}
+
+#[derive(Clone, Copy)]
+struct RunningSearch {
+    begun_at: Instant,
+    /// The memory that it may use.
+    len_max: usize,
 }
 
 /// A document, and whether it has pages.
@@ -55,6 +69,7 @@ struct HashRecords<'a> {
     slot: SlotId,
     head: &'a [u8],
     buf: Vec<u8>,
+    len_max: usize,
     is_too_large: bool,
     /// The bytes of pages that may still be read. `None` once a page has not fitted.
     left_len: Option<usize>,
@@ -76,12 +91,27 @@ impl<'a> IndexedCopies<'a> {
         let mut cx = context.call_context;
         cx.now_ms = now_ms;
         cx.database = of.database;
-        Self { store: &context.store, node, key_type: of.schema.key_type, cx, are_uses: false }
+        Self {
+            store: &context.store,
+            node,
+            key_type: of.schema.key_type,
+            cx,
+            memory: &context.indexes.memory,
+            search: None,
+        }
+    }
+
+    /// Returns them for the hits of a search that begins now, and may use `len_max` bytes. Its reads
+    /// count as uses of their keys, for eviction (R94).
+    pub(super) fn for_search(self, len_max: usize) -> Self {
+        Self { search: Some(RunningSearch { begun_at: Instant::now(), len_max }), ..self }
     }
 
     /// Calls `read`, for which the store has the keys that have just expired.
     fn with_store<T>(&self, read: impl FnOnce() -> T) -> T {
-        wall_clock::as_of(self.forgotten_ms(), || bitcask::counting_uses(self.are_uses, read))
+        wall_clock::as_of(self.forgotten_ms(), || {
+            bitcask::counting_uses(self.search.is_some(), read)
+        })
     }
 
     fn version(&self, place: &Place) -> Option<u64> {
@@ -121,6 +151,12 @@ impl<'a> IndexedCopies<'a> {
         if self.node.forms().is_left_over(&place.name) {
             return Ok(None);
         }
+        if let Some(search) = self.search
+            && let Some(entry) = self.store.entry(slot, &place.name)
+            && entry.record_len as usize > search.len_max
+        {
+            return Err(Error::TooLarge);
+        }
         let found = match self.with_store(|| self.store.get(slot, &place.name, buf)) {
             Ok(Some(found)) => found,
             Ok(None) | Err(bitcask::Error::NoSlot { .. }) => return Ok(None),
@@ -134,6 +170,7 @@ impl<'a> IndexedCopies<'a> {
             slot,
             head: found.value,
             buf: Vec::new(),
+            len_max: self.search.map_or_else(request_len_max, |search| search.len_max),
             is_too_large: false,
             left_len: Some(pages_len_max),
         };
@@ -164,11 +201,6 @@ impl Source for IndexedCopies<'_> {
         (names, next.map(|ScanHash(next)| next))
     }
 
-    fn owner(&self, anchor: &Place) -> Option<Vec<u8>> {
-        let buf = &mut Vec::new();
-        Some(self.store.get(SlotId::new(anchor.slot)?, &anchor.name, buf).ok()??.value.to_vec())
-    }
-
     fn read(
         &self,
         places: &[Place],
@@ -189,7 +221,7 @@ impl Source for IndexedCopies<'_> {
             let read = self.read_one(place, fields, usize::MAX, buf);
             len += if let Ok(Some((document, _))) = &read { document.memory_len() } else { 0 };
             reads.push(read);
-            if len >= READ_LEN_MAX {
+            if len >= READ_LEN_MAX || self.search.is_some_and(|search| len > search.len_max) {
                 break;
             }
         }
@@ -213,6 +245,14 @@ impl Source for IndexedCopies<'_> {
     fn forgotten_ms(&self) -> u64 {
         self.cx.now_ms.saturating_sub(EXPIRED_KEPT_MS)
     }
+
+    fn is_slow(&self) -> bool {
+        self.search.is_some_and(|search| search.begun_at.elapsed() >= QUICK_MAX)
+    }
+
+    fn with_memory(&self, len: usize, work: &mut dyn FnMut()) {
+        self.memory.with_memory(len, work);
+    }
 }
 
 impl Keys for HashRecords<'_> {
@@ -229,13 +269,14 @@ impl Keys for HashRecords<'_> {
         if self.left_len.is_none() {
             return Err("TRYAGAIN".into());
         }
+        self.reserve_for_command(len)?;
         let found = self.store.get(self.slot, name, &mut self.buf).map_err(|it| it.to_string())?;
         found.into_iter().for_each(|page| look(page.value));
         Ok(())
     }
 
     fn reserve_for_command(&mut self, len: usize) -> Outcome<()> {
-        self.is_too_large |= len > request_len_max();
+        self.is_too_large |= len > self.len_max;
         if self.is_too_large { Err("OOM".into()) } else { Ok(()) }
     }
 

@@ -8,6 +8,8 @@
 //! | file | what it does |
 //! |---|---|
 //! | `registry` | has an index for each definition, tells them of changes, and frees one for memory |
+//! | `pages` | notes the collections whose pages were published |
+//! | `memory` | divides the memory between indexes and caches |
 //! | `thread` | reads the definitions, and builds and updates the indexes |
 //! | `copies` | reads documents from this server's copies |
 //! | `question` | the bytes of a question and of its answer |
@@ -20,6 +22,8 @@
 
 pub(crate) mod answering;
 mod copies;
+mod memory;
+mod pages;
 pub(crate) mod question;
 pub(crate) mod registry;
 pub(crate) mod thread;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! question: `search` head [argument of FT.SEARCH …]
-//! head:     the index's id, is pinned, slots, [rights], [hidden key], task
+//! head:     the index's id, is pinned, slots, [rights], [hidden key], task, and from level 10 on perhaps its memory
 //! task:     0 a summary | 1 a search, whole if possible | 2 a partial search | 3 the same, and counts
 //! answer:   one string: 0 not now | 1 being built | 2 and an error | 3, slots, and a part or a summary
 //! ```
@@ -42,6 +42,8 @@ pub(crate) struct QuestionHead<'a> {
     /// They are in order.
     pub(crate) hidden_keys: Vec<&'a [u8]>,
     pub(crate) task: IndexTask,
+    /// The memory that the search may use, if that is less than a request's limit.
+    pub(crate) len_max: Option<usize>,
 }
 
 /// A primary's answer.
@@ -76,6 +78,7 @@ impl<'a> QuestionHead<'a> {
                 counts.put(out);
             }
         }
+        self.len_max.iter().for_each(|len| put_number(*len as u64, out));
         bytes
     }
 
@@ -99,6 +102,7 @@ impl<'a> QuestionHead<'a> {
                 3 => IndexTask::Partial(Some(Counts::take(input)?)),
                 _ => return None,
             },
+            len_max: take_number(input).and_then(|len| len.try_into().ok()),
         })
     }
 }

@@ -1,14 +1,20 @@
 //! The indexes of this server: one for each definition, unless it was freed for memory (R175).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
 use bitcask::reserved::cleared_database;
 use bitcask::{Observer, SLOT_COUNT, SlotId, Store};
 use crossbeam_channel::{Receiver, Sender, bounded};
+use eviction::{Holdings, Report, Rules};
+use names::PagesId;
 use redis::indexes::{Catalog, Definition, KnownIndexes};
-use search::LiveIndex;
+use search::schema::KeyType;
+use search::{LiveIndex, Progress};
+
+use super::memory::{IndexMemory, IndexSize};
+use super::pages::ChangedPages;
 
 /// A freed index is built again by the first search after this time. Each try takes a core for a
 /// while, and may end the same way.
@@ -20,6 +26,8 @@ pub(super) enum IndexState {
     Live(Arc<LiveIndex>),
     /// It was freed at this time.
     Freed(Instant),
+    /// Its definition has a flaw.
+    Invalid,
 }
 
 #[derive(Clone, Debug)]
@@ -28,12 +36,58 @@ struct Kept {
     state: IndexState,
 }
 
+/// Whose the indexes of a database are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Owner {
+    /// Whether it is a sibling, which has no clients (R159).
+    pub(super) is_sibling: bool,
+    /// The first stored database of its application. `None` for plain clients.
+    pub(super) home: Option<u8>,
+}
+
+/// The indexes at one moment.
+#[derive(Debug, Default)]
+struct Table {
+    /// By the ids of their definitions.
+    by_id: BTreeMap<u64, Kept>,
+    /// The live ones by their databases, so that a write pays for no other database's.
+    by_database: BTreeMap<u8, Vec<Arc<LiveIndex>>>,
+    /// The live ones of hashes.
+    of_hashes: Vec<Arc<LiveIndex>>,
+}
+
+impl Table {
+    fn new(by_id: BTreeMap<u64, Kept>) -> Self {
+        let mut table = Self::default();
+        for Kept { definition, state } in by_id.values() {
+            let IndexState::Live(index) = state else { continue };
+            table.by_database.entry(definition.database).or_default().push(Arc::clone(index));
+            if definition.schema.key_type == KeyType::Hash {
+                table.of_hashes.push(Arc::clone(index));
+            }
+        }
+        Self { by_id, ..table }
+    }
+
+    fn of_database(&self, database: u8) -> impl Iterator<Item = &Arc<LiveIndex>> {
+        self.by_database.get(&database).into_iter().flatten()
+    }
+
+    fn note_key(&self, slot: SlotId, name: &[u8]) {
+        if let Some((database, _)) = names::key_in(name) {
+            self.of_database(database).for_each(|index| index.note(slot.index(), name));
+        }
+    }
+}
+
 /// The indexes of a server.
 #[derive(Debug)]
 pub struct LocalIndexes {
-    /// By the ids of their definitions. A write holds this lock, so no index is dropped under it.
-    kept: RwLock<BTreeMap<u64, Kept>>,
-    /// The catalog that they follow. Whoever changes `kept` holds this lock.
+    /// A write holds this lock, so no index is dropped under it.
+    table: RwLock<Table>,
+    pages: ChangedPages,
+    pub(super) memory: IndexMemory,
+    /// The catalog that they follow. Whoever changes `table` holds this lock.
     followed: Mutex<Arc<Catalog>>,
     wake: Sender<()>,
     pub(super) woken: Receiver<()>,
@@ -42,11 +96,22 @@ pub struct LocalIndexes {
 impl Default for LocalIndexes {
     fn default() -> Self {
         let (wake, woken) = bounded(1);
-        Self { kept: RwLock::default(), followed: Mutex::default(), wake, woken }
+        Self {
+            table: RwLock::default(),
+            pages: ChangedPages::default(),
+            memory: IndexMemory::default(),
+            followed: Mutex::default(),
+            wake,
+            woken,
+        }
     }
 }
 
 fn new_index(definition: &Definition) -> IndexState {
+    if let Err(failure) = definition.check() {
+        log::error!("in database {}: {}", definition.database, failure.0);
+        return IndexState::Invalid;
+    }
     IndexState::Live(Arc::new(LiveIndex::new(&definition.schema, definition.database, SLOT_COUNT)))
 }
 
@@ -57,18 +122,16 @@ impl LocalIndexes {
         self.wake.try_send(()).unwrap_or_default();
     }
 
-    fn each_live(&self, mut visit: impl FnMut(&Arc<Definition>, &Arc<LiveIndex>)) {
-        for kept in self.kept.read().unwrap_or_else(PoisonError::into_inner).values() {
-            if let IndexState::Live(index) = &kept.state {
-                visit(&kept.definition, index);
-            }
-        }
+    fn table(&self) -> RwLockReadGuard<'_, Table> {
+        self.table.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn live(&self) -> Vec<(Arc<Definition>, Arc<LiveIndex>)> {
-        let mut live = Vec::new();
-        self.each_live(|definition, index| live.push((Arc::clone(definition), Arc::clone(index))));
-        live
+        let live_in = |kept: &Kept| match &kept.state {
+            IndexState::Live(index) => Some((Arc::clone(&kept.definition), Arc::clone(index))),
+            _ => None,
+        };
+        self.table().by_id.values().filter_map(live_in).collect()
     }
 
     /// Returns about how many bytes of memory all indexes hold.
@@ -79,17 +142,49 @@ impl LocalIndexes {
 
     /// Returns how many indexes are freed for lack of memory.
     pub(crate) fn freed_count(&self) -> usize {
-        let kept = self.kept.read().unwrap_or_else(PoisonError::into_inner);
-        kept.values().filter(|kept| matches!(kept.state, IndexState::Freed(_))).count()
+        self.table().by_id.values().filter(|it| matches!(it.state, IndexState::Freed(_))).count()
+    }
+
+    /// Returns this server's report for eviction, in which the indexes count.
+    pub(crate) fn report(&self, server: u128, rules: &Rules, holdings: Holdings) -> Report {
+        let sizes = self.live().into_iter().map(|(definition, index)| IndexSize {
+            database: definition.database,
+            memory_len: index.memory_len() as u64,
+            used_len: index.used_len() as u64,
+        });
+        self.memory.report(server, rules, holdings, sizes)
+    }
+
+    /// Tells the indexes of the keys whose pages were published, until `is_late` returns `true`.
+    pub(super) fn note_pages(&self, store: &Store, is_late: &dyn Fn() -> bool) -> Progress {
+        let buf = &mut Vec::new();
+        self.note_owners(is_late, |slot, anchor| {
+            Some(store.get(slot, anchor, buf).ok()??.value.to_vec())
+        })
+    }
+
+    /// Does the same with a function that reads an anchor, whose value is the name of its key.
+    fn note_owners(
+        &self,
+        is_late: &dyn Fn() -> bool,
+        mut read: impl FnMut(SlotId, &[u8]) -> Option<Vec<u8>>,
+    ) -> Progress {
+        self.pages.take(is_late, |slot, id| {
+            // An anchor that arrives later is noted like a page.
+            if let Some(name) = read(slot, &id.anchor()) {
+                self.table().note_key(slot, &name);
+            }
+        })
     }
 
     /// Changes a copy of the indexes, and puts it in their place. Those that it lacks are dropped
     /// after the lock, because that takes long.
     fn change(&self, change: impl FnOnce(&mut Arc<Catalog>, &mut BTreeMap<u64, Kept>)) {
         let mut followed = self.followed.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut kept = self.kept.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut kept = self.table().by_id.clone();
         change(&mut followed, &mut kept);
-        std::mem::swap(&mut kept, &mut self.kept.write().unwrap_or_else(PoisonError::into_inner));
+        let mut table = Table::new(kept);
+        std::mem::swap(&mut table, &mut self.table.write().unwrap_or_else(PoisonError::into_inner));
         drop(followed);
     }
 
@@ -115,7 +210,7 @@ impl LocalIndexes {
 
     /// Returns an index with its definition, if this server knows that.
     pub(super) fn get(&self, id: u64) -> Option<(Arc<Definition>, IndexState)> {
-        let kept = self.kept.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()?;
+        let kept = self.table().by_id.get(&id).cloned()?;
         Some((kept.definition, kept.state))
     }
 
@@ -132,18 +227,20 @@ impl LocalIndexes {
         }
     }
 
-    /// Frees indexes until the others fit into `len_max` bytes. The owner whose indexes hold the
-    /// most loses its largest first, so no application can take another's equal part. `owner_of`
-    /// returns the same for all stored databases of one owner.
-    pub(super) fn limit(&self, len_max: u64, owner_of: impl Fn(u8) -> Option<u8>) {
+    /// Frees indexes until the others fit into `len_max` bytes. Siblings lose theirs first. Then the
+    /// owner whose indexes hold the most loses its largest, so no application can take another's
+    /// equal part.
+    pub(super) fn limit(&self, len_max: u64, owner_of: impl Fn(u8) -> Owner) {
         while self.memory_len() > len_max {
-            let mut by_owner = BTreeMap::<Option<u8>, Vec<_>>::new();
+            let mut by_owner = BTreeMap::<Owner, Vec<_>>::new();
             for (definition, index) in self.live() {
                 let lens = by_owner.entry(owner_of(definition.database)).or_default();
                 lens.push((index.memory_len(), definition));
             }
             let sum_of = |lens: &Vec<(usize, _)>| lens.iter().map(|(len, _)| len).sum::<usize>();
-            let fullest = by_owner.into_values().max_by_key(sum_of).unwrap_or_default();
+            let owners = by_owner.into_iter();
+            let fullest = owners.max_by_key(|(owner, lens)| (owner.is_sibling, sum_of(lens)));
+            let fullest = fullest.map_or_default(|(_, lens)| lens);
             let Some((len, largest)) = fullest.into_iter().max_by_key(|(len, _)| *len) else {
                 return;
             };
@@ -164,15 +261,80 @@ impl LocalIndexes {
 
 impl Observer for LocalIndexes {
     fn published(&self, slot: SlotId, key: &[u8]) {
-        let cleared = cleared_database(key);
-        self.each_live(|definition, index| match cleared {
-            None => index.note(slot.index(), key),
-            Some(database) if database == definition.database => index.note_slot(slot.index()),
-            Some(_) => {}
-        });
+        let table = self.table();
+        if let Some(database) = cleared_database(key) {
+            table.of_database(database).for_each(|index| index.note_slot(slot.index()));
+        } else if let Some(id) = PagesId::in_name(key) {
+            if !table.of_hashes.is_empty() && !self.pages.try_note(slot, id) {
+                table.of_hashes.iter().for_each(|index| index.note_slot(slot.index()));
+            }
+        } else {
+            table.note_key(slot, key);
+        }
     }
 
     fn dropped(&self, slot: SlotId) {
-        self.each_live(|_, index| index.note_slot(slot.index()));
+        self.table().by_database.values().flatten().for_each(|index| index.note_slot(slot.index()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use search::Schema;
+
+    use super::*;
+
+    /// Returns empty indexes of hashes in these databases. Their ids count from 0.
+    fn indexes_in(databases: &[u8]) -> LocalIndexes {
+        let schema = Arc::new(Schema::parse(&[b"SCHEMA", b"a", b"TAG"]).unwrap());
+        let indexes = LocalIndexes::default();
+        indexes.change(|_, kept| {
+            for (id, database) in (0..).zip(databases.iter().copied()) {
+                let schema = Arc::clone(&schema);
+                let definition =
+                    Definition { id, database, name: vec![], args: vec![], schema, flaw: None };
+                let state = new_index(&definition);
+                kept.insert(id, Kept { definition: Arc::new(definition), state });
+            }
+        });
+        indexes
+    }
+
+    fn publish(indexes: &LocalIndexes, name: &[u8]) {
+        indexes.published(SlotId::new(0).unwrap(), name);
+    }
+
+    #[test]
+    fn a_write_to_another_database_leaves_no_note_in_any_index_r175() {
+        let indexes = indexes_in(&[1; 256]);
+        publish(&indexes, &names::of_key(2, b"sorted"));
+        publish(&indexes, &PagesId(1).page(7));
+        assert_eq!(indexes.memory_len(), 0);
+        publish(&indexes, &names::of_key(1, b"hash"));
+        assert!(indexes.live().iter().all(|(_, index)| index.memory_len() > 0));
+    }
+
+    #[test]
+    fn pages_that_arrive_without_their_head_renew_its_entries_with_one_read_r175() {
+        let indexes = indexes_in(&[1, 1, 2]);
+        (0..100).for_each(|number| publish(&indexes, &PagesId(1).page(number)));
+        let mut anchors = Vec::new();
+        let progress = indexes.note_owners(&|| false, |_, anchor| {
+            anchors.push(anchor.to_vec());
+            Some(names::of_key(1, b"hash").into())
+        });
+        assert_eq!((progress, anchors), (Progress::Done, vec![PagesId(1).anchor()]));
+        let have_notes = indexes.live().into_iter().map(|(_, index)| index.memory_len() > 0);
+        assert_eq!(Vec::from_iter(have_notes), [true, true, false]);
+    }
+
+    #[test]
+    fn a_sibling_loses_its_index_before_a_larger_one_that_serves_r175() {
+        let indexes = indexes_in(&[1, 2]);
+        publish(&indexes, &names::of_key(1, &[b'k'; 9000]));
+        publish(&indexes, &names::of_key(2, &[b'k'; 1000]));
+        let owner_of = |database| Owner { is_sibling: database == 2, home: Some(database) };
+        indexes.limit(indexes.memory_len() - 1, owner_of);
+        assert_eq!(Vec::from_iter(indexes.live().iter().map(|(it, _)| it.database)), [1]);
     }
 }

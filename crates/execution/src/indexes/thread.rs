@@ -13,7 +13,9 @@ use crossbeam_channel::{Sender, bounded};
 use node::Node;
 use search::Progress;
 
+use super::answering::timer;
 use super::copies::IndexedCopies;
+use super::registry::Owner;
 use crate::context::server_context::ServerContext;
 use crate::request::level::{can_serve_by, present_context};
 use crate::servers::handle::ServerHandle;
@@ -33,9 +35,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The time between two checks of the memory. An index grows by a few megabytes meanwhile.
 const MEMORY_PAUSE: Duration = Duration::from_millis(10);
 
-/// Indexes may take so many hundredths of the memory that the keys leave. The allocator wastes more
-/// on their small pieces than on keys, and keeps the pieces of a freed index.
-const MEMORY_PERCENT: u64 = 75;
+/// The longest search for the keys of changed pages, before the indexes get their turns.
+const PAGES_MAX: Duration = Duration::from_millis(10);
 
 /// The running thread.
 #[derive(Debug)]
@@ -105,6 +106,10 @@ impl Work {
         }
 
         let mut pause = IDLE_PAUSE;
+        if context.indexes.note_pages(&context.store, &timer(PAGES_MAX)) == Progress::Unfinished {
+            // A search that waits for the same lock gets its turn.
+            pause = TURN_PAUSE;
+        }
         for (definition, index) in &live {
             if index.step(&IndexedCopies::now(context, node, definition)) == Progress::Unfinished {
                 pause = Duration::ZERO;
@@ -116,9 +121,13 @@ impl Work {
         if self.memory_checked_at.elapsed() >= MEMORY_PAUSE {
             self.memory_checked_at = Instant::now();
             let keys_len_max = context.memory.read().lasting_keys_len_max;
-            let left_len = keys_len_max.saturating_sub(context.store.keys_len());
-            let len_max = left_len / 100 * MEMORY_PERCENT;
-            context.indexes.limit(len_max, |database| context.redis.applications.home_of(database));
+            let len_max = context.indexes.memory.len_max(context.store.keys_len(), keys_len_max);
+            let applications = &context.redis.applications;
+            context.indexes.limit(len_max, |database| Owner {
+                is_sibling: (applications.of_database(database))
+                    .is_some_and(|application| application.entry().sibling_of.is_some()),
+                home: applications.home_of(database),
+            });
         }
         pause
     }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use cluster::router::Router;
-use cluster::{Epoch, SlotSet};
+use cluster::{Epoch, Feature, SlotSet};
 use redis::host::{IndexQuestion, Indexes};
 use resp::Arg;
 use search::{Part, Scope, Summary};
@@ -14,6 +14,9 @@ use super::search_rounds::{Next, Placement, SearchFailure, SearchRounds};
 use crate::indexes::question::{IndexAnswer, IndexTask, QuestionHead, READ_DEFINITIONS, SEARCH};
 use crate::request::level::present_context;
 use crate::wire::errors::CHANGING;
+
+/// Each primary may use so much memory, however many share a search's. That is a usual page.
+const SHARE_LEN_MIN: usize = 64 << 10;
 
 impl Indexes for ServerHandle {
     fn announce(&self) {
@@ -26,17 +29,18 @@ impl Indexes for ServerHandle {
         question: IndexQuestion<'_>,
         args: &[&[u8]],
         scope: Scope<'_>,
+        len_max: Option<usize>,
     ) -> redis::Outcome<Vec<Part>> {
         let task = match scope {
             Scope::Whole => IndexTask::Whole,
             Scope::Partial(counts) => IndexTask::Partial(counts.cloned()),
         };
-        gather(self, question, task, args, Part::take)
+        gather(self, question, task, args, len_max, Part::take)
     }
 
     fn summary(&self, question: IndexQuestion<'_>) -> redis::Outcome<Summary> {
         let mut sum = Summary::default();
-        gather(self, question, IndexTask::Summary, &[], Summary::take)?
+        gather(self, question, IndexTask::Summary, &[], None, Summary::take)?
             .into_iter()
             .for_each(|it| sum.add(it));
         Ok(sum)
@@ -53,6 +57,13 @@ fn placement_of(server: &ServerHandle, database: u8) -> Placement {
         slots.intersect(&SlotSet::from_iter([map.pinned_slot(database)]));
     }
     Placement { is_pinned, slots }
+}
+
+/// Returns what each primary of these slots gets of `len` bytes, if all servers can be told (R48).
+fn share_of(server: &ServerHandle, len: usize, slots: &SlotSet) -> Option<usize> {
+    let map = server.node.map();
+    let share_len = len / map.primaries_of(slots).len().max(1);
+    map.allows(Feature::SearchAnswers).then_some(share_len.max(SHARE_LEN_MIN))
 }
 
 /// Asks the primaries of a question's slots.
@@ -77,12 +88,15 @@ fn gather<T>(
     question: IndexQuestion<'_>,
     task: IndexTask,
     args: &[&[u8]],
+    len_max: Option<usize>,
     take: fn(&mut &[u8]) -> Option<T>,
 ) -> redis::Outcome<Vec<T>> {
     let IndexQuestion { definition, rights, hidden_keys } = question;
+    definition.check()?;
     let name = definition.name.escape_ascii();
     let placement = || placement_of(server, definition.database);
     let mut rounds = SearchRounds::new(task, placement());
+    let len_max = len_max.and_then(|len| share_of(server, len, &rounds.unanswered().slots));
     let begun_at = Instant::now();
     loop {
         let Placement { is_pinned, slots } = rounds.unanswered().clone();
@@ -93,6 +107,7 @@ fn gather<T>(
             rights,
             hidden_keys: hidden_keys.to_vec(),
             task: rounds.task(),
+            len_max,
         };
         let answers = ask_round(server, &head, args)?;
         match rounds.step(begun_at.elapsed(), answers, placement) {

@@ -24,8 +24,12 @@ use crate::peer::fence::stamp_request;
 use crate::peer::step_link::{StepTag, read_frame, stamp_frame};
 use crate::request::outcomes::{OperationOutcome, ReplyTo};
 
-/// Links to each server for each [`Lane`], except the lanes of broadcasts and steps, which use one.
+/// Links to each server for most [`Lane`]s. The lanes of broadcasts and steps use one.
 const LINKS_PER_LANE: u64 = 2;
+
+/// Most links to each server for searches. A link answers in order, so a search takes an idle one.
+/// Each link in use costs the other server a thread.
+const SEARCH_LINK_COUNT_MAX: u64 = 16;
 
 /// The kinds of requests that share links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -277,6 +281,18 @@ impl Links {
         FoundLink { link, is_new: true }
     }
 
+    /// Returns the link that a route takes.
+    fn name_for(&self, to: ServerId, lane: Lane, connection_number: u64) -> LinkName {
+        let name_of = |index| LinkName { to, lane, index };
+        if lane != Lane::Searches {
+            return name_of(connection_number % LINKS_PER_LANE);
+        }
+        // The first of the least busy links, so that a further one is dialled only when needed.
+        let links = self.lock();
+        let waiting_count = |name: &_| links.get(name).map_or(0, |link| link.lock().waiting.len());
+        (0..SEARCH_LINK_COUNT_MAX).map(name_of).min_by_key(waiting_count).unwrap_or(name_of(0))
+    }
+
     /// Closes all links.
     pub(super) fn end_all(&self) {
         let links = std::mem::take(&mut *self.lock());
@@ -302,7 +318,7 @@ impl Node {
     ) {
         let Route { to, map, lane, connection_number } = route;
         let Some(server) = map.known_servers().get(&to) else { return reply_to.refuse() };
-        let name = LinkName { to, lane, index: connection_number % LINKS_PER_LANE };
+        let name = self.peers.links.name_for(to, lane, connection_number);
         let FoundLink { link, is_new } = self.peers.links.find_or_add(name, server.life);
         let is_taken = link.send(requests, self.stamp_to_send(map), reply_to, matching);
         if is_new && is_taken {
@@ -420,5 +436,26 @@ impl net::Session for LinkSession {
 impl Drop for LinkSession {
     fn drop(&mut self) {
         self.link.end(REDIAL_PAUSE);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_search_waits_behind_another_only_when_all_links_are_busy_r176() {
+        let links = Links::default();
+        let send = || {
+            let name = links.name_for(ServerId(1), Lane::Searches, 0);
+            let link = links.find_or_add(name, 0).link;
+            assert!(link.send(b"", None, ReplyTo::new(&Arc::default(), 0..1), Matching::InOrder));
+            link
+        };
+        let busy: Vec<_> = (0..SEARCH_LINK_COUNT_MAX).map(|_| send()).collect();
+        assert!(busy.iter().all(|link| link.lock().waiting.len() == 1));
+        busy[5].lock().waiting.clear();
+        assert!(Arc::ptr_eq(&send(), &busy[5]));
+        assert_eq!(send().lock().waiting.len(), 2);
     }
 }

@@ -19,6 +19,9 @@ use crate::request::outcomes::OperationOutcome;
 use crate::request::steps::want_permits;
 use crate::simulation::{self, Delay};
 
+/// A read may count so many times its claim: a value, a copy to work on, and the reply.
+const CLAIMED_COPY_COUNT: usize = 3;
+
 /// Published records, as a read sees them.
 pub struct PublishedCopies<'a, P> {
     /// The records.
@@ -93,7 +96,12 @@ impl Node {
             return Err(Unanswered::NotNow);
         }
         let mut allowance = request.budget().read;
-        if attempt.may_be_large {
+        if attempt.may_be_large && request.may_run_long() {
+            // The claim is for the values or the reply. A run that needs far more, as for a parsed
+            // document, goes on to a batch, which claims what it uses (R78).
+            let claimed_len = attempt.quota.share_len.saturating_mul(CLAIMED_COPY_COUNT);
+            allowance.memory_len = claimed_len.min(READ_LEN_MAX);
+        } else if attempt.may_be_large {
             allowance.memory_len = READ_LEN_MAX;
         } else if request.may_run_long() || request.route().access == Access::Write {
             allowance.memory_len = allowance.memory_len.min(attempt.quota.round_len);

@@ -23,6 +23,7 @@ pub trait Indexes {
 
     /// Returns parts that have each slot once (R176). `args` follow the index's name in `FT.SEARCH`.
     /// With [`Scope::Whole`], a primary that lacks some slots answers as for `Partial(None)`.
+    /// The primaries share `len_max` bytes of memory. Without that each has a request's limit.
     ///
     /// # Errors
     /// A primary cannot be asked, has not built the index in time, or refuses the search.
@@ -31,6 +32,7 @@ pub trait Indexes {
         question: IndexQuestion<'_>,
         args: &[&[u8]],
         scope: Scope<'_>,
+        len_max: Option<usize>,
     ) -> Outcome<Vec<Part>>;
 
     /// Describes an index, as far as it is built.

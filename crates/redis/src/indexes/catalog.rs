@@ -24,6 +24,9 @@ pub(super) const VERSION_KEY: &[u8] = b"i";
 
 const UNREADABLE: &str = "ERR the stored definitions of indexes cannot be read";
 
+/// The schema of a definition with a flaw.
+const UNUSED_SCHEMA: [&[u8]; 3] = [b"SCHEMA", b"unused", b"TAG"];
+
 /// What `FT.CREATE` has said of an index.
 #[derive(Debug)]
 pub struct Definition {
@@ -35,8 +38,24 @@ pub struct Definition {
     pub name: Vec<u8>,
     /// The arguments behind the name.
     pub args: Vec<Vec<u8>>,
-    /// What these mean.
+    /// What these mean, unless there is a flaw.
     pub schema: Arc<Schema>,
+    /// Why this version cannot parse the stored arguments. Such an index is listed, saved and
+    /// dropped like any other, but is never built.
+    pub flaw: Option<search::Error>,
+}
+
+impl Definition {
+    /// Checks that the index can be built and searched.
+    ///
+    /// # Errors
+    /// It has a flaw.
+    pub fn check(&self) -> Outcome<()> {
+        let Some(flaw) = &self.flaw else { return Ok(()) };
+        let name = self.name.escape_ascii();
+        let advice = "drop it with FT.DROPINDEX, and create it again";
+        Err(format!("ERR the definition of the index {name} is not valid: {flaw}; {advice}").into())
+    }
 }
 
 /// All definitions.
@@ -101,12 +120,17 @@ pub(super) fn from_stored(database: u8, bytes: &[u8]) -> Option<Vec<Definition>>
     let definition_in = |item| {
         let strings = strings_in(item)?;
         let [id, name, args @ ..] = &strings[..] else { return None };
+        let (schema, flaw) = match Schema::parse(args) {
+            Ok(schema) => (schema, None),
+            Err(flaw) => (Schema::parse(&UNUSED_SCHEMA).ok()?, Some(flaw)),
+        };
         Some(Definition {
             id: str::from_utf8(id).ok()?.parse().ok()?,
             database,
             name: name.to_vec(),
             args: args.iter().map(|arg| arg.to_vec()).collect(),
-            schema: Arc::new(Schema::parse(args).ok()?),
+            schema: Arc::new(schema),
+            flaw,
         })
     };
     items.iter().map(definition_in).collect()

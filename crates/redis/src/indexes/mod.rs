@@ -8,6 +8,7 @@
 //! | `changes` | adds and drops definitions |
 //! | `saved` | a definition as backups and moves carry it |
 //! | `documents` | reads a hash or a JSON document for an index |
+//! | `claims` | decides how much memory each try of a search has |
 //! | `searching` | asks the primaries, and merges their parts with a run's own changes |
 //!
 //! **Owns** this server's copy of the definitions.
@@ -17,6 +18,7 @@
 
 mod catalog;
 pub(crate) mod changes;
+mod claims;
 mod documents;
 mod saved;
 pub(crate) mod searching;

@@ -6,15 +6,17 @@
 use std::sync::Arc;
 
 use collections::Keys as _;
-use search::{Counts, Overlay, Part, Request, Scope, Search, View};
+use search::{Counts, Part, Request, Scope, Search, View};
 
 use super::catalog::Definition;
+use super::claims::with_enough_memory;
 use super::documents::DocumentReader;
 use crate::base::failure::{Failure, Outcome};
 use crate::base::memory_limits::{check_request, request_len_max};
 use crate::call::Call;
+use crate::connection::session::Context;
 use crate::host::IndexQuestion;
-use crate::queries::Inquiry;
+use crate::queries::{Inquiry, OwnIndex, RunView};
 use crate::run_state::keyspace::Keyspace;
 
 /// A client's search, for an index that exists.
@@ -26,12 +28,6 @@ pub(crate) struct ParsedSearch<'a> {
     now_ms: u64,
     /// Whether it also finds the keys that its user may not read. No reply may show them then.
     pub(crate) is_unrestricted: bool,
-}
-
-/// The keys of an index that a run has written, and the documents that they hold now.
-pub(crate) struct OwnChanges<'a> {
-    keys: Vec<&'a [u8]>,
-    overlay: Overlay,
 }
 
 /// Returns the reply to an error of the crate `search`.
@@ -52,50 +48,92 @@ impl<'a> ParsedSearch<'a> {
         args: Vec<&'a [u8]>,
         now_ms: u64,
     ) -> Outcome<Self> {
+        definition.check()?;
         let request = Request::parse(&args, &definition.schema).map_err(|it| failure_of(&it))?;
         Ok(Self { definition, request, args, now_ms, is_unrestricted: false })
     }
 
-    /// Reads the documents of the keys that a run has written.
-    pub(crate) fn own_changes<'k>(
+    /// Returns the whole answer outside of a request. The connection claims the memory, and runs
+    /// its command again if it must wait for that.
+    pub(crate) fn run_on_connection(&self, cx: &mut Context<'_>) -> Outcome<Part> {
+        with_enough_memory(|memory| {
+            cx.reserve(memory.claimed_len)?;
+            self.run(None, memory.len_max, &cx.inquiry())
+        })
+    }
+
+    /// Returns the whole answer of a search for a few keys without content, which needs no claim.
+    pub(crate) fn run_unclaimed(&self, cx: &Inquiry<'_>) -> Outcome<Part> {
+        self.run(None, None, cx)
+    }
+
+    /// Returns the whole answer in a transaction or a script, whose own changes replace what the
+    /// servers have (R88).
+    pub(crate) fn run_in_request(
         &self,
-        written: impl Iterator<Item = &'k [u8]>,
-        may_read: impl Fn(&[u8]) -> bool,
+        view: &mut RunView<'_>,
         call: &Call<'_>,
         keyspace: &mut Keyspace<'_>,
-    ) -> Outcome<OwnChanges<'k>> {
+    ) -> Outcome<Part> {
+        let Definition { id, database, schema, .. } = &*self.definition;
+        for prefix in &schema.prefixes {
+            view.lock(prefix, call, keyspace)?;
+        }
+        let mut own = view.take_index(*database, *id, schema);
+        self.read_changes(&mut own, view, call, keyspace)?;
+        let answer = with_enough_memory(|memory| {
+            keyspace.reserve_for_command(own.overlay.memory_len() + memory.claimed_len)?;
+            view.ask(call, keyspace, |cx| self.run(Some(&own), memory.len_max, cx))
+        });
+        view.keep_index(*database, *id, own);
+        answer
+    }
+
+    /// Reads the documents of the keys that a run has written since its last search.
+    fn read_changes(
+        &self,
+        own: &mut OwnIndex,
+        view: &RunView<'_>,
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+    ) -> Outcome<()> {
         let schema = &self.definition.schema;
-        let fields = self.request.hash_fields(schema);
+        own.include(self.request.hash_fields(schema).as_deref());
+        let fields = own.fields.as_ref().map(|all| Vec::from_iter(all.iter().map(Vec::as_slice)));
         let reader =
             DocumentReader { cx: &call.cx, key_type: schema.key_type, fields: fields.as_deref() };
-        let keys: Vec<_> = written.filter(|key| schema.covers(key) && may_read(key)).collect();
-        let mut overlay = Overlay::new(schema);
-        let mut len = 0;
-        for key in &keys {
-            let name = call.cx.name(key);
+        let unread = std::mem::take(&mut own.unread_keys).into_iter();
+        for key in unread.filter(|key| schema.covers(key) && view.may_read(key)) {
+            own.keys.insert(key.clone());
+            let name = call.cx.name(&key);
+            own.overlay.remove(&name);
             let mut value = None;
             keyspace
                 .read(&name, &mut |it| value = call.cx.alive(it).map(|it| it.value.to_vec()))?;
             let Some(value) = value else { continue };
-            if let Some(document) = reader.read(key, &value, keyspace)? {
-                len += document.memory_len();
-                keyspace.reserve_for_command(len)?;
-                overlay.add(&name, document);
+            if let Some(document) = reader.read(&key, &value, keyspace)? {
+                let len = document.memory_len() + document.parsed_len();
+                keyspace.reserve_for_command(own.overlay.memory_len() + len)?;
+                own.overlay.add(&name, document);
             }
         }
-        Ok(OwnChanges { keys, overlay })
+        Ok(())
     }
 
-    /// Returns the whole answer.
-    pub(crate) fn run(&self, own: Option<&OwnChanges<'_>>, cx: &Inquiry<'_>) -> Outcome<Part> {
+    fn run(
+        &self,
+        own: Option<&OwnIndex>,
+        len_max: Option<usize>,
+        cx: &Inquiry<'_>,
+    ) -> Outcome<Part> {
         let own = own.filter(|own| !own.keys.is_empty());
         let first_scope = if own.is_some() { Scope::Partial(None) } else { Scope::Whole };
-        let mut parts = self.parts(first_scope, own, cx)?;
+        let mut parts = self.parts(first_scope, own, len_max, cx)?;
         // Each primary parses the query itself, and sends counts in place of hits if it needs them.
         if parts.iter().any(|part| !part.counts.frequencies.is_empty()) {
             let mut counts = Counts::default();
             parts.iter().for_each(|part| counts.add(&part.counts));
-            parts = self.parts(Scope::Partial(Some(&counts)), own, cx)?;
+            parts = self.parts(Scope::Partial(Some(&counts)), own, len_max, cx)?;
         }
         check_request(parts.iter().flat_map(|part| &part.hits).map(|it| it.memory_len()).sum())?;
         Ok(Part::merge(parts, &self.request))
@@ -104,22 +142,24 @@ impl<'a> ParsedSearch<'a> {
     fn parts(
         &self,
         scope: Scope<'_>,
-        own: Option<&OwnChanges<'_>>,
+        own: Option<&OwnIndex>,
+        len_max: Option<usize>,
         cx: &Inquiry<'_>,
     ) -> Outcome<Vec<Part>> {
+        let hidden_keys = Vec::from_iter(own.iter().flat_map(|own| &own.keys).map(Vec::as_slice));
         let question = IndexQuestion {
             definition: &self.definition,
             rights: if self.is_unrestricted { None } else { cx.limited_rights() },
-            hidden_keys: own.map_or(&[], |own| &own.keys),
+            hidden_keys: &hidden_keys,
         };
-        let mut parts = cx.caches().indexes().search(question, &self.args, scope)?;
+        let mut parts = cx.caches().indexes().search(question, &self.args, scope, len_max)?;
         if let Some(own) = own {
             let search = Search {
                 request: &self.request,
                 view: View { has_slot: &|_| true, has_key: None, now_ms: self.now_ms },
                 scope,
                 is_late: &|| crate::script::check_time().is_err(),
-                len_max: request_len_max(),
+                len_max: len_max.unwrap_or_else(request_len_max),
             };
             parts.push(own.overlay.search(&search).map_err(|error| failure_of(&error))?);
         }

@@ -10,6 +10,7 @@
 //! | `inquiry` | the servers, as one user may ask them |
 //! | `answers`, `listing` | the answers for one request; the keys of a scan |
 //! | `keys` | what `SCAN` and `KEYS` also do outside a request |
+//! | `own_index` | the documents of an index that a run has written |
 //! | `view` | one run's replies: the answers with its own changes on top |
 //!
 //! **Owns** the answers for one request.
@@ -21,8 +22,10 @@ mod answers;
 mod inquiry;
 pub(crate) mod keys;
 mod listing;
+mod own_index;
 mod view;
 
 pub(crate) use answers::CachedAnswers;
 pub(crate) use inquiry::Inquiry;
+pub(crate) use own_index::OwnIndex;
 pub(crate) use view::{Asker, ListedChange, RunView};

@@ -1,7 +1,7 @@
 //! One run's replies: its request's answers, with its own changes on top.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::MutexGuard;
+use std::sync::{Arc, MutexGuard};
 
 use access::Login;
 use bitcask::ScanHash;
@@ -9,10 +9,12 @@ use names::cursors::{
     PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, ScanOrder, at_scan_hash, scan_hash_in,
 };
 use resp::Writer;
+use search::{Overlay, Schema};
 
 use super::answers::{Answers, CachedAnswers, Wording};
 use super::inquiry::{Describe, Inquiry};
 use super::listing::{Filter, Placed};
+use super::own_index::OwnIndex;
 use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
@@ -39,6 +41,8 @@ struct OwnKeys {
     added_count: i64,
     /// Those that have a value, and that the user may read.
     live: BTreeSet<Placed>,
+    /// The indexes that the run has searched, by their ids.
+    indexes: BTreeMap<u64, OwnIndex>,
 }
 
 /// A request that may ask the servers.
@@ -69,6 +73,9 @@ impl<'a> RunView<'a> {
     pub(crate) fn note_change(&mut self, change: &ListedChange, order: ScanOrder) {
         let Some((database, key)) = names::key_in(&change.name) else { return };
         let own = self.databases.entry(database).or_default();
+        for index in own.indexes.values_mut() {
+            index.unread_keys.insert(key.to_vec());
+        }
         let added = i64::from(change.is_live) - i64::from(change.was_live);
         let earlier = own.written.insert(key.to_vec(), added);
         own.added_count += added - earlier.unwrap_or(0);
@@ -214,13 +221,20 @@ impl<'a> RunView<'a> {
         self.answers.lock(call.cx.database, needle, keyspace)
     }
 
-    /// Returns the keys of a database that the run has written, in order.
-    pub(crate) fn written_keys(&self, database: u8) -> Vec<Vec<u8>> {
-        self.databases
-            .get(&database)
-            .into_iter()
-            .flat_map(|own| own.written.keys().cloned())
-            .collect()
+    /// Takes out the run's own part of an index, until [`keep_index`](Self::keep_index).
+    pub(crate) fn take_index(&mut self, database: u8, id: u64, schema: &Arc<Schema>) -> OwnIndex {
+        let own = self.databases.entry(database).or_default();
+        own.indexes.remove(&id).unwrap_or_else(|| OwnIndex {
+            overlay: Overlay::new(schema),
+            fields: Some(BTreeSet::new()),
+            keys: BTreeSet::new(),
+            unread_keys: own.written.keys().cloned().collect(),
+        })
+    }
+
+    /// Keeps the run's own part of an index for its next search.
+    pub(crate) fn keep_index(&mut self, database: u8, id: u64, index: OwnIndex) {
+        self.databases.entry(database).or_default().indexes.insert(id, index);
     }
 
     pub(crate) fn may_read(&self, key: &[u8]) -> bool {
@@ -268,4 +282,29 @@ fn matching<'k>(
         }
     }
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::call::CallContext;
+
+    #[test]
+    fn a_search_reads_only_the_keys_that_its_run_has_written_since_the_last_one_r88() {
+        let order = CallContext::new(protocol::Limits::default()).scan_order;
+        let schema = Arc::new(Schema::parse(&[b"SCHEMA", b"a", b"TAG"]).unwrap());
+        let answers = CachedAnswers::default();
+        let mut view = RunView::new(Asker { login: None, answers: &answers });
+        let mut read_count = 0;
+        for number in 0..1000 {
+            let name = format!("k{number}").into_bytes();
+            view.note_change(&ListedChange { name, was_live: false, is_live: true }, order);
+            let mut own = view.take_index(0, 7, &schema);
+            own.include(Some(&[b"a"]));
+            read_count += own.unread_keys.len();
+            own.keys.append(&mut own.unread_keys);
+            view.keep_index(0, 7, own);
+        }
+        assert_eq!(read_count, 1000);
+    }
 }

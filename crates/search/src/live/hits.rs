@@ -3,14 +3,15 @@
 //! A record may have changed since it was matched. Its new value then replaces its entry, and the
 //! search runs again, so that each hit's content meets the query and the page is full. From the
 //! second run on the search holds the backlog's lock and keeps what it has read, so a document that
-//! is written all the time makes it run only once more.
+//! is written all the time makes it run only once more. A slow search first runs once more
+//! without that lock, for which all other searches would wait.
 
 use std::collections::BTreeMap;
 
 use super::{LiveIndex, Source};
 use crate::document::Document;
 use crate::error::Result;
-use crate::index::{Found, Place, Search};
+use crate::index::{Found, Place, Scope, Search};
 use crate::part::Part;
 
 /// The documents that a search has read.
@@ -57,11 +58,19 @@ impl LiveIndex {
     /// # Errors
     /// The search has passed a limit, or a hit cannot be read.
     pub fn search(&self, search: &Search<'_>, source: &dyn Source) -> Result<Part> {
+        let part = self.search_part(search, source)?;
+        let is_whole = matches!(search.scope, Scope::Whole);
+        Ok(if is_whole { Part::merge(vec![part], search.request) } else { part })
+    }
+
+    /// Does the same, but may leave the page uncut.
+    fn search_part(&self, search: &Search<'_>, source: &dyn Source) -> Result<Part> {
         let fields = search.request.hash_fields(&self.schema);
         let mut loaded = Loaded::default();
         let mut backlog = None;
+        let mut is_first_run = true;
         loop {
-            let found = self.read_index().find(search)?;
+            let found = self.index.find(search, source)?;
             if !search.request.has_content {
                 return Ok(found.part);
             }
@@ -75,9 +84,15 @@ impl LiveIndex {
             }
             match backlog.as_deref() {
                 _ if changed.is_empty() => {
+                    let search = &search.beside(loaded.len, loaded.documents.values().flatten())?;
                     return found.with_content(search, &self.schema, |place| loaded.get(place));
                 }
-                Some(backlog) => self.replace(backlog, &changed),
+                Some(backlog) => self.replace(backlog, &changed, source),
+                None if is_first_run && source.is_slow() => {
+                    is_first_run = false;
+                    self.catch_up(&search.view, source, search.is_late)?;
+                    loaded = Loaded::default();
+                }
                 None => {
                     // The index may get newer values than these before the lock is taken.
                     backlog = Some(self.await_backlog());

@@ -15,28 +15,35 @@
 //! |---|---|
 //! | `notes` | the names of published records |
 //! | `backlog` | what is left to read and to list |
+//! | `shared` | shares the index between searches and changes |
+//! | `deferred` | the changes that wait for a slow search |
+//! | `occupancy` | how much of the index's memory is in use |
 //! | `hits` | searches, and reads the content of the hits |
 //!
-//! **Owns** these three, and the count of their memory.
+//! **Owns** the notes, the backlog and the index, and the count of their memory.
 //!
 //! **May call** `index/` and `document`. It reaches the records through a [`Source`].
 
 mod backlog;
+mod deferred;
 mod hits;
 mod notes;
+mod occupancy;
+mod shared;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
-
-use names::PagesId;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::document::Document;
 use crate::error::{Error, Result, shown};
-use crate::index::{Index, Place, View};
+use crate::index::{Place, View};
 use crate::part::Summary;
-use crate::schema::{KeyType, Schema};
+use crate::schema::Schema;
 use backlog::{Backlog, HasSlot};
+use deferred::Change;
 use notes::Notes;
+use occupancy::Occupancy;
+use shared::SharedIndex;
 
 /// The records of one step, which takes about a millisecond.
 const STEP_COUNT_MAX: usize = 128;
@@ -46,9 +53,6 @@ pub trait Source {
     /// Returns some names of a slot's keys from a cursor on, and the next cursor unless they are
     /// the last. The first cursor is 0. A slot that the server lacks has no keys.
     fn list(&self, slot: u16, cursor: u32) -> (Vec<Vec<u8>>, Option<u32>);
-
-    /// Returns the name of the collection that an anchor belongs to.
-    fn owner(&self, anchor: &Place) -> Option<Vec<u8>>;
 
     /// Reads the documents at the first places, at least one. A key of another type has none. Of a
     /// hash it reads these fields, or all.
@@ -62,6 +66,16 @@ pub trait Source {
 
     /// Returns the time up to which expired keys are neither listed nor read.
     fn forgotten_ms(&self) -> u64;
+
+    /// Returns whether the search that reads it has run for so long that others should pass it.
+    fn is_slow(&self) -> bool {
+        false
+    }
+
+    /// Calls `work` once, when it may use `len` bytes to index a document.
+    fn with_memory(&self, _len: usize, work: &mut dyn FnMut()) {
+        work();
+    }
 }
 
 /// Whether an index has taken in all that it was asked to.
@@ -81,7 +95,8 @@ pub struct LiveIndex {
     slot_count: u16,
     notes: Mutex<Notes>,
     backlog: Mutex<Backlog>,
-    index: RwLock<Index>,
+    index: SharedIndex,
+    occupancy: Mutex<Occupancy>,
     /// The searches that wait for the backlog's lock.
     waiting_count: AtomicUsize,
     /// The memory of index and backlog after the last step.
@@ -105,7 +120,8 @@ impl LiveIndex {
             slot_count,
             notes: Mutex::default(),
             backlog: Mutex::new(backlog),
-            index: RwLock::new(Index::new(schema)),
+            index: SharedIndex::new(schema),
+            occupancy: Mutex::default(),
             waiting_count: AtomicUsize::new(0),
             memory_len: AtomicUsize::new(0),
         }
@@ -115,15 +131,10 @@ impl LiveIndex {
         names::key_in(name).is_some_and(|(of, key)| of == self.database && self.schema.covers(key))
     }
 
-    /// Notes a record that was published, if it may concern the index.
+    /// Notes a key whose record or page was published, if it concerns the index.
     pub fn note(&self, slot: u16, name: &[u8]) {
         if self.covers(name) {
             lock(&self.notes).add(slot, name);
-        } else if self.schema.key_type == KeyType::Hash
-            && let Some(id) = PagesId::in_name(name)
-        {
-            // A server that catches up gets the pages of a hash long before or after its head.
-            lock(&self.notes).add(slot, &id.anchor());
         }
     }
 
@@ -138,15 +149,19 @@ impl LiveIndex {
         self.memory_len.load(Ordering::Relaxed) + lock(&self.notes).memory_len()
     }
 
+    /// Returns the part of [that](Self::memory_len) which is not free for further documents. The
+    /// estimate needs regular calls.
+    #[must_use]
+    pub fn used_len(&self) -> usize {
+        let Some(count) = self.index.try_document_count() else { return self.memory_len() };
+        lock(&self.occupancy).step(self.memory_len.load(Ordering::Relaxed), count)
+    }
+
     /// Returns whether a search waits for the next step to end. A lock does not take turns, so the
     /// host's thread should pause.
     #[must_use]
     pub fn is_awaited(&self) -> bool {
         self.waiting_count.load(Ordering::Relaxed) > 0
-    }
-
-    fn read_index(&self) -> RwLockReadGuard<'_, Index> {
-        self.index.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn await_backlog(&self) -> MutexGuard<'_, Backlog> {
@@ -156,16 +171,22 @@ impl LiveIndex {
         backlog
     }
 
-    /// Does a little of the work of all slots.
+    /// Does a little of the work of all slots. Nothing is done while a slow search runs.
     pub fn step(&self, source: &dyn Source) -> Progress {
+        if self.index.has_slow_search() {
+            return Progress::Done;
+        }
         let backlog = &mut *lock(&self.backlog);
+        if self.index.has_deferred() {
+            self.replace(backlog, &[], source);
+        }
         if self.read_some(backlog, &|_| true, source) {
             return Progress::Unfinished;
         }
         // Listing and notes take turns, so that neither keeps the other waiting.
         let has_listed = self.list_some(backlog, &|_| true, source);
         self.take_notes(backlog, source);
-        for place in self.read_index().expired_by(source.forgotten_ms()).take(STEP_COUNT_MAX) {
+        for place in self.index.read().expired_by(source.forgotten_ms()).take(STEP_COUNT_MAX) {
             backlog.add(place);
         }
         let has_read = self.read_some(backlog, &|_| true, source);
@@ -214,7 +235,7 @@ impl LiveIndex {
     pub fn summary(&self, view: &View<'_>) -> Summary {
         let unfinished_count = self.await_backlog().unfinished_count(view.has_slot) as u64;
         let memory_len = self.memory_len() as u64;
-        Summary { unfinished_count, memory_len, ..self.read_index().summary(view) }
+        Summary { unfinished_count, memory_len, ..self.index.summary(view) }
     }
 
     /// Moves the notes into the backlog, with the hashes that have lost a field.
@@ -226,12 +247,10 @@ impl LiveIndex {
             backlog.forgotten_ms = 0;
         }
         backlog.forgotten_ms = backlog.forgotten_ms.max(source.forgotten_ms());
-        let index = self.read_index();
-        let changed = index.changed_by(source.now_ms());
-        notes.places().chain(changed).for_each(|place| backlog.add(place));
+        // A listing of the unknown slots lacks the keys that are gone.
+        let outdated = self.index.outdated(&notes.unknown_slots, source.now_ms());
+        notes.places().chain(outdated).for_each(|place| backlog.add(place));
         if !notes.unknown_slots.is_empty() {
-            // A listing lacks the keys that are gone.
-            index.places_in(&notes.unknown_slots).for_each(|place| backlog.add(place));
             backlog.unreadable.retain(|place, _| !notes.unknown_slots.contains(&place.slot));
             backlog.unlisted.extend(notes.unknown_slots.iter().map(|slot| (*slot, 0)));
         }
@@ -253,23 +272,11 @@ impl LiveIndex {
 
     /// Reads some records of the wanted slots. Returns `false` if none was left.
     fn read_some(&self, backlog: &mut Backlog, has_slot: HasSlot<'_>, source: &dyn Source) -> bool {
-        let taken = backlog.take(has_slot, STEP_COUNT_MAX);
-        if taken.is_empty() {
+        let mut places = backlog.take(has_slot, STEP_COUNT_MAX);
+        if places.is_empty() {
             return false;
         }
-        let document_of = |place: Place| {
-            if !names::is_page(&place.name) {
-                return Some(place);
-            }
-            let name = source.owner(&place).filter(|name| self.covers(name))?;
-            Some(Place { slot: place.slot, name })
-        };
-        let mut places: Vec<_> = taken.into_iter().filter_map(document_of).collect();
-        places.sort_unstable();
-        places.dedup();
-
-        let fields = self.schema.identifiers();
-        let read = if places.is_empty() { Vec::new() } else { source.read(&places, Some(&fields)) };
+        let read = source.read(&places, Some(&self.schema.identifiers()));
         places.split_off(read.len()).into_iter().for_each(|place| backlog.add(place));
         let mut documents = Vec::new();
         for (place, read) in places.iter().zip(&read) {
@@ -283,22 +290,14 @@ impl LiveIndex {
             }
             documents.push((place, read.as_ref().ok().and_then(Option::as_ref)));
         }
-        self.replace(backlog, &documents);
+        self.replace(backlog, &documents, source);
         true
     }
 
     /// Replaces or removes entries. The documents must have been read under the backlog's lock.
-    fn replace(&self, backlog: &Backlog, documents: &[(&Place, Option<&Document>)]) {
-        // Searches go on while the values are taken from the documents.
-        let entries = documents.iter().map(|(_, it)| it.map(|it| it.entry(&self.schema)));
-        let entries: Vec<_> = entries.collect();
-        let mut index = self.index.write().unwrap_or_else(PoisonError::into_inner);
-        for ((place, document), entry) in documents.iter().zip(entries) {
-            match document.zip(entry) {
-                Some((document, entry)) => index.put(place, document, entry),
-                None => index.remove(place),
-            }
+    fn replace(&self, backlog: &Backlog, changes: &[Change<'_>], source: &dyn Source) {
+        if let Some(index_len) = self.index.change(changes, source) {
+            self.memory_len.store(index_len + backlog.memory_len(), Ordering::Relaxed);
         }
-        self.memory_len.store(index.memory_len() + backlog.memory_len(), Ordering::Relaxed);
     }
 }

@@ -111,3 +111,19 @@ fn the_time_is_checked_within_one_long_document() {
         assert_eq!(search_in(20_000, look_count + 10).0, Err(Error::TimedOut), "{options}");
     }
 }
+
+#[test]
+fn a_search_counts_its_documents_and_their_parsed_form_r78() {
+    let text = format!(r#"{{"v":1,"s":"\",[","a":[{}{{}}]}}"#, r#"[0],{"b":"c"},"#.repeat(5000));
+    let cost = &mut json::Cost::default();
+    json::Value::parse(text.as_bytes(), cost).unwrap();
+    let records = Records::new(&words_of("ON JSON SCHEMA $.v AS v NUMERIC"));
+    records.put("doc", Body::Json(text.clone().into()), None);
+    let parsed_len = text.len() + cost.memory_len;
+    for (query, needed_len) in [("* RETURN 1 v", parsed_len), ("*", 2 * text.len())] {
+        let request = records.request(&words_of(query)).unwrap();
+        let within = |len_max| records.search(&Search { len_max, ..records.whole(&request) });
+        assert_eq!(within(needed_len), Err(Error::TooLarge), "{query}");
+        assert!(within(needed_len + 1000).is_ok(), "{query}");
+    }
+}

@@ -1,9 +1,13 @@
 //! An index that follows changing records gives the model's answers.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use fastrand::Rng;
-use search::{Body, Content, Counts, Error, Overlay, Part, Progress, Request, Scope, Search, View};
+use search::{
+    Body, Content, Counts, Document, Error, Overlay, Part, Place, Progress, Request, Scope, Search,
+    Source, View,
+};
 
 use crate::model::{self, Item, Question, Row, words_of};
 use crate::records::{Records, SLOT_COUNT, place_of};
@@ -202,17 +206,6 @@ fn a_hash_that_changes_too_fast_keeps_its_entry_and_fails_later_searches_until_i
 }
 
 #[test]
-fn a_page_that_arrives_after_its_head_renews_the_entry_r175() {
-    let (records, request) = ten_numbers();
-    let place = place_of("doc:paged");
-    records.put("doc:paged", numbered(100), None);
-    assert_eq!(records.search(&records.whole(&request)).unwrap().total, 8);
-    records.documents.borrow_mut().get_mut(&place).unwrap().body = numbered(5);
-    records.index.note(place.slot, &names::PagesId(1).page(7));
-    assert_eq!(records.search(&records.whole(&request)).unwrap().total, 9);
-}
-
-#[test]
 fn a_change_whose_note_does_not_fit_is_found_by_a_listing() {
     let (records, request) = ten_numbers();
     let long_name = [&b"doc:"[..], &[b'x'; 1 << 20]].concat();
@@ -264,4 +257,100 @@ fn a_key_that_a_clock_has_expired_too_early_is_found_again_when_that_goes_back()
         while records.index.step(&records) == Progress::Unfinished {}
         assert_eq!(records.search(&records.whole(&request)).unwrap().total, total, "{now_ms}");
     }
+}
+
+/// The records, for a search that is slow from its beginning.
+struct Slow<'a>(&'a Records);
+
+impl Source for Slow<'_> {
+    fn list(&self, slot: u16, cursor: u32) -> (Vec<Vec<u8>>, Option<u32>) {
+        self.0.list(slot, cursor)
+    }
+
+    fn read(
+        &self,
+        places: &[Place],
+        fields: Option<&[&[u8]]>,
+    ) -> Vec<search::Result<Option<Document>>> {
+        self.0.read(places, fields)
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.0.now_ms()
+    }
+
+    fn forgotten_ms(&self) -> u64 {
+        self.0.forgotten_ms()
+    }
+
+    fn is_slow(&self) -> bool {
+        true
+    }
+}
+
+/// Calls `meanwhile` in the middle of a slow search, on its thread. So whatever waits for that
+/// search never ends. The index needs some hundred documents.
+fn during_slow_search(records: &Records, meanwhile: impl FnOnce()) {
+    let meanwhile = Cell::new(Some(meanwhile));
+    let is_late = &|| {
+        meanwhile.take().into_iter().for_each(|meanwhile| meanwhile());
+        false
+    };
+    let request = records.request(&words_of("* NOCONTENT")).unwrap();
+    records.index.search(&Search { is_late, ..records.whole(&request) }, &Slow(records)).unwrap();
+    assert!(meanwhile.take().is_none());
+}
+
+#[test]
+fn searches_pass_a_slow_one_and_see_the_writes_since_its_beginning_r176() {
+    for seed in [0, 7] {
+        let mut world = World::new(seed);
+        world.key_count = 500;
+        (0..1000).for_each(|_| world.write());
+        world.check();
+        let mut rng = Rng::with_seed(seed);
+        let mut seen = world.seen();
+        let records = &world.records;
+        during_slow_search(records, || {
+            for round in 0..30 {
+                let key = format!("doc:{}", rng.usize(..520));
+                let item = Item::random(&mut rng);
+                records.put(&key, world.body_of(&item), None);
+                seen.insert(key, item);
+                let (key, _) = seen.pop_first().unwrap();
+                records.delete(&key);
+                if round == 20 {
+                    records.documents.borrow_mut().retain(|place, _| place.slot != 3);
+                    seen.retain(|key, _| place_of(key).slot != 3);
+                    records.index.note_slot(3);
+                }
+                records.index.step(records);
+
+                let question = Question::random(&mut rng);
+                let request = records.request(&question.args()).unwrap();
+                let search = records.whole(&request);
+                let whole = records.search(&search).unwrap();
+                question.check(&seen, whole.total, &rows_of(&whole));
+                assert_eq!(world.search_in_parts(search, &Overlay::new(&records.schema)), whole);
+            }
+        });
+        // The count is the same before and after the index has taken the deferred changes.
+        for _ in 0..2 {
+            let summary = records.index.summary(&records.view());
+            assert_eq!(summary.document_count + summary.failure_count, seen.len() as u64);
+            records.index.step(records);
+        }
+    }
+}
+
+#[test]
+fn the_used_memory_of_an_index_falls_with_its_documents_r175() {
+    let records = Records::new(&words_of("SCHEMA n NUMERIC"));
+    (0..1000).for_each(|number| records.put(&format!("doc:{number}"), numbered(number), None));
+    records.catch_up(&records.view()).unwrap();
+    let full_len = records.index.used_len();
+    assert_eq!(full_len, records.index.memory_len());
+    (0..750).for_each(|number| records.delete(&format!("doc:{number}")));
+    records.catch_up(&records.view()).unwrap();
+    assert!((1..=full_len / 4).contains(&records.index.used_len()));
 }

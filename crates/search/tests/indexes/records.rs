@@ -106,10 +106,6 @@ impl Source for Records {
         (own.map(|place| place.name.clone()).collect(), (cursor < 2).then_some(cursor + 1))
     }
 
-    fn owner(&self, _: &Place) -> Option<Vec<u8>> {
-        Some(b"doc:paged".to_vec())
-    }
-
     fn read(&self, places: &[Place], _: Option<&[&[u8]]>) -> Vec<Result<Option<Document>>> {
         self.read_count.update(|count| count + 1);
         let mut documents = self.documents.borrow_mut();

@@ -140,6 +140,11 @@ impl<'d, 'k> Documents<'d, 'k> {
         Ok(text)
     }
 
+    /// Returns the bytes of memory that the command has counted.
+    pub(super) fn memory_len(&self) -> usize {
+        self.spent.memory_len
+    }
+
     /// Says that the command is done with a key, and holds only `kept_len` bytes from now on.
     pub(super) fn release(&mut self, kept_len: usize) -> Outcome<()> {
         self.spent.memory_len = kept_len;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use json::{Location, Meter, Path, Target, Value};
+use json::{DEPTH_MAX, Location, Meter, Path, Target, Value};
 use resp::Writer;
 
 use super::access::{Document, Documents, NO_KEY, check_arg_count};
@@ -11,6 +11,10 @@ use crate::base::digits::count;
 use crate::base::failure::{Failure, Outcome};
 use crate::call::Call;
 use crate::run_state::keyspace::Keyspace;
+
+/// `JSON.MSET` edits one parsed document until it has counted so many times that
+/// document's memory. It then writes the text and frees the rest, which keeps the work linear.
+const EDITS_MEMORY_FACTOR: usize = 2;
 
 /// What a write does.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -80,6 +84,7 @@ impl<'a> Write<'a> {
             (false, Mode::Merge) => root.merge_each(&locations, &self.value, meter)?,
             (false, _) => {
                 Location::keep_outermost(&mut locations);
+                self.check_depth(locations.iter().map(Location::depth))?;
                 root.edit_each(&locations, |old| self.value.copy(meter).map(|new| *old = new))?;
             }
         }
@@ -99,7 +104,15 @@ impl<'a> Write<'a> {
             members.insert(name.to_owned().into(), self.value.copy(meter)?);
             Ok(true)
         })?;
+        let parents = locations.iter().zip(&added).filter(|(_, was_added)| **was_added);
+        self.check_depth(parents.map(|(parent, _)| parent.depth() + 1))?;
         Ok(added.contains(&true))
+    }
+
+    /// Checks that the value fits at these depths. Many edits may precede the check of the text.
+    fn check_depth(&self, depths: impl Iterator<Item = usize>) -> Result<(), json::Error> {
+        let is_too_deep = depths.max().is_some_and(|it| it + self.value.depth() > DEPTH_MAX);
+        if is_too_deep { Err(json::Error::TooDeep) } else { Ok(()) }
     }
 }
 
@@ -168,22 +181,35 @@ pub(super) fn mset(
     }
     // A script may catch an error and go on, so nothing is stored before all writes have succeeded.
     let documents = &mut Documents::new(call, keyspace);
+    let mut key_indexes = BTreeMap::<_, Vec<_>>::new();
+    for key_index in (1..call.args.len()).step_by(3) {
+        key_indexes.entry(call.arg(key_index)).or_default().push(key_index);
+    }
     let mut changed = BTreeMap::new();
     let mut changed_len = 0;
-    for key_index in (1..call.args.len()).step_by(3) {
-        let key = call.arg(key_index);
-        let write = Write::parse(call, key_index, Mode::Set, documents)?;
-        let new = match changed.get(key) {
-            Some(old) => write.apply(Some(old), documents)?,
-            None => write.apply(documents.load(key)?.as_ref(), documents)?,
-        };
-        let new = new.ok_or_else(|| {
-            let path = call.arg(key_index + 1).escape_ascii();
-            format!("ERR the path {path} matches no value, and no object that could get it")
-        })?;
-        changed_len += new.text().len();
-        changed_len -= changed.insert(key, new).map_or(0, |old| old.text().len());
-        documents.release(changed_len)?;
+    for key in call.named_keys() {
+        let mut rest = key_indexes.remove(key).unwrap_or_default().into_iter();
+        while let Some(first) = rest.next() {
+            let write = Write::parse(call, first, Mode::Set, documents)?;
+            let old = match changed.remove(key) {
+                Some(old) => {
+                    changed_len -= Document::text(&old).len();
+                    Some(old)
+                }
+                None => documents.load(key)?,
+            };
+            let new = match old {
+                Some(old) if !write.path.is_root() => {
+                    set_many(&old, (first, write), &mut rest, call, documents)?
+                }
+                old => {
+                    write.apply(old.as_ref(), documents)?.ok_or_else(|| no_place(call, first))?
+                }
+            };
+            changed_len += new.text().len();
+            changed.insert(key, new);
+            documents.release(changed_len)?;
+        }
     }
     // From here on the documents count as changes.
     documents.release(0)?;
@@ -195,6 +221,41 @@ pub(super) fn mset(
     }
     out.simple("OK");
     Ok(())
+}
+
+/// Parses a document once, and applies `first` and some of the key's further writes of `JSON.MSET`.
+/// A write is named by the index of its key's argument.
+fn set_many<'a>(
+    old: &Document,
+    first: (usize, Write<'a>),
+    rest: &mut impl Iterator<Item = usize>,
+    call: &'a Call<'_>,
+    documents: &mut Documents<'_, '_>,
+) -> Outcome<Document> {
+    let begin_len = documents.memory_len();
+    let mut root = Value::parse(old.text(), documents)?;
+    let root_len = documents.memory_len() - begin_len + old.text().len();
+    let mut text_len = old.text().len();
+    let (mut key_index, mut write) = first;
+    loop {
+        if !write.edit(&mut root, documents)? {
+            return Err(no_place(call, key_index));
+        }
+        text_len += write.text_len;
+        if documents.memory_len() - begin_len > EDITS_MEMORY_FACTOR * root_len {
+            break;
+        }
+        let Some(next) = rest.next() else { break };
+        key_index = next;
+        write = Write::parse(call, key_index, Mode::Set, documents)?;
+    }
+    documents.encode(&root, text_len, old.expires_at_ms)
+}
+
+/// Returns the error for a write of `JSON.MSET` that does not apply.
+fn no_place(call: &Call<'_>, key_index: usize) -> Failure {
+    let path = call.arg(key_index + 1).escape_ascii();
+    format!("ERR the path {path} matches no value, and no object that could get it").into()
 }
 
 /// `JSON.DEL key [path]`. As in Redis, the key goes with the root's last child.

@@ -28,7 +28,7 @@ fn memory_len(answer: &Part) -> usize {
 /// `FT.SEARCH index query …`.
 pub(super) fn search(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let search = parse(call, &cx.inquiry())?;
-    let answer = search.run(None, &cx.inquiry())?;
+    let answer = search.run_on_connection(cx)?;
     cx.reserve(memory_len(&answer))?;
     write_answer(&answer, &search.request, &mut writer_for(cx, out));
     Ok(())
@@ -42,13 +42,7 @@ pub(super) fn search_in_run(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let search = view.ask(call, keyspace, |cx| parse(call, cx))?;
-    for prefix in &search.definition.schema.prefixes {
-        view.lock(prefix, call, keyspace)?;
-    }
-    let written = view.written_keys(call.cx.database);
-    let written = written.iter().map(Vec::as_slice);
-    let own = search.own_changes(written, |key| view.may_read(key), call, keyspace)?;
-    let answer = view.ask(call, keyspace, |cx| search.run(Some(&own), cx))?;
+    let answer = search.run_in_request(view, call, keyspace)?;
     keyspace.reserve_for_command(memory_len(&answer))?;
     write_answer(&answer, &search.request, out);
     Ok(())

@@ -103,6 +103,7 @@ fn create(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
         name: call.arg(1).to_vec(),
         args: args.iter().map(|arg| arg.to_vec()).collect(),
         schema: Arc::new(schema),
+        flaw: None,
     });
     changes::change(call.cx.database, call.cx, cx, |definitions| {
         match definitions.iter().find(|definition| definition.name == new.name) {
@@ -166,7 +167,7 @@ fn delete_documents(
     search.is_unrestricted = true;
     let mut left_count = u64::MAX;
     while left_count > 0 {
-        let found = search.run(None, &cx.inquiry())?;
+        let found = search.run_unclaimed(&cx.inquiry())?;
         // The count falls in each round, so writers cannot keep the command running.
         left_count = left_count.min(found.total).saturating_sub(found.hits.len() as u64);
         let deletes = found.hits.iter().map(|hit| {

@@ -1,0 +1,144 @@
+//! Divides the memory for keys between indexes and caches, and meters indexing (R175).
+//!
+//! Eviction counts an index as data of its database, so caches make room for it. Evicted keys free
+//! their memory only later, and an index may borrow against that meanwhile.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+
+use eviction::{Amount, Holdings, Report, Rules};
+use spare::{Pool, SPARE};
+
+/// Indexes may take so many hundredths of the memory that the keys leave. The allocator wastes more
+/// on their small pieces than on keys, and keeps the pieces of a freed index.
+const MEMORY_PERCENT: u64 = 75;
+
+/// A document whose parsed form is larger is indexed only while no other such document is.
+const PARALLEL_LEN_MAX: usize = 1 << 20;
+
+/// The memory of one index.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct IndexSize {
+    pub(super) database: u8,
+    pub(super) memory_len: u64,
+    /// The part of that which is not free for further documents.
+    pub(super) used_len: u64,
+}
+
+/// What all indexes of a server share.
+#[derive(Debug)]
+pub(super) struct IndexMemory {
+    /// The memory of the keys that eviction must keep, by the last report.
+    kept_len: AtomicU64,
+    parse_turn: Mutex<()>,
+}
+
+impl Default for IndexMemory {
+    fn default() -> Self {
+        Self { kept_len: u64::MAX.into(), parse_turn: Mutex::default() }
+    }
+}
+
+/// Returns how much of the memory for keys an index of `len` bytes needs.
+fn needed_len(len: u64) -> u64 {
+    len.saturating_mul(100) / MEMORY_PERCENT
+}
+
+impl IndexMemory {
+    /// Returns what all indexes may hold while the keys have `keys_len` of `keys_len_max` bytes.
+    pub(super) fn len_max(&self, keys_len: u64, keys_len_max: u64) -> u64 {
+        let kept_len = self.kept_len.load(Relaxed).min(keys_len);
+        let lasting_len = keys_len_max.saturating_sub(kept_len) / 100 * MEMORY_PERCENT;
+        lasting_len.min(keys_len_max.saturating_sub(keys_len))
+    }
+
+    /// Returns a server's report for eviction, in which its indexes count. `sizes` are needed only
+    /// if a policy evicts.
+    pub(super) fn report(
+        &self,
+        server: u128,
+        rules: &Rules,
+        mut holdings: Holdings,
+        sizes: impl Iterator<Item = IndexSize>,
+    ) -> Report {
+        if !rules.evicts() {
+            self.kept_len.store(u64::MAX, Relaxed);
+            return Report::new(server, rules, &holdings);
+        }
+        let live: Amount = holdings.held.0.into_iter().sum();
+        let evictable: Amount = rules.pools.iter().map(|pool| holdings.held.evictable(*pool)).sum();
+        self.kept_len.store(live.memory_len.saturating_sub(evictable.memory_len), Relaxed);
+
+        let mut used_len = 0;
+        let mut idle_len = 0;
+        for size in sizes {
+            let Some(held) = holdings.held.0.get_mut(usize::from(size.database)) else { continue };
+            let len = needed_len(size.used_len);
+            held.memory_len += len;
+            held.expiring_memory_len += len / held.key_count.max(1) * held.expiring_count;
+            used_len += len;
+            idle_len += needed_len(size.memory_len.saturating_sub(size.used_len));
+        }
+        if let Some(space) = &mut holdings.memory {
+            space.len_max = space.len_max.saturating_sub(idle_len);
+            space.used_len += used_len;
+        }
+        let mut report = Report::new(server, rules, &holdings);
+        // Writes compare this limit with the keys alone.
+        report.crowded_memory_len = report.crowded_memory_len.saturating_sub(used_len);
+        report
+    }
+
+    /// Calls `work`, which needs `len` bytes to index a document. Each search may do that for its
+    /// own index, so large documents take turns, and count among the requests' memory (R78).
+    pub(super) fn with_memory(&self, len: usize, work: &mut dyn FnMut()) {
+        if len <= PARALLEL_LEN_MAX {
+            return work();
+        }
+        let _turn = self.parse_turn.lock().unwrap_or_else(PoisonError::into_inner);
+        SPARE.add(Pool::Runs, len);
+        work();
+        SPARE.remove(Pool::Runs, len);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eviction::{Databases, Policy, Rule, Space};
+
+    use super::*;
+
+    /// The memory for keys.
+    const LEN_MAX: u64 = 1_000_000;
+
+    /// Returns the surplus of a cache in database 1 that has `cache_len` bytes.
+    fn surplus_ppm(memory: &IndexMemory, cache_len: u64, size: IndexSize) -> u64 {
+        let rule = Rule { len_max: 0, policy: Policy::AllkeysLru };
+        let pools = vec![eviction::Pool { databases: Databases::from_iter([1]), rule }];
+        let space = Space { len_max: LEN_MAX, used_len: cache_len };
+        let mut holdings = Holdings { memory: Some(space), ..Holdings::default() };
+        holdings.held.0[1] = Amount { key_count: 10, memory_len: cache_len, ..Amount::default() };
+        memory
+            .report(0, &Rules { pools, ..Rules::default() }, holdings, [size].into_iter())
+            .surplus_ppm
+    }
+
+    #[test]
+    fn a_cache_evicts_before_an_index_lacks_memory_r175() {
+        let memory = IndexMemory::default();
+        let size = IndexSize { database: 0, memory_len: 450_000, used_len: 450_000 };
+        assert_eq!(surplus_ppm(&memory, 240_000, size), 0);
+        assert_eq!(surplus_ppm(&memory, 480_000, size), 500_000);
+        // The index stays until the evicted keys are gone, as long as both fit.
+        assert_eq!(memory.len_max(480_000, LEN_MAX), 520_000);
+        assert_eq!(IndexMemory::default().len_max(480_000, LEN_MAX), 390_000);
+    }
+
+    #[test]
+    fn a_cache_stops_evicting_its_documents_although_their_index_keeps_its_memory_r175() {
+        let memory = IndexMemory::default();
+        let full = IndexSize { database: 1, memory_len: 480_000, used_len: 480_000 };
+        assert!((1..100_000).contains(&surplus_ppm(&memory, 10_000, full)));
+        assert_eq!(surplus_ppm(&memory, 8000, IndexSize { used_len: 384_000, ..full }), 0);
+    }
+}

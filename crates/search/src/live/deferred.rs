@@ -1,0 +1,144 @@
+//! The changes that wait for a slow search to end, because it holds the index's lock (R176).
+//!
+//! They form a second, small index. Other searches hide their keys in the first, and search both.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use names::Form;
+
+use crate::document::Document;
+use crate::error::Result;
+use crate::index::{Found, Index, Place, Scope, Search, View};
+use crate::part::Summary;
+use crate::schema::Schema;
+
+/// Most changes that wait. Their index is built anew after each change, in some milliseconds.
+const COUNT_MAX: usize = 1024;
+
+/// Most memory of their documents, with the parsed forms.
+const LEN_MAX: usize = 8 << 20;
+
+/// A record's new document, or `None` if it has none.
+pub(super) type Change<'a> = (&'a Place, Option<&'a Document>);
+
+/// The changes that the index lacks.
+#[derive(Debug, Default)]
+pub(super) struct Deferred {
+    documents: BTreeMap<Place, Option<Document>>,
+    /// Replaced documents still count.
+    len: usize,
+    /// `None` until a search needs it after a change.
+    supplement: Option<Arc<Supplement>>,
+    /// The form of the first name that has changed, and whether a later one had another.
+    form: Option<Form>,
+    has_both_forms: bool,
+}
+
+/// The index of the deferred changes at one moment.
+#[derive(Debug)]
+pub(super) struct Supplement {
+    index: Index,
+    keys: BTreeSet<Vec<u8>>,
+}
+
+impl Deferred {
+    /// Notes changes of the index, whether they are deferred or not.
+    pub(super) fn note_forms(&mut self, changes: &[Change<'_>]) {
+        for (_, form) in changes.iter().filter_map(|it| names::database_and_form(&it.0.name)) {
+            self.has_both_forms |= *self.form.get_or_insert(form) != form;
+        }
+    }
+
+    /// Keeps all of these changes, or none if they do not fit. Returns whether it has.
+    pub(super) fn try_add(&mut self, changes: &[Change<'_>]) -> bool {
+        let len_of = |(place, document): &Change<'_>| {
+            place.name.len() + document.map_or(0, |it| it.memory_len() + it.parsed_len())
+        };
+        let len = self.len + changes.iter().map(len_of).sum::<usize>();
+        // Documents are hidden by key, which would also hide that key in the other form (R106).
+        if self.has_both_forms || len > LEN_MAX || self.documents.len() + changes.len() > COUNT_MAX
+        {
+            return false;
+        }
+        self.documents.extend(changes.iter().map(|(place, it)| ((*place).clone(), it.cloned())));
+        self.len = len;
+        self.supplement = None;
+        true
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.documents.is_empty()
+    }
+
+    /// Removes and returns all changes.
+    pub(super) fn take(&mut self) -> BTreeMap<Place, Option<Document>> {
+        self.len = 0;
+        self.supplement = None;
+        std::mem::take(&mut self.documents)
+    }
+
+    /// Returns the documents that must be read again: those in `slots`, and those with a field that
+    /// has expired by `now_ms`.
+    pub(super) fn outdated(&self, slots: &BTreeSet<u16>, now_ms: u64) -> Vec<Place> {
+        let has_changed = |it: &Document| it.changes_at_ms.is_some_and(|at_ms| at_ms <= now_ms);
+        let outdated = self.documents.iter().filter(|(place, document)| {
+            slots.contains(&place.slot) || document.as_ref().is_some_and(has_changed)
+        });
+        outdated.map(|(place, _)| place.clone()).collect()
+    }
+
+    /// Returns the index of the changes, if there are any.
+    pub(super) fn supplement(&mut self, schema: &Arc<Schema>) -> Option<Arc<Supplement>> {
+        if self.supplement.is_none() && !self.is_empty() {
+            let mut index = Index::new(schema);
+            for (place, document) in &self.documents {
+                document.iter().for_each(|it| index.put(place, it, it.entry(schema)));
+            }
+            let keys = self.documents.keys().map(|it| names::key_of(&it.name).to_vec()).collect();
+            self.supplement = Some(Arc::new(Supplement { index, keys }));
+        }
+        self.supplement.clone()
+    }
+}
+
+impl Supplement {
+    /// Calls `look` with a view that lacks the changed keys.
+    fn hiding<T>(&self, view: &View<'_>, look: impl FnOnce(View<'_>) -> T) -> T {
+        let has_key =
+            |key: &[u8]| !self.keys.contains(key) && view.has_key.is_none_or(|it| it(key));
+        look(View { has_key: Some(&has_key), ..*view })
+    }
+
+    /// Searches `main` as if it had the changes. The result is a part, whatever the scope is.
+    pub(super) fn find(&self, main: &Index, search: &Search<'_>) -> Result<Found> {
+        let find_in_both = |scope| -> Result<Found> {
+            let search = Search { scope, ..*search };
+            let mut found =
+                self.hiding(&search.view, |view| main.find(&Search { view, ..search }))?;
+            let mut own = self.index.find(&search)?;
+            found.part.counts.add(&own.part.counts);
+            found.part.total += own.part.total;
+            found.part.hits.append(&mut own.part.hits);
+            found.sources.append(&mut own.sources);
+            Ok(found)
+        };
+        let counts;
+        let scope = match search.scope {
+            Scope::Whole if search.request.needs_counts() => {
+                counts = find_in_both(Scope::Partial(None))?.part.counts;
+                Scope::Partial(Some(&counts))
+            }
+            Scope::Whole => Scope::Partial(None),
+            partial => partial,
+        };
+        find_in_both(scope)
+    }
+
+    /// Describes `main` as if it had the changes.
+    pub(super) fn summary(&self, main: &Index, view: &View<'_>) -> Summary {
+        let mut summary = self.hiding(view, |view| main.summary(&view));
+        summary.add(self.index.summary(view));
+        summary
+    }
+}

@@ -1,0 +1,27 @@
+//! Estimates how much of an index's memory its documents use.
+//!
+//! An index that shrinks keeps most of its memory for later documents. Eviction must see that its
+//! work has an effect, or it would empty the cache (R175).
+
+/// Growth by this part shows that the memory was used up, even if by fewer documents than before.
+const GROWTH_PART: usize = 8;
+
+/// The last time that the memory of an index was all in use.
+#[derive(Debug, Default)]
+pub(super) struct Occupancy {
+    memory_len: usize,
+    document_count: u64,
+}
+
+impl Occupancy {
+    /// Takes a reading, and returns the bytes in use.
+    pub(super) fn step(&mut self, memory_len: usize, document_count: u64) -> usize {
+        let has_grown = memory_len > self.memory_len + self.memory_len / GROWTH_PART;
+        if has_grown || document_count >= self.document_count {
+            *self = Self { memory_len, document_count };
+            return memory_len;
+        }
+        let used_len = memory_len as u128 * u128::from(document_count);
+        (used_len / u128::from(self.document_count)).try_into().unwrap_or(memory_len)
+    }
+}
