@@ -43,7 +43,7 @@ impl Document {
         let mut content = Vec::new();
         for (name, returned) in returned {
             let found = match returned {
-                Returned::Distance => hit.distance.map(|it| Some(number_text(it.into()))),
+                Returned::Distance => hit.distance.map(|it| Some(number_text(it))),
                 Returned::Key => Some(Some(hit.key.to_vec())),
                 Returned::Field(position) => match schema.fields.get(*position) {
                     Some(field) => reader.field(field)?,
@@ -60,6 +60,17 @@ impl Document {
         Ok(content)
     }
 
+    /// Returns the first text of a field, by which the document is sorted.
+    pub(crate) fn first_text(&self, field: &Field, len_max: usize) -> Result<Option<Vec<u8>>> {
+        let mut reader = Reader::new(self, len_max)?;
+        let (Opened::Json(root, len), Path::Json(path)) = (&reader.opened, &field.path) else {
+            return Ok(reader.first(&field.path)?.flatten());
+        };
+        let budget = Budget::for_selection(*len, &mut reader.cost);
+        let values = path.select(root, &mut budget.at_most(len_max)).map_err(refusal)?;
+        Ok(values.into_iter().find_map(first_string).map(Vec::from))
+    }
+
     /// Returns the distance, the field of `SORTBY`, and the whole document.
     fn whole_content(
         &self,
@@ -70,7 +81,7 @@ impl Document {
     ) -> Result<Content> {
         let mut content = Vec::new();
         if let (Some(named), Some(distance)) = (&request.query.distance, hit.distance) {
-            content.push((named.name.clone(), Some(number_text(distance.into()))));
+            content.push((named.name.clone(), Some(number_text(distance))));
         }
         if let Order::Field(position) = request.order
             && let Some(field) = schema.fields.get(position)
@@ -104,6 +115,13 @@ impl Document {
             SortValue::Text(text) => Some(Some(text.to_vec())),
             SortValue::Missing => None,
         })
+    }
+}
+
+fn first_string<'v>(value: &'v Value<'_>) -> Option<&'v str> {
+    match value {
+        Value::Array(items) => items.iter().find_map(first_string),
+        _ => value.as_str(),
     }
 }
 

@@ -8,11 +8,21 @@ use json::{Cost, Tilde, Value};
 use crate::arguments::parse_number;
 use crate::budget::{Allowance, Budget};
 use crate::error::{Error, Result, shown};
-use crate::schema::{Field, KeyType, Kind, Metric, Schema, VectorKind};
+use crate::grid::Point;
+use crate::query::Mark;
+use crate::schema::{Field, KeyType, Kind, Schema};
+use crate::vector::Floats;
 use crate::words::{self, Words, lowercase};
 
 /// A JSON value has at least so many bytes of its document: a digit and a comma.
 const VALUE_LEN_MIN: usize = 2;
+
+/// The bytes that the index keeps of a text without `SORTABLE`. They fill a small allocation, and
+/// tell most texts apart, so `SORTBY` reads few documents beyond its page.
+pub(crate) const TEXT_START_LEN: usize = 24;
+
+/// What a `GEO` field needs.
+const PLACE: &str = "a longitude and a latitude, such as 13.4,52.5";
 
 /// A key's value, as a server has read it.
 #[derive(Clone, Debug)]
@@ -50,11 +60,19 @@ pub(crate) enum Path {
 pub(crate) enum Values {
     /// The tags, and what the document is sorted by unless that is the first tag.
     Tags(Words, Option<Vec<u8>>),
+    /// Numbers, or the [scores](crate::grid) of places.
     Numbers(Vec<f64>),
-    /// The words, and what the document is sorted by if the field is sortable.
+    /// The words, and what the document is sorted by: without `SORTABLE` only the text's start.
     Text(Words, Option<Vec<u8>>),
-    /// Vectors, one behind the other.
-    Vectors(Vec<f32>),
+    Vectors(Floats),
+}
+
+/// What a document has in one field.
+#[derive(Debug)]
+pub(crate) struct FieldEntry {
+    pub(crate) values: Values,
+    /// Whether the field is missing or has an empty value, if the index notes that.
+    pub(crate) mark: Option<Mark>,
 }
 
 /// Why a document is left out: the position of a field, and what that needs.
@@ -65,7 +83,7 @@ pub(crate) struct Misfit {
 }
 
 /// The values of all fields of an index.
-pub(crate) type Entry = std::result::Result<Vec<Values>, Misfit>;
+pub(crate) type Entry = std::result::Result<Vec<FieldEntry>, Misfit>;
 
 /// A value, or what its field needs in its place.
 type Fitting<T> = std::result::Result<T, &'static str>;
@@ -121,9 +139,9 @@ impl Document {
         let opened = self.open(cost).or(Err(Misfit { field: 0, needed: "valid JSON" }))?;
         let allowance = &mut Allowance::for_document(opened.indexed_len(schema));
         let values_of = |(position, field): (usize, &Field)| {
-            let mut values = Values::none_of(&field.kind);
-            let added = opened.add_values(field, schema, &mut values, allowance, cost);
-            added.map(|()| values).map_err(|needed| Misfit { field: position, needed })
+            let mut entry = FieldEntry { values: Values::none_of(&field.kind), mark: None };
+            let added = opened.add_values(field, schema, &mut entry, allowance, cost);
+            added.map(|()| entry).map_err(|needed| Misfit { field: position, needed })
         };
         schema.fields.iter().enumerate().map(values_of).collect()
     }
@@ -150,22 +168,32 @@ impl Opened<'_> {
         &self,
         field: &Field,
         schema: &Schema,
-        values: &mut Values,
+        entry: &mut FieldEntry,
         allowance: &mut Allowance,
         cost: &mut Cost,
     ) -> Fitting<()> {
         match (self, &field.path) {
             (Self::Hash(pairs), Path::Member(name)) => {
-                let Some(bytes) = member(pairs, name) else { return Ok(()) };
+                // Libraries store a missing number or vector as an empty value.
+                let is_value = |bytes: &&[u8]| {
+                    !bytes.is_empty() || !matches!(field.kind, Kind::Numeric | Kind::Vector(_))
+                };
+                let Some(bytes) = member(pairs, name).filter(is_value) else {
+                    entry.note(Mark::Missing, field);
+                    return Ok(());
+                };
                 allowance.take(bytes.len())?;
-                values.add_bytes(bytes, field, schema)
+                entry.add_bytes(bytes, field, schema)
             }
             (Self::Json(root, len), Path::Json(path)) => {
                 let budget = &mut Budget::for_selection(*len, cost);
                 let found = path.select(root, budget).or(Err("a path with less work"))?;
+                if found.is_empty() {
+                    entry.note(Mark::Missing, field);
+                }
                 found
                     .into_iter()
-                    .try_for_each(|value| values.add_json(value, field, schema, allowance))
+                    .try_for_each(|value| entry.add_json(value, field, schema, allowance))
             }
             _ => unreachable!("only keys of the index's type are read"),
         }
@@ -176,9 +204,18 @@ impl Values {
     fn none_of(kind: &Kind) -> Self {
         match kind {
             Kind::Tag { .. } => Self::Tags(Words::default(), None),
-            Kind::Numeric => Self::Numbers(Vec::new()),
+            Kind::Numeric | Kind::Geo => Self::Numbers(Vec::new()),
             Kind::Text { .. } => Self::Text(Words::default(), None),
-            Kind::Vector(_) => Self::Vectors(Vec::new()),
+            Kind::Vector(kind) => Self::Vectors(Floats::with_capacity(kind.number_type, 0)),
+        }
+    }
+}
+
+impl FieldEntry {
+    /// Sets the mark, if the field has the option for it.
+    fn note(&mut self, mark: Mark, field: &Field) {
+        if mark.is_indexed_in(field) {
+            self.mark = Some(mark);
         }
     }
 
@@ -186,11 +223,13 @@ impl Values {
     fn add_bytes(&mut self, bytes: &[u8], field: &Field, schema: &Schema) -> Fitting<()> {
         let sorted =
             || if schema.sorts_without_case(field) { lowercase(bytes) } else { bytes.to_vec() };
-        match (self, &field.kind) {
-            (Self::Tags(tags, sort_text), Kind::Tag { separator, is_case_sensitive }) => {
+        let mut has_empty = bytes.is_empty();
+        match (&mut self.values, &field.kind) {
+            (Values::Tags(tags, sort_text), Kind::Tag { separator, is_case_sensitive }) => {
                 let is_first = tags.is_empty() && sort_text.is_none();
                 for part in bytes.split(|byte| Some(*byte) == *separator) {
                     let tag = if separator.is_some() { part.trim_ascii() } else { part };
+                    has_empty |= tag.is_empty();
                     if !tag.is_empty() {
                         if *is_case_sensitive { tags.push(tag) } else { tags.push(&lowercase(tag)) }
                     }
@@ -199,9 +238,10 @@ impl Values {
                     *sort_text = Some(sorted());
                 }
             }
-            (Self::Text(words, sort_text), _) => {
-                if field.is_sortable && sort_text.is_none() {
-                    *sort_text = Some(sorted());
+            (Values::Text(words, sort_text), _) => {
+                if sort_text.is_none() {
+                    let start = bytes.get(..TEXT_START_LEN).unwrap_or(bytes);
+                    *sort_text = Some(if field.is_sortable { sorted() } else { start.to_vec() });
                 }
                 if !words.is_empty() {
                     words.push(b"");
@@ -216,13 +256,18 @@ impl Values {
                     words.push(word);
                 });
             }
-            // Libraries store a missing value so.
-            _ if bytes.is_empty() => {}
-            (Self::Numbers(numbers), _) => numbers.push(parse_number(bytes).ok_or("a number")?),
-            (Self::Vectors(numbers), Kind::Vector(kind)) => {
-                *numbers = vector_in(bytes, kind).ok_or("DIM finite numbers of 4 bytes each")?;
+            (Values::Numbers(scores), Kind::Geo) => {
+                scores.push(Point::parse(bytes).ok_or(PLACE)?.score());
+            }
+            (Values::Numbers(numbers), _) => numbers.push(parse_number(bytes).ok_or("a number")?),
+            (Values::Vectors(numbers), Kind::Vector(kind)) => {
+                *numbers =
+                    Floats::from_bytes(bytes, kind).ok_or("DIM finite numbers of its TYPE")?;
             }
             _ => unreachable!("the values follow the field's type"),
+        }
+        if has_empty {
+            self.note(Mark::Empty, field);
         }
         Ok(())
     }
@@ -236,60 +281,36 @@ impl Values {
         allowance: &mut Allowance,
     ) -> Fitting<()> {
         allowance.take(VALUE_LEN_MIN + value.as_str().map_or(0, str::len))?;
-        match (value, &mut *self, &field.kind) {
+        match (value, &mut self.values, &field.kind) {
             (Value::Null, ..) => {}
-            (Value::Array(items), Self::Vectors(numbers), Kind::Vector(kind))
+            (Value::Array(items), Values::Vectors(numbers), Kind::Vector(kind))
                 if matches!(items.first(), Some(Value::Number(_))) =>
             {
                 allowance.take(VALUE_LEN_MIN * items.len())?;
-                let vector = items.iter().map(|item| item.as_f64().map(narrow)).collect();
-                let vector = Option::and_then(vector, |vector| checked_vector(vector, kind));
-                numbers.append(&mut vector.ok_or("an array of DIM numbers")?);
+                let vector = items.iter().map(Value::as_f64).collect();
+                let vector = Option::and_then(vector, |vector| Floats::from_numbers(vector, kind));
+                let vector = vector.ok_or("an array of DIM numbers")?;
+                numbers.put(numbers.count(), &vector, 0..vector.count());
             }
             (Value::Array(items), ..) => {
                 items.iter().try_for_each(|item| self.add_json(item, field, schema, allowance))?;
             }
-            (Value::String(text), Self::Tags(..) | Self::Text(..), _) => {
+            (Value::String(text), _, Kind::Tag { .. } | Kind::Text { .. } | Kind::Geo) => {
                 self.add_bytes(text.as_bytes(), field, schema)?;
             }
-            (Value::Bool(is_true), Self::Tags(tags, _), _) => {
+            (_, _, Kind::Geo) => return Err(PLACE),
+            (Value::Bool(is_true), Values::Tags(tags, _), _) => {
                 tags.push(is_true.to_string().as_bytes())
             }
             // The addition turns -0 into 0.
-            (Value::Number(_), Self::Numbers(all), _) => {
+            (Value::Number(_), Values::Numbers(all), _) => {
                 all.extend(value.as_f64().map(|it| it + 0.0))
             }
-            (_, Self::Tags(..), _) => return Err("strings or booleans"),
-            (_, Self::Text(..), _) => return Err("strings"),
-            (_, Self::Numbers(_), _) => return Err("numbers"),
-            (_, Self::Vectors(_), _) => return Err("an array of DIM numbers"),
+            (_, Values::Tags(..), _) => return Err("strings or booleans"),
+            (_, Values::Text(..), _) => return Err("strings"),
+            (_, Values::Numbers(_), _) => return Err("numbers"),
+            (_, Values::Vectors(_), _) => return Err("an array of DIM numbers"),
         }
         Ok(())
     }
-}
-
-/// Rounds a number to 32 bits.
-#[expect(clippy::cast_possible_truncation, reason = "vectors have 32 bits")]
-pub(crate) fn narrow(number: f64) -> f32 {
-    number as f32
-}
-
-/// Returns the vector in little-endian floats, unless it does not fit the field.
-pub(crate) fn vector_in(bytes: &[u8], kind: &VectorKind) -> Option<Vec<f32>> {
-    let (numbers, []) = bytes.as_chunks() else { return None };
-    checked_vector(numbers.iter().map(|number| f32::from_le_bytes(*number)).collect(), kind)
-}
-
-/// Returns a vector as the index has it, unless it does not fit the field.
-fn checked_vector(mut vector: Vec<f32>, kind: &VectorKind) -> Option<Vec<f32>> {
-    if vector.len() != kind.dimension || !vector.iter().all(|number| number.is_finite()) {
-        return None;
-    }
-    if kind.metric == Metric::Cosine {
-        let length = vector.iter().map(|number| f64::from(*number).powi(2)).sum::<f64>().sqrt();
-        if length > 0.0 {
-            vector.iter_mut().for_each(|number| *number = narrow(f64::from(*number) / length));
-        }
-    }
-    Some(vector)
 }

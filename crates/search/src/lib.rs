@@ -11,6 +11,7 @@
 //! | `schema`, `request` | parse the arguments of `FT.CREATE` and `FT.SEARCH` |
 //! | `query/` | parses the text of a query |
 //! | `document`, `words` | take the values of fields from a document; split a text into words |
+//! | `vector`, `grid` | the numbers of vectors and their distances; places on the earth |
 //! | `content` | the values that a hit returns |
 //! | `budget` | limits the memory of paths and values |
 //! | `index/` | the structures in memory, and how a query is matched, scored and ranked |
@@ -26,6 +27,7 @@ mod budget;
 mod content;
 mod document;
 mod error;
+pub mod grid;
 mod index;
 pub mod limits;
 mod live;
@@ -34,6 +36,7 @@ mod part;
 pub mod query;
 mod request;
 pub mod schema;
+mod vector;
 mod wire;
 mod words;
 

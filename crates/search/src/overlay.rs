@@ -59,7 +59,7 @@ impl Overlay {
     /// The search has passed a limit.
     pub fn search(&self, search: &Search<'_>) -> Result<Part> {
         let found = self.index.find(search)?;
-        if !search.request.has_content {
+        if !search.request.needs_documents() {
             return Ok(found.part);
         }
         let hits = found.sources.iter().filter_map(|(place, _)| self.documents.get(place));

@@ -30,7 +30,7 @@ pub struct Hit<'a> {
     /// Its score, if the request needs that.
     pub score: f64,
     /// Its distance, if the query names one.
-    pub distance: Option<f32>,
+    pub distance: Option<f64>,
     /// What it is sorted by.
     pub sort_value: SortValue<'a>,
     /// The names and values to return.

@@ -5,7 +5,7 @@ use crate::budget::Budget;
 use crate::document::Path;
 use crate::error::{Error, Result, shown};
 use crate::limits::{HIT_COUNT_MAX, RETURNED_COUNT_MAX, TERM_COUNT_MAX};
-use crate::query::{self, Closeness, Dialect, Parameters, Query, Settings};
+use crate::query::{self, Circle, Closeness, Dialect, Node, Parameters, Query, Scorer, Settings};
 use crate::schema::{Field, KeyType, Kind, Schema};
 
 /// The hits of a page without `LIMIT`, as in Redis.
@@ -51,6 +51,8 @@ pub struct Request {
     pub has_scores: bool,
     /// Whether the reply has more of the hits than their keys.
     pub has_content: bool,
+    /// Whether the order is by a text of which the index has only the start.
+    pub(crate) is_sorted_by_start: bool,
     /// The values of `RETURN` with their names. `None` asks for the whole document.
     pub(crate) returned: Option<Vec<(Vec<u8>, Returned)>>,
 }
@@ -68,6 +70,11 @@ struct Options<'a> {
     has_no_content: bool,
     is_verbatim: bool,
     closeness: Closeness,
+    scorer: Scorer,
+    /// An option that servers of 0.1.16 do not know.
+    novelty: Option<&'static str>,
+    /// The fields and circles of `GEOFILTER`.
+    circles: Vec<(&'a [u8], Circle)>,
 }
 
 impl<'a> Options<'a> {
@@ -76,8 +83,14 @@ impl<'a> Options<'a> {
             "NOCONTENT" => self.has_no_content = true,
             "WITHSCORES" => self.has_scores = true,
             "VERBATIM" => self.is_verbatim = true,
-            "SLOP" => self.closeness.slop = Closeness::parse_slop(args.value(option)?)?,
-            "INORDER" => self.closeness.is_in_order = true,
+            "SLOP" => {
+                self.closeness.slop = Closeness::parse_slop(args.value(option)?)?;
+                self.novelty = Some("SLOP");
+            }
+            "INORDER" => {
+                self.closeness.is_in_order = true;
+                self.novelty = Some("INORDER");
+            }
             "RETURN" => self.returned = Some(args.list(option, 3 * RETURNED_COUNT_MAX)?),
             "SORTBY" => {
                 self.sorted_by = Some(args.value(option)?);
@@ -100,10 +113,13 @@ impl<'a> Options<'a> {
                     other => return Err(Error::Unsupported(format!("DIALECT {other}"))),
                 });
             }
-            "SCORER" => match &*args.choice(option)? {
-                "BM25STD" => {}
-                other => return Err(Error::Unsupported(format!("SCORER {other}"))),
-            },
+            "SCORER" => self.scorer = Scorer::parse(&args.choice(option)?)?,
+            "GEOFILTER" => {
+                let name = args.value(option)?;
+                let mut number = || args.number(option, f64::NEG_INFINITY..=f64::INFINITY);
+                let numbers = [number()?, number()?, number()?];
+                self.circles.push((name, Circle::new(numbers, args.value(option)?)?));
+            }
             // The total is always exact.
             "WITHCOUNT" => {}
             // Redis would cut the answer short. A whole answer is never worse.
@@ -111,6 +127,37 @@ impl<'a> Options<'a> {
             _ => return Err(Error::Unsupported(format!("the option {option}"))),
         }
         Ok(())
+    }
+
+    /// Parses the query, and adds the options that restrict it.
+    fn query(&self, text: &[u8], schema: &Schema) -> Result<Query> {
+        let parameters = &self.parameters;
+        let settings = Settings {
+            dialect: self.dialect.unwrap_or_else(|| Dialect::default_for(text, parameters)),
+            is_verbatim: self.is_verbatim,
+            closeness: self.closeness,
+            scorer: self.scorer,
+        };
+        let mut query = query::parse(text, schema, parameters, settings)?;
+        for &(name, circle) in &self.circles {
+            let Some((field, Field { kind: Kind::Geo, is_searchable, .. })) = schema.find(name)
+            else {
+                return Err(Error::Argument(format!(
+                    "GEOFILTER: `{}` is no GEO field",
+                    shown(name)
+                )));
+            };
+            query.restrict(if *is_searchable {
+                Node::Inside { field, circle }
+            } else {
+                Node::NONE
+            });
+        }
+        query.novelty = query.novelty.or(self.novelty);
+        if self.scorer != Scorer::default() {
+            query.novelty = Some("a SCORER other than BM25STD");
+        }
+        Ok(query)
     }
 }
 
@@ -126,13 +173,7 @@ impl Request {
         while let Some(option) = args.keyword() {
             options.set(&option, &mut args)?;
         }
-        let parameters = &options.parameters;
-        let settings = Settings {
-            dialect: options.dialect.unwrap_or_else(|| Dialect::default_for(text, parameters)),
-            is_verbatim: options.is_verbatim,
-            closeness: options.closeness,
-        };
-        let query = query::parse(text, schema, parameters, settings)?;
+        let query = options.query(text, schema)?;
         let (order, is_descending) = match options.sorted_by {
             Some(name) => (order_by(name, &query, schema)?, options.is_descending),
             None if query.neighbour_count.is_some() => (Order::Distance, false),
@@ -140,7 +181,11 @@ impl Request {
         };
         let returned = options.returned.map(|names| parse_returned(names, &query, order, schema));
         let (offset, count) = options.page.unwrap_or((0, USUAL_HIT_COUNT));
+        let has_only_start = |it: &Field| matches!(it.kind, Kind::Text { .. }) && !it.is_sortable;
+        let is_sorted_by_start =
+            matches!(order, Order::Field(at) if schema.fields.get(at).is_some_and(has_only_start));
         Ok(Self {
+            is_sorted_by_start,
             order,
             is_descending,
             offset,
@@ -156,7 +201,23 @@ impl Request {
     #[must_use]
     pub fn needs_counts(&self) -> bool {
         let needs_scores = self.has_scores || self.order == Order::Score;
-        needs_scores && self.count > 0 && !self.query.scored.is_empty()
+        let has_scored = self.query.scorer.follows_tree() || !self.query.scored.is_empty();
+        needs_scores && self.count > 0 && has_scored
+    }
+
+    /// Returns whether the documents of the hits are read, for their content or their order.
+    pub(crate) fn needs_documents(&self) -> bool {
+        self.has_content || self.is_sorted_by_start
+    }
+
+    /// Names a part of it that needs format level 10, because servers of 0.1.16 cannot parse it
+    /// (R48). What needs a [new kind of field](Schema::novelty) is not named.
+    #[must_use]
+    pub fn novelty(&self) -> Option<&'static str> {
+        if self.is_sorted_by_start {
+            return Some("SORTBY of a TEXT field without SORTABLE");
+        }
+        self.query.novelty
     }
 
     /// Returns the fields of a hash that a hit needs, also to be matched again. `None` means all.
@@ -199,8 +260,8 @@ fn order_by(name: &[u8], query: &Query, schema: &Schema) -> Result<Order> {
     let problem = match schema.find(name) {
         None => "is no field of the index",
         Some((_, Field { kind: Kind::Vector(_), .. })) => "is a VECTOR field",
-        Some((_, Field { kind: Kind::Text { .. }, is_sortable: false, .. })) => {
-            "is a TEXT field without SORTABLE"
+        Some((_, Field { kind: Kind::Geo, .. })) => {
+            return Err(Error::Unsupported("SORTBY of a GEO field".into()));
         }
         Some((position, _)) => return Ok(Order::Field(position)),
     };

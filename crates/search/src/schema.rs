@@ -8,6 +8,7 @@ use crate::budget::Budget;
 use crate::document::Path;
 use crate::error::{Error, Result, shown};
 use crate::limits::{DIMENSION_MAX, FIELD_COUNT_MAX, PREFIX_COUNT_MAX, WEIGHT_MAX};
+pub use crate::vector::NumberType;
 use crate::words::{self, lowercase};
 
 /// The words that Redis leaves out unless `STOPWORDS` names others.
@@ -81,7 +82,7 @@ pub struct Field {
     pub name: Vec<u8>,
     /// Its type.
     pub kind: Kind,
-    /// `SORTABLE`, which a text needs to be sorted by.
+    /// `SORTABLE`: the index keeps a whole text, so that `SORTBY` reads no documents.
     pub is_sortable: bool,
     /// `UNF`: a hash's text or tag is sorted with the case of its letters.
     pub is_sorted_by_case: bool,
@@ -89,6 +90,10 @@ pub struct Field {
     pub is_searchable: bool,
     /// `WITHSUFFIXTRIE`, which only `FT.INFO` shows. Suffixes are found without it.
     pub has_suffix_option: bool,
+    /// `INDEXEMPTY`: queries find an empty text or tag.
+    pub indexes_empty: bool,
+    /// `INDEXMISSING`: `ismissing()` finds the documents without the field.
+    pub indexes_missing: bool,
     pub(crate) path: Path,
 }
 
@@ -111,13 +116,17 @@ pub enum Kind {
         /// Whether a word also finds others with its stem.
         is_stemmed: bool,
     },
-    /// Vectors of 32-bit numbers.
+    /// Places on the earth.
+    Geo,
+    /// Vectors.
     Vector(VectorKind),
 }
 
 /// The parameters of a vector field.
 #[derive(Debug)]
 pub struct VectorKind {
+    /// The type of their numbers.
+    pub number_type: NumberType,
     /// The numbers of each vector.
     pub dimension: usize,
     /// How distances are measured.
@@ -159,6 +168,7 @@ impl Kind {
             Self::Tag { .. } => "TAG",
             Self::Numeric => "NUMERIC",
             Self::Text { .. } => "TEXT",
+            Self::Geo => "GEO",
             Self::Vector(_) => "VECTOR",
         }
     }
@@ -237,6 +247,27 @@ impl Schema {
         Ok(())
     }
 
+    /// Names an option of it that needs format level 10, because servers of 0.1.16 cannot read the
+    /// stored definition (R48).
+    #[must_use]
+    pub fn novelty(&self) -> Option<&'static str> {
+        self.fields.iter().find_map(|field| match &field.kind {
+            _ if field.indexes_empty => Some("INDEXEMPTY"),
+            _ if field.indexes_missing => Some("INDEXMISSING"),
+            Kind::Geo => Some("GEO"),
+            Kind::Vector(it) if it.number_type != NumberType::Float32 => {
+                Some(it.number_type.name())
+            }
+            _ => None,
+        })
+    }
+
+    /// Returns the positions of the text fields without `NOINDEX`.
+    pub(crate) fn searchable_texts(&self) -> impl Iterator<Item = usize> {
+        let is_text = |it: &Field| it.is_searchable && matches!(it.kind, Kind::Text { .. });
+        self.fields.iter().enumerate().filter(move |(_, field)| is_text(field)).map(|it| it.0)
+    }
+
     /// Returns whether a key has one of the prefixes.
     #[must_use]
     pub fn covers(&self, key: &[u8]) -> bool {
@@ -290,6 +321,7 @@ impl Field {
             }
             "NUMERIC" => Kind::Numeric,
             "TEXT" => Kind::Text { weight: 1.0, is_stemmed: true },
+            "GEO" => Kind::Geo,
             "VECTOR" => Kind::Vector(VectorKind::parse(args)?),
             other => {
                 return Err(Error::Unsupported(format!("the type {other} of {}", shown(name))));
@@ -303,9 +335,15 @@ impl Field {
             is_sorted_by_case: false,
             is_searchable: true,
             has_suffix_option: false,
+            indexes_empty: false,
+            indexes_missing: false,
             path: Path::parse(identifier, key_type, budget)?,
         };
         while field.take_option(args)? {}
+        if field.indexes_missing && !field.is_searchable {
+            let problem = format!("the field {} has both NOINDEX and INDEXMISSING", shown(name));
+            return Err(Error::Argument(problem));
+        }
         Ok(field)
     }
 
@@ -329,7 +367,12 @@ impl Field {
             ("SORTABLE", _) => self.is_sortable = true,
             ("UNF", _) if self.is_sortable => self.is_sorted_by_case = true,
             ("NOINDEX", _) => self.is_searchable = false,
-            ("PHONETIC" | "INDEXEMPTY" | "INDEXMISSING", _) => {
+            ("INDEXMISSING", _) => self.indexes_missing = true,
+            ("INDEXEMPTY", Kind::Tag { .. } | Kind::Text { .. }) => self.indexes_empty = true,
+            ("INDEXEMPTY", _) => {
+                return Err(Error::Argument("INDEXEMPTY needs a TAG or TEXT field".into()));
+            }
+            ("PHONETIC", _) => {
                 return Err(Error::Unsupported(format!("the option {option}")));
             }
             _ => return Ok(false),
@@ -346,16 +389,17 @@ impl VectorKind {
             return Err(Error::Unsupported(format!("the algorithm {algorithm}")));
         }
         let mut args = Arguments(args.list(&algorithm, VECTOR_ARG_COUNT_MAX)?);
-        let mut has_type = false;
+        let mut number_type = None;
         let mut dimension = None;
         let mut metric = None;
         let mut tuning = Vec::new();
         while let Some(option) = args.keyword() {
             match &*option {
-                "TYPE" => match &*args.choice(&option)? {
-                    "FLOAT32" => has_type = true,
-                    other => return Err(Error::Unsupported(format!("TYPE {other}"))),
-                },
+                "TYPE" => {
+                    let given = args.choice(&option)?;
+                    let known = NumberType::ALL.into_iter().find(|it| it.name() == given);
+                    number_type = Some(known.ok_or(Error::Unsupported(format!("TYPE {given}")))?);
+                }
                 "DIM" => dimension = Some(args.count(&option, 1..=DIMENSION_MAX)?),
                 "DISTANCE_METRIC" => {
                     let given = args.choice(&option)?;
@@ -369,9 +413,10 @@ impl VectorKind {
                 _ => return Err(Error::Unsupported(format!("the option {option}"))),
             }
         }
-        let (true, Some(dimension), Some(metric)) = (has_type, dimension, metric) else {
+        let (Some(number_type), Some(dimension), Some(metric)) = (number_type, dimension, metric)
+        else {
             return Err(Error::Argument("VECTOR needs TYPE, DIM and DISTANCE_METRIC".into()));
         };
-        Ok(Self { dimension, metric, algorithm, tuning })
+        Ok(Self { number_type, dimension, metric, algorithm, tuning })
     }
 }

@@ -9,7 +9,8 @@
 //! summary: documents, failures, [key, text], slots, unfinished slots, memory, is freed
 //! ```
 //!
-//! A sort value is 0 and a float, 1 and bytes, or 2 for none.
+//! A sort value is 0 and a float, 1 and bytes, or 2 for none. A distance has 32 bits. If these do
+//! not hold it, its 64 bits follow in the list; only `FLOAT64` has such, which needs format level 10.
 //!
 //! `nulls` is left out unless a value is JSON's `null`, which needs format level 10. It is a list of
 //! positions among the values of all hits. These values are empty.
@@ -17,6 +18,7 @@
 use names::varint::{put_bytes, put_number, take_bytes, take_number};
 
 use crate::part::{Counts, Hit, Part, SortValue, Summary};
+use crate::vector::narrow;
 
 fn put_list<T>(items: &[T], out: &mut Vec<u8>, put: impl Fn(&T, &mut Vec<u8>)) {
     put_number(items.len() as u64, out);
@@ -54,10 +56,18 @@ impl Counts {
     }
 }
 
+fn put_distance(distance: Option<f64>, out: &mut Vec<u8>) {
+    let Some(distance) = distance else { return put_number(0, out) };
+    let single = narrow(distance);
+    let both = [single.to_bits().into(), distance.to_bits()];
+    let bits = if f64::from(single) == distance { &both[..1] } else { &both[..] };
+    put_list(bits, out, |bits, out| put_number(*bits, out));
+}
+
 fn put_hit(hit: &Hit<'_>, out: &mut Vec<u8>) {
     put_bytes(&hit.key, out);
     put_number(hit.score.to_bits(), out);
-    put_list(hit.distance.as_slice(), out, |it, out| put_number(it.to_bits().into(), out));
+    put_distance(hit.distance, out);
     match &hit.sort_value {
         SortValue::Number(number) => {
             [0, number.to_bits()].iter().for_each(|it| put_number(*it, out))
@@ -74,12 +84,15 @@ fn put_hit(hit: &Hit<'_>, out: &mut Vec<u8>) {
 }
 
 fn take_hit(bytes: &mut &[u8]) -> Option<Hit<'static>> {
-    let take_distance =
-        |bytes: &mut &[u8]| Some(f32::from_bits(take_number(bytes)?.try_into().ok()?));
     Some(Hit {
         key: take_bytes(bytes)?.to_vec().into(),
         score: f64::from_bits(take_number(bytes)?),
-        distance: take_list(bytes, take_distance)?.pop(),
+        distance: match take_list(bytes, take_number)?[..] {
+            [] => None,
+            [single] => Some(f32::from_bits(single.try_into().ok()?).into()),
+            [_, double] => Some(f64::from_bits(double)),
+            _ => return None,
+        },
         sort_value: match take_number(bytes)? {
             0 => SortValue::Number(f64::from_bits(take_number(bytes)?)),
             1 => SortValue::Text(take_bytes(bytes)?.to_vec().into()),

@@ -30,6 +30,8 @@ GENERATORS = {
     "dialect 1": lambda rng: searches.query(rng, 1),
     "dialect 2": lambda rng: searches.query(rng, 2),
     "SORTBY and RETURN": searches.page,
+    "scores": searches.scores,
+    "vectors": searches.neighbours,
     "JSON": json_commands.case,
 }
 

@@ -9,8 +9,9 @@
 //! `+`. `{"error": …}` has a part of an error, and `{"document": …}` is a JSON text whose members
 //! may have any order.
 
+use cluster::Level;
 use harness::resp::Resp;
-use harness::{Server, Setup};
+use harness::{Server, Setup, eventually, figure};
 use resp::Reply;
 use serde_json::{Value, json};
 
@@ -71,6 +72,10 @@ fn a_standalone_server_gives_the_answers_of_the_chosen_cases() {
 #[test]
 fn each_server_of_a_cluster_gives_the_same_answers() {
     let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
+    eventually("all servers use the newest format level", || {
+        let level = |server: &Server| figure(&server.ask("info"), "format_level");
+        cluster.servers.iter().all(|server| level(server) == u64::from(Level::OWN.0))
+    });
     replay(CHOSEN, &cluster.servers);
     replay(RECORDED, &cluster.servers);
 }

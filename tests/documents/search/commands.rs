@@ -2,7 +2,8 @@
 
 use harness::resp::Resp;
 use harness::secrets::Secrets;
-use harness::{Server, Setup};
+use harness::tool::kvclient_succeeds;
+use harness::{Server, Setup, eventually};
 
 const NO_SYNC: [&str; 1] = ["--sync=never"];
 
@@ -75,6 +76,37 @@ fn indexes_are_listed_described_and_dropped_with_or_without_their_documents_r174
     other.send_together(&writes);
     writes.iter().for_each(|_| assert_eq!(other.gist(), ":1"));
     assert_eq!(other.last_of("FT.DROPINDEX books DD,KEYS *"), "other");
+}
+
+#[test]
+fn info_shows_the_options_that_libraries_compare_with_their_schema() {
+    let server = Server::start(&NO_SYNC);
+    let client = &mut Resp::connect(server.address());
+    let info = client.last_of(
+        "FT.CREATE all SCHEMA t TEXT INDEXMISSING INDEXEMPTY SORTABLE p GEO \
+         v VECTOR FLAT 6 TYPE BFLOAT16 DIM 2 DISTANCE_METRIC L2 INDEXMISSING,FT.INFO all",
+    );
+    for part in ["SORTABLE INDEXEMPTY INDEXMISSING", "type GEO", "BFLOAT16", "L2 INDEXMISSING"] {
+        assert!(info.contains(part), "{part}: {info}");
+    }
+}
+
+#[test]
+fn options_that_the_last_release_lacks_wait_for_format_level_10_r48() {
+    let cluster = Setup::steady(1).with_ecs(&["--replicas=1", "--max-format-level=9"]).start();
+    let server = &cluster.servers[0];
+    let client = &mut Resp::connect(server.address());
+    client.last_of(BOOKS);
+    assert_eq!(client.last_of("FT.SEARCH books emma NOCONTENT"), ":1 book:1");
+    let create = "FT.CREATE places SCHEMA p GEO";
+    let search = "FT.SEARCH books %emmy% NOCONTENT";
+    assert!(client.last_of(create).starts_with("-ERR GEO needs format level 10"));
+    assert!(client.last_of(search).starts_with("-ERR fuzzy matching with % needs format level 10"));
+    assert_eq!(client.last_of("FT._LIST"), "books");
+
+    kvclient_succeeds(server, &["cluster", "raise-level"]);
+    eventually("the server has the new level", || client.last_of(search) == ":1 book:1");
+    assert_eq!(client.last_of(create), "+OK");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use search::{Body, Document, Error, Overlay, Part, Request, Schema, Scope, Search, View};
 
-const SCHEMA: &str = "SCHEMA t TEXT t AS u TEXT NOSTEM g TAG n NUMERIC \
+const SCHEMA: &str = "SCHEMA t TEXT t AS u TEXT NOSTEM g TAG INDEXEMPTY n NUMERIC p GEO INDEXMISSING \
                       v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC COSINE";
 
 /// The values of the fields `t`, `g`, `n` and `v`.
@@ -26,8 +26,9 @@ pub(crate) fn check(text: &[u8]) {
         let document = Document { version: 1, expires_at_ms: None, changes_at_ms: None, body };
         overlay.add(values[0].as_bytes(), document);
     }
-    for dialect in [b"1", b"2"] {
-        let args = [text, b"PARAMS", b"4", b"v", b"BBBB", b"n", b"2", b"DIALECT", dialect];
+    for options in ["DIALECT 1", "DIALECT 2", "DIALECT 2 SCORER TFIDF"] {
+        let mut args = vec![text, b"PARAMS", b"4", b"v", b"BBBB", b"n", b"2"];
+        args.extend(options.split(' ').map(str::as_bytes));
         let request = match Request::parse(&args, &schema) {
             Ok(request) => request,
             Err(Error::Query { offset, .. }) => return assert!(offset <= text.len()),

@@ -192,6 +192,10 @@ impl Compactions for ServerHandle {
 }
 
 impl Caches for ServerHandle {
+    fn allows_new_searches(&self) -> bool {
+        self.node.map().allows(cluster::Feature::SearchAnswers)
+    }
+
     fn indexes(&self) -> &dyn redis::host::Indexes {
         self
     }

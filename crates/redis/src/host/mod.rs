@@ -253,6 +253,9 @@ pub trait Caches {
     /// Returns the indexes, which are caches of the servers' copies (R175).
     fn indexes(&self) -> &dyn Indexes;
 
+    /// Returns whether the format level allows the options of search that 0.1.16 lacks (R48).
+    fn allows_new_searches(&self) -> bool;
+
     /// Returns how little a key is used at all its copies, if the key has a value (R94).
     fn coldness(&self, name: &[u8]) -> Option<u32>;
 

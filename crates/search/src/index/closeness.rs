@@ -4,14 +4,10 @@
 //! wherever one of its words does. A part without a word in the document, such as a tag, is ignored.
 
 use super::ranking::{Search, Timer};
-use super::terms::GAP;
-use super::word_tables::WordTable;
+use super::word_tables::{WordTable, walk};
 use super::{DocumentId, Index};
 use crate::error::Result;
 use crate::query::{Closeness, Node};
-
-/// So many words seem to stand between two values of an array, as in Redis.
-const GAP_WORD_COUNT: usize = 99;
 
 /// The test of one intersection.
 pub(super) struct ClosenessTest<'a> {
@@ -80,22 +76,8 @@ impl<'a> ClosenessTest<'a> {
         timer: &mut Timer<'_>,
         mut is_found: impl FnMut(usize, usize) -> bool,
     ) -> Result<bool> {
-        timer.spend(self.part_count + self.tables.len())?;
-        let mut position = 0;
-        for table in &self.tables {
-            let sequence = table.terms.sequence(id);
-            timer.spend(sequence.len())?;
-            for term in sequence {
-                position += if *term == GAP { GAP_WORD_COUNT } else { 1 };
-                let words = table.words.get(term).into_iter().flatten();
-                for part in words.filter_map(|word| self.parts.get(*word)) {
-                    timer.spend(self.part_count)?;
-                    if is_found(*part, position) {
-                        return Ok(true);
-                    }
-                }
-            }
-        }
-        Ok(false)
+        walk(&self.tables, id, timer, self.part_count, |found| {
+            self.parts.get(found.word).is_some_and(|part| is_found(*part, found.position))
+        })
     }
 }

@@ -3,16 +3,24 @@
 //! Each condition gets the *candidates* that the earlier ones of its intersection have left. So a
 //! range, a phrase or a distance looks only at the documents that the cheap conditions let pass.
 
+use std::ops::Bound::{Excluded, Included};
+
 use roaring::RoaringBitmap;
 
 use super::closeness::ClosenessTest;
 use super::numbers::Numbers;
+use super::postings::Postings;
 use super::ranking::{DOCUMENT_WORK_COUNT, Search, Timer};
 use super::terms::{TermId, Terms};
 use super::vectors::Vectors;
 use super::{DocumentId, FieldIndex, Index};
 use crate::error::Result;
-use crate::query::{Closeness, Node, Pattern, Word};
+use crate::grid::{Point, Shape};
+use crate::query::{Circle, Closeness, Node, Pattern, Word};
+use crate::vector::Floats;
+
+/// A distance on the earth takes as long as a look at so many words.
+const PLACE_WORK_COUNT: usize = 64;
 
 impl Index {
     pub(super) fn terms(&self, field: usize) -> &Terms {
@@ -41,9 +49,9 @@ impl Index {
         &self,
         field: usize,
         id: DocumentId,
-        origin: &[f32],
+        origin: &Floats,
         timer: &mut Timer<'_>,
-    ) -> Result<Option<f32>> {
+    ) -> Result<Option<f64>> {
         let vectors = self.vectors(field);
         timer.spend(vectors.number_count(id))?;
         Ok(vectors.distance(id, origin))
@@ -85,9 +93,16 @@ impl Index {
             Node::Range { field, bounds } => {
                 found = self.numbers(*field).within(*bounds, candidates)
             }
+            Node::Inside { field, circle } => {
+                found = inside(self.numbers(*field), *circle, candidates, search)?;
+            }
+            Node::Marked { fields, mark } => {
+                let sets = fields.iter().filter_map(|field| self.marked.get(&(*field, *mark)));
+                found = Postings::union_within(sets, candidates);
+            }
             Node::Word(word) => found = self.with_word(word, candidates, search)?,
             Node::Phrase { fields, words } => {
-                for field in fields {
+                for field in fields.iter() {
                     found |= with_phrase(self.terms(*field), words, candidates, search)?;
                 }
             }
@@ -120,11 +135,40 @@ impl Index {
         search: &Search<'_>,
     ) -> Result<RoaringBitmap> {
         let mut found = RoaringBitmap::new();
-        for field in &word.fields {
+        for field in word.fields.iter() {
             found |= self.with_term(*field, &word.pattern, candidates, search)?;
         }
         Ok(found)
     }
+}
+
+/// Returns the candidates with a place in a circle. Only those in the cells around it are measured.
+fn inside(
+    scores: &Numbers,
+    Circle { centre, radius_m }: Circle,
+    candidates: &RoaringBitmap,
+    search: &Search<'_>,
+) -> Result<RoaringBitmap> {
+    let shape = Shape::Circle { radius_m };
+    let mut near = RoaringBitmap::new();
+    if shape.is_polar(centre) {
+        near.clone_from(candidates);
+    } else {
+        for cell in shape.score_ranges(centre) {
+            search.check_time()?;
+            let bounds = (Included(cell.start as f64), Excluded(cell.end as f64));
+            near |= scores.within(bounds, candidates);
+        }
+    }
+    filter(&near, search, |id, timer| {
+        for score in scores.all(id) {
+            timer.spend(PLACE_WORK_COUNT)?;
+            if shape.distance_inside(centre, Point::of_score(score)).is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    })
 }
 
 fn with_phrase(

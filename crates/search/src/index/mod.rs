@@ -6,26 +6,29 @@
 //! | file | what it does |
 //! |---|---|
 //! | `terms`, `postings` | the tags or words of a field; the documents that have one of them |
-//! | `numbers`, `vectors` | the values of a numeric field; those of a vector field |
+//! | `numbers`, `vectors` | the values of a numeric or geo field; those of a vector field |
 //! | `column` | a value for each document |
 //! | `matching` | finds the documents that meet a condition |
 //! | `closeness` | `SLOP` and `INORDER` |
-//! | `scoring` | BM25 |
-//! | `word_tables` | the words of a query that each term fits, for these two |
+//! | `scoring` | the counts that scores need, and the default scorer |
+//! | `tree_scoring`, `norms` | the other scorers; the measures of a document that these divide by |
+//! | `word_tables` | the words of a query that each term fits, for closeness and scores |
 //! | `ranking` | counts the matches that a user may see, and keeps the best |
 //!
 //! **Owns** these structures, and the count of their memory.
 //!
-//! **May call** `document`, `content`, `query/`, `request`, `part` and `schema`.
+//! **May call** `document`, `content`, `query/`, `request`, `part`, `schema`, `vector` and `grid`.
 
 mod closeness;
 mod column;
 mod matching;
+mod norms;
 mod numbers;
 mod postings;
 mod ranking;
 mod scoring;
 mod terms;
+mod tree_scoring;
 mod vectors;
 mod word_tables;
 
@@ -37,12 +40,14 @@ use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use roaring::RoaringBitmap;
 
-use crate::document::{Document, Entry, Misfit, Values};
+use crate::document::{Document, Entry, FieldEntry, Misfit, Values};
 use crate::error::shown;
 use crate::part::Summary;
+use crate::query::Mark;
 use crate::schema::{Kind, Schema};
 use column::Column;
 use numbers::Numbers;
+use postings::Postings;
 pub(crate) use ranking::Found;
 pub use ranking::{Scope, Search, View};
 use terms::Terms;
@@ -102,6 +107,8 @@ enum FieldIndex {
 pub(crate) struct Index {
     schema: Arc<Schema>,
     fields: Vec<FieldIndex>,
+    /// The documents that lack a field or have an empty value in it, by the field's position.
+    marked: BTreeMap<(usize, Mark), Postings>,
     rows: Column<Row>,
     ids: HashTable<DocumentId>,
     hasher: RandomState,
@@ -133,12 +140,13 @@ impl Index {
                 FieldIndex::Terms(Box::new(Terms::with_stems(schema.stemmer())))
             }
             Kind::Text { .. } | Kind::Tag { .. } => FieldIndex::Terms(Box::default()),
-            Kind::Numeric => FieldIndex::Numbers(Numbers::default()),
+            Kind::Numeric | Kind::Geo => FieldIndex::Numbers(Numbers::default()),
             Kind::Vector(kind) => FieldIndex::Vectors(Vectors::new(kind)),
         });
         Self {
             schema: Arc::clone(schema),
             fields: fields.collect(),
+            marked: BTreeMap::new(),
             rows: Column::default(),
             ids: HashTable::new(),
             hasher: RandomState::default(),
@@ -191,9 +199,13 @@ impl Index {
     }
 
     /// Puts a document's values into the fields, and returns the number of its words.
-    fn insert_values(&mut self, id: DocumentId, values: Vec<Values>) -> u32 {
+    fn insert_values(&mut self, id: DocumentId, entries: Vec<FieldEntry>) -> u32 {
         let mut word_count = 0;
-        for (field, values) in self.fields.iter_mut().zip(values) {
+        for (position, (field, entry)) in self.fields.iter_mut().zip(entries).enumerate() {
+            let FieldEntry { values, mark } = entry;
+            if let Some(mark) = mark {
+                self.marked.entry((position, mark)).or_default().insert(id);
+            }
             match (field, values) {
                 (FieldIndex::Terms(terms), Values::Tags(tags, sort_text)) => {
                     terms.insert(id, &tags, sort_text);
@@ -230,6 +242,7 @@ impl Index {
         let totals = self.totals.entry(place.slot).or_default();
         totals.document_count -= 1;
         totals.word_count -= u64::from(row.word_count);
+        self.marked.values_mut().for_each(|documents| documents.remove(id));
         for field in &mut self.fields {
             match field {
                 FieldIndex::Terms(terms) => terms.remove(id),
@@ -304,6 +317,7 @@ impl Index {
         let item_count =
             self.expiring.len() + self.changing.len() + self.totals.len() + 2 * self.misfits.len();
         self.fields.iter().map(field_len).sum::<usize>()
+            + self.marked.values().map(|it| 2 * TREE_ITEM_LEN + it.heap_len()).sum::<usize>()
             + self.rows.memory_len()
             + self.ids.allocation_size()
             + self.free_ids.capacity() * size_of::<DocumentId>()

@@ -1,4 +1,4 @@
-//! The values of a numeric field: in their order for narrow ranges, and by document for wide ones.
+//! The values of a numeric or geo field: in their order for narrow ranges, and by document for wide ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
@@ -64,6 +64,11 @@ impl Numbers {
 
     pub(super) fn first(&self, id: DocumentId) -> Option<f64> {
         self.firsts.get(id).map(|first| first.0).filter(|number| !number.is_nan())
+    }
+
+    /// Returns all numbers of a document.
+    pub(super) fn all(&self, id: DocumentId) -> impl Iterator<Item = f64> {
+        self.first(id).into_iter().chain(self.others.get(&id).into_iter().flatten().copied())
     }
 
     /// Returns the candidates that have a number within the bounds.

@@ -2,13 +2,13 @@
 
 use std::borrow::Cow;
 
-use super::scoring::Scorer;
+use super::scoring::Scoring;
 use super::{DocumentId, Index, Place, Row};
-use crate::document::Document;
+use crate::document::{Document, TEXT_START_LEN};
 use crate::error::{Error, Result};
 use crate::part::{Counts, Hit, Part, SortValue};
 use crate::request::{Order, Request};
-use crate::schema::{Kind, Schema};
+use crate::schema::{Field, Kind, Schema};
 
 /// The memory of the hits is checked once for so many documents.
 const STEP_COUNT: usize = 256;
@@ -83,6 +83,8 @@ struct Best<'a> {
     hits: Vec<(Hit<'a>, DocumentId)>,
     /// Whether the hit at `count - 1` is the worst that can still be among the best.
     has_bar: bool,
+    /// The dropped hits whose text starts like the bar's, so that their documents must decide.
+    ties: Vec<(Hit<'a>, DocumentId)>,
 }
 
 impl View<'_> {
@@ -121,10 +123,29 @@ impl Timer<'_> {
     }
 }
 
+/// Returns whether a hit is sorted by the start of a text that may go on.
+fn has_cut_text(hit: &Hit<'_>, request: &Request) -> bool {
+    request.is_sorted_by_start
+        && matches!(&hit.sort_value, SortValue::Text(text) if text.len() == TEXT_START_LEN)
+}
+
 impl<'a> Best<'a> {
+    /// Returns whether a hit that seems worse than the bar may be better.
+    fn is_tied(&self, hit: &Hit<'_>) -> bool {
+        has_cut_text(hit, self.request)
+            && self.request.query.neighbour_count.is_none()
+            && self
+                .hits
+                .get(self.count - 1)
+                .is_some_and(|(bar, _)| bar.sort_value == hit.sort_value)
+    }
+
     fn offer(&mut self, hit: Hit<'a>, id: DocumentId) {
         let bar = if self.has_bar { self.hits.get(self.count - 1) } else { None };
         if bar.is_some_and(|(bar, _)| self.request.compare_to_keep(&hit, bar).is_gt()) {
+            if self.is_tied(&hit) {
+                self.ties.push((hit, id));
+            }
             return;
         }
         self.hits.push((hit, id));
@@ -139,28 +160,35 @@ impl<'a> Best<'a> {
             self.hits.select_nth_unstable_by(self.count - 1, |(one, _), (other, _)| {
                 request.compare_to_keep(one, other)
             });
-            self.hits.truncate(self.count);
+            if self.ties.first().is_some_and(|(hit, _)| !self.is_tied(hit)) {
+                self.ties.clear();
+            }
+            while self.hits.len() > self.count {
+                let dropped = self.hits.pop();
+                let tied = dropped.filter(|(hit, _)| self.is_tied(hit));
+                self.ties.extend(tied);
+            }
             self.has_bar = true;
         }
     }
 }
 
 impl Index {
-    /// Executes a search, but for the content of its hits.
+    /// Executes a search, but for what [needs the documents](Found::with_content) of its hits.
     pub(crate) fn find(&self, search: &Search<'_>) -> Result<Found> {
         let request = search.request;
-        let scorer = match search.scope {
+        let counts = match search.scope {
             _ if !request.needs_counts() => None,
-            Scope::Whole => Some(Scorer::new(self, search, &self.counts(search)?)?),
-            Scope::Partial(Some(counts)) => Some(Scorer::new(self, search, counts)?),
+            Scope::Whole => Some(&self.counts(search)?),
+            Scope::Partial(Some(counts)) => Some(counts),
             Scope::Partial(None) => {
                 let part = Part { counts: self.counts(search)?, ..Part::default() };
                 return Ok(Found { part, sources: Vec::new() });
             }
         };
-        let (mut total, mut hits) = self.best_hits(search, scorer)?;
+        let (mut total, mut hits) = self.best_hits(search, counts)?;
         let is_whole = matches!(search.scope, Scope::Whole);
-        if is_whole {
+        if is_whole && !request.is_sorted_by_start {
             total = request.cut_page(&mut hits, total, |(hit, _)| hit);
         }
         // The key is in the hit and in its place.
@@ -175,19 +203,21 @@ impl Index {
     fn best_hits<'a>(
         &'a self,
         search: &Search<'a>,
-        mut scorer: Option<Scorer<'_>>,
+        counts: Option<&Counts>,
     ) -> Result<(u64, Vec<(Hit<'a>, DocumentId)>)> {
         let request = search.request;
         let query = &request.query;
         let origin = query.distance.as_ref().map(|distance| &distance.origin);
         let count = request.kept_count();
-        let mut best = Best { request, count, hits: Vec::new(), has_bar: false };
+        let mut best = Best { request, count, hits: Vec::new(), has_bar: false, ties: Vec::new() };
         let mut total = 0;
         let timer = &mut search.timer();
-        for (step, id) in self.matching(&query.filter, &self.all, search)?.iter().enumerate() {
+        let matches = self.matching(&query.filter, &self.all, search)?;
+        let mut scoring = Scoring::new(self, search, counts, &matches)?;
+        for (step, id) in matches.iter().enumerate() {
             timer.spend(DOCUMENT_WORK_COUNT)?;
             if step.is_multiple_of(STEP_COUNT) {
-                search.check_len(size_of_val(&*best.hits))?;
+                search.check_len(size_of_val(&*best.hits) + size_of_val(&*best.ties))?;
             }
             let row = self.row(id);
             if !search.view.has(row) {
@@ -204,10 +234,10 @@ impl Index {
             if count == 0 {
                 continue;
             }
-            let score = scorer.as_mut().map_or(Ok(self.schema.score), |it| it.score(id, timer))?;
+            let score = scoring.score(id, timer)?;
             let sort_value = match request.order {
                 Order::Score => Some(SortValue::Number(score)),
-                Order::Distance => distance.map(|distance| SortValue::Number(distance.into())),
+                Order::Distance => distance.map(SortValue::Number),
                 Order::Field(field) => self.sort_value(field, id),
             };
             let sort_value = sort_value.unwrap_or(SortValue::Missing);
@@ -215,6 +245,7 @@ impl Index {
             best.offer(Hit { key, score, distance, sort_value, content: Vec::new() }, id);
         }
         best.drop_others();
+        best.hits.append(&mut best.ties);
         Ok((total, best.hits))
     }
 
@@ -226,21 +257,61 @@ impl Index {
                 self.terms(field).sort_text(id).or_else(|| self.terms(field).first_term(id))
             }
             Kind::Text { .. } => self.terms(field).sort_text(id),
-            Kind::Vector(_) => None,
+            Kind::Geo | Kind::Vector(_) => None,
         };
         text.map(|text| SortValue::Text(text.into()))
     }
 }
 
 impl Found {
-    /// Returns the part with the content of its hits.
+    /// Replaces the starts of texts by the whole ones, and drops the hits that these rule out.
+    fn sort_by_whole_texts<'d>(
+        &mut self,
+        search: &Search<'_>,
+        field: &Field,
+        document_at: impl Fn(&Place) -> Option<&'d Document>,
+    ) -> Result<()> {
+        let request = search.request;
+        let mut hits: Vec<_> = self.part.hits.drain(..).zip(self.sources.drain(..)).collect();
+        let mut len = 0;
+        for (hit, (place, _)) in &mut hits {
+            search.check_time()?;
+            if has_cut_text(hit, request)
+                && let Some(document) = document_at(place)
+                && let Some(text) = document.first_text(field, search.len_max)?
+            {
+                hit.sort_value = SortValue::Text(text.into());
+            }
+            len += hit.memory_len();
+            search.check_len(len)?;
+        }
+        if self.part.is_whole {
+            self.part.total = request.cut_page(&mut hits, self.part.total, |(hit, _)| hit);
+        } else {
+            hits.sort_unstable_by(|(one, _), (other, _)| request.compare_to_keep(one, other));
+            hits.truncate(request.kept_count());
+        }
+        (self.part.hits, self.sources) = hits.into_iter().unzip();
+        Ok(())
+    }
+
+    /// Returns the part with the content of its hits, and in their final order.
     pub(crate) fn with_content<'d>(
-        self,
+        mut self,
         search: &Search<'_>,
         schema: &Schema,
         document_at: impl Fn(&Place) -> Option<&'d Document>,
     ) -> Result<Part> {
+        if search.request.is_sorted_by_start
+            && let Order::Field(position) = search.request.order
+            && let Some(field) = schema.fields.get(position)
+        {
+            self.sort_by_whole_texts(search, field, &document_at)?;
+        }
         let Self { mut part, sources } = self;
+        if !search.request.has_content {
+            return Ok(part);
+        }
         let mut len = 0;
         for (hit, (place, _)) in part.hits.iter_mut().zip(&sources) {
             search.check_time()?;

@@ -1,4 +1,6 @@
-//! Okapi BM25, with Lucene's inverse document frequency, which is never negative:
+//! The counts that scores need, and the default scorer `BM25STD`.
+//!
+//! That is Okapi BM25, with Lucene's inverse document frequency, which is never negative:
 //!
 //! ```text
 //! score = SCORE × Σ ln(1 + (N − n + 0.5) / (n + 0.5)) × f × (k + 1) / (f + k × (1 − b + b × len / mean len))
@@ -8,19 +10,31 @@
 //! this document has it, with the fields' weights. All that fit a stem or a prefix count as one word.
 //! `$weight` multiplies a word's term of the sum.
 
-use super::ranking::{Search, Timer};
+use roaring::RoaringBitmap;
+
+use super::norms::Norms;
+use super::ranking::{DOCUMENT_WORK_COUNT, Search, Timer};
+use super::tree_scoring::TreeScorer;
 use super::word_tables::WordTable;
 use super::{DocumentId, Index};
 use crate::error::Result;
 use crate::part::Counts;
-use crate::query::Word;
+use crate::query::{Scorer, Word};
 
 /// The usual constants, which Redis has too.
 const K: f64 = 1.2;
 const B: f64 = 0.75;
 
-/// Scores the documents of one search.
-pub(super) struct Scorer<'a> {
+/// Scores the hits of one search.
+pub(super) enum Scoring<'a> {
+    /// All hits have this score.
+    Equal(f64),
+    Okapi(Okapi<'a>),
+    Tree(Box<TreeScorer<'a>>),
+}
+
+/// Scores by `BM25STD`.
+pub(super) struct Okapi<'a> {
     index: &'a Index,
     fields: Vec<WordTable<'a>>,
     /// For each word its inverse document frequency, times its weight.
@@ -41,14 +55,63 @@ impl Index {
             let seen = found.iter().filter(|id| search.view.has(self.row(*id)));
             frequencies.push(if has_all { found.len() } else { seen.count() as u64 });
         }
+        // A part without frequencies would count as an answer.
+        if frequencies.is_empty() {
+            frequencies.push(0);
+        }
         let document_count = totals.document_count;
-        let word_count = totals.word_count;
+        let word_count = match search.request.query.scorer {
+            Scorer::Bm25 => self.weighted_word_count(search)?,
+            _ => totals.word_count,
+        };
         Ok(Counts { document_count, word_count, frequencies })
+    }
+
+    /// Counts the words that a search sees, with the weights of their fields.
+    fn weighted_word_count(&self, search: &Search<'_>) -> Result<u64> {
+        let norms = Norms::new(self);
+        let timer = &mut search.timer();
+        let mut count = 0.0;
+        for id in &self.all {
+            timer.spend(DOCUMENT_WORK_COUNT)?;
+            if search.view.has(self.row(id)) {
+                count += norms.length(id, timer)?;
+            }
+        }
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is whole")]
+        Ok(count as u64)
     }
 }
 
-impl<'a> Scorer<'a> {
-    pub(super) fn new(index: &'a Index, search: &Search<'_>, counts: &Counts) -> Result<Self> {
+impl<'a> Scoring<'a> {
+    /// Prepares the scores of `hits`. Without counts they are equal.
+    pub(super) fn new(
+        index: &'a Index,
+        search: &'a Search<'a>,
+        counts: Option<&Counts>,
+        hits: &RoaringBitmap,
+    ) -> Result<Self> {
+        Ok(match counts {
+            None => Self::Equal(index.schema.score),
+            Some(counts) if search.request.query.scorer.follows_tree() => {
+                Self::Tree(Box::new(TreeScorer::new(index, search, counts, hits)?))
+            }
+            Some(counts) => Self::Okapi(Okapi::new(index, search, counts)?),
+        })
+    }
+
+    #[inline]
+    pub(super) fn score(&mut self, id: DocumentId, timer: &mut Timer<'_>) -> Result<f64> {
+        match self {
+            Self::Equal(score) => Ok(*score),
+            Self::Okapi(okapi) => okapi.score(id, timer),
+            Self::Tree(tree) => tree.score(id, timer),
+        }
+    }
+}
+
+impl<'a> Okapi<'a> {
+    fn new(index: &'a Index, search: &Search<'_>, counts: &Counts) -> Result<Self> {
         let scored = &search.request.query.scored;
         let mut fields = index.word_tables(scored, search)?;
         fields.retain(|field| !field.words.is_empty());
@@ -69,7 +132,7 @@ impl<'a> Scorer<'a> {
         })
     }
 
-    pub(super) fn score(&mut self, id: DocumentId, timer: &mut Timer<'_>) -> Result<f64> {
+    fn score(&mut self, id: DocumentId, timer: &mut Timer<'_>) -> Result<f64> {
         timer.spend(self.frequencies.len() + self.fields.len())?;
         self.frequencies.fill(0.0);
         for WordTable { terms, weight, words } in &self.fields {

@@ -67,9 +67,13 @@ impl fmt::Debug for Stems {
 }
 
 impl Stems {
-    fn insert(&mut self, word: &[u8], id: TermId) {
+    fn of(&self, word: &[u8]) -> Option<Vec<u8>> {
         let stem = stem_of(word, &self.stemmer);
-        if stem != word && word.len() >= STEMMED_LEN_MIN {
+        (stem != word && word.len() >= STEMMED_LEN_MIN).then(|| stem.into_owned())
+    }
+
+    fn insert(&mut self, word: &[u8], id: TermId) {
+        if let Some(stem) = self.of(word) {
             self.terms.entry(stem.into()).or_default().push(id);
         }
     }
@@ -187,6 +191,9 @@ impl Terms {
                 }
                 ids
             }
+            Fit::Stem => {
+                self.stems.iter().filter_map(|it| it.terms.get(text)).flatten().copied().collect()
+            }
             Fit::Prefix => self.passing(|term| term.starts_with(text)),
             Fit::Suffix => self.passing(|term| term.ends_with(text)),
             Fit::Infix => self.passing(|term| memchr::memmem::find(term, text).is_some()),
@@ -220,7 +227,17 @@ impl Terms {
 
     /// Returns a document's first tag.
     pub(super) fn first_term(&self, document: DocumentId) -> Option<&[u8]> {
-        Some(&self.terms.get(*self.sequence(document).first()?)?.text)
+        self.text(*self.sequence(document).first()?)
+    }
+
+    /// Returns a term's text. A gap has none.
+    pub(super) fn text(&self, id: TermId) -> Option<&[u8]> {
+        Some(&self.terms.get(id)?.text)
+    }
+
+    /// Returns the stem by which a word is found, if that differs from the word.
+    pub(super) fn stem(&self, word: &[u8]) -> Option<Vec<u8>> {
+        self.stems.as_ref()?.of(word)
     }
 
     pub(super) fn memory_len(&self) -> usize {

@@ -1,7 +1,4 @@
-//! The vectors of one field, and exact distances.
-//!
-//! A search is limited by the speed of memory, so the compiler's own vector instructions suffice.
-//! The order of the additions is fixed, so all servers compute the same distance.
+//! The vectors of one field.
 
 use std::ops::Range;
 
@@ -10,46 +7,31 @@ use smallvec::SmallVec;
 use super::DocumentId;
 use super::column::Column;
 use crate::schema::{Metric, VectorKind};
-
-/// The sums that are kept apart, so that the processor adds them at the same time.
-const LANE_COUNT: usize = 32;
+use crate::vector::{Floats, NumberType};
 
 /// About the numbers of one block of the matrix. It grows by blocks, so it never copies much.
 const BLOCK_LEN: usize = 1 << 18;
 
-/// The vectors of one field, as the rows of a matrix. For the cosine they have the length 1.
+/// The vectors of one field, as the rows of a matrix.
 #[derive(Debug)]
 pub(super) struct Vectors {
     metric: Metric,
+    number_type: NumberType,
     dimension: usize,
     /// The rows of one block.
     block_row_count: usize,
-    blocks: Vec<Vec<f32>>,
+    blocks: Vec<Floats>,
     row_count: usize,
     free_rows: Vec<usize>,
     /// The rows of each document.
     rows: Column<SmallVec<usize, 1>>,
 }
 
-/// Returns the sum of `term` over the pairs of numbers.
-#[inline]
-fn sum_of(one: &[f32], other: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
-    let (one_chunks, one_rest) = one.as_chunks::<LANE_COUNT>();
-    let (other_chunks, other_rest) = other.as_chunks::<LANE_COUNT>();
-    let mut sums = [0.0; LANE_COUNT];
-    for (one, other) in one_chunks.iter().zip(other_chunks) {
-        for ((sum, one), other) in sums.iter_mut().zip(one).zip(other) {
-            *sum += term(*one, *other);
-        }
-    }
-    let rest = one_rest.iter().zip(other_rest).map(|(one, other)| term(*one, *other));
-    sums.into_iter().chain(rest).sum()
-}
-
 impl Vectors {
     pub(super) fn new(kind: &VectorKind) -> Self {
         Self {
             metric: kind.metric,
+            number_type: kind.number_type,
             dimension: kind.dimension,
             block_row_count: BLOCK_LEN.div_ceil(kind.dimension),
             blocks: Vec::new(),
@@ -66,27 +48,25 @@ impl Vectors {
         (row / self.block_row_count, start..start + self.dimension)
     }
 
-    /// Stores a vector in a free row or a new one, and returns that row.
-    fn add_row(&mut self, vector: &[f32]) -> usize {
+    /// Stores the vector at `start` of `numbers` in a free row or a new one, and returns that row.
+    fn add_row(&mut self, numbers: &Floats, start: usize) -> usize {
         let row = self.free_rows.pop().unwrap_or(self.row_count);
         self.row_count = self.row_count.max(row + 1);
         let (index, range) = self.place_of(row);
         if index == self.blocks.len() {
             // Only the first block begins small, so that a small index stays small.
             let len = if index == 0 { 0 } else { self.block_row_count * self.dimension };
-            self.blocks.push(Vec::with_capacity(len));
+            self.blocks.push(Floats::with_capacity(self.number_type, len));
         }
         let Some(block) = self.blocks.get_mut(index) else { unreachable!("it was added") };
-        match block.get_mut(range) {
-            Some(numbers) => numbers.copy_from_slice(vector),
-            None => block.extend_from_slice(vector),
-        }
+        block.put(range.start, numbers, start..start + self.dimension);
         row
     }
 
     /// Adds a document's vectors, which come one behind the other.
-    pub(super) fn insert(&mut self, id: DocumentId, numbers: &[f32]) {
-        let rows = numbers.chunks_exact(self.dimension).map(|it| self.add_row(it)).collect();
+    pub(super) fn insert(&mut self, id: DocumentId, numbers: &Floats) {
+        let starts = (0..numbers.count()).step_by(self.dimension);
+        let rows = starts.map(|start| self.add_row(numbers, start)).collect();
         self.rows.set(id, rows);
     }
 
@@ -100,26 +80,17 @@ impl Vectors {
     }
 
     /// Returns the distance to the nearest vector of a document, if it has any.
-    pub(super) fn distance(&self, id: DocumentId, origin: &[f32]) -> Option<f32> {
-        let distance_to = |vector: &[f32]| {
-            let distance = match self.metric {
-                Metric::L2 => sum_of(vector, origin, |one, other| (one - other) * (one - other)),
-                Metric::InnerProduct => 1.0 - sum_of(vector, origin, |one, other| one * other),
-                // Rounding can take the cosine beyond 1.
-                Metric::Cosine => (1.0 - sum_of(vector, origin, |one, other| one * other)).max(0.0),
-            };
-            // Huge products of both signs overflow.
-            if distance.is_nan() { f32::INFINITY } else { distance }
-        };
-        let vector_in = |row: &usize| {
+    pub(super) fn distance(&self, id: DocumentId, origin: &Floats) -> Option<f64> {
+        let distance_to = |row: &usize| {
             let (index, range) = self.place_of(*row);
-            self.blocks.get(index)?.get(range)
+            self.blocks.get(index)?.distance(range, origin, self.metric)
         };
-        self.rows.get(id)?.iter().filter_map(vector_in).map(distance_to).min_by(f32::total_cmp)
+        self.rows.get(id)?.iter().filter_map(distance_to).min_by(f64::total_cmp)
     }
 
     pub(super) fn memory_len(&self) -> usize {
-        let row_len = self.dimension * size_of::<f32>() + size_of::<usize>();
+        let number_len = self.number_type.len().max(size_of::<f32>());
+        let row_len = self.dimension * number_len + size_of::<usize>();
         self.rows.memory_len() + self.row_count * row_len
     }
 }

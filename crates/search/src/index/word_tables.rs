@@ -3,15 +3,18 @@
 use foldhash::HashMap;
 use smallvec::SmallVec;
 
-use super::Index;
-use super::ranking::Search;
-use super::terms::{TermId, Terms};
+use super::ranking::{Search, Timer};
+use super::terms::{GAP, TermId, Terms};
+use super::{DocumentId, Index};
 use crate::error::{Error, Result};
 use crate::query::Word;
 use crate::schema::Kind;
 
 /// Most terms that the words of one query stand for. Each takes about 40 bytes.
 const TERM_COUNT_MAX: usize = 1 << 20;
+
+/// So many words seem to stand between two values of an array, as in Redis.
+const GAP_WORD_COUNT: usize = 99;
 
 /// A text field with some words of a query.
 pub(super) struct WordTable<'a> {
@@ -20,6 +23,44 @@ pub(super) struct WordTable<'a> {
     pub(super) weight: f64,
     /// For each term, the indexes of the words that it fits, in ascending order.
     pub(super) words: HashMap<TermId, SmallVec<usize, 1>>,
+}
+
+/// A place at which a document has a word of a query.
+#[derive(Clone, Copy)]
+pub(super) struct Occurrence {
+    /// The index of the word.
+    pub(super) word: usize,
+    /// The position among the words of all texts, which follow each other as in the schema.
+    pub(super) position: usize,
+    /// The weight of the field.
+    pub(super) weight: f64,
+}
+
+/// Gives `is_last` each occurrence of a word in a document, in their order, until it returns
+/// `true`. Returns whether it did. A call counts as `work_count`.
+pub(super) fn walk(
+    tables: &[WordTable<'_>],
+    id: DocumentId,
+    timer: &mut Timer<'_>,
+    work_count: usize,
+    mut is_last: impl FnMut(Occurrence) -> bool,
+) -> Result<bool> {
+    timer.spend(work_count + tables.len())?;
+    let mut position = 0;
+    for table in tables {
+        let sequence = table.terms.sequence(id);
+        timer.spend(sequence.len())?;
+        for term in sequence {
+            position += if *term == GAP { GAP_WORD_COUNT } else { 1 };
+            for word in table.words.get(term).into_iter().flatten() {
+                timer.spend(work_count)?;
+                if is_last(Occurrence { word: *word, position, weight: table.weight }) {
+                    return Ok(true);
+                }
+            }
+        }
+    }
+    Ok(false)
 }
 
 impl Index {

@@ -71,7 +71,7 @@ impl LiveIndex {
         let mut is_first_run = true;
         loop {
             let found = self.index.find(search, source)?;
-            if !search.request.has_content {
+            if !search.request.needs_documents() {
                 return Ok(found.part);
             }
             loaded.complete(&found, fields.as_deref(), search, source)?;

@@ -4,8 +4,9 @@
 //! |---|---|
 //! | `parser` | and, or, not, parentheses, attributes and the names of fields |
 //! | `terms` | words, phrases and fuzzy words |
-//! | `values` | tags and ranges |
+//! | `values` | tags, ranges, circles and `ismissing()` |
 //! | `neighbours` | `KNN` and `VECTOR_RANGE` |
+//! | `scorers` | the names of scorers, and the words that count for each |
 //! | `tokens`, `scanner` | single tokens; characters, names and parameters |
 //!
 //! **Owns** no state.
@@ -15,18 +16,24 @@
 mod neighbours;
 mod parser;
 mod scanner;
+mod scorers;
 mod terms;
 mod tokens;
 mod values;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 
 pub(crate) use parser::parse;
+pub use scorers::Scorer;
 
 use crate::arguments::{self, parse_number};
 use crate::error::{Error, Result};
+use crate::grid::{self, Point};
 use crate::limits::WEIGHT_MAX;
+use crate::schema::Field;
+pub use crate::vector::Floats;
 use crate::words::is_in_word;
 
 /// The values of `PARAMS` by their names.
@@ -49,6 +56,7 @@ pub(crate) struct Settings {
     pub(crate) is_verbatim: bool,
     /// That of each intersection without attributes.
     pub(crate) closeness: Closeness,
+    pub(crate) scorer: Scorer,
 }
 
 /// Where the words of an intersection must stand. The default lets them stand anywhere.
@@ -69,8 +77,14 @@ pub struct Query {
     pub neighbour_count: Option<usize>,
     /// The distance that each hit comes with.
     pub distance: Option<Distance>,
-    /// The words that count for the score: all that stand behind no negation.
+    /// How hits are scored.
+    pub scorer: Scorer,
+    /// The words or tags that count for the score: all that stand behind no negation.
     pub scored: Vec<Word>,
+    /// The number of its words, tags and ranges.
+    pub(crate) term_count: usize,
+    /// A part of it that servers of 0.1.16 cannot parse.
+    pub(crate) novelty: Option<&'static str>,
 }
 
 /// A distance that can be returned and sorted by.
@@ -87,8 +101,26 @@ pub struct Distance {
 pub struct Origin {
     /// The position of the vector field.
     pub field: usize,
-    /// The vector. For the cosine it has the length 1.
-    pub vector: Vec<f32>,
+    /// The vector.
+    pub vector: Floats,
+}
+
+/// What an index can note of a document's field, besides its values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Mark {
+    /// The document lacks the field. JSON's `null` is not missing.
+    Missing,
+    /// One of the field's texts or tags is empty.
+    Empty,
+}
+
+/// The places within a distance.
+#[derive(Clone, Copy, Debug)]
+pub struct Circle {
+    /// From where the distance is measured.
+    pub centre: Point,
+    /// The largest distance.
+    pub radius_m: f64,
 }
 
 /// A condition.
@@ -120,12 +152,26 @@ pub enum Node {
         /// The low and the high end.
         bounds: (Bound<f64>, Bound<f64>),
     },
+    /// A field has a place in a circle.
+    Inside {
+        /// The position of the field.
+        field: usize,
+        /// The circle.
+        circle: Circle,
+    },
+    /// A field is missing, or has an empty value.
+    Marked {
+        /// The positions of the fields, of which one suffices.
+        fields: Vec<usize>,
+        /// Which of the two.
+        mark: Mark,
+    },
     /// A text has a word.
     Word(Word),
     /// A text has these words in a row.
     Phrase {
         /// The positions of the fields that may have them.
-        fields: Vec<usize>,
+        fields: Arc<[usize]>,
         /// The words, without stop words.
         words: Vec<Vec<u8>>,
     },
@@ -134,7 +180,7 @@ pub enum Node {
         /// From where the distance is measured.
         origin: Origin,
         /// The largest distance.
-        radius: f32,
+        radius: f64,
     },
 }
 
@@ -142,7 +188,7 @@ pub enum Node {
 #[derive(Clone, Debug)]
 pub struct Word {
     /// The positions of the fields that may have it.
-    pub fields: Vec<usize>,
+    pub fields: Arc<[usize]>,
     /// The words that count as it.
     pub pattern: Pattern,
     /// The factor of its share of the score.
@@ -165,6 +211,8 @@ pub struct Pattern {
 pub enum Fit {
     /// It is the text.
     Whole,
+    /// The text is its stem, and differs from it.
+    Stem,
     /// At most so many insertions, deletions or replacements of a character make it the text.
     Fuzzy(u8),
     /// It begins with the text.
@@ -207,9 +255,47 @@ impl Closeness {
     }
 }
 
+impl Mark {
+    /// Returns whether a field has the option with which the index notes this.
+    pub(crate) fn is_indexed_in(self, field: &Field) -> bool {
+        match self {
+            Self::Missing => field.indexes_missing,
+            Self::Empty => field.indexes_empty,
+        }
+    }
+}
+
+impl Circle {
+    /// Checks a longitude, a latitude, a radius and its unit.
+    pub(crate) fn new([longitude, latitude, radius]: [f64; 3], unit: &[u8]) -> Result<Self> {
+        let centre = Point { longitude, latitude };
+        let problem = match grid::unit_m(unit) {
+            _ if !centre.is_on_map() => {
+                "a longitude within ±180 and a latitude within ±85.05112878"
+            }
+            _ if radius <= 0.0 => "a radius above 0",
+            None => "the unit m, km, mi or ft",
+            Some(unit_m) => return Ok(Self { centre, radius_m: radius * unit_m }),
+        };
+        Err(Error::Argument(format!("a search of a GEO field needs {problem}")))
+    }
+}
+
+impl Query {
+    /// Adds a condition that has no words.
+    pub(crate) fn restrict(&mut self, condition: Node) {
+        if let Node::And(nodes, _) = &mut self.filter {
+            nodes.push(condition);
+        } else {
+            let filter = std::mem::replace(&mut self.filter, Node::All);
+            self.filter = Node::And(vec![filter, condition], Closeness::default());
+        }
+    }
+}
+
 impl Node {
     /// The condition that no document meets.
-    const NONE: Self = Self::Or(Vec::new());
+    pub(crate) const NONE: Self = Self::Or(Vec::new());
 
     /// Parses the value of `$weight`.
     fn parse_weight(text: &[u8]) -> Result<f64> {
@@ -240,7 +326,7 @@ impl Node {
     fn cost(&self) -> u8 {
         let own = match self {
             Self::Range { .. } => 1,
-            Self::Phrase { .. } => 2,
+            Self::Phrase { .. } | Self::Inside { .. } => 2,
             Self::And(_, closeness) if *closeness != Closeness::default() => 2,
             Self::Near { .. } => 3,
             _ => 0,
@@ -297,7 +383,7 @@ impl Node {
         match self {
             Self::Word(word) => all.push(Word { weight, ..word.clone() }),
             Self::Phrase { fields, words } => all.extend(words.iter().map(|word| Word {
-                fields: fields.clone(),
+                fields: Arc::clone(fields),
                 pattern: Pattern { text: word.clone(), fit: Fit::Whole, stem: None },
                 weight,
             })),

@@ -8,10 +8,10 @@
 use super::parser::Parser;
 use super::{Distance, Node, Origin};
 use crate::arguments::parse;
-use crate::document::{narrow, vector_in};
 use crate::error::{Error, Result};
 use crate::limits::HIT_COUNT_MAX;
 use crate::schema::{Kind, VectorKind};
+use crate::vector::Floats;
 
 /// The options of approximate searches. They change no exact answer.
 const TUNING: [&str; 4] = ["EF_RUNTIME", "EPSILON", "HYBRID_POLICY", "BATCH_SIZE"];
@@ -61,7 +61,7 @@ impl Parser<'_> {
     /// Parses what follows the opening bracket of a vector field.
     pub(super) fn vector_range(&mut self, field: usize, kind: &VectorKind) -> Result<Node> {
         self.expect_keyword("VECTOR_RANGE")?;
-        let radius = narrow(self.number()?);
+        let radius = kind.number_type.round_distance(self.number()?);
         if radius < 0.0 {
             return Err(self.scanner.error("the radius is negative"));
         }
@@ -83,10 +83,11 @@ impl Parser<'_> {
         self.scanner.expect("$")?;
         let bytes = self.scanner.parameter()?;
         self.count_term(bytes.len())?;
-        let vector = vector_in(bytes, kind).ok_or_else(|| {
+        let vector = Floats::from_bytes(bytes, kind).ok_or_else(|| {
             let dimension = kind.dimension;
             let len = bytes.len();
-            let needed = format!("{dimension} finite numbers of 4 bytes each");
+            let number_len = kind.number_type.len();
+            let needed = format!("{dimension} finite numbers of {number_len} bytes each");
             self.scanner.error(format!("the vector has {len} bytes, and must be {needed}"))
         })?;
         Ok(Origin { field, vector })

@@ -4,7 +4,8 @@
 //! query   = or [ "=>" "[" "KNN" … "]" ]
 //! or      = and { "|" and }              in dialect 1 these two change places
 //! and     = operand { operand }
-//! operand = ( "-" … | "~" … | "@" name { "|" name } ":" … | "(" or ")" | "*" | term ) [ attributes ]
+//! operand = ( "-" … | "~" … | "@" name { "|" name } ":" … | "(" or ")" | "*" | term
+//!             | "ismissing(@" name ")" ) [ attributes ]
 //! ```
 //!
 //! How far `-`, `~` and the name of a text field reach depends on the dialect:
@@ -16,6 +17,8 @@
 //! | `~` | up to the next `~` | the same as `@f:` |
 //!
 //! A stop word is no condition at all, so the functions here return `None` for it.
+
+use std::sync::Arc;
 
 use super::scanner::Scanner;
 use super::tokens::{Form, Token};
@@ -31,6 +34,8 @@ pub(super) struct Parser<'a> {
     pub(super) schema: &'a Schema,
     pub(super) settings: Settings,
     pub(super) distance: Option<Distance>,
+    /// A part of the query that servers of 0.1.16 cannot parse.
+    pub(super) novelty: Option<&'static str>,
     depth: usize,
     term_count: usize,
     terms_len: usize,
@@ -39,7 +44,7 @@ pub(super) struct Parser<'a> {
 /// The text fields in which words are looked for.
 pub(super) struct Texts {
     /// Their positions.
-    pub(super) fields: Vec<usize>,
+    pub(super) fields: Arc<[usize]>,
     /// Whether the query names them. Otherwise they are all.
     pub(super) are_named: bool,
 }
@@ -58,11 +63,17 @@ pub(crate) fn parse(
         return Err(Error::Argument(format!("a query has at most {QUERY_LEN_MAX} bytes")));
     }
     let scanner = Scanner::new(text, parameters, settings.dialect);
-    let mut parser =
-        Parser { scanner, schema, settings, distance: None, depth: 0, term_count: 0, terms_len: 0 };
-    let is_text = |(_, it): &(_, &Field)| it.is_searchable && matches!(it.kind, Kind::Text { .. });
-    let fields = schema.fields.iter().enumerate().filter(is_text).map(|it| it.0).collect();
-    let texts = &Texts { fields, are_named: false };
+    let mut parser = Parser {
+        scanner,
+        schema,
+        settings,
+        distance: None,
+        novelty: None,
+        depth: 0,
+        term_count: 0,
+        terms_len: 0,
+    };
+    let texts = &Texts { fields: schema.searchable_texts().collect(), are_named: false };
 
     let is_empty = parser.scanner.peek_token() == Token::End;
     let filter = if is_empty { None } else { parser.expression(texts)? };
@@ -72,8 +83,10 @@ pub(crate) fn parse(
         return Err(parser.unexpected());
     }
     filter.prepare()?;
-    let scored = filter.words();
-    Ok(Query { filter, neighbour_count, distance: parser.distance, scored })
+    let scorer = settings.scorer;
+    let scored = scorer.scored_in(&mut filter, schema);
+    let Parser { distance, novelty, term_count, .. } = parser;
+    Ok(Query { filter, neighbour_count, distance, scorer, scored, term_count, novelty })
 }
 
 /// Returns whether a token binds more tightly in dialect 2 than `-`, `~` and a field's name.
@@ -163,6 +176,7 @@ impl<'a> Parser<'a> {
             };
             self.governed(texts, reach)?.map(|node| Node::Not(Box::new(node)))
         } else if self.scanner.take_sign(b'~') {
+            self.novelty = Some("an optional term with ~");
             let node = self.governed(texts, |next| next != Token::Sign(b'~'))?;
             node.map(|node| Node::Optional(Box::new(node)))
         } else if self.scanner.take_sign(b'(') {
@@ -173,6 +187,8 @@ impl<'a> Parser<'a> {
             node
         } else if self.scanner.take_sign(b'@') {
             self.condition_of_field(texts)?
+        } else if let Token::IsMissing(name) = self.scanner.peek_token() {
+            Some(self.missing(name)?)
         } else {
             self.terms(texts)?
         };
@@ -193,6 +209,7 @@ impl<'a> Parser<'a> {
         let mut weight = None;
         let mut closeness = self.settings.closeness;
         for (name, value) in self.attributes()? {
+            self.novelty = Some("an attribute such as $weight");
             match &*name {
                 "WEIGHT" => weight = Some(Node::parse_weight(value)?),
                 "SLOP" => closeness.slop = Closeness::parse_slop(value)?,
@@ -235,8 +252,13 @@ impl<'a> Parser<'a> {
     pub(super) fn field(&mut self) -> Result<(usize, &'a Field)> {
         let offset = self.scanner.offset;
         let name = self.scanner.word();
-        let problem = || format!("Unknown field `{}`", shown(&name));
-        self.schema.find(&name).ok_or_else(|| Error::Query { offset, problem: problem() })
+        self.field_named(&name, offset)
+    }
+
+    /// Returns the field that the query names at `offset`, with its position.
+    pub(super) fn field_named(&self, name: &[u8], offset: usize) -> Result<(usize, &'a Field)> {
+        let problem = || format!("Unknown field `{}`", shown(name));
+        self.schema.find(name).ok_or_else(|| Error::Query { offset, problem: problem() })
     }
 
     /// Parses what follows an `@`. As in Redis, a field with `NOINDEX` has no values.
@@ -255,6 +277,10 @@ impl<'a> Parser<'a> {
                 self.open(field, "{")?;
                 let normalize = if *is_case_sensitive { <[u8]>::to_vec } else { lowercase };
                 self.tags(position, normalize)?
+            }
+            Kind::Geo => {
+                self.open(field, "[")?;
+                self.circle(position)?
             }
             Kind::Vector(kind) => {
                 self.open(field, "[")?;
@@ -294,6 +320,6 @@ impl<'a> Parser<'a> {
         if self.settings.dialect == Dialect::One {
             fields.retain(|position| outer.fields.contains(position));
         }
-        self.governed(&Texts { fields, are_named: true }, |_| false)
+        self.governed(&Texts { fields: fields.into(), are_named: true }, |_| false)
     }
 }

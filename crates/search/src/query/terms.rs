@@ -1,9 +1,11 @@
 //! Parses the conditions on texts: words, phrases and fuzzy words.
 
+use std::sync::Arc;
+
 use super::parser::{Parser, Texts};
 use super::scanner::Scanner;
 use super::tokens::{Form, Term, Token};
-use super::{Dialect, Fit, Node, Parameters, Pattern, Word};
+use super::{Dialect, Fit, Mark, Node, Parameters, Pattern, Word};
 use crate::error::{Error, Result};
 use crate::limits::{EDIT_COUNT_MAX, TERM_COUNT_MAX};
 use crate::schema::{Field, Kind};
@@ -11,17 +13,16 @@ use crate::words::{self, lowercase, unescape};
 
 /// What errors call the patterns that Redis has, and Ringcask lacks.
 pub(super) const WILDCARDS: &str = "wildcard matching with w'…'";
-const EMPTY_TEXT: &str = "a search for an empty text";
 
 impl<'a> Parser<'a> {
     /// Refuses what Redis would take for an operator here, and what would otherwise pass as a word.
     fn check_supported(&self) -> Result<()> {
-        let what = match self.scanner.rest() {
-            [b'w', b'\'' | b'"', ..] if self.settings.dialect == Dialect::Two => WILDCARDS,
-            rest if rest.starts_with(b"ismissing(") => "ismissing",
-            _ => return Ok(()),
-        };
-        Err(Error::Unsupported(what.into()))
+        if let [b'w', b'\'' | b'"', ..] = self.scanner.rest()
+            && self.settings.dialect == Dialect::Two
+        {
+            return Err(Error::Unsupported(WILDCARDS.into()));
+        }
+        Ok(())
     }
 
     /// Parses a term or a star. In dialect 1 plain words in a row are one operand.
@@ -93,6 +94,9 @@ impl<'a> Parser<'a> {
         if term.fit != Fit::Whole {
             return self.word(Pattern { text, fit: term.fit, stem: None }, texts).map(Some);
         }
+        if text.is_empty() {
+            return self.empty_text(texts).map(Some);
+        }
         if term.form != Form::Parameter && self.schema.is_stop_word(&text) {
             self.count_term(text.len())?;
             return Ok(None);
@@ -112,13 +116,32 @@ impl<'a> Parser<'a> {
     fn word(&mut self, pattern: Pattern, texts: &Texts) -> Result<Node> {
         self.count_term(pattern.text.len() + size_of_val(&*texts.fields))?;
         if pattern.text.is_empty() {
-            return Err(Error::Unsupported(EMPTY_TEXT.into()));
+            return Err(self.scanner.error("* and % need a word that is not empty"));
         }
-        Ok(Node::Word(Word { fields: texts.fields.clone(), pattern, weight: 1.0 }))
+        Ok(Node::Word(Word { fields: Arc::clone(&texts.fields), pattern, weight: 1.0 }))
+    }
+
+    /// Returns the condition `""`. As in Redis, only named fields must have `INDEXEMPTY`.
+    fn empty_text(&mut self, texts: &Texts) -> Result<Node> {
+        if texts.are_named {
+            self.check_indexes_empty(&texts.fields)?;
+        }
+        self.count_term(size_of_val(&*texts.fields))?;
+        self.novelty = Some("a search for an empty text");
+        Ok(Node::Marked { fields: texts.fields.to_vec(), mark: Mark::Empty })
+    }
+
+    /// Refuses a search for an empty value in some fields, unless one of them has `INDEXEMPTY`.
+    pub(super) fn check_indexes_empty(&self, fields: &[usize]) -> Result<()> {
+        if !fields.iter().filter_map(|it| self.schema.fields.get(*it)).any(|it| it.indexes_empty) {
+            return Err(self.scanner.error("a search for an empty value needs INDEXEMPTY"));
+        }
+        Ok(())
     }
 
     /// Parses a word between one to three `%` on each side.
     fn fuzzy_word(&mut self, texts: &Texts) -> Result<Node> {
+        self.novelty = Some("fuzzy matching with %");
         let mut edit_count = 0;
         while edit_count < EDIT_COUNT_MAX && self.scanner.take_sign(b'%') {
             edit_count += 1;
@@ -137,7 +160,7 @@ impl<'a> Parser<'a> {
     /// Parses what stood in quotes.
     fn phrase(&mut self, text: &[u8], texts: &Texts) -> Result<Option<Node>> {
         if text.is_empty() {
-            return Err(Error::Unsupported(EMPTY_TEXT.into()));
+            return self.empty_text(texts).map(Some);
         }
         let mut words = Vec::new();
         match self.settings.dialect {
@@ -157,6 +180,6 @@ impl<'a> Parser<'a> {
             self.count_term(word.len() + size_of_val(&*texts.fields))?;
         }
         words.retain(|word| !self.schema.is_stop_word(word));
-        Ok((!words.is_empty()).then(|| Node::Phrase { fields: texts.fields.clone(), words }))
+        Ok((!words.is_empty()).then(|| Node::Phrase { fields: Arc::clone(&texts.fields), words }))
     }
 }

@@ -13,6 +13,8 @@ pub(super) enum Token<'a> {
     Term(Term<'a>),
     /// One of [`SIGNS`], or the `@` before a name.
     Sign(u8),
+    /// `ismissing(@name)`, with that name.
+    IsMissing(&'a [u8]),
     /// `=>`.
     Arrow,
     End,
@@ -51,6 +53,9 @@ impl Fit {
 impl<'a> Token<'a> {
     /// Returns the token with which `text` begins, and its length. A separator begins none.
     pub(super) fn at(text: &'a [u8], dialect: Dialect) -> Option<(Self, usize)> {
+        if let Some((name, len)) = missing_name(text) {
+            return Some((Self::IsMissing(name), len));
+        }
         if let Some((term, len)) = Term::at(text, dialect) {
             return Some((Self::Term(term), len));
         }
@@ -94,6 +99,19 @@ impl<'a> Term<'a> {
         let star_count = usize::from(has_star_before) + usize::from(has_star_behind);
         Some((Self { form, text: inner, fit }, len + star_count))
     }
+}
+
+/// Returns the name in the `ismissing(@name)` with which `text` begins, and the length of all that.
+fn missing_name(text: &[u8]) -> Option<(&[u8], usize)> {
+    const KEYWORD: &[u8] = b"ismissing";
+    let (keyword, rest) = text.split_at_checked(KEYWORD.len())?;
+    if !keyword.eq_ignore_ascii_case(KEYWORD) {
+        return None;
+    }
+    let rest = rest.trim_ascii_start().strip_prefix(b"(")?.trim_ascii_start().strip_prefix(b"@")?;
+    let (name, rest) = rest.split_at(word_len(rest));
+    let rest = rest.trim_ascii_start().strip_prefix(b")")?;
+    Some((name, text.len() - rest.len()))
 }
 
 /// Returns the length of the beginning in which each byte is wanted, or follows a backslash.

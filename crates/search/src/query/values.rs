@@ -1,14 +1,15 @@
-//! Parses the conditions on whole values: tags and ranges.
+//! Parses the conditions on whole values: tags, ranges, circles and `ismissing()`.
 
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 use super::parser::Parser;
 use super::terms::WILDCARDS;
 use super::tokens::{Form, Term, Token};
-use super::{Dialect, Fit, Node, Pattern};
+use super::{Circle, Dialect, Fit, Mark, Node, Pattern};
 use crate::arguments::parse_number;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, shown};
 use crate::schema::Field;
+use crate::words::unescape;
 
 /// Returns whether the byte behind `text` is escaped.
 fn escapes_next(text: &[u8]) -> bool {
@@ -37,11 +38,16 @@ impl Parser<'_> {
     /// Parses tags up to the closing brace. `normalize` gives a tag the form that the index has.
     pub(super) fn tags(&mut self, field: usize, normalize: fn(&[u8]) -> Vec<u8>) -> Result<Node> {
         let mut patterns = Vec::new();
+        let mut has_empty = false;
         let mut add = |this: &mut Self, (text, fit): (Vec<u8>, Fit)| {
-            if text.is_empty() {
+            if !text.is_empty() {
+                patterns.push(Pattern { text: normalize(&text), fit, stem: None });
+            } else if fit == Fit::Whole {
+                this.check_indexes_empty(&[field])?;
+                has_empty = true;
+            } else {
                 return Err(this.scanner.error("a tag is empty"));
             }
-            patterns.push(Pattern { text: normalize(&text), fit, stem: None });
             this.count_term(text.len())
         };
         loop {
@@ -55,7 +61,11 @@ impl Parser<'_> {
         while let Some(tag) = self.tag_behind_brace()? {
             add(self, tag)?;
         }
-        Ok(Node::Tags { field, patterns })
+        let tags = Node::Tags { field, patterns };
+        if !has_empty {
+            return Ok(tags);
+        }
+        Ok(Node::Or(vec![tags, Node::Marked { fields: vec![field], mark: Mark::Empty }]))
     }
 
     /// Parses one tag. Unless it is a parameter or in quotes, it is all up to the next `|` or `}`.
@@ -73,6 +83,9 @@ impl Parser<'_> {
         }
         let has_star_before = self.scanner.take("*");
         let written = trim_end(self.scanner.take_escaped(|byte| !b"|{}".contains(&byte)));
+        if written.is_empty() {
+            return Err(self.scanner.error("a tag is empty"));
+        }
         let starred = written.strip_suffix(b"*").filter(|rest| !escapes_next(rest));
         let fit = Fit::by_stars(has_star_before, starred.is_some());
         Ok((without_backslashes(starred.unwrap_or(written)), fit))
@@ -128,6 +141,31 @@ impl Parser<'_> {
         let high = if is_single { low } else { self.bound()? };
         self.scanner.expect("]")?;
         Ok(Node::Range { field, bounds: (low, high) })
+    }
+
+    /// Parses a longitude, a latitude, a radius and its unit up to the closing bracket.
+    pub(super) fn circle(&mut self, field: usize) -> Result<Node> {
+        self.count_term(0)?;
+        let mut numbers = [0.0; 3];
+        for number in &mut numbers {
+            *number = self.number()?;
+            self.scanner.take(",");
+        }
+        let circle = Circle::new(numbers, self.scanner.value()?)?;
+        self.scanner.expect("]")?;
+        Ok(Node::Inside { field, circle })
+    }
+
+    /// Takes the token `ismissing(@name)`.
+    pub(super) fn missing(&mut self, name: &[u8]) -> Result<Node> {
+        self.count_term(0)?;
+        let (position, field) = self.field_named(&unescape(name), self.scanner.offset)?;
+        if !field.indexes_missing {
+            let name = shown(&field.name);
+            return Err(self.scanner.error(format!("ismissing needs INDEXMISSING for `{name}`")));
+        }
+        self.scanner.take_token();
+        Ok(Node::Marked { fields: vec![position], mark: Mark::Missing })
     }
 
     /// Parses an operator such as `>=`, and a number.

@@ -7,5 +7,6 @@ mod fuzz;
 mod limits;
 mod live;
 mod model;
+mod options;
 mod queries;
 mod records;

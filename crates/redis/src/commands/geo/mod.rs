@@ -5,19 +5,18 @@
 //! | `mod` | adds places and reads single ones |
 //! | `query` | parses the arguments of a search |
 //! | `search` | finds the places in an area, and replies with them or stores them |
-//! | `grid` | turns places into scores, and areas into ranges of scores |
 //!
 //! **Owns** no state.
 //!
-//! **May call** `members/`, and the crate `collections`, which has the stored form.
+//! **May call** `members/`, the crate `collections`, which has the stored form, and `search::grid`,
+//! which turns places into scores, and areas into ranges of scores.
 
-mod grid;
 mod query;
 mod search;
 
+use ::search::grid::{self, Point};
 use collections::collection::Database;
 use collections::collection::Kind::SortedSet;
-use grid::Point;
 use query::Form::{AroundMember, AroundPoint, Search, SearchStore};
 use resp::Writer;
 use search::search;
@@ -46,9 +45,6 @@ pub(super) static COMMANDS: &[Command] = &[
     command("geosearchstore", -8, &[Write, DenyOom], (1, 2, 1), Collections(|call, db, out| search(call, db, out, SearchStore)), Group::Geo.since("6.2.0"), "Stores the places in a circle or a box").key_use(store_use).stores(),
 ];
 
-/// Each unit of length, with its metres.
-const UNITS: [(&str, f64); 4] = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
-
 /// Returns the permission for a key of `GEORADIUS`, which stores into its second.
 fn radius_use(_: &Call<'_>, index: usize) -> KeyUse {
     if index == 0 { KeyUse::Read } else { KeyUse::Write }
@@ -68,9 +64,7 @@ fn parse_point(call: &Call<'_>, index: usize) -> Outcome<Point> {
 
 /// Returns the metres of the unit at `index`.
 fn parse_unit(call: &Call<'_>, index: usize) -> Outcome<f64> {
-    let found = UNITS.iter().find(|(name, _)| call.is(index, name));
-    found
-        .map(|(_, unit_m)| *unit_m)
+    grid::unit_m(call.arg(index))
         .ok_or("ERR unsupported unit provided. please use M, KM, FT, MI".into())
 }
 

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use collections::collection::Collection;
 use collections::tree::Order;
+use search::grid::{Point, Shape};
 
-use super::grid::{Point, Shape};
 use super::{parse_point, parse_unit};
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag;

@@ -6,8 +6,8 @@ use collections::collection::{Collection, Database, Kind};
 use collections::scores;
 use collections::tree::Order;
 use resp::Writer;
+use search::grid::Point;
 
-use super::grid::Point;
 use super::query::{Area, Form, Query};
 use super::{write_distance, write_point};
 use crate::base::failure::Outcome;

@@ -124,7 +124,7 @@ fn write_field(field: &Field, out: &mut Writer<'_>) {
             pairs.extend(map([("SEPARATOR", Value::Text(separator.as_slice()))]));
             flags.push(("CASESENSITIVE", *is_case_sensitive));
         }
-        Kind::Numeric => {}
+        Kind::Numeric | Kind::Geo => {}
         Kind::Text { weight, is_stemmed } => {
             pairs.extend(map([("WEIGHT", Value::Number(*weight))]));
             flags.push(("NOSTEM", !is_stemmed));
@@ -132,7 +132,7 @@ fn write_field(field: &Field, out: &mut Writer<'_>) {
         Kind::Vector(kind) => {
             pairs.extend(map([
                 ("algorithm", text(&kind.algorithm)),
-                ("data_type", text("FLOAT32")),
+                ("data_type", text(kind.number_type.name())),
                 ("dim", Value::Count(kind.dimension as u64)),
                 ("distance_metric", text(kind.metric.name())),
             ]));
@@ -147,6 +147,8 @@ fn write_field(field: &Field, out: &mut Writer<'_>) {
         ("UNF", field.is_sorted_by_case),
         ("NOINDEX", !field.is_searchable),
         ("WITHSUFFIXTRIE", field.has_suffix_option),
+        ("INDEXEMPTY", field.indexes_empty),
+        ("INDEXMISSING", field.indexes_missing),
     ]);
     let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| text(flag));
     let flags: Vec<_> = flags.collect();

@@ -58,6 +58,17 @@ fn find(call: &Call<'_>, cx: &Inquiry<'_>) -> Outcome<Option<Arc<Definition>>> {
     Ok(catalog.find(call.cx.database, call.arg(1)))
 }
 
+/// Refuses an option that servers of 0.1.16 do not know, while these may be running (R48).
+fn check_level(novelty: Option<&str>, cx: &Inquiry<'_>) -> Outcome<()> {
+    if let Some(option) = novelty
+        && !cx.caches().allows_new_searches()
+    {
+        let hint = "`kvclient cluster status` shows the level";
+        return Err(format!("ERR {option} needs format level 10; {hint}").into());
+    }
+    Ok(())
+}
+
 /// Returns the writer for a reply of `FT.SEARCH` or `FT.INFO`. Valkey's client GLIDE speaks RESP3,
 /// but reads these replies only as the arrays that Valkey sends in both protocols.
 fn writer_for<'o>(cx: &Context<'_>, out: &'o mut Writer<'_>) -> Writer<'o> {
@@ -97,6 +108,7 @@ fn list(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> 
 fn create(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let args = args_of(call);
     let schema = Schema::parse(&args).map_err(|error| failure_of(&error))?;
+    check_level(schema.novelty(), &cx.inquiry())?;
     let new = Arc::new(Definition {
         id: fastrand::u64(..),
         database: call.cx.database,

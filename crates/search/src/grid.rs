@@ -1,4 +1,5 @@
-//! Points on the earth, their scores, and the cells that a search reads.
+//! Points on the earth, their scores, and the cells that a search reads. `GEO` fields and the geo
+//! commands share them.
 //!
 //! A *cell* is one of 4^level rectangles into which the map is cut. Its number interleaves the bits
 //! of its row and its column, and a point's score is the number of its cell on level 26. So the
@@ -31,18 +32,33 @@ const NEIGHBOURS: [(i32, i32); 9] =
 
 const GEOHASH_LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
 
+/// Each unit of length, with its metres.
+const UNITS: [(&str, f64); 4] = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
+
 /// A place, in degrees.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Point {
-    pub(super) longitude: f64,
-    pub(super) latitude: f64,
+pub struct Point {
+    /// Degrees east.
+    pub longitude: f64,
+    /// Degrees north.
+    pub latitude: f64,
 }
 
 /// The area of a search, around its centre.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Shape {
-    Circle { radius_m: f64 },
-    Box { width_m: f64, height_m: f64 },
+pub enum Shape {
+    /// All within a distance.
+    Circle {
+        /// That distance.
+        radius_m: f64,
+    },
+    /// A rectangle.
+    Box {
+        /// Its size from west to east.
+        width_m: f64,
+        /// Its size from south to north.
+        height_m: f64,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +72,13 @@ struct Cell {
 struct Bounds {
     min: Point,
     max: Point,
+}
+
+/// Returns the metres of a unit of length, such as `km`.
+#[must_use]
+pub fn unit_m(name: &[u8]) -> Option<f64> {
+    let found = UNITS.iter().find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes()));
+    found.map(|(_, unit_m)| *unit_m)
 }
 
 /// Returns which of 2^level equal parts between `-max` and `max` has a coordinate.
@@ -113,14 +136,22 @@ impl Cell {
 }
 
 impl Point {
+    /// Parses the value of a `GEO` field: a longitude, a comma or a blank, and a latitude.
+    pub(crate) fn parse(text: &[u8]) -> Option<Self> {
+        let (longitude, latitude) = str::from_utf8(text).ok()?.split_once([',', ' '])?;
+        let longitude = longitude.parse().ok()?;
+        let latitude = latitude.trim_start().parse().ok()?;
+        Some(Self { longitude, latitude }).filter(|point| point.is_on_map())
+    }
+
     /// Returns whether the map has it.
-    pub(super) fn is_on_map(self) -> bool {
+    pub fn is_on_map(self) -> bool {
         self.longitude.abs() <= LONGITUDE_MAX && self.latitude.abs() <= LATITUDE_MAX
     }
 
     /// Returns the middle of a score's cell.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "any score will do")]
-    pub(super) fn of_score(score: f64) -> Self {
+    pub fn of_score(score: f64) -> Self {
         let Bounds { min, max } = Cell::of_score(score as u64).bounds();
         Self {
             longitude: min.longitude.midpoint(max.longitude).min(LONGITUDE_MAX),
@@ -129,12 +160,12 @@ impl Point {
     }
 
     /// Returns the score under which it is stored.
-    pub(super) fn score(self) -> f64 {
+    pub fn score(self) -> f64 {
         Cell::of(self, SCORE_LEVEL).number() as f64
     }
 
     /// Returns its standard geohash, whose map reaches the poles. The last of 11 letters is `0`.
-    pub(super) fn geohash(self) -> Vec<u8> {
+    pub fn geohash(self) -> Vec<u8> {
         let row = part_of(self.latitude, 90.0, SCORE_LEVEL);
         let bits = Cell { row, ..Cell::of(self, SCORE_LEVEL) }.number();
         let indexes = (1..=10).map(|place| (bits >> (52 - 5 * place) & 31) as usize);
@@ -146,7 +177,7 @@ impl Point {
     }
 
     /// Returns the distance on a sphere, by the haversine formula.
-    pub(super) fn distance_m(self, other: Self) -> f64 {
+    pub fn distance_m(self, other: Self) -> f64 {
         let (own_longitude, own_latitude) = self.radians();
         let (longitude, latitude) = other.radians();
         let across = ((longitude - own_longitude) / 2.0).sin();
@@ -161,7 +192,7 @@ impl Point {
 
 impl Shape {
     /// Returns a point's distance from the centre, if it lies inside.
-    pub(super) fn distance_inside(self, centre: Point, point: Point) -> Option<f64> {
+    pub fn distance_inside(self, centre: Point, point: Point) -> Option<f64> {
         let distance_m = centre.distance_m(point);
         let is_inside = match self {
             Self::Circle { radius_m } => distance_m <= radius_m,
@@ -204,8 +235,16 @@ impl Shape {
         level.unwrap_or(SCORE_LEVEL).clamp(1, SCORE_LEVEL)
     }
 
+    /// Returns whether it comes so near to a pole that [`Self::score_ranges`] may miss points, as
+    /// Redis's geo commands do.
+    pub(crate) fn is_polar(self, centre: Point) -> bool {
+        let Bounds { min, max } = self.bounds(centre);
+        let [_, highest] = HIGH_LATITUDES;
+        min.latitude < -highest || max.latitude > highest
+    }
+
     /// Returns the ranges of scores in which its points are.
-    pub(super) fn score_ranges(self, centre: Point) -> Vec<Range<u64>> {
+    pub fn score_ranges(self, centre: Point) -> Vec<Range<u64>> {
         let Bounds { min, max } = self.bounds(centre);
         let mut own = Cell::of(centre, self.level(centre));
         let is_too_small = own.moved(0, 1).bounds().max.latitude < max.latitude
