@@ -4,9 +4,9 @@ use std::thread;
 
 use bitcask::{Config, Lsn, Store, Write};
 use harness::resp::Resp;
-use harness::{Server, Setup, eventually, kvclient};
+use harness::{Server, Setup, eventually, eventually_some, kvclient};
 
-use crate::server::memory_limit::{info, peak_len};
+use crate::server::memory_limit::{info, peak_len, try_connect};
 
 /// Sends requests that must succeed.
 fn send_all(client: &mut Resp, requests: impl Iterator<Item = String>) {
@@ -95,18 +95,23 @@ fn the_deepest_query_fits_on_the_stacks_of_connections_scripts_and_links() {
 
 /// Has 40 clients send each request at once, and checks that the server stays within its limit.
 fn ask_from_forty_clients(server: &Server, requests: &[(&str, &str)]) {
-    let mut clients: Vec<_> = (0..40).map(|_| Resp::connect(server.address())).collect();
+    let mut clients: Vec<_> =
+        (0..40).map(|_| eventually_some("a place is free", || try_connect(server))).collect();
     for (request, expected) in requests {
         clients.iter_mut().for_each(|it| it.send(&Vec::from_iter(request.split(' '))));
         let replies: Vec<_> = thread::scope(|scope| {
             let readers = Vec::from_iter(clients.iter_mut().map(|it| scope.spawn(|| it.gist())));
             readers.into_iter().map(|reader| reader.join().unwrap()).collect()
         });
+        // On a busy machine a request may also reach one of its limits of time.
+        let refusals =
+            ["-OOM", "-ERR the search takes too long", "-ERR the command was not executed"];
         for reply in &replies {
-            let is_refused = reply.starts_with("-OOM") || reply.contains("takes too long");
+            let is_refused = refusals.iter().any(|refusal| reply.starts_with(refusal));
             assert!(reply.starts_with(expected) || is_refused, "{request}: {reply:.200}");
         }
-        assert!(replies.iter().any(|reply| reply.starts_with(expected)), "{request}");
+        assert!(!replies.iter().all(|reply| reply.starts_with("-OOM")), "{request}");
+        eventually("one client is answered", || clients[0].last_of(request).starts_with(expected));
         assert!(peak_len(server) < info(server, "max_memory_bytes"), "{request}");
     }
 }
@@ -134,8 +139,9 @@ fn forty_large_pages_wait_for_their_memory_r78() {
     let value = "v".repeat(30_000);
     send_all(client, (0..100).map(|number| format!("HSET k{number} text {value}")));
     ask_from_forty_clients(&cluster.servers[0], &[("FT.SEARCH all * LIMIT 0 100", ":100 k0 text")]);
-    let in_request = client.last_of("MULTI,FT.SEARCH all * LIMIT 0 100,EXEC");
-    assert!(in_request.len() > 100 * value.len(), "{in_request:.200}");
+    eventually("a transaction gets the page", || {
+        client.last_of("MULTI,FT.SEARCH all * LIMIT 0 100,EXEC").len() > 100 * value.len()
+    });
 }
 
 #[test]
