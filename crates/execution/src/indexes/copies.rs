@@ -17,7 +17,8 @@ use redis::memory_limits::request_len_max;
 use search::schema::KeyType;
 use search::{Document, Error, Place, Source};
 
-use super::memory::IndexMemory;
+use super::answering::timer;
+use super::registry::LocalIndexes;
 use crate::context::server_context::ServerContext;
 
 /// An expired key stays in its index for so long. That is longer than any search takes from its
@@ -38,6 +39,9 @@ const REREAD_COUNT_MAX: usize = 3;
 /// Most bytes of pages that are read while nothing is published: a few reads from the disk.
 const LOCKED_LEN_MAX: usize = 64 << 10;
 
+/// One step looks for the keys of changed pages for so long. The next step goes on with that.
+const PAGES_MAX: Duration = Duration::from_millis(10);
+
 /// A search is slow from this time on. Other searches of its index may wait for it until then.
 const QUICK_MAX: Duration = Duration::from_millis(50);
 
@@ -48,7 +52,7 @@ pub(super) struct IndexedCopies<'a> {
     node: &'a Node,
     key_type: KeyType,
     cx: CallContext,
-    memory: &'a IndexMemory,
+    indexes: &'a LocalIndexes,
     /// `None` unless the reads are those of a search's hits.
     search: Option<RunningSearch>,
 }
@@ -96,7 +100,7 @@ impl<'a> IndexedCopies<'a> {
             node,
             key_type: of.schema.key_type,
             cx,
-            memory: &context.indexes.memory,
+            indexes: &context.indexes,
             search: None,
         }
     }
@@ -246,12 +250,18 @@ impl Source for IndexedCopies<'_> {
         self.cx.now_ms.saturating_sub(EXPIRED_KEPT_MS)
     }
 
+    fn flush_notes(&self) {
+        if self.key_type == KeyType::Hash {
+            self.indexes.note_pages(self.store, &timer(PAGES_MAX));
+        }
+    }
+
     fn is_slow(&self) -> bool {
         self.search.is_some_and(|search| search.begun_at.elapsed() >= QUICK_MAX)
     }
 
     fn with_memory(&self, len: usize, work: &mut dyn FnMut()) {
-        self.memory.with_memory(len, work);
+        self.indexes.memory.with_memory(len, work);
     }
 }
 

@@ -13,7 +13,6 @@ use crossbeam_channel::{Sender, bounded};
 use node::Node;
 use search::Progress;
 
-use super::answering::timer;
 use super::copies::IndexedCopies;
 use super::registry::Owner;
 use crate::context::server_context::ServerContext;
@@ -34,9 +33,6 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The time between two checks of the memory. An index grows by a few megabytes meanwhile.
 const MEMORY_PAUSE: Duration = Duration::from_millis(10);
-
-/// The longest search for the keys of changed pages, before the indexes get their turns.
-const PAGES_MAX: Duration = Duration::from_millis(10);
 
 /// The running thread.
 #[derive(Debug)]
@@ -106,10 +102,6 @@ impl Work {
         }
 
         let mut pause = IDLE_PAUSE;
-        if context.indexes.note_pages(&context.store, &timer(PAGES_MAX)) == Progress::Unfinished {
-            // A search that waits for the same lock gets its turn.
-            pause = TURN_PAUSE;
-        }
         for (definition, index) in &live {
             if index.step(&IndexedCopies::now(context, node, definition)) == Progress::Unfinished {
                 pause = Duration::ZERO;

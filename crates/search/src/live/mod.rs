@@ -67,6 +67,10 @@ pub trait Source {
     /// Returns the time up to which expired keys are neither listed nor read.
     fn forgotten_ms(&self) -> u64;
 
+    /// Gives the index any [notes](LiveIndex::note) that the host has held back. A document whose
+    /// notes come at different times is indexed twice.
+    fn flush_notes(&self) {}
+
     /// Returns whether the search that reads it has run for so long that others should pass it.
     fn is_slow(&self) -> bool {
         false
@@ -240,6 +244,7 @@ impl LiveIndex {
 
     /// Moves the notes into the backlog, with the hashes that have lost a field.
     fn take_notes(&self, backlog: &mut Backlog, source: &dyn Source) {
+        source.flush_notes();
         let mut notes = std::mem::take(&mut *lock(&self.notes));
         // A clock that goes back revives keys and fields, and no record tells of that.
         if source.now_ms() < backlog.forgotten_ms {
