@@ -1,5 +1,6 @@
 //! JSON documents in whole servers.
 
+mod aggregation;
 mod answers;
 mod kvrocks;
 mod limits;

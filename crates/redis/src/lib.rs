@@ -28,6 +28,7 @@
 //! | | `host/` | what commands need from the server |
 //! | | `applications/`, `functions/` | logins of applications; libraries of functions |
 //! | | `indexes/` | the definitions of indexes; a search at its client's server |
+//! | | `cursors/` | the rows of aggregations that clients have yet to read |
 //! | | `cache/`, `tracking/` | limits of data and eviction; clients' own caches |
 //! | | `events/` | keyspace notifications |
 //! | | `peers/` | messages, counts and clients of all servers |
@@ -55,6 +56,7 @@ mod commands;
 mod connection;
 mod copies;
 mod counts;
+mod cursors;
 mod entry;
 mod eval;
 mod events;
@@ -91,6 +93,7 @@ pub use connection::session::Session;
 pub use connection::stats::Meter;
 pub use copies::pieces;
 pub use counts::hits::Tally;
+pub use cursors::Cursors;
 pub use entry::receive::Accepted;
 pub use host::{CURSOR_END, Facts, KeyPage, KeySearch, ProcessorTimes, ServerSettings, Traffic};
 pub use peers::exchange::{Exchange, Peers, has_messages};

@@ -10,6 +10,7 @@ use crate::cache::EvictionStats;
 use crate::connection::clients::Clients;
 use crate::connection::monitors::Monitors;
 use crate::connection::stats::Stats;
+use crate::cursors::Cursors;
 use crate::functions::KnownCatalog;
 use crate::host::{ConnectionRoom, Ports};
 use crate::indexes::KnownIndexes;
@@ -60,6 +61,8 @@ pub struct Shared {
     pub(crate) functions: KnownCatalog,
     /// The definitions of indexes, as this server has last read them.
     pub indexes: KnownIndexes,
+    /// The cursors of aggregations that began at this server.
+    pub cursors: Cursors,
     pub(crate) tracking: Arc<tracking::registry::Registry>,
 }
 

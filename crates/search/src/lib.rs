@@ -17,11 +17,13 @@
 //! | `index/` | the structures in memory, and how a query is matched, scored and ranked |
 //! | `live/` | keeps an index up to date with the records |
 //! | `overlay` | searches the documents that a transaction has changed |
+//! | `aggregate/` | `FT.AGGREGATE` and `FT.HYBRID`: a pipeline that turns the hits of searches into rows |
 //! | `part`, `wire` | one server's answer, how answers are merged, and their bytes |
 //! | `arguments`, `error`, `limits` | what all of these share |
 //!
 //! `docs/internals/search.md` has the rules.
 
+pub mod aggregate;
 mod arguments;
 mod budget;
 mod content;

@@ -1,4 +1,4 @@
-# LangGraph's checkpointer and store, LangChain's caches, vector store and history, and redis-om. run.sh explains the arguments.
+# LangGraph's checkpointer and store, LangChain's caches, vector store and history, RedisVL, and redis-om. run.sh explains the arguments.
 import asyncio
 import operator
 import sys
@@ -14,7 +14,11 @@ from langgraph.graph import START, StateGraph
 from langgraph.store.redis import RedisStore
 from redis import Redis
 from redis_om import EmbeddedJsonModel, Field, HashModel, JsonModel, Migrator
+from redisvl.extensions.router import Route, SemanticRouter
+from redisvl.index import SearchIndex
+from redisvl.query import AggregateHybridQuery, HybridQuery
 from redisvl.query.filter import Num, Tag
+from redisvl.utils.vectorize import CustomVectorizer
 
 expect = TestCase()
 url = sys.argv[1]
@@ -156,6 +160,43 @@ def chat_history():
     expect.assertEqual(len(history), 0)
 
 
+def router():
+    routes = [
+        Route(name="tea", references=["green tea", "a pot of tea"], distance_threshold=0.6),
+        Route(name="whales", references=["blue whales sing"], distance_threshold=0.6),
+    ]
+    vectorizer = CustomVectorizer(lambda text, **_: WordCounts().embed_query(text))
+    topics = SemanticRouter(name="topics", routes=routes, vectorizer=vectorizer, redis_url=url)
+    for method in ["avg", "min", "sum"]:
+        expect.assertEqual(topics("whales sing", aggregation_method=method).name, "whales")
+    expect.assertIsNone(topics("red apples").name)
+    expect.assertEqual([match.name for match in topics.route_many("green tea whales sing", max_k=2)], ["tea", "whales"])
+    topics.delete()
+
+
+def hybrid_queries():
+    fields = [{"name": "text", "type": "text"}, {"name": "kind", "type": "tag"}]
+    fields.append({"name": "place", "type": "vector", "attrs": {"dims": DIMENSION, "algorithm": "flat", "distance_metric": "cosine"}})
+    index = SearchIndex.from_dict({"index": {"name": "notes", "prefix": "note", "storage_type": "json"}, "fields": fields}, redis_url=url)
+    index.create()
+    texts = ["red apples grow", "green apples fall", "blue whales sing"]
+    index.load([{"text": text, "kind": "old", "place": WordCounts().embed_query(text)} for text in texts])
+    # The words speak for one text, and the vector for another.
+    for alpha, best in [(0.1, texts[2]), (0.9, texts[0])]:
+        vector = WordCounts().embed_query(texts[0])
+        query = AggregateHybridQuery("whales", "text", vector, "place", filter_expression=Tag("kind") == "old", alpha=alpha, return_fields=["text"], stopwords=None)
+        found = index.query(query)
+        expect.assertEqual((len(found), found[0]["text"]), (3, best))
+        options = dict(combination_method="LINEAR", linear_alpha=1 - alpha, yield_combined_score_as="score", vector_search_method="KNN")
+        found = index.query(HybridQuery("whales", "text", vector, "place", filter_expression=Tag("kind") == "old", return_fields=["text"], stopwords=None, **options))
+        expect.assertEqual((len(found), found[0]["text"], set(found[0])), (3, best, {"text", "score"}))
+    expect.assertEqual(len(index.query(HybridQuery("whales", "text", vector, "place", stopwords=None))), 3)
+    # This finds its keys with a cursor.
+    index.update_by_filter(Tag("kind") == "old", {"kind": "new"}, batch_size=1)
+    expect.assertEqual(index.search("@kind:{new}").total, 3)
+    index.delete(drop=True)
+
+
 class Address(EmbeddedJsonModel, index=True):
     city: str = Field(index=True)
 
@@ -206,6 +247,6 @@ if sys.argv[2] == "say":
     print(say(sys.argv[3]))
 else:
     uses = [checkpointer, shallow_checkpointer, async_checkpointer, store, exact_cache, semantic_cache]
-    for use in [*uses, vector_store, chat_history, object_mapping, plain_client]:
+    for use in [*uses, vector_store, chat_history, router, hybrid_queries, object_mapping, plain_client]:
         use()
         print("ok", use.__name__)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs LangGraph, LangChain and redis-om, unchanged, against a server that is already running.
+# Runs LangGraph, LangChain, RedisVL and redis-om, unchanged, against a server that is already running.
 #
 #   run.sh URL uses       tries each of their uses, in an empty database
 #   run.sh URL say WORD   adds a word to an agent's conversation, and prints all its words

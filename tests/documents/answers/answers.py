@@ -1,4 +1,4 @@
-"""Compares Ringcask's answers to random searches and JSON commands with those of a real Redis.
+"""Compares Ringcask's answers to random searches, aggregations and JSON commands with those of a real Redis.
 
     python3 answers.py record REDIS_PORT > recorded.jsonl
     python3 answers.py compare REDIS_PORT RINGCASK_PORT [--count 10000] [--seed 1]
@@ -14,6 +14,7 @@ import json
 import random
 import socket
 
+import aggregations
 import json_commands
 import searches
 
@@ -33,6 +34,7 @@ GENERATORS = {
     "scores": searches.scores,
     "vectors": searches.neighbours,
     "JSON": json_commands.case,
+    "aggregations": aggregations.case,
 }
 
 
@@ -82,6 +84,9 @@ def compared_form(request, reply):
     """Parses a whole document, because Redis reorders the members of an object that loses one."""
     if request == json_commands.READ_BACK and isinstance(reply, str):
         return {"document": json.loads(reply)}
+    # The total of Redis 7.4 counts the rows that a filter has dropped.
+    if request[0] == "FT.AGGREGATE" and "FILTER" in request and isinstance(reply, list):
+        return {"rows": reply[1:]}
     return reply
 
 
@@ -97,13 +102,17 @@ def verdict(expected, found):
     return "equal"
 
 
+def setup_requests(seed):
+    return searches.setup(random.Random(seed)) + aggregations.setup(random.Random(seed))
+
+
 def record(redis, seed):
     """Prints a line `[request, reply]` for each request of the cases that Redis does not refuse."""
 
     def show(request, reply):
         print(json.dumps([list(map(str, request)), reply], ensure_ascii=False, separators=(",", ":")))
 
-    setup = searches.setup(random.Random(seed))
+    setup = setup_requests(seed)
     for request, reply in zip(setup, redis.ask(setup)):
         show(request, reply)
     for generate in GENERATORS.values():
@@ -117,7 +126,7 @@ def record(redis, seed):
 
 def compare(redis, ringcask, seed, count):
     """Prints the first different cases and the counts. Returns whether no case is different."""
-    setup = [["FLUSHALL"], *searches.setup(random.Random(seed))]
+    setup = [["FLUSHALL"], *setup_requests(seed)]
     for request, expected, found in zip(setup, redis.ask(setup), ringcask.ask(setup)):
         assert expected == found, (request, expected, found)
     is_same = True

@@ -1,13 +1,14 @@
-//! Searches and JSON commands, with the answers of Redis.
+//! Searches, aggregations and JSON commands, with the answers of Redis.
 //!
 //! | file | what it has |
 //! |---|---|
 //! | `recorded.jsonl` | random cases with the answers of Redis Stack 7.4; `answers.py` writes it |
 //! | `chosen.jsonl` | single cases, also those in which Redis 8 or Ringcask differs from that |
+//! | `aggregations.jsonl` | the same for aggregations |
 //!
 //! A line is `[request, reply]`, and sees the writes of the lines before it. A status begins with
 //! `+`. `{"error": …}` has a part of an error, and `{"document": …}` is a JSON text whose members
-//! may have any order.
+//! may have any order. `{"rows": …}` is the reply to an aggregation, whatever its total.
 
 use cluster::Level;
 use harness::resp::Resp;
@@ -18,7 +19,7 @@ use serde_json::{Value, json};
 use super::NO_SYNC;
 
 const RECORDED: &str = include_str!("recorded.jsonl");
-const CHOSEN: &str = include_str!("chosen.jsonl");
+const CHOSEN: &str = concat!(include_str!("chosen.jsonl"), include_str!("aggregations.jsonl"));
 
 fn to_json(reply: &Reply<'_>) -> Value {
     let text = String::from_utf8_lossy;
@@ -36,6 +37,9 @@ fn to_json(reply: &Reply<'_>) -> Value {
 fn is_expected(found: &Value, expected: &Value) -> bool {
     if let Some(part) = expected["error"].as_str() {
         return found["error"].as_str().is_some_and(|error| error.contains(part));
+    }
+    if let Some(rows) = expected["rows"].as_array() {
+        return found.as_array().is_some_and(|reply| reply[1..] == **rows);
     }
     match (expected.get("document"), found.as_str()) {
         (Some(document), Some(text)) => serde_json::from_str::<Value>(text).unwrap() == *document,

@@ -113,6 +113,7 @@ impl Rounds {
     fn step(&mut self) -> Duration {
         self.context.rounds.advance_use_time(&self.context.store);
         tracking::end_if_unused(&self.context, &self.node, &mut self.tracking_checked_at);
+        self.context.redis.cursors.drop_idle(Instant::now());
         if self.node.is_ending() {
             return DORMANT_PAUSE;
         }

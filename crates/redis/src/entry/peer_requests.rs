@@ -8,8 +8,8 @@ use crate::connection::reach::{Reach, WITHIN};
 use crate::peers::exchange::{COUNT, NAMES, PUBLISH, has_messages};
 use crate::peers::receivers::SubscriptionList;
 use crate::peers::requests::{
-    ADDRESSES, CANDIDATE, CLIENT_KILL, CLIENT_LIST, CLIENT_UNBLOCK, KEY_COUNTS, PASSWORD_COUNTS,
-    RECEIVERS, SCRIPT_KILL, SUBSCRIPTIONS,
+    ADDRESSES, CANDIDATE, CLIENT_KILL, CLIENT_LIST, CLIENT_UNBLOCK, CURSOR_DELETE, CURSOR_READ,
+    KEY_COUNTS, PASSWORD_COUNTS, RECEIVERS, SCRIPT_KILL, SUBSCRIPTIONS,
 };
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::Message;
@@ -114,6 +114,8 @@ impl Shared {
             CLIENT_UNBLOCK => {
                 write_counts(&[client::unblock_here(self, &reach, args).ok()?.into()], out)
             }
+            CURSOR_READ => self.cursors.read_for_peer(args, out)?,
+            CURSOR_DELETE => write_counts(&[self.cursors.delete_for_peer(args)?.into()], out),
             PASSWORD_COUNTS => write_counts(&self.applications.password_counts(args), out),
             SCRIPT_KILL => write_counts(&[reach.kill_long_runs()], out),
             _ => return None,

@@ -10,6 +10,8 @@
 //! | `client-kill <filter> …`, `client-unblock <id> [reason]`, `script-kill` | how many it has ended |
 //! | `addresses` | one text with where clients reach the server |
 //! | `password-counts <digest> …` | how many connections each password has |
+//! | `cursor-read <cursor> …` | the next [page](crate::cursors::routing) of a cursor, if it has that |
+//! | `cursor-delete <cursor>` | how many it has deleted |
 //! | `within <reach> <request>` | the answer about the clients within that [`Reach`](crate::connection::reach::Reach) |
 
 use resp::{Arg, Reply};
@@ -24,12 +26,14 @@ pub(crate) const SUBSCRIPTIONS: &[u8] = b"subscriptions";
 pub(crate) const CLIENT_LIST: &[u8] = b"client-list";
 pub(crate) const CLIENT_KILL: &[u8] = b"client-kill";
 pub(crate) const CLIENT_UNBLOCK: &[u8] = b"client-unblock";
+pub(crate) const CURSOR_DELETE: &[u8] = b"cursor-delete";
+pub(crate) const CURSOR_READ: &[u8] = b"cursor-read";
 pub(crate) const PASSWORD_COUNTS: &[u8] = b"password-counts";
 pub(crate) const SCRIPT_KILL: &[u8] = b"script-kill";
 
 impl Exchange {
     /// Returns the answers of the other servers that come in time.
-    pub(super) fn ask_peers(&self, name: &[u8], args: &[Arg<'_>]) -> Vec<Vec<u8>> {
+    pub(crate) fn ask_peers(&self, name: &[u8], args: &[Arg<'_>]) -> Vec<Vec<u8>> {
         let words: Vec<_> = [name].into_iter().chain(args.iter().map(|arg| &**arg)).collect();
         let have_messages = false;
         self.peers.broadcast(&words, have_messages)

@@ -4,7 +4,7 @@ use collections::Keys as _;
 use resp::{Protocol, Writer};
 use search::{Hit, Part, Request};
 
-use super::{args_of, check_level, find, writer_for};
+use super::{args_of, check_level, existing, writer_for};
 use crate::base::digits::count;
 use crate::base::failure::Outcome;
 use crate::call::Call;
@@ -17,9 +17,7 @@ use crate::run_state::keyspace::Keyspace;
 const HIT_FACTOR: usize = 2;
 
 fn parse<'c>(call: &'c Call<'_>, cx: &Inquiry<'_>) -> Outcome<ParsedSearch<'c>> {
-    let unknown = || format!("ERR No such index {:.128}", String::from_utf8_lossy(call.arg(1)));
-    let definition = find(call, cx)?.ok_or_else(unknown)?;
-    let search = ParsedSearch::new(definition, args_of(call), call.cx.now_ms)?;
+    let search = ParsedSearch::new(existing(call, cx)?, args_of(call), call.cx.now_ms)?;
     check_level(search.request.novelty(), cx)?;
     Ok(search)
 }

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `mod` | the rows; creates, lists and drops indexes |
 //! | `hits` | `FT.SEARCH`, also inside a request |
+//! | `aggregation` | `FT.AGGREGATE`, `FT.HYBRID` and `FT.CURSOR` |
 //! | `info` | `FT.INFO` |
 //!
 //! **Owns** no state.
 //!
-//! **May call** `indexes/`, and what `server_commands/` may call.
+//! **May call** `indexes/`, `cursors/`, and what `server_commands/` may call.
 
+mod aggregation;
 mod hits;
 mod info;
 
@@ -43,8 +45,12 @@ const READS: &[Flag] = &[AllKeys, NeedsRead];
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("ft._list", -1, &[ReadOnly], (0, 0, 0), Session(|call, cx, out| list(call, &cx.inquiry(), out)), ORIGIN, "Names the indexes of the database").with_all(READS).query(|view, call, keyspace, out| view.reply(list, call, keyspace, out)),
+    command("ft.aggregate", -3, &[ReadOnly], (0, 0, 0), Session(aggregation::aggregate), ORIGIN, "Groups, transforms and sorts what a search finds").with_all(READS).query(aggregation::aggregate_in_run),
     command("ft.create", -5, &[Write, DenyOom, NoScript], (0, 0, 0), Session(create), ORIGIN, "Creates an index of hashes or JSON documents").with(AllKeys),
+    command("ft.cursor|del", 4, &[ReadOnly, NoScript], (0, 0, 0), Session(aggregation::delete_cursor), ORIGIN, "Deletes the cursor of an aggregation").with_all(READS),
+    command("ft.cursor|read", -4, &[ReadOnly, NoScript], (0, 0, 0), Session(aggregation::read_cursor), ORIGIN, "Returns the next rows of an aggregation").with_all(READS),
     command("ft.dropindex", -2, &[Write, NoScript], (0, 0, 0), Session(drop_index), ORIGIN, "Drops an index, and with DD its documents").with(AllKeys),
+    command("ft.hybrid", -7, &[ReadOnly], (0, 0, 0), Session(aggregation::hybrid), Group::Search.since("8.4.0"), "Combines a search by text with one by vector").with_all(READS).query(aggregation::hybrid_in_run),
     command("ft.info", 2, &[ReadOnly], (0, 0, 0), Session(|call, cx, out| info::info(call, &cx.inquiry(), &mut writer_for(cx, out))), ORIGIN, "Describes an index").with_all(READS).query(|view, call, keyspace, out| view.reply(info::info, call, keyspace, out)),
     command("ft.search", -3, &[ReadOnly], (0, 0, 0), Session(hits::search), ORIGIN, "Searches an index").with_all(READS).query(hits::search_in_run),
 ];
@@ -56,6 +62,12 @@ const DELETED_COUNT: &str = "2000";
 fn find(call: &Call<'_>, cx: &Inquiry<'_>) -> Outcome<Option<Arc<Definition>>> {
     let catalog = cx.shared().indexes.read(cx.servers, call.cx)?;
     Ok(catalog.find(call.cx.database, call.arg(1)))
+}
+
+/// Returns the index that argument 1 names, for a search.
+fn existing(call: &Call<'_>, cx: &Inquiry<'_>) -> Outcome<Arc<Definition>> {
+    let unknown = || format!("ERR No such index {:.128}", String::from_utf8_lossy(call.arg(1)));
+    Ok(find(call, cx)?.ok_or_else(unknown)?)
 }
 
 /// Refuses an option that servers of 0.1.16 do not know, while these may be running (R48).

@@ -1,0 +1,277 @@
+//! The cursors that began at this server.
+//!
+//! Each page gives its cursor a new id. So a client that has lost a reply and sends its command
+//! again gets an error, and not the page behind the lost one. Another server whose answer was lost
+//! gets the same page again, because it repeats the random number of its read.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use resp::{Protocol, Writer};
+use search::aggregate::{CursorOptions, Row, Table};
+
+use super::rows::write_rows;
+use crate::base::failure::Outcome;
+use crate::base::memory_limits::{Claim, ClientBudget};
+
+/// Most cursors of a database at one server, as Redis has for an index. Small ones count in no
+/// budget.
+const COUNT_MAX: usize = 128;
+
+/// A page ends before its rows have more memory, unless it has only one. It may travel on the link
+/// that also carries published messages.
+pub(crate) const PAGE_LEN_MAX: usize = 1 << 20;
+
+/// Ids stay below this, because JavaScript's clients keep them in doubles.
+const ID_END: i64 = 1 << f64::MANTISSA_DIGITS;
+
+/// What a client calls a cursor at one position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CursorId(pub(crate) i64);
+
+/// Who may use a cursor: the users of one index who may read the same keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Owner {
+    /// The stored number of the database.
+    pub(crate) database: u8,
+    pub(crate) index_id: u64,
+    /// `None` if the user may read all keys.
+    pub(crate) rights: Option<String>,
+}
+
+/// A request for the next page.
+#[derive(Clone, Debug)]
+pub(super) struct Read {
+    pub(super) owner: Owner,
+    pub(super) id: CursorId,
+    /// Most rows, if that differs from the cursor's own number.
+    pub(super) count: Option<usize>,
+    pub(super) protocol: Protocol,
+    /// The random number of a read that another server may repeat.
+    pub(super) nonce: Option<u64>,
+}
+
+/// The whole reply to a read.
+#[derive(Clone, Debug)]
+pub(super) struct Page {
+    pub(super) reply: Vec<u8>,
+    pub(super) is_last: bool,
+}
+
+#[derive(Debug)]
+struct Cursor {
+    owner: Owner,
+    id: CursorId,
+    /// The id before the last read. It can still delete the cursor.
+    previous_id: Option<CursorId>,
+    /// The rows that are left, the next one last.
+    table: Table,
+    options: CursorOptions,
+    used_at: Instant,
+    /// The last page with the number of its read, if another server has asked for it.
+    sent: Option<(u64, Page)>,
+    claim: Claim,
+}
+
+/// The cursors that began at this server.
+#[derive(Debug, Default)]
+pub struct Cursors(Mutex<Vec<Cursor>>);
+
+impl CursorId {
+    fn random() -> Self {
+        Self(fastrand::i64(1..ID_END))
+    }
+}
+
+impl Cursor {
+    fn is_idle(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.used_at) > Duration::from_millis(self.options.idle_ms)
+    }
+
+    fn is_named(&self, owner: &Owner, id: CursorId) -> bool {
+        (self.id == id || self.previous_id == Some(id)) && self.owner == *owner
+    }
+
+    fn row_len(&self, row: &Row) -> usize {
+        self.table.names_len() + row.memory_len()
+    }
+
+    fn next_page(&mut self, protocol: Protocol) -> Page {
+        let mut len = 0;
+        let next_rows = self.table.rows.iter().rev().take(self.options.count);
+        let fitting = next_rows.take_while(|row| {
+            len += self.row_len(row);
+            len <= PAGE_LEN_MAX
+        });
+        let left_count = self.table.rows.len().saturating_sub(fitting.count().max(1));
+        let mut rows = self.table.rows.split_off(left_count);
+        rows.reverse();
+        self.previous_id = Some(std::mem::replace(&mut self.id, CursorId::random()));
+
+        let is_last = left_count == 0;
+        let mut reply = Vec::new();
+        let mut out = Writer::new(&mut reply, protocol);
+        out.array(2);
+        write_rows(&self.table, &rows, &mut out);
+        out.integer(if is_last { 0 } else { self.id.0 });
+        Page { reply, is_last }
+    }
+}
+
+impl Cursors {
+    fn lock(&self) -> MutexGuard<'_, Vec<Cursor>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Frees the cursors that nobody has read for their `MAXIDLE`.
+    pub fn drop_idle(&self, now: Instant) {
+        let idle: Vec<_> = self.lock().extract_if(.., |cursor| cursor.is_idle(now)).collect();
+        // Freeing many rows takes long, so it happens outside the lock.
+        drop(idle);
+    }
+
+    /// Returns the reply with the first page of a table, and keeps the other rows.
+    pub(crate) fn open(
+        &self,
+        owner: Owner,
+        mut table: Table,
+        options: CursorOptions,
+        protocol: Protocol,
+        budget: &Arc<ClientBudget>,
+        now: Instant,
+    ) -> Outcome<Vec<u8>> {
+        table.rows.reverse();
+        let mut cursor = Cursor {
+            owner,
+            id: CursorId::random(),
+            previous_id: None,
+            table,
+            options,
+            used_at: now,
+            sent: None,
+            claim: Claim::default(),
+        };
+        let page = cursor.next_page(protocol);
+        if page.is_last {
+            return Ok(page.reply);
+        }
+        self.drop_idle(now);
+        cursor.table.rows.shrink_to_fit();
+        let len = cursor.table.rows.iter().map(|row| cursor.row_len(row)).sum();
+        cursor.claim.grow(len, budget).or(Err(
+            "OOM the rows of this cursor need more memory than connections may hold; LOAD less",
+        ))?;
+        let mut cursors = self.lock();
+        if cursors.iter().filter(|it| it.owner.database == cursor.owner.database).count()
+            >= COUNT_MAX
+        {
+            let advice = "read them to their ends, or use FT.CURSOR DEL";
+            return Err(format!("ERR a database has at most {COUNT_MAX} cursors; {advice}").into());
+        }
+        cursors.push(cursor);
+        Ok(page.reply)
+    }
+
+    /// Returns the next page, if this server has the cursor at that position.
+    pub(super) fn read(&self, read: &Read, now: Instant) -> Option<Page> {
+        let mut cursors = self.lock();
+        let (index, cursor) = (cursors.iter_mut().enumerate())
+            .find(|(_, cursor)| cursor.is_named(&read.owner, read.id) && !cursor.is_idle(now))?;
+        if cursor.id != read.id {
+            let (nonce, page) = cursor.sent.as_ref()?;
+            return (read.nonce == Some(*nonce)).then(|| page.clone());
+        }
+        cursor.used_at = now;
+        cursor.options.count = read.count.unwrap_or(cursor.options.count);
+        let page = cursor.next_page(read.protocol);
+        cursor.sent = read.nonce.map(|nonce| (nonce, page.clone()));
+        // Another server deletes the cursor itself when it has got the last page.
+        if page.is_last && read.nonce.is_none() {
+            cursors.swap_remove(index);
+        }
+        Some(page)
+    }
+
+    /// Deletes a cursor, and returns whether this server had it.
+    pub(super) fn delete(&self, owner: &Owner, id: CursorId) -> bool {
+        let deleted = self.lock().extract_if(.., |cursor| cursor.is_named(owner, id)).next();
+        deleted.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use search::aggregate::{Aggregation, Resources};
+    use search::{Hit, Part, Schema, SortValue};
+
+    use super::*;
+
+    const OWNER: Owner = Owner { database: 0, index_id: 1, rights: None };
+    const IDLE_MS: u64 = 50;
+
+    /// Opens a cursor with one key in each page, and returns its id.
+    fn open(cursors: &Cursors, keys: &[&str], budget: usize, now: Instant) -> Outcome<CursorId> {
+        let schema = &Schema::parse(&["SCHEMA", "f", "TAG"].map(str::as_bytes)).unwrap();
+        let args = ["*", "LOAD", "1", "__key"].map(str::as_bytes);
+        let hit_of = |key: &&str| Hit {
+            key: key.as_bytes().to_vec().into(),
+            score: 1.0,
+            distance: None,
+            sort_value: SortValue::Missing,
+            content: Vec::new(),
+        };
+        let answer = Part { hits: keys.iter().map(hit_of).collect(), ..Part::default() };
+        let resources = Resources { is_late: &|| false, claim: &mut |_| true };
+        let table =
+            Aggregation::parse(&args, schema).unwrap().run(vec![answer], schema, 0, resources);
+        let options = CursorOptions { count: 1, idle_ms: IDLE_MS };
+        let budget = &Arc::new(ClientBudget::new(budget));
+        cursors.open(OWNER, table.unwrap(), options, Protocol::Resp2, budget, now)?;
+        Ok(cursors.lock().last().unwrap().id)
+    }
+
+    fn read_of(id: CursorId, nonce: Option<u64>) -> Read {
+        Read { owner: OWNER, id, count: None, protocol: Protocol::Resp2, nonce }
+    }
+
+    #[test]
+    fn only_the_same_read_of_another_server_gets_a_page_again_r195() {
+        let cursors = Cursors::default();
+        let now = Instant::now();
+        let id = open(&cursors, &["a", "b"], 0, now).unwrap();
+        let page = cursors.read(&read_of(id, Some(7)), now).unwrap();
+        assert!(page.is_last && page.reply.ends_with(b"$1\r\nb\r\n:0\r\n"));
+        assert_eq!(cursors.read(&read_of(id, Some(7)), now).unwrap().reply, page.reply);
+        assert!(cursors.read(&read_of(id, Some(8)), now).is_none());
+        assert!(cursors.read(&read_of(id, None), now).is_none());
+        assert!(cursors.delete(&OWNER, id));
+        assert!(cursors.lock().is_empty());
+    }
+
+    #[test]
+    fn a_cursor_ends_when_it_is_idle_for_longer_than_its_limit() {
+        let cursors = Cursors::default();
+        let begin = Instant::now();
+        let at = |ms| begin + Duration::from_millis(ms);
+        let id = open(&cursors, &["a", "b", "c"], 0, begin).unwrap();
+        assert!(cursors.read(&read_of(id, None), at(IDLE_MS + 1)).is_none());
+        assert!(cursors.read(&read_of(id, None), at(IDLE_MS)).is_some());
+        cursors.drop_idle(at(2 * IDLE_MS));
+        assert_eq!(cursors.lock().len(), 1);
+        cursors.drop_idle(at(2 * IDLE_MS + 1));
+        assert!(cursors.lock().is_empty());
+    }
+
+    #[test]
+    fn cursors_are_limited_by_their_count_and_by_the_budget_of_connections() {
+        let cursors = Cursors::default();
+        let now = Instant::now();
+        let long = "k".repeat(100_000);
+        assert!(open(&cursors, &["a", &long], 50_000, now).unwrap_err().0.starts_with("OOM"));
+        assert!(open(&cursors, &["a", &long], 100_000, now).is_ok());
+        for _ in 1..COUNT_MAX {
+            assert!(open(&cursors, &["a", "b"], 0, now).is_ok());
+        }
+        assert!(open(&cursors, &["a", "b"], 0, now).unwrap_err().0.contains("at most 128"));
+    }
+}

@@ -1,0 +1,121 @@
+//! Reads and deletes a cursor at whichever server has it, and answers the others' requests.
+//!
+//! ```text
+//! cursor-read   <database> <index> <rights> <id> <nonce> <count> <protocol>
+//! cursor-delete <database> <index> <rights> <id>
+//! ```
+//!
+//! The rights are `*` for all keys, and otherwise `=` and their text. The count 0 means the cursor's
+//! own. The answer to a read is empty, or has 1 for the last page and the client's whole reply.
+
+use std::str::FromStr;
+use std::time::{Duration, Instant};
+
+use resp::{Arg, Protocol, Reply, Writer};
+
+use super::kept::{CursorId, Cursors, Owner, Page, Read};
+use crate::base::failure::Outcome;
+use crate::connection::session::Context;
+use crate::peers::exchange::items_of;
+use crate::peers::requests::{CURSOR_DELETE, CURSOR_READ};
+use crate::waiters::clients::Alarm;
+
+/// A read asks so often while a server is silent: for about as long as a search waits.
+const TRY_COUNT_MAX: usize = 20;
+
+/// The pause between two tries, in which a silent server is probed again.
+const TRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// Clients look for Redis's words, which have no `ERR`.
+pub(crate) const NOT_FOUND: &str = "Cursor not found";
+
+fn word(number: impl ToString) -> Arg<'static> {
+    number.to_string().into_bytes().into()
+}
+
+fn parse<T: FromStr>(word: &[u8]) -> Option<T> {
+    str::from_utf8(word).ok()?.parse().ok()
+}
+
+fn words_of(owner: &Owner, id: CursorId) -> Vec<Arg<'static>> {
+    let rights = owner.rights.as_ref().map_or("*".to_owned(), |text| format!("={text}"));
+    vec![word(owner.database), word(owner.index_id), word(rights), word(id.0)]
+}
+
+fn cursor_in([database, index_id, rights, id]: &[Arg<'_>; 4]) -> Option<(Owner, CursorId)> {
+    let rights = str::from_utf8(rights).ok()?.strip_prefix('=').map(str::to_owned);
+    let owner = Owner { database: parse(database)?, index_id: parse(index_id)?, rights };
+    Some((owner, CursorId(parse(id)?)))
+}
+
+fn page_in(answer: &[u8]) -> Option<Page> {
+    match items_of(answer)[..] {
+        [Reply::Integer(is_last), Reply::Bulk(reply)] => {
+            Some(Page { reply: reply.to_vec(), is_last: is_last == 1 })
+        }
+        _ => None,
+    }
+}
+
+/// Returns the reply with a cursor's next page.
+pub(crate) fn read(
+    owner: Owner,
+    id: CursorId,
+    count: Option<usize>,
+    protocol: Protocol,
+    cx: &mut Context<'_>,
+) -> Outcome<Vec<u8>> {
+    let read = Read { owner, id, count, protocol, nonce: None };
+    if let Some(page) = cx.session.shared.cursors.read(&read, Instant::now()) {
+        return Ok(page.reply);
+    }
+    let mut words = words_of(&read.owner, id);
+    let version = if protocol == Protocol::Resp2 { 2 } else { 3 };
+    words.extend([word(fastrand::u64(..)), word(count.unwrap_or(0)), word(version)]);
+    for _ in 0..TRY_COUNT_MAX {
+        let answers = cx.servers().exchange().ask_peers(CURSOR_READ, &words);
+        if let Some(page) = answers.iter().find_map(|answer| page_in(answer)) {
+            if page.is_last {
+                delete(&read.owner, id, cx);
+            }
+            return Ok(page.reply);
+        }
+        if answers.len() >= cx.servers().status().peer_count() {
+            return Err(NOT_FOUND.into());
+        }
+        cx.connection.await_alarm(&Alarm::default(), TRY_PAUSE);
+    }
+    Err(format!("{NOT_FOUND}, and a server that may have it does not answer").into())
+}
+
+/// Deletes a cursor, and returns whether a server that answers had it.
+pub(crate) fn delete(owner: &Owner, id: CursorId, cx: &Context<'_>) -> bool {
+    cx.session.shared.cursors.delete(owner, id)
+        || cx.servers().exchange().sum_of_peers(CURSOR_DELETE, &words_of(owner, id)) > 0
+}
+
+impl Cursors {
+    /// Answers `cursor-read`. Writes nothing and returns `None` if this server lacks the page.
+    pub(crate) fn read_for_peer(&self, args: &[Arg<'_>], out: &mut Writer<'_>) -> Option<()> {
+        let (cursor, [nonce, count, version]) = args.split_first_chunk()? else { return None };
+        let (owner, id) = cursor_in(cursor)?;
+        let read = Read {
+            owner,
+            id,
+            count: Some(parse(count)?).filter(|count| *count > 0),
+            protocol: if **version == *b"2" { Protocol::Resp2 } else { Protocol::Resp3 },
+            nonce: Some(parse(nonce)?),
+        };
+        let page = self.read(&read, Instant::now())?;
+        out.array(2);
+        out.integer(page.is_last.into());
+        out.bulk(page.reply);
+        Some(())
+    }
+
+    /// Executes `cursor-delete`, and returns whether this server had the cursor.
+    pub(crate) fn delete_for_peer(&self, args: &[Arg<'_>]) -> Option<bool> {
+        let (owner, id) = cursor_in(args.try_into().ok()?)?;
+        Some(self.delete(&owner, id))
+    }
+}

@@ -1,0 +1,207 @@
+//! `FT.AGGREGATE`, `FT.HYBRID` and `FT.CURSOR`. An aggregation is a search, whose hits then pass a pipeline at
+//! this server (R195).
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use collections::Keys as _;
+use resp::Writer;
+use search::aggregate::{Aggregation, Resources, Table};
+use search::{Part, Schema};
+
+use super::{args_of, check_level, existing, find, writer_for};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::memory_limits::check_request;
+use crate::call::Call;
+use crate::connection::session::Context;
+use crate::cursors::routing::{self, NOT_FOUND};
+use crate::cursors::rows::{write_hybrid, write_rows};
+use crate::cursors::{CursorId, Owner, PAGE_LEN_MAX};
+use crate::indexes::searching::ParsedSearch;
+use crate::indexes::{Definition, failure_of};
+use crate::queries::{Inquiry, RunView};
+use crate::run_state::keyspace::Keyspace;
+use crate::script::check_time;
+
+/// A row is in memory twice: in the table, and in the reply.
+const ROW_FACTOR: usize = 2;
+
+/// The time of a pipeline, which is that of a search at one primary.
+const PIPELINE_MAX: Duration = Duration::from_secs(2);
+
+/// Parses the arguments of one of the commands.
+type Parse<'a> = fn(&'a [&'a [u8]], &Schema) -> search::Result<Aggregation<'a>>;
+
+/// A client's aggregation, for an index that exists.
+struct ParsedAggregation<'a> {
+    definition: Arc<Definition>,
+    aggregation: Aggregation<'a>,
+}
+
+impl<'a> ParsedAggregation<'a> {
+    fn new(definition: Arc<Definition>, args: &'a [&'a [u8]], parse: Parse<'a>) -> Outcome<Self> {
+        let aggregation = parse(args, &definition.schema).map_err(|error| failure_of(&error))?;
+        Ok(Self { definition, aggregation })
+    }
+
+    /// Returns the searches, unless the format level forbids an option.
+    fn searches(&self, call: &Call<'_>, cx: &Inquiry<'_>) -> Outcome<Vec<ParsedSearch<'_>>> {
+        check_level(self.aggregation.cursor.map(|_| "WITHCURSOR"), cx)?;
+        let parse = |args| {
+            let search = ParsedSearch::new(Arc::clone(&self.definition), args, call.cx.now_ms)?;
+            check_level(search.request.novelty(), cx).map(|()| search)
+        };
+        self.aggregation.searches().map(parse).collect()
+    }
+
+    fn run_on_connection(&self, call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<Table> {
+        let searches = self.searches(call, &cx.inquiry())?;
+        let answers = searches.iter().map(|search| search.run_on_connection(cx));
+        self.run(answers.collect::<Outcome<_>>()?, |len| cx.reserve(len))
+    }
+
+    /// Runs in a transaction or a script, whose own changes replace what the servers have (R88).
+    fn run_in_request(
+        &self,
+        view: &mut RunView<'_>,
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+    ) -> Outcome<Table> {
+        // A request may run several times, and each run would leave a cursor behind.
+        if self.aggregation.cursor.is_some() {
+            return Err("ERR WITHCURSOR is not supported in a transaction or a script".into());
+        }
+        let searches = view.ask(call, keyspace, |cx| self.searches(call, cx))?;
+        let answers = searches.iter().map(|search| search.run_in_request(view, call, keyspace));
+        self.run(answers.collect::<Outcome<_>>()?, |len| keyspace.reserve_for_command(len))
+    }
+
+    /// Runs the pipeline on the searches' answers. `reserve` claims memory for the request.
+    fn run(
+        &self,
+        answers: Vec<Part>,
+        mut reserve: impl FnMut(usize) -> Outcome<()>,
+    ) -> Outcome<Table> {
+        let begun_at = Instant::now();
+        let mut refusal = None;
+        let resources = Resources {
+            is_late: &|| begun_at.elapsed() >= PIPELINE_MAX || check_time().is_err(),
+            claim: &mut |len| {
+                let len = len.saturating_mul(ROW_FACTOR);
+                refusal = check_request(len).and_then(|()| reserve(len)).err();
+                refusal.is_none()
+            },
+        };
+        let table =
+            self.aggregation.run(answers, &self.definition.schema, fastrand::u64(..), resources);
+        table.map_err(|error| refusal.unwrap_or_else(|| failure_of(&error)))
+    }
+}
+
+/// `FT.AGGREGATE index query …`.
+pub(super) fn aggregate(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    let args = args_of(call);
+    let parsed = ParsedAggregation::new(existing(call, &cx.inquiry())?, &args, Aggregation::parse)?;
+    let table = parsed.run_on_connection(call, cx)?;
+    let out = &mut writer_for(cx, out);
+    let Some(options) = parsed.aggregation.cursor else {
+        write_rows(&table, &table.rows, out);
+        return Ok(());
+    };
+    let owner = owner_of(&parsed.definition, cx);
+    let budget = &cx.session.client_budget();
+    let cursors = &cx.session.shared.cursors;
+    out.raw(&cursors.open(owner, table, options, out.protocol(), budget, Instant::now())?);
+    Ok(())
+}
+
+/// The same in a transaction or a script.
+pub(super) fn aggregate_in_run(
+    view: &mut RunView<'_>,
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    let args = args_of(call);
+    let definition = view.ask(call, keyspace, |cx| existing(call, cx))?;
+    let parsed = ParsedAggregation::new(definition, &args, Aggregation::parse)?;
+    let table = parsed.run_in_request(view, call, keyspace)?;
+    write_rows(&table, &table.rows, out);
+    Ok(())
+}
+
+/// `FT.HYBRID index SEARCH query … VSIM field vector …`.
+pub(super) fn hybrid(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let begun_at = Instant::now();
+    let args = args_of(call);
+    let definition = existing(call, &cx.inquiry())?;
+    let parsed = ParsedAggregation::new(definition, &args, Aggregation::parse_hybrid)?;
+    write_hybrid(&parsed.run_on_connection(call, cx)?, begun_at.elapsed(), out);
+    Ok(())
+}
+
+/// The same in a transaction or a script.
+pub(super) fn hybrid_in_run(
+    view: &mut RunView<'_>,
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    let begun_at = Instant::now();
+    let args = args_of(call);
+    let definition = view.ask(call, keyspace, |cx| existing(call, cx))?;
+    let parsed = ParsedAggregation::new(definition, &args, Aggregation::parse_hybrid)?;
+    write_hybrid(&parsed.run_in_request(view, call, keyspace)?, begun_at.elapsed(), out);
+    Ok(())
+}
+
+fn owner_of(definition: &Definition, cx: &Context<'_>) -> Owner {
+    let rights = cx.inquiry().limited_rights().map(str::to_owned);
+    Owner { database: definition.database, index_id: definition.id, rights }
+}
+
+/// Returns what arguments 1 and 2 name, unless the index is gone.
+fn cursor_of(call: &Call<'_>, cx: &Context<'_>) -> Outcome<Option<(Owner, CursorId)>> {
+    check_level(Some("FT.CURSOR"), &cx.inquiry())?;
+    let id = CursorId(call.integer(2)?);
+    Ok(find(call, &cx.inquiry())?.map(|definition| (owner_of(&definition, cx), id)))
+}
+
+/// `FT.CURSOR READ index id [COUNT count]`.
+pub(super) fn read_cursor(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    let count = match call.args_from(3) {
+        [] => None,
+        [_, _] if call.is(3, "count") => {
+            Some(usize::try_from(call.integer(4)?).or(Err("ERR COUNT is negative"))?)
+        }
+        _ => return Err(Failure::SYNTAX),
+    };
+    let (owner, id) = cursor_of(call, cx)?.ok_or(NOT_FOUND)?;
+    // A command that lacks memory runs again, so it claims before it moves the cursor.
+    cx.reserve(ROW_FACTOR * PAGE_LEN_MAX)?;
+    let protocol = writer_for(cx, out).protocol();
+    out.raw(&routing::read(owner, id, count.filter(|count| *count > 0), protocol, cx)?);
+    Ok(())
+}
+
+/// `FT.CURSOR DEL index id`.
+pub(super) fn delete_cursor(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    if !cursor_of(call, cx)?.is_some_and(|(owner, id)| routing::delete(&owner, id, cx)) {
+        // Clients look for Redis's words, which have no `ERR`.
+        return Err("Cursor does not exist".into());
+    }
+    out.simple("OK");
+    Ok(())
+}

@@ -1,0 +1,320 @@
+//! Asks a search for the values that a pipeline needs, and turns its hits into rows.
+//!
+//! The search returns each value under the number of its column. It returns only texts, so the type
+//! of a value comes from its field. For a JSON path outside the schema only the document knows the
+//! type, so that is fetched too if a step reads the value.
+
+use std::borrow::Cow;
+
+use json::Cost;
+
+use super::meter::Meter;
+use super::steps::SortKey;
+use super::table::{Column, Row};
+use super::value::Value;
+use crate::arguments::{parse, parse_number};
+use crate::budget::Budget;
+use crate::document::{Path, member};
+use crate::error::{Error, Result};
+use crate::limits::HIT_COUNT_MAX;
+use crate::part::Hit;
+use crate::schema::{Field, KeyType, Kind, Schema};
+use crate::words::lowercase;
+
+/// The path of a whole JSON document, and its name in a hit.
+const ROOT: &[u8] = b"$";
+
+/// Where the values of a column come from.
+#[derive(Debug)]
+enum Source<'a> {
+    Key,
+    Score,
+    Distance,
+    Stored(Stored<'a>),
+}
+
+/// A value of the document.
+#[derive(Debug)]
+struct Stored<'a> {
+    /// What `RETURN` calls it.
+    name: Cow<'a, [u8]>,
+    /// The field of a hash that has it.
+    member: Cow<'a, [u8]>,
+    form: Form,
+}
+
+/// How a returned text becomes a value.
+#[derive(Debug)]
+enum Form {
+    Text,
+    /// Redis gives a step the `SORTABLE` field of a hash in small letters, unless it was loaded.
+    Lowercase,
+    Number,
+    /// It is a number if the JSON document has one there. Only a step can tell the difference.
+    Untyped {
+        is_read: bool,
+    },
+}
+
+/// The first hits in some order.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Page<'l> {
+    /// The field of the search's `SORTBY`, and whether that is descending.
+    pub(super) order: Option<(&'l [u8], bool)>,
+    pub(super) count: usize,
+}
+
+/// The columns that come from hits.
+#[derive(Debug, Default)]
+pub(super) struct Loader<'a> {
+    sources: Vec<(Column, Source<'a>)>,
+    distance_name: Option<Vec<u8>>,
+    score_name: Option<Vec<u8>>,
+    /// Whether there is a `LOAD *`.
+    has_whole_document: bool,
+    is_json: bool,
+    /// The untyped columns that a step reads, with their paths.
+    typed_paths: Vec<(Column, json::Path)>,
+}
+
+impl Stored<'_> {
+    fn of_field(field: &Field, text_form: Form) -> Self {
+        let form = if matches!(field.kind, Kind::Numeric) { Form::Number } else { text_form };
+        Self { name: field.name.clone().into(), member: field.identifier.clone().into(), form }
+    }
+}
+
+impl<'a> Loader<'a> {
+    pub(super) fn new(schema: &Schema) -> Self {
+        Self { is_json: schema.key_type == KeyType::Json, ..Self::default() }
+    }
+
+    pub(super) fn add_distance(&mut self, column: Option<Column>, name: &[u8]) {
+        self.sources.extend(column.map(|column| (column, Source::Distance)));
+        self.distance_name = Some(name.to_vec());
+    }
+
+    pub(super) fn add_score(&mut self, column: Column, name: &[u8]) {
+        self.sources.push((column, Source::Score));
+        self.score_name = Some(name.to_vec());
+    }
+
+    pub(super) fn add_whole_document(&mut self) {
+        self.has_whole_document = true;
+    }
+
+    /// Adds what `LOAD` names.
+    pub(super) fn add(&mut self, column: Column, identifier: &'a [u8], schema: &Schema) {
+        let stored = |form| {
+            Source::Stored(Stored { name: identifier.into(), member: identifier.into(), form })
+        };
+        let is_number =
+            |field: &Field| field.identifier == identifier && matches!(field.kind, Kind::Numeric);
+        let source = match schema.find(identifier) {
+            _ if self.distance_name.as_deref() == Some(identifier) => Source::Distance,
+            _ if self.score_name.as_deref() == Some(identifier) => Source::Score,
+            Some((_, field)) => Source::Stored(Stored::of_field(field, Form::Text)),
+            None if identifier == b"__key" => Source::Key,
+            None if schema.fields.iter().any(is_number) => stored(Form::Number),
+            None if self.is_json => stored(Form::Untyped { is_read: false }),
+            None => stored(Form::Text),
+        };
+        self.sources.push((column, source));
+    }
+
+    /// Adds a field that a step names without a `LOAD`.
+    pub(super) fn add_implied(&mut self, column: Column, field: &Field, schema: &Schema) {
+        let is_lowercase = schema.sorts_without_case(field) && !self.has_whole_document;
+        let form = if is_lowercase { Form::Lowercase } else { Form::Text };
+        self.sources.push((column, Source::Stored(Stored::of_field(field, form))));
+    }
+
+    /// Notes that a step reads a column.
+    pub(super) fn note_read(&mut self, column: Column) {
+        if let Some((_, Source::Stored(stored))) = self.sources.iter_mut().find(|it| it.0 == column)
+            && let Form::Untyped { is_read } = &mut stored.form
+        {
+            *is_read = true;
+        }
+    }
+
+    /// Parses the paths whose types a step needs, once all steps are known.
+    pub(super) fn parse_paths(&mut self) -> Result<()> {
+        let cost = &mut Cost::default();
+        let budget = &mut Budget::for_parsing(cost);
+        let mut paths = Vec::new();
+        for (column, Stored { name, form, .. }) in self.stored() {
+            if matches!(form, Form::Untyped { is_read: true })
+                && name.starts_with(ROOT)
+                && let Path::Json(path) = Path::parse(name, KeyType::Json, budget)?
+            {
+                paths.push((column, path));
+            }
+        }
+        self.typed_paths = paths;
+        Ok(())
+    }
+
+    pub(super) fn is_lowercase(&self, column: Column) -> bool {
+        self.stored_in(column).is_some_and(|stored| matches!(stored.form, Form::Lowercase))
+    }
+
+    fn stored(&self) -> impl Iterator<Item = (Column, &Stored<'a>)> {
+        self.sources.iter().filter_map(|(column, source)| match source {
+            Source::Stored(stored) => Some((*column, stored)),
+            _ => None,
+        })
+    }
+
+    fn stored_in(&self, column: Column) -> Option<&Stored<'a>> {
+        self.stored().find(|(own, _)| *own == column).map(|(_, stored)| stored)
+    }
+
+    /// Returns whether the search returns all fields of a hash under their own names.
+    fn has_whole_hash(&self) -> bool {
+        self.has_whole_document && !self.is_json
+    }
+
+    /// Returns the first `count` hits in the order of `keys`, if a search has that order.
+    pub(super) fn page(&self, keys: &[SortKey], count: usize, schema: &Schema) -> Option<Page<'_>> {
+        let order = match keys {
+            _ if count > HIT_COUNT_MAX => return None,
+            [] => None,
+            // A search sorts JSON's `null` last, and adds the field of `SORTBY` to a whole hash.
+            [key] if !self.is_json && !self.has_whole_document => {
+                let stored = self.stored_in(key.column)?;
+                let (_, field) = schema.find(&stored.name)?;
+                if !matches!(field.kind, Kind::Numeric) || field.name.starts_with(b"@") {
+                    return None;
+                }
+                Some((&*stored.name, key.is_descending))
+            }
+            _ => return None,
+        };
+        Some(Page { order, count })
+    }
+
+    /// Returns the options with which a search returns the columns, for a page or for all hits.
+    pub(super) fn search_options(&self, page: Option<Page<'_>>) -> Vec<Vec<u8>> {
+        let number = |number: usize| number.to_string().into_bytes();
+        let Page { order, count } = page.unwrap_or(Page { order: None, count: HIT_COUNT_MAX });
+        let mut options = vec![b"LIMIT".into(), number(0), number(count)];
+        if let Some((name, is_descending)) = order {
+            let direction = if is_descending { "DESC" } else { "ASC" };
+            options.extend(["SORTBY".into(), name.to_vec(), direction.into()]);
+        }
+        if self.score_name.is_some() {
+            options.push(b"WITHSCORES".into());
+        }
+        if self.has_whole_hash() {
+            return options;
+        }
+
+        let mut returned = Vec::new();
+        for (column, stored) in self.stored() {
+            returned.extend([stored.name.to_vec(), b"AS".into(), number(column.0)]);
+        }
+        if self.has_whole_document || !self.typed_paths.is_empty() {
+            returned.push(ROOT.to_vec());
+        }
+        options.extend([b"RETURN".into(), number(returned.len())]);
+        options.append(&mut returned);
+        options
+    }
+
+    /// Returns the row of a hit.
+    pub(super) fn row(&self, hit: Hit<'_>, meter: &mut Meter<'_>) -> Result<Row> {
+        let width = self.sources.last().map_or(0, |(column, _)| column.0 + 1);
+        let mut row = Row { values: vec![None; width], others: Vec::new() };
+        for (column, source) in &self.sources {
+            let value = match source {
+                Source::Key => Some(Value::text(&hit.key)),
+                Source::Score => Some(Value::Number(hit.score)),
+                Source::Distance => hit.distance.map(Value::Number),
+                Source::Stored(_) => None,
+            };
+            value.into_iter().for_each(|value| row.set(*column, value));
+        }
+        if self.has_whole_hash() {
+            self.fill_from_hash(&mut row, hit, meter)?;
+        } else {
+            self.fill_from_returned(&mut row, &hit, meter)?;
+        }
+        meter.hold(row.memory_len())?;
+        Ok(row)
+    }
+
+    fn fill_from_hash(&self, row: &mut Row, hit: Hit<'_>, meter: &mut Meter<'_>) -> Result<()> {
+        // The search has put the distance before the fields.
+        let pairs = hit.content.into_iter();
+        let pairs = pairs.filter(|(name, _)| Some(name) != self.distance_name.as_ref());
+        let pairs: Vec<_> = pairs.map(|(name, text)| (name, text.unwrap_or_default())).collect();
+        meter.free_temporaries();
+        for (column, stored) in self.stored() {
+            meter.work(pairs.len())?;
+            let Some(text) = member(&pairs, &stored.member) else { continue };
+            // Many columns can copy the same field.
+            meter.hold_temporary(text.len())?;
+            stored.form.value_of(text).into_iter().for_each(|value| row.set(column, value));
+        }
+        meter.free_temporaries();
+        row.others =
+            pairs.into_iter().map(|(name, text)| (name, Value::Text(text.into()))).collect();
+        Ok(())
+    }
+
+    fn fill_from_returned(
+        &self,
+        row: &mut Row,
+        hit: &Hit<'_>,
+        meter: &mut Meter<'_>,
+    ) -> Result<()> {
+        for (name, text) in &hit.content {
+            let source = parse(name).and_then(|number: usize| {
+                let index = self.sources.binary_search_by_key(&number, |(column, _)| column.0);
+                self.sources.get(index.ok()?)
+            });
+            let Some((column, Source::Stored(stored))) = source else { continue };
+            let value = text.as_ref().map_or(Some(Value::Null), |it| stored.form.value_of(it));
+            value.into_iter().for_each(|value| row.set(*column, value));
+        }
+        if let Some((_, Some(document))) = hit.content.iter().find(|(name, _)| name == ROOT) {
+            if !self.typed_paths.is_empty() {
+                self.restore_numbers(row, document, meter)?;
+            }
+            if self.has_whole_document {
+                row.others.push((ROOT.to_vec(), Value::text(document)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces each text that was a number in the JSON document by that number.
+    fn restore_numbers(&self, row: &mut Row, document: &[u8], meter: &mut Meter<'_>) -> Result<()> {
+        let refusal = |error| Error::Argument(format!("LOAD: {error}"));
+        let cost = &mut Cost::default();
+        let root = json::Value::parse(document, cost).map_err(refusal)?;
+        for (column, path) in &self.typed_paths {
+            let Some(number) = row.get(*column).and_then(Value::to_number) else { continue };
+            meter.work(document.len())?;
+            let budget = &mut Budget::for_selection(document.len(), cost);
+            let values = path.select(&root, budget).map_err(refusal)?;
+            if !matches!(values.first(), Some(json::Value::String(_))) {
+                row.set(*column, Value::Number(number));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Form {
+    /// Returns the value of a returned text. An empty number is missing, as it is in the index.
+    fn value_of(&self, text: &[u8]) -> Option<Value> {
+        Some(match self {
+            Self::Number if text.is_empty() => return None,
+            Self::Number => parse_number(text).map_or_else(|| Value::text(text), Value::Number),
+            Self::Lowercase => Value::text(&lowercase(text)),
+            Self::Text | Self::Untyped { .. } => Value::text(text),
+        })
+    }
+}
