@@ -11,21 +11,25 @@
 //! | `schema`, `request` | parse the arguments of `FT.CREATE` and `FT.SEARCH` |
 //! | `query/` | parses the text of a query |
 //! | `document`, `words` | take the values of fields from a document; split a text into words |
+//! | `vector`, `grid` | the numbers of vectors and their distances; places on the earth |
 //! | `content` | the values that a hit returns |
 //! | `budget` | limits the memory of paths and values |
 //! | `index/` | the structures in memory, and how a query is matched, scored and ranked |
 //! | `live/` | keeps an index up to date with the records |
 //! | `overlay` | searches the documents that a transaction has changed |
+//! | `aggregate/` | `FT.AGGREGATE` and `FT.HYBRID`: a pipeline that turns the hits of searches into rows |
 //! | `part`, `wire` | one server's answer, how answers are merged, and their bytes |
 //! | `arguments`, `error`, `limits` | what all of these share |
 //!
 //! `docs/internals/search.md` has the rules.
 
+pub mod aggregate;
 mod arguments;
 mod budget;
 mod content;
 mod document;
 mod error;
+pub mod grid;
 mod index;
 pub mod limits;
 mod live;
@@ -34,6 +38,7 @@ mod part;
 pub mod query;
 mod request;
 pub mod schema;
+mod vector;
 mod wire;
 mod words;
 

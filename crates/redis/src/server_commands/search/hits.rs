@@ -4,7 +4,7 @@ use collections::Keys as _;
 use resp::{Protocol, Writer};
 use search::{Hit, Part, Request};
 
-use super::{args_of, find, writer_for};
+use super::{args_of, check_level, existing, writer_for};
 use crate::base::digits::count;
 use crate::base::failure::Outcome;
 use crate::call::Call;
@@ -17,8 +17,9 @@ use crate::run_state::keyspace::Keyspace;
 const HIT_FACTOR: usize = 2;
 
 fn parse<'c>(call: &'c Call<'_>, cx: &Inquiry<'_>) -> Outcome<ParsedSearch<'c>> {
-    let unknown = || format!("ERR No such index {:.128}", String::from_utf8_lossy(call.arg(1)));
-    ParsedSearch::new(find(call, cx)?.ok_or_else(unknown)?, args_of(call), call.cx.now_ms)
+    let search = ParsedSearch::new(existing(call, cx)?, args_of(call), call.cx.now_ms)?;
+    check_level(search.request.novelty(), cx)?;
+    Ok(search)
 }
 
 fn memory_len(answer: &Part) -> usize {
@@ -28,7 +29,7 @@ fn memory_len(answer: &Part) -> usize {
 /// `FT.SEARCH index query …`.
 pub(super) fn search(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let search = parse(call, &cx.inquiry())?;
-    let answer = search.run(None, &cx.inquiry())?;
+    let answer = search.run_on_connection(cx)?;
     cx.reserve(memory_len(&answer))?;
     write_answer(&answer, &search.request, &mut writer_for(cx, out));
     Ok(())
@@ -42,13 +43,7 @@ pub(super) fn search_in_run(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let search = view.ask(call, keyspace, |cx| parse(call, cx))?;
-    for prefix in &search.definition.schema.prefixes {
-        view.lock(prefix, call, keyspace)?;
-    }
-    let written = view.written_keys(call.cx.database);
-    let written = written.iter().map(Vec::as_slice);
-    let own = search.own_changes(written, |key| view.may_read(key), call, keyspace)?;
-    let answer = view.ask(call, keyspace, |cx| search.run(Some(&own), cx))?;
+    let answer = search.run_in_request(view, call, keyspace)?;
     keyspace.reserve_for_command(memory_len(&answer))?;
     write_answer(&answer, &search.request, out);
     Ok(())
