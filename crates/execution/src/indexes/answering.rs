@@ -3,7 +3,7 @@
 //! First the slots' published keys must be complete (R77). Then the index takes in all changes that
 //! were noted up to that moment, so it has every write that was acknowledged before the question.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use access::Login;
 use cluster::{Feature, SlotId, SlotSet};
@@ -14,7 +14,7 @@ use redis::memory_limits::request_len_max;
 use search::schema::KeyType;
 use search::{LiveIndex, Progress, Request, Scope, Search, Summary, View};
 
-use super::copies::IndexedCopies;
+use super::copies::{IndexedCopies, timer};
 use super::question::{IndexAnswer, IndexTask, QuestionHead};
 use super::registry::IndexState;
 use crate::context::server_context::ServerContext;
@@ -81,12 +81,6 @@ pub(crate) fn answer(
         Some((slots, Ok(Some(bytes)))) => IndexAnswer::Given(Box::new(slots), bytes),
     };
     Some(answer.to_bytes())
-}
-
-/// Returns a function that tells whether `limit` has passed since now.
-pub(super) fn timer(limit: Duration) -> impl Fn() -> bool {
-    let begun_at = Instant::now();
-    move || begun_at.elapsed() >= limit
 }
 
 impl Asked<'_> {

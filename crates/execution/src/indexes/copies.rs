@@ -17,7 +17,6 @@ use redis::memory_limits::request_len_max;
 use search::schema::KeyType;
 use search::{Document, Error, Place, Source};
 
-use super::answering::timer;
 use super::registry::LocalIndexes;
 use crate::context::server_context::ServerContext;
 
@@ -77,6 +76,12 @@ struct HashRecords<'a> {
     is_too_large: bool,
     /// The bytes of pages that may still be read. `None` once a page has not fitted.
     left_len: Option<usize>,
+}
+
+/// Returns a function that tells whether `limit` has passed since now.
+pub(super) fn timer(limit: Duration) -> impl Fn() -> bool {
+    let begun_at = Instant::now();
+    move || begun_at.elapsed() >= limit
 }
 
 impl<'a> IndexedCopies<'a> {

@@ -91,6 +91,7 @@ impl Indexer {
 impl Work {
     /// Does what is due, and returns the pause until the next time.
     fn step(&mut self) -> Duration {
+        // Follow the definitions.
         if self.next_read_at <= Instant::now() {
             let pause = if self.read_definitions() { READ_PAUSE } else { RETRY_PAUSE };
             self.next_read_at = Instant::now() + pause;
@@ -101,6 +102,7 @@ impl Work {
             return self.next_read_at.saturating_duration_since(Instant::now());
         }
 
+        // Give each index a turn.
         let mut pause = IDLE_PAUSE;
         for (definition, index) in &live {
             if index.step(&IndexedCopies::now(context, node, definition)) == Progress::Unfinished {
@@ -110,6 +112,8 @@ impl Work {
         if live.iter().any(|(_, index)| index.is_awaited()) {
             pause = pause.max(TURN_PAUSE);
         }
+
+        // Unload those that do not fit.
         if self.memory_checked_at.elapsed() >= MEMORY_PAUSE {
             self.memory_checked_at = Instant::now();
             let keys_len_max = context.memory.read().lasting_keys_len_max;

@@ -3,8 +3,8 @@
 //!
 //! **Owns** the arguments, replies and error texts of these commands.
 //!
-//! **May call** `connection/` for the session, and `applications/`, `cache/`, `eval/`, `events/`,
-//! `functions/`, `indexes/`, `peers/`, `pubsub/`, `queries/`, `script/`, `sentinel/`, `tracking/`
+//! **May call** `connection/` for the session, and `applications/`, `cache/`, `cursors/`, `eval/`,
+//! `events/`, `functions/`, `indexes/`, `peers/`, `pubsub/`, `queries/`, `script/`, `sentinel/`, `tracking/`
 //! and `waiters/` for the commands about them. `requests/`, `commands/`, `run_state/`, `base/` and
 //! `counts/` serve them all. It reaches the server through `host/`.
 
