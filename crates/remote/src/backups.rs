@@ -231,8 +231,8 @@ mod tests {
         let shelf = Shelf::at_remote(files.chain(labels.clone()).collect());
         for (named, obsolete, label_indexes, warning_count) in [
             (&[][..], "j-1 j-3.backup.7.part", &[0, 2][..], 2),
-            (&[1, 3], "j-0 j-1 j-3.backup.7.part", &[0, 2], 1),
-            (&[1, 2], "j-0 j-1 j-2 j-3.backup.7.part j-4.backup.7.part", &[0, 1, 2, 3], 0),
+            (&[1, 0], "j-0 j-1 j-3.backup.7.part", &[0, 2], 1),
+            (&[1, 2], "j-1 j-2 j-3.backup.7.part j-4.backup.7.part", &[0, 1, 2, 3], 1),
         ] {
             let writer = Writer::new(1, None, named);
             let decided = retention(&shelf, &file("j-5"), writer, Series::Prefixed("j-"), 1);

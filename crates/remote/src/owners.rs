@@ -3,11 +3,11 @@
 //! | a backup | belongs to | may be replaced by |
 //! |---|---|---|
 //! | with a store's id | that store | that store |
-//! | without an id, as 0.1.16 wrote it | the only store that has written beside it since; to none if several have | a backup of that store with at least half its size |
+//! | without an id, as 0.1.16 wrote it | the only store that has written beside it since; to an unknown one if several have | a backup of that store with at least half its size |
 //!
 //! The operator lets a new store take the place of a lost one by naming both ids. The option may
-//! then stay in the job: it never reaches the backups of a third store. A store that is named at all
-//! also owns the backups that belong to none.
+//! then stay in the job: it never reaches the backups of a third store. The id of all zeros
+//! names the backups whose store is not known.
 //!
 //! A local file has the id in its head. At a remote the head is encrypted, so an empty file
 //! `.NAME.store-ID` *labels* each backup, and a listing shows all owners. The label of one
@@ -24,7 +24,7 @@ pub const REFUSED: io::ErrorKind = io::ErrorKind::AlreadyExists;
 
 const LABEL_INFIX: &str = ".store-";
 
-/// Stands for the store of a backup whose head cannot be read.
+/// Stands for the store of a backup that has no id, or whose head cannot be read.
 pub const UNKNOWN_STORE: u128 = 0;
 
 /// The hexadecimal digits of a store's id.
@@ -88,14 +88,14 @@ impl Shelf {
         match all.len() {
             0 => None,
             1 => Some(all),
-            _ => Some(BTreeSet::new()),
+            _ => Some([UNKNOWN_STORE].into()),
         }
     }
 
-    /// Returns one of the stores to which a backup belongs, if there is any.
+    /// Returns one of the stores to which a backup belongs.
     #[must_use]
-    pub fn owner_of(&self, name: &str) -> Option<u128> {
-        self.owners_of(name)?.pop_first()
+    pub fn owner_of(&self, name: &str) -> u128 {
+        self.owners_of(name).and_then(|mut all| all.pop_first()).unwrap_or(UNKNOWN_STORE)
     }
 
     /// Returns the backup of this name.
@@ -149,26 +149,17 @@ impl<'a> Writer<'a> {
     /// Returns whether the backup of this name is this store's.
     #[must_use]
     pub fn owns(self, shelf: &Shelf, name: &str) -> bool {
-        match shelf.owners_of(name) {
-            None => true,
-            Some(owners) if owners.is_empty() => self.is_named(),
-            Some(owners) => owners.into_iter().any(|owner| self.is_one_with(owner)),
-        }
+        shelf.owners_of(name).is_none_or(|all| all.into_iter().any(|it| self.is_one_with(it)))
     }
 
     fn is_one_with(self, store: u128) -> bool {
         store == self.store || self.lineage.contains(&store)
     }
 
-    fn is_named(self) -> bool {
-        !self.lineage.is_empty()
-    }
-
-    /// Returns the option with which this store also owns the backups of `other`, or those of no
-    /// store.
+    /// Returns the option with which this store also owns the backups of `other`.
     #[must_use]
-    pub fn option_to_own(self, other: Option<u128>) -> String {
-        let others = self.lineage.iter().copied().filter(|it| *it != self.store).chain(other);
+    pub fn option_to_own(self, other: u128) -> String {
+        let others = self.lineage.iter().copied().filter(|it| *it != self.store).chain([other]);
         let ids = iter::once(self.store).chain(others).map(|id| format!("{id:032x}"));
         format!("--store {}", ids.collect::<Vec<_>>().join(","))
     }
@@ -203,12 +194,11 @@ impl<'a> Writer<'a> {
     /// Another store has labelled the name too.
     pub fn check_claim(self, shelf: &Shelf, name: &str) -> io::Result<()> {
         let mut stores = shelf.stores.get(name).into_iter().flatten().copied();
-        match stores.find(|store| !self.is_one_with(*store)) {
-            Some(rival) => {
-                Err(self.refusal("another store writes a backup of this name", Some(rival)))
-            }
-            None => Ok(()),
-        }
+        let Some(rival) = stores.find(|store| !self.is_one_with(*store)) else { return Ok(()) };
+        let why = format!(
+            "another store writes a backup of this name, or has left the file .{name}{LABEL_INFIX}{rival:032x}"
+        );
+        Err(self.refusal(&why, rival))
     }
 
     /// Checks that a new backup of `len` bytes may get this name.
@@ -217,16 +207,16 @@ impl<'a> Writer<'a> {
     /// A much larger backup without an id has the name, so this store may be a new and empty one.
     pub fn check_len(self, shelf: &Shelf, name: &str, len: u64) -> io::Result<()> {
         let is_much_larger = shelf.find(name).is_some_and(|old| old.len > len.saturating_mul(2));
-        if is_much_larger && !shelf.stores.contains_key(name) && !self.is_named() {
+        if is_much_larger && !shelf.stores.contains_key(name) && !self.is_one_with(UNKNOWN_STORE) {
             return Err(self.refusal(
                 "it would replace a backup that is over twice as large, and may be another store's",
-                None,
+                UNKNOWN_STORE,
             ));
         }
         Ok(())
     }
 
-    fn refusal(self, why: &str, owner: Option<u128>) -> io::Error {
+    fn refusal(self, why: &str, owner: u128) -> io::Error {
         let step =
             format!("add `{}` if this store is to take its place", self.option_to_own(owner));
         io::Error::new(REFUSED, format!("{why}; choose another name, or {step}"))
@@ -250,11 +240,13 @@ mod tests {
             (&[("b.backup", 2)], &[1, 2], 1, true),
             (&[], &[], 50, true),
             (&[], &[], 49, false),
-            (&[], &[1], 49, true),
+            (&[], &[1, 2], 49, false),
+            (&[], &[1, 0], 49, true),
             (&[("a.backup", 1)], &[], 50, true),
             (&[("a.backup", 2)], &[], 50, false),
             (&[("a.backup", 1), ("c.backup", 2)], &[], 50, false),
-            (&[("a.backup", 1), ("c.backup", 2)], &[1], 50, true),
+            (&[("a.backup", 1), ("c.backup", 2)], &[1, 2], 50, false),
+            (&[("a.backup", 1), ("c.backup", 2)], &[1, 0], 50, true),
         ] {
             let label = |&(name, store): &_| Listed {
                 name: Writer::new(store, None, &[]).label_of(name),

@@ -139,6 +139,7 @@ backup:
   # A backup that takes longer is stopped, so that the next one can begin.
   deadlineSeconds: 21600
   # The ids of this store and of a lost one, if keepCount is also to delete that one's backups. The job's log names them.
+  # With --set, the comma between them needs a backslash.
   store: ""
   rclone:
     # The pod takes rclone and the root certificates from this image. With "" it uses those of Ringcask's image.

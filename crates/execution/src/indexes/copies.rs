@@ -215,6 +215,14 @@ impl Source for IndexedCopies<'_> {
         places: &[Place],
         fields: Option<&[&[u8]]>,
     ) -> Vec<search::Result<Option<Document>>> {
+        Self { search: None, ..*self }.read_hits(places, fields)
+    }
+
+    fn read_hits(
+        &self,
+        places: &[Place],
+        fields: Option<&[&[u8]]>,
+    ) -> Vec<search::Result<Option<Document>>> {
         let places = places.get(..READ_COUNT_MAX).unwrap_or(places);
         // Note the versions, and let the batches that have written them end.
         let mut versions = Vec::new();

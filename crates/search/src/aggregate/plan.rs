@@ -154,10 +154,14 @@ impl<'a, 's> Planner<'a, 's> {
     }
 
     fn arrange(&mut self, arrangement: &Arrangement<'_>) -> Result<Step> {
-        let keys = arrangement.keys.iter().map(|(name, is_descending)| {
-            Ok(SortKey { column: self.read(name)?, is_descending: *is_descending })
-        });
-        let keys = keys.collect::<Result<_>>()?;
+        let mut keys = Vec::<SortKey>::new();
+        for (name, is_descending) in &arrangement.keys {
+            let column = self.read(name)?;
+            // A repeated key decides nothing, and would multiply the work of the sort.
+            if keys.iter().all(|key| key.column != column) {
+                keys.push(SortKey { column, is_descending: *is_descending });
+            }
+        }
         Ok(Step::Arrange { keys, offset: arrangement.offset, count: arrangement.count() })
     }
 

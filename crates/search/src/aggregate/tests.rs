@@ -33,6 +33,13 @@ fn run_freely(words: &str, total: u64) -> Result<Table> {
 }
 
 #[test]
+fn a_sort_compares_each_property_once() {
+    let args = bytes_of("* SORTBY 4 @g @n @g DESC");
+    let plan = Aggregation::parse(&args, &schema()).unwrap().plan;
+    assert!(matches!(&plan.steps[..], [steps::Step::Arrange { keys, .. }] if keys.len() == 2));
+}
+
+#[test]
 fn each_limit_of_the_arguments_holds_exactly() {
     type Words = fn(usize) -> String;
     let cases: [(usize, Words); 6] = [

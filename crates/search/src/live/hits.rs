@@ -40,7 +40,7 @@ impl Loaded {
         let mut rest = &*lacking;
         while !rest.is_empty() {
             search.check_time()?;
-            for read in source.read(rest, fields) {
+            for read in source.read_hits(rest, fields) {
                 let document = read?;
                 self.len += document.as_ref().map_or(0, Document::memory_len);
                 search.check_len(self.len)?;

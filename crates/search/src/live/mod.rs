@@ -71,6 +71,16 @@ pub trait Source {
     /// notes come at different times is indexed twice.
     fn flush_notes(&self) {}
 
+    /// Reads like [`read`](Self::read), for the content of a search's hits. A document may fail here
+    /// for lack of that search's memory, which must never take it out of the index.
+    fn read_hits(
+        &self,
+        places: &[Place],
+        fields: Option<&[&[u8]]>,
+    ) -> Vec<Result<Option<Document>>> {
+        self.read(places, fields)
+    }
+
     /// Returns whether the search that reads it has run for so long that others should pass it.
     fn is_slow(&self) -> bool {
         false

@@ -39,16 +39,19 @@ impl Unfinished {
     /// Reads the checkpoints of all databases of a scope, as far as the user may.
     pub fn find(client: &mut Client, scope: &Scope) -> Self {
         let mut moves = Self::default();
-        if let Err(error) = scope.beside(client).and_then(|own| moves.read(own, scope)) {
+        if let Err(error) =
+            scope.beside(client).and_then(|own| moves.read(own, scope, scope.database_count()))
+        {
             moves.doubt = Some(error.to_string());
         }
         moves
     }
 
     /// Reads those of a source, with the numbers that its connection uses.
-    pub(crate) fn at_source(connection: RedisConnection) -> io::Result<Self> {
+    pub(crate) fn at_source(mut connection: RedisConnection) -> io::Result<Self> {
         let mut moves = Self::default();
-        moves.read(connection, &Scope::PLAIN)?;
+        let database_count = connection.database_count()?;
+        moves.read(connection, &Scope::PLAIN, database_count)?;
         Ok(moves)
     }
 
@@ -57,13 +60,18 @@ impl Unfinished {
         self.owners.contains_key(&database)
     }
 
-    fn read(&mut self, mut connection: RedisConnection, scope: &Scope) -> io::Result<()> {
-        for database in 0..scope.database_count() {
+    fn read(
+        &mut self,
+        mut connection: RedisConnection,
+        scope: &Scope,
+        database_count: u8,
+    ) -> io::Result<()> {
+        for database in 0..database_count {
             connection.add(&[b"SELECT", database.to_string().as_bytes()]);
             connection.add(&[b"GET", KEY]);
         }
         connection.send()?;
-        for database in 0..scope.database_count() {
+        for database in 0..database_count {
             let is_selected = connection.reply(error_of)?.is_none();
             connection.reply(|reply| match reply {
                 Reply::Bulk(text) if is_selected => self.add(text, database, scope),

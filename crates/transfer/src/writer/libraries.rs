@@ -76,7 +76,9 @@ impl LibraryRule {
 }
 
 fn refuse(clash: Option<String>) -> io::Result<()> {
-    clash.map_or(Ok(()), |why| Err(io::Error::other(why)))
+    clash.map_or(Ok(()), |why| {
+        Err(io::Error::other(format!("{why}. A restore replaces it with --replace")))
+    })
 }
 
 /// The sources of libraries, and the scope that gets them.
