@@ -187,7 +187,7 @@ def hybrid_queries():
         query = AggregateHybridQuery("whales", "text", vector, "place", filter_expression=Tag("kind") == "old", alpha=alpha, return_fields=["text"], stopwords=None)
         found = index.query(query)
         expect.assertEqual((len(found), found[0]["text"]), (3, best))
-        options = dict(combination_method="LINEAR", linear_alpha=1 - alpha, yield_combined_score_as="score", vector_search_method="KNN")
+        options = {"combination_method": "LINEAR", "linear_alpha": 1 - alpha, "yield_combined_score_as": "score", "vector_search_method": "KNN"}
         found = index.query(HybridQuery("whales", "text", vector, "place", filter_expression=Tag("kind") == "old", return_fields=["text"], stopwords=None, **options))
         expect.assertEqual((len(found), found[0]["text"], set(found[0])), (3, best, {"text", "score"}))
     expect.assertEqual(len(index.query(HybridQuery("whales", "text", vector, "place", stopwords=None))), 3)
