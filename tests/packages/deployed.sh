@@ -152,7 +152,7 @@ run "until [ \"\$(kvclient info | sed -n 's/^history_restorable_at_ms *//p')\" -
 before=$(date +%T.%3N)
 same 'the flush' "$(application flushall)" OK
 # shellcheck disable=SC2016 # The machine's shell expands it.
-rewind='kvclient $CLIENT_FLAGS restore --cluster /var/lib/ringcask-history --at 14:02 --app shop --rewind'
+rewind='kvclient $CLIENT_FLAGS restore /var/lib/ringcask-history --at 14:02 --app shop --rewind'
 run "ssh 10.0.0.7 'set -a; . /etc/ringcask/recorder.conf; ${rewind/14:02/$before} --yes'" 'shop is as it was'
 if grep 'warning' /run/said; then fail 'the rewind warns'; fi
 same 'the numbers after the rewind' "$(application scard numbers)" "$count"
@@ -171,7 +171,7 @@ run 'kvclient deploy steps prod'
 recorder_step=$(grep -F ringcask-recorder /run/said)
 sed -i /ringcask-recorder/d /run/said
 follow_steps
-run 'kvclient restore --cluster away:history --identity backup.key'
+run 'kvclient restore away:history --identity backup.key'
 run "$recorder_step"
 run "until [ \"\$(application scard numbers)\" = $count ]; do sleep 0.2; done"
 run 'until kvclient verify away:history-2 --identity backup.key; do sleep 0.5; done'

@@ -56,22 +56,22 @@ run 'kvclient verify FOLDER' && rm -r FOLDER
 run 'kvclient backup --cluster /full/path' && mv path FOLDER
 run 'redis-cli flushall' OK
 run 'kvclient verify FOLDER' 'every slot is in a whole copy'
-run 'kvclient restore --cluster FOLDER' 'stored 1 record'
+run 'kvclient restore FOLDER' 'stored 1 record'
 run 'kvclient export all.jsonl'
 run 'kvclient export all.jsonl --without applications'
 run 'kvclient backup --to all.backup'
 run 'kvclient verify all.backup' 'no damage'
-run 'kvclient restore --cluster all.backup --keep-existing' 'kept 1 existing key'
-run 'kvclient restore --cluster all.backup --replace' 'stored 1 record'
+run 'kvclient restore all.backup --keep-existing' 'kept 1 existing key'
+run 'kvclient restore all.backup --replace' 'stored 1 record'
 # No settings are lost here. tests/applications/watching/lost_settings.rs loses them.
 echo rca_0123456789abcdefghijklmnopq >shop.password
 run '! kvclient app add shop --adopt 18,19 --password-file shop.password 2>&1' 'have keys and no owner'
 run 'kvclient app add shop --store' 'shop is ready'
 run 'kvclient --app shop put order 1'
 run 'kvclient backup --to all.backup'
-run 'kvclient restore --cluster all.backup --app shop --as shop-monday' 'shop-monday is ready'
+run 'kvclient restore all.backup --app shop --as shop-monday' 'shop-monday is ready'
 run 'kvclient --app shop-monday get order' 1
-run 'kvclient restore --cluster all.backup --app shop --rewind --yes' 'shop-before has what was there'
+run 'kvclient restore all.backup --app shop --rewind --yes' 'shop-before has what was there'
 run 'kvclient app list' shop-before
 run 'kvclient app show shop' 'keys: 1'
 run 'kvclient app password shop' 'rca_'
@@ -90,10 +90,10 @@ run 'kvclient cluster status' "the history's newest moment is"
 run 'kvclient backup --end-history' 'no longer watch'
 # In this zone it is 14:03 now.
 zone=$(date -u -d "@$(($(date +%s) - 14 * 3600 - 3 * 60))" +LOCAL+%T)
-TZ=$zone run 'kvclient restore --cluster past --at 14:03 --app mail --as mail-old' 'mail-old is ready'
+TZ=$zone run 'kvclient restore past --at 14:03 --app mail --as mail-old' 'mail-old is ready'
 run 'kvclient --app mail-old keys' job
 run 'kvclient app remove mail-old --yes'
-run 'kvclient restore --cluster past --keep-existing' 'restoring the moment'
+run 'kvclient restore past --keep-existing' 'restoring the moment'
 run 'kvclient local down'
 
 echo alice-word | kvclient passwd /etc/ringcask/users alice read write admin

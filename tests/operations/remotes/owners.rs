@@ -108,6 +108,13 @@ fn a_file_that_may_be_more_than_the_new_one_is_not_replaced_r194() {
         assert!(refused.code() == 1 && refused.stderr.contains(said), "{refused:?}");
         assert_eq!(&fs::read(&path).unwrap(), bytes);
     }
+
+    let packed = format!("{file}.zst.age");
+    fs::write(&packed, "secret").unwrap();
+    for words in [&["backup", "--to", &packed][..], &["export", "--format=put", &packed]] {
+        assert_eq!(kvclient(&server, words).code(), 1, "{words:?}");
+        assert_eq!(fs::read(&packed).unwrap(), b"secret");
+    }
 }
 
 #[test]

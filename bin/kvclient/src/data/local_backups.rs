@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use remote::Listed;
-use remote::backups::stem_of;
+use remote::backups::{PLAIN_ENDING, stem_of};
 use remote::owners::{Shelf, UNKNOWN_STORE};
 use transfer::formats::backup_file::{BackupReader, is_backup};
 
@@ -38,6 +38,11 @@ pub(super) fn shelf_beside(new: &Path, prefix: &str) -> io::Result<Shelf> {
     Ok(shelf)
 }
 
+/// Returns whether a file is named like a backup that was compressed or encrypted.
+pub(super) fn is_packed(path: &Path) -> bool {
+    path.is_file() && name_of(path).contains(&format!("{PLAIN_ENDING}."))
+}
+
 /// Returns the extension of a file without digits, which may be those of a date.
 fn ending_of(path: &Path) -> String {
     path.extension()
@@ -54,7 +59,7 @@ fn add(shelf: &mut Shelf, path: &Path, new: &Path) {
     let file = Listed { name: name_of(path), len: metadata.len() };
     let opened = File::open(path);
     // Another user's file, or one of a later version, may be any store's.
-    let may_be_backup = opened.is_err() || is_backup(path);
+    let may_be_backup = opened.is_err() || is_backup(path) || (path == new && is_packed(path));
     match opened.and_then(BackupReader::open) {
         Ok(BackupReader { contents, .. }) => {
             if let Some(store) = contents.store {

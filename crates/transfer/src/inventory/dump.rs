@@ -24,7 +24,7 @@ impl DumpInventory {
             return None;
         }
         let what = format!(
-            "the dump's search indexes, {} in all. Their definitions cannot be read, so send each FT.CREATE to Ringcask",
+            "the dump's search indexes, {} in all. Their definitions cannot be read, so send each FT.CREATE to Ringcask, and then leave them out",
             show::number(self.index_count)
         );
         Some(Gap { kind: Kind::Indexes, what })

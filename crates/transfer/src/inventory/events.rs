@@ -28,9 +28,11 @@ pub(crate) fn has_all_classes(letters: &str) -> bool {
     letters.contains('A') || CLASSES.chars().all(|class| letters.contains(class))
 }
 
-/// Returns a setting, or nothing if it names no channel and so has no effect.
+/// Returns a setting, or nothing if it names no channel or no class, and so has no effect.
 pub(super) fn effective(letters: String) -> String {
-    if letters.contains(['E', 'K']) { letters } else { String::new() }
+    let is_channel = |letter| matches!(letter, 'E' | 'K');
+    let has_effect = letters.contains(is_channel) && !letters.chars().all(is_channel);
+    if has_effect { letters } else { String::new() }
 }
 
 /// Returns the letters of a setting, without the abbreviation `A`.

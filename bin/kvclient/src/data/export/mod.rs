@@ -20,7 +20,7 @@
 //!
 //! **Owns** the flags of `export`, and its file.
 //!
-//! **May call** the crate `transfer`, and `pull` for its retries.
+//! **May call** the crate `transfer`, `pull` for its retries, and `local_backups`.
 
 mod dump;
 mod expiries;
@@ -42,6 +42,7 @@ use client::{Client, Error};
 use self::form::Form;
 use self::report::{Exported, Outcome, Written};
 use self::snapshot::NoSnapshot;
+use super::local_backups::is_packed;
 use super::pull::with_retries;
 use crate::announcement::announce;
 use crate::answer::{self, Answer};
@@ -184,7 +185,7 @@ fn to_path(
     if path.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());
     }
-    if is_backup(&path) {
+    if is_backup(&path) || is_packed(&path) {
         return Err(io::Error::other("it is a backup, which an export never replaces"));
     }
     // A device or a pipe cannot be replaced, so it is written directly.
