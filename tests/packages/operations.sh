@@ -65,7 +65,7 @@ run 'kvclient restore all.backup --keep-existing' 'kept 1 existing key'
 run 'kvclient restore all.backup --replace' 'stored 1 record'
 # No settings are lost here. tests/applications/watching/lost_settings.rs loses them.
 echo rca_0123456789abcdefghijklmnopq >shop.password
-run '! kvclient app add shop --adopt 18,19 --password-file shop.password 2>&1' 'have keys and no owner'
+run '! kvclient app add shop --adopt 18,19 --password-file shop.password 2>&1' 'have keys or indexes and no owner'
 run 'kvclient app add shop --store' 'shop is ready'
 run 'kvclient --app shop put order 1'
 run 'kvclient backup --to all.backup'

@@ -138,9 +138,10 @@ fn two_stores_that_back_up_at_once_never_take_one_name_r194() {
         .succeeded();
     machine.run(&servers[0], "verify s3:bucket/timed --identity backup.key").succeeded();
 
+    // Both may give the name up.
     let saved_count = count_saved("backup --remote s3:bucket/named --recipient KEY --name all");
     assert_eq!(machine.names_in("s3/bucket/named").len(), saved_count);
-    let file_count = fs::read_dir(machine.path("s3/bucket/named")).unwrap().count();
+    let file_count = fs::read_dir(machine.path("s3/bucket/named")).map_or(0, Iterator::count);
     assert_eq!(file_count, 2 * saved_count, "a backup has one label");
 }
 
