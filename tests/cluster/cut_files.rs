@@ -88,10 +88,14 @@ pub(crate) fn cut(server: &Server, cut_len: u64) {
 
 /// Kills a server when its note covers all that it has written so far.
 pub(crate) fn kill_when_noted(server: &mut Server) {
-    let len = fs::metadata(newest_file(server)).unwrap().len();
+    let newest = newest_file(server);
+    let id: u32 = newest.file_stem().unwrap().to_str().unwrap().parse().unwrap();
+    let len = fs::metadata(newest).unwrap().len();
     eventually("the sync is noted", || {
         let note = fs::read(server.dir().join("SYNCED")).unwrap();
-        u64::from_le_bytes(note[69..77].try_into().unwrap()) >= len
+        // The note may still be about an earlier file, which is longer.
+        note[65..69] == id.to_le_bytes()
+            && u64::from_le_bytes(note[69..77].try_into().unwrap()) >= len
     });
     server.kill();
 }
