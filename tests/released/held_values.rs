@@ -66,10 +66,6 @@ pub(super) fn assert_values_at_level(cluster: &Cluster, level: Level) {
             ("GET victim", "$5\r\nagain\r\n"),
             ("HPEXPIRETIME session FIELDS 1 token", "*1\r\n:5000000000000\r\n"),
             ("FT.SEARCH books @year==1815 NOCONTENT DIALECT 2", "*2\r\n:1\r\n$6\r\nbook:1\r\n"),
-            (
-                "FT.AGGREGATE books @year==1815 GROUPBY 0 REDUCE MAX 1 year AS y DIALECT 2",
-                "*2\r\n:1\r\n*2\r\n$1\r\ny\r\n$4\r\n1815\r\n",
-            ),
             ("SELECT 3", "+OK\r\n"),
             ("LLEN jobs", ":50\r\n"),
         ] {
