@@ -4,7 +4,7 @@
 |---|---|
 | rows/ | what is measured, a module for each question |
 | runner, row | the rounds of a row |
-| stores, processes, page_cache, syncs.c, auxv | the servers |
+| stores, processes, page_cache, syncs.c, allocations.c, auxv | the servers |
 | load, workloads, resp | the benchmark's own client |
 | tools, relay | other clients: kvbench, redis-benchmark, Sidekiq and BullMQ |
 | wide/ | the cases of the wide table, and their client |
@@ -54,8 +54,10 @@ commands:
 EPILOG = """\
 examples:
   scripts/bench/run && scripts/bench/run page
+  scripts/bench/run --row 'write-*' && scripts/bench/run page --update
+  scripts/bench/run --row 'write-*' --seconds 1 --binaries FOLDER --before FOLDER
   scripts/bench/run --row 'count-instr-*' --profiles target/profiles
-  scripts/bench/run --row 'resp*' --row 'w*' --before FOLDER --rounds 5
+  scripts/bench/run --row 'resp*' --row 'w[136]-*' --before FOLDER --rounds 5
   scripts/bench/run --row 'wide-cache-*' --case 'setex-*' --case 'mget*' --before FOLDER
 
 It needs cc, redis-server, redis-benchmark, valgrind, and micromamba to install Valkey. The rows of
@@ -100,6 +102,7 @@ def parser() -> argparse.ArgumentParser:
     add("--sync-delay-ms", type=duration, metavar="MS", help="add this to every sync in the rows of rates [default: what the row says]")
     add("--quick", action="store_true", help="tiny settings, to see that the rows work")
     add("--resume", action="store_true", help="continue the results file, with its seed: measure the rows that it lacks or that have failed,\nand those that share their stores")
+    add("--update", action="store_true", help="with page: replace only the tables that the results have; each then names its run")
     add("--profiles", type=Path, metavar="FOLDER", help="keep the files of callgrind here, for callgrind_annotate")
     add("--dir", type=Path, default=TOP / "target", metavar="FOLDER", help="where the stores keep their files; a real disk [default: target]")
     add("--results", type=Path, default=RESULTS, metavar="FILE", help=f"the results file [default: {RESULTS.relative_to(TOP)}]")
@@ -175,7 +178,7 @@ def execute(args: argparse.Namespace) -> bool:
                 print(line)
         case "page":
             results = Results.load(args.results)
-            page.publish(replace(results, commit=args.commit or results.commit))
+            page.publish(replace(results, commit=args.commit or results.commit), is_update=args.update)
     return True
 
 

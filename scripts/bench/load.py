@@ -13,10 +13,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Self
 
-from resp import REPLY_SECONDS_MAX, WAIT_FOR_DISKS, WAIT_FOR_DISKS_REPLY, WAIT_FOR_REPLICAS, WAIT_FOR_REPLICAS_REPLY, Client, connect, encode
+from resp import REPLY_SECONDS_MAX, WAIT_FOR_DISKS, WAIT_FOR_DISKS_REPLY, WAIT_FOR_REPLICAS, WAIT_FOR_REPLICAS_REPLY, Client, Command, connect, encode
 from settings import BenchError
 from stores import Store
-from workloads import NEXT, PREFIX, RANDOM, SAME, Step, Workload
+from workloads import NEXT, OK, PREFIX, RANDOM, SAME, Step, Workload
 
 FILL_DEPTH = 500
 READ_LEN = 1 << 16
@@ -30,8 +30,9 @@ class Exchange:
 
     def __init__(self, step: Step, depth: int, prefix: str, key_count: int, store: Store) -> None:
         request = encode(step.commands).replace(PREFIX.encode(), prefix.encode()) * depth
-        replies = f"(?:{step.replies}){{{depth}}}".encode()
-        self.line_count = step.replies.count(r"\r\n") * depth
+        pattern = OK * len(step.commands) if store.spec.kind == "floor" else step.replies
+        replies = f"(?:{pattern}){{{depth}}}".encode()
+        self.line_count = pattern.count(r"\r\n") * depth
         if step.is_write and store.waits_for_replicas:
             wait, reply = (WAIT_FOR_DISKS, WAIT_FOR_DISKS_REPLY) if store.waits_for_disks else (WAIT_FOR_REPLICAS, WAIT_FOR_REPLICAS_REPLY)
             request += encode(wait)
@@ -66,11 +67,12 @@ class Exchange:
 class Connection:
     """A socket, and the operation that is under way on it."""
 
-    def __init__(self, port: int, database: int) -> None:
+    def __init__(self, port: int, setup: list[Command]) -> None:
         self.socket = connect(port)
-        self.socket.sendall(encode([("SELECT", database)]))
-        if self.socket.recv(READ_LEN) != b"+OK\r\n":
-            raise BenchError("SELECT failed")
+        for command in setup:
+            self.socket.sendall(encode([command]))
+            if self.socket.recv(READ_LEN) != b"+OK\r\n":
+                raise BenchError(f"{command[0]} failed")
         # With a time-out, Python polls before each call. The loop has its own.
         self.socket.settimeout(None)
         self.step_index = 0
@@ -110,11 +112,13 @@ class Load:
         # Only databases above 0 place keys by their tags.
         if "{" in prefix:
             database = max(database, 1)
+        setup: list[Command] = [("AUTH", store.password)] if store.password else []
+        setup.append(("SELECT", database))
         for port in ports:
             with Client(port) as client:
-                for script in workload.scripts:
-                    client.call("SCRIPT", "LOAD", script)
-        connections = [Connection(port, database) for port in itertools.islice(itertools.cycle(ports), connection_count)]
+                for command in [*setup, *(("SCRIPT", "LOAD", script) for script in workload.scripts)]:
+                    client.call(*command)
+        connections = [Connection(port, setup) for port in itertools.islice(itertools.cycle(ports), connection_count)]
         self.connections = {connection.socket.fileno(): connection for connection in connections}
         self.poll = select.epoll()
         for descriptor in self.connections:

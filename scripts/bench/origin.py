@@ -12,7 +12,7 @@ from processes import output_of
 from results import BEFORE, OURS, Results
 from row import Row
 from settings import TOP, BenchError, Settings
-from stores import peer_program
+from stores import FLOOR, peer_program
 
 PROGRAMS = ("kvserver", "ecs", "kvclient", "kvbench")
 LOAD_SAMPLE_SECONDS = 0.5
@@ -58,6 +58,6 @@ def empty_results(rows: list[Row], settings: Settings, commit: str, programs: Pa
     """Describes the run. Fails if a store that the rows need is not installed."""
     servers = {OURS: programs} | {BEFORE + name: folder for name, folder in older.items()}
     commands: dict[str, object] = {side: folder / "kvserver" for side, folder in servers.items()}
-    commands |= {spec.kind: peer_program(spec.kind) for row in rows for spec in row.peers.values() if spec.kind != OURS}
+    commands |= {spec.kind: peer_program(spec.kind) for row in rows for spec in row.peers.values() if spec.kind not in (OURS, FLOOR.kind)}
     versions = {name: re.findall(r"\d+\.\d+\.\d+", output_of(command, "--version"))[0] for name, command in commands.items()}
     return Results(commit, datetime.now(UTC).date().isoformat(), machine(scratch), busy_processors(), versions, settings)

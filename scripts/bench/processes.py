@@ -84,6 +84,14 @@ class Server:
             raise BenchError(f"{self.log.stem} has ended: {self.output()[-500:]}")
         return time.clock_gettime(clock.value)
 
+    def switch_count(self) -> int:
+        """Returns the context switches of the threads that have not ended, voluntary or not."""
+        total = 0
+        for thread in Path(f"/proc/{self.pid}/task").iterdir():
+            with suppress(FileNotFoundError, ProcessLookupError):
+                total += sum(map(int, re.findall(r"ctxt_switches:\s*(\d+)", (thread / "status").read_text())))
+        return total
+
     def disk_read_len(self) -> int:
         """Returns the bytes that it has read from disks, and not from the page cache."""
         return int(re.findall(r"read_bytes: (\d+)", Path(f"/proc/{self.pid}/io").read_text())[0])

@@ -23,6 +23,8 @@ def line(name: str, row: RowResult) -> str:
         for side in row.sides:
             if side != OURS:
                 parts.append(comparison(row, side))
+        if {"floor", "valkey"} <= row.sides.keys():
+            parts.append(f"floor ÷ valkey = {ratio(row.ratio('valkey', of='floor'))}")
         further = [f"{figure} {number(row.median(OURS, figure))}" for figure in row.sides[OURS][0] if figure != "value"]
         if further and not row.has_cases:
             parts.append(", ".join(further))

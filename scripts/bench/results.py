@@ -33,6 +33,8 @@ class RowResult:
     turn_seconds: float | None = None
     # Its further figures are cases, and `value` is their geometric mean.
     has_cases: bool = False
+    # Describes its run, if that is a later one than the file's.
+    later_run: str = ""
 
     def case_names(self) -> list[str]:
         if not self.has_cases or OURS not in self.sides:
@@ -49,13 +51,13 @@ class RowResult:
         """Returns whether all of Ringcask's rounds are near their median."""
         return all(abs(value - self.median()) <= DEVIATION_MAX * self.median() for value in self.values())
 
-    def ratios(self, side: str, figure: str = "value") -> list[float]:
-        """Returns ours divided by the side's for each round, because a disturbance affects both."""
-        pairs = zip(self.values(OURS, figure), self.values(side, figure), strict=True)
+    def ratios(self, side: str, figure: str = "value", of: str = OURS) -> list[float]:
+        """Returns the figure of `of` divided by the side's for each round, because a disturbance affects both."""
+        pairs = zip(self.values(of, figure), self.values(side, figure), strict=True)
         return [ours / theirs if theirs else float("inf") for ours, theirs in pairs]
 
-    def ratio(self, side: str, figure: str = "value") -> float:
-        return median(self.ratios(side, figure))
+    def ratio(self, side: str, figure: str = "value", of: str = OURS) -> float:
+        return median(self.ratios(side, figure, of))
 
 
 @dataclass

@@ -37,7 +37,7 @@ class Row:
     has_one_round: bool = False
     # Older releases lack what the row measures, so --before does not apply.
     is_new: bool = False
-    # A longer turn would measure something else.
+    # A longer turn would measure something else, or take too long.
     has_fixed_turns: bool = False
     # Its further figures are cases, and each is compared with the other sides'.
     has_cases: bool = False

@@ -7,7 +7,7 @@
 * A rate is measured anew with turns of 6 s if one of Ringcask's rounds is over 10 % from their
   median. That try counts, and the page shows its lowest and its highest round. Still longer turns
   gain nothing, because two runs differ by more. Gets from an empty page cache keep their 3 s,
-  because a longer turn would fill the cache.
+  because a longer turn would fill the cache. So do the rows `write-*`.
 * A ratio is the median of the rounds' ratios, so a disturbance of one round affects both sides.
 * Replies are checked, except by redis-benchmark. An error or a wrong reply fails that side of the
   row, and the page refuses such a run.

@@ -11,10 +11,13 @@ Each peer promises what Ringcask promises in that row:
   alone often waits a second for a replica's next report.
 * Beside a relaxed database stand two Valkeys without persistence. One has two replicas and gets
   `WAIT 2 0` after each write, and the other has none.
+* Beside a `--cache` stands the first of these.
+* The floor is no store, but a model that only replicates and syncs: see `kvbench floor --help`.
 * Kvrocks is the peer for JSON documents. It has `rocksdb.write_options.sync yes`.
 * For a failover Valkey has three Sentinels, and a new set of servers in each round.
 """
 
+import json
 import random
 import re
 import shutil
@@ -29,9 +32,13 @@ from typing import Literal, TypeVar, cast
 
 from processes import Arguments, Server, free_port, output_of
 from resp import Client, expect, try_call
-from settings import TOP
+from settings import TOP, BenchError
 
 T = TypeVar("T")
+
+APPLICATION = "bench"
+# No row gets near it, so nothing is evicted or refused. A cache of this size has the default form.
+DATA_LEN_MAX = 2 * 2**30
 
 REDIS_PERSISTENCE = {
     "always": ("--appendonly", "yes", "--appendfsync", "always"),
@@ -44,15 +51,18 @@ REDIS_PERSISTENCE = {
 class Spec:
     """Describes a store. Consecutive rows with equal specs share one running store."""
 
-    kind: Literal["ringcask", "redis", "valkey", "kvrocks"]
+    kind: Literal["ringcask", "redis", "valkey", "kvrocks", "floor"]
     server_count: int = 1
     sync: Literal["always", "interval=1000", "never"] = "always"
     flags: tuple[str, ...] = ()
     ecs_flags: tuple[str, ...] = ()
     # The value of `CONFIG SET relaxed-databases`.
     relaxed_databases: str = ""
+    # The kind of the application that clients use, as a flag of `kvclient app add`. Without one, they are plain.
+    application: str = ""
     has_tls: bool = False
     under_callgrind: bool = False
+    counts_allocations: bool = False
     # Rows that must not share a store with others give it a name.
     purpose: str = ""
     # The folder with Ringcask's programs, if they are not those of the run.
@@ -63,7 +73,9 @@ RINGCASK = Spec("ringcask")
 REDIS = Spec("redis")
 CLUSTER = Spec("ringcask", 3)
 PINNED = replace(CLUSTER, ecs_flags=("--pin", "0"))
+QUEUE = replace(CLUSTER, application="--queue")
 VALKEY = Spec("valkey", 3)
+FLOOR = Spec("floor", 3)
 KVROCKS = Spec("kvrocks")
 
 
@@ -77,9 +89,9 @@ def peer_program(kind: str) -> str:
 
 
 @cache
-def syncs_library(scratch: Path) -> Path:
-    library = scratch / "syncs.so"
-    output_of("cc", "-O2", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("syncs.c"))
+def preloaded_library(name: str, scratch: Path) -> Path:
+    library = scratch / f"{name}.so"
+    output_of("cc", "-O2", "-shared", "-fPIC", "-o", library, Path(__file__).with_name(f"{name}.c"))
     return library
 
 
@@ -105,6 +117,9 @@ class Store:
         self.ports: list[int] = []
         self.ecs: Server | None = None
         self.ecs_address = ""
+        # The application's password, and the address that `app add` has printed.
+        self.password = ""
+        self.printed_address = ""
         # Chooses keys. With a fixed seed, all sides and all runs get the same requests.
         self.random = random.Random(0)
         self.remembered: dict[str, object] = {}
@@ -115,6 +130,8 @@ class Store:
             self.start_ringcask()
         elif self.spec.kind == "kvrocks":
             self.start_kvrocks()
+        elif self.spec.kind == "floor":
+            self.start_floor()
         else:
             self.start_peer()
 
@@ -145,6 +162,28 @@ class Store:
         if self.spec.relaxed_databases:
             with self.client() as client:
                 expect(client.call("CONFIG", "SET", "relaxed-databases", self.spec.relaxed_databases), "OK")
+        if self.spec.application:
+            self.add_application(self.spec.application)
+
+    def add_application(self, *flags: object) -> None:
+        command = ("app", "add", APPLICATION, *flags, "--maxmemory", DATA_LEN_MAX, "--json")
+        added = json.loads(output_of(self.programs / "kvclient", "-s", addresses(self.ports), *command))
+        self.password = added["password"]
+        self.printed_address = added["address"]
+        self.wait_until_settled()
+
+    def printed_port(self) -> int:
+        return int(self.printed_address.rsplit(":", 1)[1]) if self.printed_address else self.ports[0]
+
+    def master_port(self) -> int:
+        """Returns the port of the server that Sentinel names: the primary, if the application is pinned."""
+        if not self.password:
+            return self.ports[0]
+        with Client(self.ports[0]) as client:
+            match client.call("SENTINEL", "get-master-addr-by-name", APPLICATION):
+                case [_, str(port)]:
+                    return int(port)
+        raise BenchError("Sentinel names no master")
 
     def wait_until_settled(self) -> None:
         output_of(self.programs / "kvclient", "cluster", "--ecs", self.ecs_address, "health", "--settled", "--wait", 120)
@@ -173,13 +212,20 @@ class Store:
         server.wait_until(partial(try_call, port, "PING"))
         self.ports.append(port)
 
+    def start_floor(self) -> None:
+        command = [self.programs / "kvbench", "floor"]
+        replicas = [self.launch([*command, self.folder / str(index), "--replica"]) for index in range(1, self.spec.server_count)]
+        primary = self.launch([*command, self.folder / "0", "--replicas", addresses([listening_port(server) for server in replicas])])
+        self.ports.append(listening_port(primary))
+
     def launch(self, command: Arguments) -> Server:
         variables = {}
         if self.spec.under_callgrind:
             files = [f"--callgrind-out-file={self.folder}/callgrind", f"--vgdb-prefix={self.folder}/vgdb"]
             command = ["valgrind", "--tool=callgrind", "--quiet", "--instr-atstart=no", "--compress-strings=no", *files, *command]
         else:
-            variables = {"LD_PRELOAD": str(syncs_library(self.scratch)), "SYNCS_DIR": str(self.folder)}
+            names = ["syncs", "allocations"] if self.spec.counts_allocations else ["syncs"]
+            variables = {"LD_PRELOAD": " ".join(str(preloaded_library(name, self.scratch)) for name in names), "SYNCS_DIR": str(self.folder)}
         self.servers.append(Server(command, self.folder / f"{self.spec.kind}{len(self.servers)}.log", variables))
         return self.servers[-1]
 
@@ -200,6 +246,13 @@ class Store:
     def sync_counts(self) -> list[tuple[int, int]]:
         """Returns for each server its syncs so far, and the bytes that they covered."""
         return [struct.unpack("QQ", (self.folder / str(server.pid)).read_bytes()) for server in self.servers]
+
+    def allocation_count(self) -> int:
+        return int(struct.unpack("Q", (self.folder / "allocations").read_bytes())[0])
+
+    def switch_count(self) -> int:
+        """Returns the context switches of all servers, without the ECS."""
+        return sum(server.switch_count() for server in self.servers)
 
     def cpu_seconds(self) -> float:
         """Returns the processor time of all servers, without the ECS."""

@@ -56,6 +56,13 @@ def spread(suffix: str = "") -> Column:
     return Column("its rounds", lambda row: f"{number(min(row.values()))} to {number(max(row.values()))}", suffix)
 
 
+def floor(suffix: str = "") -> Column:
+    def cell(row: RowResult) -> str:
+        return ratio(row.ratio("valkey", of="floor")) if "floor" in row.sides else ""
+
+    return Column("the floor ÷ Valkey", cell, suffix)
+
+
 def slot_job(row: RowResult) -> str:
     """Describes how fast the job of a row `slot-*` was."""
     (figures,) = row.sides[OURS]
@@ -76,6 +83,7 @@ WITH_UNIT = (Column("Ringcask", lambda row: f"{number(row.median())} {row.unit}"
 BESIDE_REDIS = (median_of("Ringcask"), median_of("Redis", "redis"), ratio_to("÷ Redis", "redis"))
 RATE_BESIDE_REDIS = (BESIDE_REDIS[0], spread(), *BESIDE_REDIS[1:])
 BESIDE_VALKEY = (median_of("Ringcask"), median_of("Valkey", "valkey"), ratio_to("÷ Valkey", "valkey"))
+RATE_BESIDE_VALKEY = (BESIDE_VALKEY[0], spread(), *BESIDE_VALKEY[1:])
 WITH_BOTH_DISKS = (
     median_of("Ringcask"),
     spread(),
@@ -90,18 +98,26 @@ TABLES = {
         "operations a second",
         (
             *names("resp-", "get-1 get-16 hget-1 sync-1 sync-16"),
-            *names("w1-", "lpush zadd script enqueue job"),
+            *names("w1-", "lpush zadd script"),
             *names("line-", "get-16 set-100k"),
         ),
         RATE_BESIDE_REDIS,
     ),
-    "cluster": Table(
+    "queue_writes": Table(
         "operations a second",
-        names("resp3-", "set-1 set-16 mset lpush script enqueue job"),
-        WITH_BOTH_DISKS,
+        names("write-queue-", "set enqueue job zadd job-all"),
+        (*WITH_BOTH_DISKS[:3], floor(), *WITH_BOTH_DISKS[3:], floor("-2ms")),
     ),
-    "queues": Table("jobs a second", ("w3-job-2ms", "w3-300-job-2ms", "w6-job-2ms", "w3-sidekiq-2ms", "w3-bullmq-2ms"), (BESIDE_VALKEY[0], spread(), *BESIDE_VALKEY[1:])),
-    "pinned": Table("jobs a second", ("pin3-job", "pin6-job", "pin3-sidekiq", "pin3-bullmq"), WITH_BOTH_DISKS),
+    "other_writes": Table(
+        "operations a second",
+        names("write-", "store-set store-session store-mset store-set-16 cache-set cache-limiter one-enqueue one-job"),
+        RATE_BESIDE_VALKEY,
+    ),
+    "write_switches": Table("context switches", names("write-count-switches-", "set job"), (*BESIDE_VALKEY[:2], median_of("the floor", "floor"))),
+    "write_processor": Table("µs of processor, standalone", ("write-count-cpu-job",), BESIDE_VALKEY),
+    "write_allocations": Table("allocations, standalone", names("write-count-allocations-", "enqueue job"), (median_of("Ringcask"),)),
+    "queues": Table("jobs a second", ("w3-job-2ms", "w3-300-job-2ms", "w6-job-2ms", "w3-sidekiq-2ms", "w3-bullmq-2ms"), RATE_BESIDE_VALKEY),
+    "pinned": Table("jobs a second", ("pin6-job", "pin3-sidekiq", "pin3-bullmq"), WITH_BOTH_DISKS),
     "pinned_syncs": Table(
         "syncs in a row",
         names("count-syncs-", "mset2-20ms enqueue-20ms job-20ms"),

@@ -51,8 +51,8 @@ class PageTest(unittest.TestCase):
 
     def test_results_with_a_failed_row_are_refused(self) -> None:
         results = Results.load(page.RESULTS)
-        results.rows["w1-job"].errors["redis"] = "wrong reply"
-        with self.assertRaisesRegex(BenchError, "w1-job"):
+        results.rows["w1-zadd"].errors["redis"] = "wrong reply"
+        with self.assertRaisesRegex(BenchError, "w1-zadd"):
             page.generate(results)
 
     def test_a_table_without_results_says_so_and_such_results_are_not_published(self) -> None:
@@ -61,6 +61,17 @@ class PageTest(unittest.TestCase):
         self.assertIn(f"<!-- bench: cache -->\n\n{page.NOT_MEASURED}\n", page.generate(results)[page.PAGES[0]])
         with patch.object(Path, "write_text"), self.assertRaisesRegex(BenchError, "cache-hits"):
             page.publish(results)
+
+    def test_an_update_replaces_whole_tables_and_each_names_its_run(self) -> None:
+        published = Results.load(page.RESULTS)
+        rows = {name: replace(published.rows[name], title=f"later {name}") for name in TABLES["documents"].row_names()}
+        later = replace(published, commit="12345678", rows=rows)
+        text = page.generate(page.updated(published, later))[page.PAGES[0]]
+        self.assertRegex(text, r"\| later json-get .*\n\nMeasured on .* at commit `12345678`")
+        self.assertEqual(text.count("12345678"), 1)
+        del rows["json-get"]
+        with self.assertRaisesRegex(BenchError, "json-get"):
+            page.updated(published, later)
 
     def test_a_trial_or_a_busy_machine_is_pointed_out(self) -> None:
         sound = replace(Results.load(page.RESULTS), settings=Settings(), other_load=0)

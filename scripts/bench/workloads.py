@@ -12,7 +12,7 @@ may hold these marks, which load.py replaces by as many characters:
 """
 
 import hashlib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from resp import Command
 
@@ -97,6 +97,13 @@ def delete(key_count: int, operation_count: int) -> Workload:
     return Workload((command,), fill=step(OK, "SET", key("doomed", NEXT), VALUE), key_count=key_count * operation_count)
 
 
+def in_multi(workload: Workload, count: int) -> Workload:
+    """Executes `count` operations in one transaction. Each step must be one command."""
+    body = pipeline(*workload.steps * count)
+    replies = OK + QUEUED * len(body.commands) + rf"\*{len(body.commands)}\r\n" + body.replies
+    return replace(workload, steps=(Step((("MULTI",), *body.commands, ("EXEC",)), replies),))
+
+
 SET_STEP = step(OK, "SET", key("string"), VALUE)
 PUSH_STEP = pipeline(
     step(OK, "MULTI"),
@@ -126,6 +133,8 @@ SCRIPT = Workload((evalsha(INCREMENT, 1, key("counter")),), (INCREMENT,))
 PUSH = Workload((PUSH_STEP,))
 ENQUEUE = Workload((PUSH_STEP, step(bulk(400), "RPOP", PREFIX + "queue:q")))
 JOBS = Workload((evalsha(ADD_JOB, 1, PREFIX, JOB, "~"), evalsha(TAKE_JOB, 1, PREFIX)), (ADD_JOB, TAKE_JOB))
+SESSION = Workload((pipeline(step(FLAG, "HSET", key("session"), "field", "." * 100), step(POSITIVE, "EXPIRE", key("session", SAME), 3600)),))
+LIMITER = in_multi(Workload((step(POSITIVE, "INCR", key("limit")), step(POSITIVE, "EXPIRE", key("limit", SAME), 3600))), 1)
 MIXED = Workload(
     (
         pipeline(

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand, ValueEnum};
 
+use crate::floor::FloorArgs;
 use crate::mix::Mix;
 use crate::number;
 use crate::outage::OutageArgs;
@@ -163,6 +164,9 @@ pub(crate) enum Mode {
     Outage(OutageArgs),
     /// Measure the work of job queues in Redis's protocol, check every reply, and print JSON
     Queues(QueuesArgs),
+    /// Run a model of a server, whose rate is the most that a thread for each connection and a sync at every copy allow.
+    /// It answers each Redis command with +OK when all copies have synced its bytes, and executes nothing
+    Floor(FloorArgs),
 }
 
 /// A distribution of keys.

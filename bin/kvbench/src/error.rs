@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::target::{Protocol, Target};
@@ -43,6 +44,9 @@ pub(crate) enum Error {
         "{lost} acknowledged writes lost, {stale} stale reads, {failed} requests refused, unknown or failed"
     )]
     Outage { lost: u64, stale: u64, failed: u64 },
+    /// The model of a server cannot use its file, its port or a replica.
+    #[error("the model with the file {} failed: {source}", path.display())]
+    Floor { path: PathBuf, source: io::Error },
     /// A thread for a connection could not be started.
     #[error("cannot start a thread: {source}")]
     Thread { source: io::Error },

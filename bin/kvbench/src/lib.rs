@@ -22,12 +22,14 @@
 //! In a cluster each request goes to the server of its key ([`routes`]). `kvbench outage` measures how long writes
 //! wait when a cluster loses servers, and whether any acknowledged write is lost ([`outage`]).
 //! `kvbench queues` does the work of job queues in Redis's protocol ([`queues`]).
+//! `kvbench floor` is a model of a server that only replicates and syncs, to compare with ([`floor`]).
 
 mod args;
 mod bench;
 mod connection;
 mod dial;
 mod error;
+mod floor;
 mod json;
 mod key_owners;
 mod keys;
@@ -74,6 +76,9 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         }
         Ok(Args { mode: Some(Mode::Queues(queues)), .. }) => {
             return finish(queues::run(&queues, &mut std::io::stdout().lock()));
+        }
+        Ok(Args { mode: Some(Mode::Floor(floor)), .. }) => {
+            return finish(floor::run(&floor, &mut std::io::stdout().lock()));
         }
         Ok(args) => Plan::try_from(args),
         Err(error) => {

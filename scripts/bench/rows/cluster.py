@@ -17,9 +17,9 @@ from results import Figures
 from row import PER_SECOND, Row, Turn
 from rows.standalone import GET, resp_rate
 from settings import TOP, Settings
-from stores import CLUSTER, PINNED, VALKEY, Store
+from stores import CLUSTER, QUEUE, VALKEY, Store
 from tools import kvbench_queues, metered, stepwise
-from workloads import ENQUEUE, JOBS, LPUSH, MIXED, PUSH, SCRIPT, SET, ZADD, Workload
+from workloads import ENQUEUE, JOBS, LPUSH, MIXED, PUSH, SET, ZADD, Workload
 
 WORKERS = TOP / "tests/clients/workers"
 Measure = Callable[[Turn], Figures]
@@ -44,8 +44,8 @@ class Rate:
     workload: Workload
     connection_count: int = 50
     depth: int = 1
-    # The servers that get the connections. `primary` and `other` refer to the tag.
-    via: Literal["all", "one", "primary", "other"] = "all"
+    # The servers that get the connections. `printed` is the address of `app add`. `primary` and `other` refer to the tag.
+    via: Literal["all", "printed", "primary", "other"] = "all"
     has_tag: bool = False
     # Each connection does one operation.
     is_burst: bool = False
@@ -53,8 +53,8 @@ class Rate:
     def ports(self, store: Store, prefix: str) -> list[int]:
         if self.via == "all" or len(store.ports) == 1:
             return store.ports
-        if self.via == "one":
-            return store.ports[:1]
+        if self.via == "printed":
+            return [store.printed_port()]
         primary = primary_port(store, prefix.strip("{}:"))
         return [primary] if self.via == "primary" else [port for port in store.ports if port != primary][:1]
 
@@ -94,8 +94,11 @@ def library_rate(library: str, turn: Turn) -> Figures:
     else:
         command = ["node", WORKERS / "bullmq_chains.js", 50, queue]
         variables["NODE_PATH"] = str(node_modules())
-    with relayed(turn.store) as ports:
-        return stepwise(turn.store, command, variables | {"REDIS_URL": f"redis://127.0.0.1:{ports[0]}"})
+    store = turn.store
+    login = f"default:{store.password}@" if store.password else ""
+    with relayed(store) as ports:
+        port = ports[store.ports.index(store.printed_port())]
+        return stepwise(store, command, variables | {"REDIS_URL": f"redis://{login}127.0.0.1:{port}"})
 
 
 def with_delay(delay_ms: float, measure: Measure, turn: Turn) -> Figures:
@@ -108,45 +111,24 @@ def row(name: str, title: str, measure: Measure, delay_ms: float = 0, server_cou
     return Row(name, title, PER_SECOND, partial(with_delay, delay_ms, measure), ours, {"valkey": VALKEY})
 
 
-def rows_at_one_server() -> list[Row]:
-    operations = [
-        ("set-1", "`SET`", Rate(SET, via="one")),
-        ("set-16", "`SET`, depth 16", Rate(SET, depth=16, via="one")),
-        ("mset", "`MSET` of 2 keys", Rate(workloads.mset(2), via="one")),
-        ("lpush", "`LPUSH`", Rate(LPUSH, via="one")),
-        ("script", "script", Rate(SCRIPT, via="one")),
-        ("enqueue", "enqueue", Rate(ENQUEUE, via="one")),
-        ("job", "job", Rate(JOBS, via="one")),
-    ]
-    return [
-        row("resp3-get-16", "`GET`, depth 16", partial(resp_rate, GET, 16)),
-        *(row(f"resp3-{name}", title, rate) for name, title, rate in operations),
-        *(row(f"resp3-{name}-2ms", title, rate, 2) for name, title, rate in operations),
-    ]
-
-
 def pinned_rows() -> list[Row]:
-    """Database 0 is pinned. The clients are those of the rows with a spread database."""
-    operations: list[tuple[str, str, Measure]] = [
-        ("enqueue", "enqueue", Rate(ENQUEUE)),
-        ("job", "job", Rate(JOBS)),
-        ("sidekiq", "Sidekiq, at one server", partial(library_rate, "sidekiq")),
-        ("bullmq", "BullMQ, at one server", partial(library_rate, "bullmq")),
-    ]
+    """The clients are those of the rows with a spread database, but use a `--queue`."""
+    libraries = [("sidekiq", "Sidekiq, at one server"), ("bullmq", "BullMQ, at one server")]
     spread = [
-        *(row(f"pin3-{name}", title, measure) for name, title, measure in operations),
-        *(row(f"pin3-{name}-2ms", title, measure, 2) for name, title, measure in operations),
+        *(row(f"pin3-{name}", title, partial(library_rate, name)) for name, title in libraries),
+        *(row(f"pin3-{name}-2ms", title, partial(library_rate, name), 2) for name, title in libraries),
         row("pin6-job", "job, over six servers", Rate(JOBS), server_count=6),
-        *(row(f"pin6-{name}-2ms", f"{title}, over six servers", measure, 2, server_count=6) for name, title, measure in operations[:2]),
+        row("pin6-enqueue-2ms", "enqueue, over six servers", Rate(ENQUEUE), 2, server_count=6),
+        row("pin6-job-2ms", "job, over six servers", Rate(JOBS), 2, server_count=6),
     ]
-    pinned = [replace(one, ours=replace(PINNED, server_count=one.ours.server_count), is_new=True) for one in spread]
+    pinned = [replace(one, ours=replace(QUEUE, server_count=one.ours.server_count)) for one in spread]
     # Sidekiq needs no votes in either form, so pinning must at least cost it nothing.
     return [replace(one, peers={**one.peers, "spread": CLUSTER}) if one.name == "pin3-sidekiq-2ms" else one for one in pinned]
 
 
 def rows(_: Settings) -> list[Row]:
     return [
-        *rows_at_one_server(),
+        row("resp3-get-16", "`GET`, depth 16", partial(resp_rate, GET, 16)),
         row("w3-plain-get", "`GET`", Rate(workloads.GET)),
         row("w3-plain-set", "`SET`", Rate(SET)),
         row("w3-lpush", "`LPUSH`", Rate(LPUSH)),

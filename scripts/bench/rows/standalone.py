@@ -68,8 +68,6 @@ def rows(_: Settings) -> list[Row]:
         ("w1-lpush", "`LPUSH`", partial(queue_rate, "lpush", 50)),
         ("w1-zadd", "`ZADD`", partial(queue_rate, "zadd", 50)),
         ("w1-script", "script", partial(queue_rate, "script", 50)),
-        ("w1-enqueue", "enqueue", partial(queue_rate, "enqueue", 50)),
-        ("w1-job", "job", partial(queue_rate, "job", 50)),
         ("w1-one-lpush", "`LPUSH`, 1 connection", partial(queue_rate, "lpush", 1)),
         ("w1-one-job", "job, 1 connection", partial(queue_rate, "job", 1)),
     ]

@@ -9,10 +9,7 @@
 
 from dataclasses import dataclass, replace
 
-from stores import CLUSTER, RINGCASK, VALKEY, Spec
-
-# No case gets near it, so nothing is evicted or refused. A cache of this size has the default form.
-DATA_LEN_MAX = 2 * 2**30
+from stores import CLUSTER, DATA_LEN_MAX, RINGCASK, VALKEY, Spec
 
 
 @dataclass(frozen=True)

@@ -1,18 +1,16 @@
 """The connections of the wide table to one store. They execute operations, and check each reply."""
 
 import itertools
-import json
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 
-from processes import output_of
 from resp import WAIT_FOR_DISKS, Client, Command, Reply, encode, expect
 from results import OURS
 from settings import BenchError, Settings
-from stores import Store, addresses
+from stores import Store
 from wide.case import DATABASE_COUNT, Case, Operation
 from wide.checks import matches
-from wide.forms import DATA_LEN_MAX, Form
+from wide.forms import Form
 from wide.inputs import Data
 
 # So few replies fit into the socket's buffer while the client still sends.
@@ -25,20 +23,13 @@ VALKEY_READ_LEN = 16_000
 ANY_PASSWORD = "unused"
 
 
-def add_application(store: Store, flag: str) -> str:
-    """Returns its password."""
-    options = (flag, "--maxmemory", DATA_LEN_MAX, "--databases", DATABASE_COUNT, "--json")
-    added = json.loads(output_of(store.programs / "kvclient", "-s", addresses(store.ports), "app", "add", "wide", *options))
-    store.wait_until_settled()
-    return str(added["password"])
-
-
 class Session:
     def __init__(self, store: Store, form: Form, settings: Settings) -> None:
         self.store = store
         self.is_peer = store.spec.kind != OURS
-        password = add_application(store, form.flag) if form.flag and not self.is_peer else ANY_PASSWORD
-        self.data = Data(settings, self.send, password)
+        if form.flag and not self.is_peer:
+            store.add_application(form.flag, "--databases", DATABASE_COUNT)
+        self.data = Data(settings, self.send, store.password or ANY_PASSWORD)
         self.clients: list[Client] = []
         self.subscriber: Client | None = None
         self.operation_count = 0

@@ -6,8 +6,8 @@ const CHAIN_COUNT = Number(process.argv[2]);
 const QUEUE_NAME = process.argv[3];
 const PAYLOAD = 'x'.repeat(400);
 
-const { hostname, port } = new URL(process.env.REDIS_URL);
-const connection = { host: hostname, port: Number(port) };
+const { hostname, port, password } = new URL(process.env.REDIS_URL);
+const connection = { host: hostname, port: Number(port), password };
 const counts = { operations: 0, failed: 0, wrong: 0 };
 const dueIndexes = Array(CHAIN_COUNT).fill(0);
 // Jobs that are sent and not completed.
