@@ -203,6 +203,34 @@ fn a_cluster_prints_its_one_address_or_says_that_the_address_depends_on_one_serv
 }
 
 #[test]
+fn each_server_prints_the_primary_for_a_pinned_application_and_itself_for_a_spread_one_r125() {
+    let mut cluster = Cluster::with_past(3);
+    cluster.wait_until_settled();
+    let printed = |server: &Server, words: &str| {
+        let address = json(run(server, &format!("{words} --json")))["address"].clone();
+        address.as_str().unwrap().rsplit_once('@').unwrap().1.to_owned()
+    };
+    for (index, server) in cluster.servers.iter().enumerate() {
+        let added = printed(server, &format!("app add jobs{index} --queue"));
+        let status = cluster.status();
+        let primary = status.pinned.last().unwrap().members[0];
+        assert_eq!(added, status.servers.iter().find(|it| it.id == primary).unwrap().address);
+        let neighbour = &cluster.servers[(index + 1) % 3];
+        for words in ["apply NAME", "password NAME", "password NAME --read-only"] {
+            let words = format!("app {}", words.replace("NAME", &format!("jobs{index}")));
+            assert_eq!(printed(neighbour, &words), added, "{words}");
+        }
+        let spread = printed(server, &format!("app add shop{index} --store"));
+        assert_eq!(spread, server.address().to_string());
+    }
+
+    cluster.ecs.kill();
+    for server in &cluster.servers {
+        assert_eq!(printed(server, "app apply jobs0"), server.address().to_string());
+    }
+}
+
+#[test]
 fn the_printed_host_is_one_that_the_certificate_has() {
     let (named, complete) = (Secrets::new(&[]), Secrets::new(&[]));
     named.sign_itself_as("ring.test", (-1, 100), false);

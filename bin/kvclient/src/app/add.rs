@@ -110,7 +110,7 @@ fn apply(
     }
     let description = admin.get(&args.name)?;
     let mut report = Report::of(&description, "is ready", forms::is_cluster(admin.client)?);
-    report.add_address(&args.name, &Addresses::ask(admin)?, None);
+    report.add_address(&args.name, &Addresses::ask(admin, &description)?, None);
     report.notes.extend(notes);
     Ok(Report { failure, ..report })
 }
@@ -132,7 +132,7 @@ fn add_new(
         // Nothing may fail between storing a new password and printing it.
         let description = admin.get(name)?;
         let is_cluster = forms::is_cluster(admin.client)?;
-        let addresses = Addresses::ask(admin)?;
+        let addresses = Addresses::ask(admin, &description)?;
         Ok((description, is_cluster, addresses, passwords.store(admin, name)?))
     };
     let (reserved, is_cluster, addresses, stored) = steps().map_err(|mut answer| {

@@ -4,18 +4,23 @@
 //! only an IP address, or listen on all. The host by which `kvclient` has reached it is then the
 //! better one, because a certificate has passed for that. The cluster's one address goes before both.
 //!
+//! A pinned application gets the address of its primary, which saves each write a hop. Any server
+//! works too, so without an answer of the ECS or of that primary it gets the server that was asked.
+//!
 //! The scheme is `rediss` if `kvclient` has used TLS. If the certificate lacks the host, a note
 //! says so, and the address has any `--tls-name` in its place.
 
-use std::net::{IpAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+use std::time::Duration;
 
-use client::{Client, Config, Tls};
-use cluster::Endpoint;
+use applications::Description;
+use client::{Client, Config, Coordinator, Tls};
+use cluster::{Endpoint, coordinator};
 use resp::Reply;
 
 use super::admin::Admin;
 use crate::answer::{Answer, printable};
-use crate::cluster::is_cluster;
+use crate::cluster::{ecs_of, is_cluster, request_json};
 use terminal::server_address::join;
 use transfer::connections::server_info;
 
@@ -23,11 +28,15 @@ const ONLY_LOCAL: &str = "the server listens on all addresses, so clients on oth
 
 const ONE_SERVER: &str = "this address depends on one server. Clients that use Sentinel outlive it, as redis-py, ioredis, go-redis, Celery and Sidekiq can. Others need a load balancer; kvserver --one-address names it";
 
+/// How long the ECS and the primary may each take to answer. It is longer than an election, and
+/// commands that work without the ECS should not wait longer for it.
+const LOOK_UP_MAX: Duration = Duration::from_secs(2);
+
 /// The addresses for an application's clients.
 #[derive(Debug)]
 pub(super) struct Addresses {
     pub(super) has_tls: bool,
-    /// The cluster's one address, or else the host and the port of the server that `kvclient` uses.
+    /// The cluster's one address, or else the host and the port of one server.
     pub(super) server: String,
     /// The Sentinels of all servers that answer.
     pub(super) sentinels: Vec<String>,
@@ -39,8 +48,21 @@ pub(super) struct Addresses {
 type Told = (String, u16);
 
 impl Addresses {
-    /// Asks the server.
-    pub(super) fn ask(admin: &mut Admin<'_>) -> Result<Self, Answer> {
+    /// Returns the addresses for an application.
+    pub(super) fn ask(admin: &mut Admin<'_>, application: &Description) -> Result<Self, Answer> {
+        let asked = Self::of_server(admin)?;
+        if !application.is_pinned() || one_address(admin.client).is_some() {
+            return Ok(asked);
+        }
+        let Some(mut primary) = other_primary(admin.client, application) else { return Ok(asked) };
+        Ok(match Self::of_server(&mut Admin::new(&mut primary)) {
+            Ok(of_primary) => Self { sentinels: asked.sentinels, ..of_primary },
+            Err(_) => asked,
+        })
+    }
+
+    /// Returns the addresses with the server of this connection.
+    fn of_server(admin: &mut Admin<'_>) -> Result<Self, Answer> {
         let (own, sentinels) = admin.ask(&["ADDRESSES"], |reply| {
             let Reply::Array(rows) = reply else { return None };
             let (servers, sentinels): (Vec<_>, Vec<_>) =
@@ -99,6 +121,34 @@ impl Addresses {
         let scheme = if self.has_tls { "rediss" } else { "redis" };
         format!("{scheme}://{name}:{password}@{}", self.server)
     }
+}
+
+/// Returns a client that is connected to the primary of an application's database 0, unless that is
+/// the server of `client`, is stopping or cannot be found.
+fn other_primary(client: &mut Client, application: &Description) -> Option<Client> {
+    let config = Config { timeout: LOOK_UP_MAX, ..client.config().clone() };
+    let nodes = ecs_of(client).ok()?.nodes().join(",");
+    let status: coordinator::Status =
+        request_json(&mut Coordinator::new(nodes, config.clone()), "status").ok()?;
+    let home = application.databases.first()?;
+    let id = status.pinned.iter().find(|it| it.database == *home)?.members.first()?;
+    let server = status.servers.iter().find(|it| it.id == *id && it.is_seen && !it.is_stopping)?;
+
+    let address: SocketAddr = server.address.parse().ok()?;
+    let used = client.server()?;
+    let used_addresses: Vec<_> = used.to_socket_addrs().ok()?.collect();
+    if used_addresses.contains(&address) {
+        return None;
+    }
+    // The certificate of a server on the same machine will have the host that has passed already.
+    let target = if used_addresses.iter().any(|it| it.ip() == address.ip()) {
+        format!("{}:{}", used.rsplit_once(':')?.0, address.port())
+    } else {
+        server.name.clone().unwrap_or_else(|| server.address.clone())
+    };
+    let mut primary = Client::new(vec![target], config);
+    primary.connect().ok()?;
+    Some(primary)
 }
 
 /// Returns the server's `--one-address`.

@@ -131,7 +131,7 @@ pub(super) fn run(admin: &mut Admin<'_>, args: &PasswordArgs) -> Result<Report, 
         return drop_one(admin, args, password_count);
     }
 
-    let addresses = Addresses::ask(admin)?;
+    let addresses = Addresses::ask(admin, &present)?;
     let stored = match given.as_deref() {
         Some([password]) => Stored { new_password: None, failure: add_one(admin, name, password)? },
         Some(_) => {
@@ -197,7 +197,7 @@ fn add_read_only(
         Some(_) => return Err(refused("the file must have one password")),
         None => generate().map_err(|error| refused(error.to_string()))?,
     };
-    let addresses = Addresses::ask(admin)?;
+    let addresses = Addresses::ask(admin, present)?;
     let failure = admin.change(&["READONLY", name, &digest(password.as_bytes())])?;
     let json = json!({ "name": name, "has_read_only_password": true });
     let mut report = Report::new(vec![format!("this address only reads {name}")], json);
