@@ -65,12 +65,18 @@ impl Table {
         self.rows.get(self.position(name)?).copied()
     }
 
-    /// Returns whether commands of this name have subcommands. This looks at all commands.
-    pub(crate) fn has_subcommands(&self, name: &[u8]) -> bool {
-        let begins = |command: &&Command| {
-            let parts = command.name.split_once('|');
-            parts.is_some_and(|(first, _)| first.as_bytes().eq_ignore_ascii_case(name))
+    /// Returns the subcommands of the command whose name in small letters is `name`.
+    pub(crate) fn subcommands(&self, name: &[u8]) -> &[&'static Command] {
+        // The rows are ordered by name, and `}` follows `|`.
+        let position_before = |last: &u8| {
+            self.rows
+                .partition_point(|row| row.name.as_bytes().iter().lt(name.iter().chain([last])))
         };
-        self.rows.iter().any(begins)
+        self.rows.get(position_before(&b'|')..position_before(&b'}')).unwrap_or_default()
+    }
+
+    /// Returns whether commands of this name, in letters of any case, have subcommands.
+    pub(crate) fn has_subcommands(&self, name: &[u8]) -> bool {
+        name.len() <= NAME_LEN_MAX && !self.subcommands(&name.to_ascii_lowercase()).is_empty()
     }
 }

@@ -81,10 +81,7 @@ fn first_part(command: &Command) -> &'static str {
 }
 
 fn subcommands(table: &'static Table, name: &str) -> impl Iterator<Item = &'static Command> {
-    let is_sub = move |command: &&Command| {
-        command.name.split_once('|').is_some_and(|(first, _)| first == name)
-    };
-    table.all().iter().copied().filter(is_sub)
+    table.subcommands(name.as_bytes()).iter().copied()
 }
 
 /// Describes the given commands, or all.
@@ -125,8 +122,9 @@ fn write_command(table: &'static Table, name: &'static str, writer: &mut Writer<
     // Tips, and other descriptions of keys.
     writer.array(0);
     writer.array(0);
-    writer.array(subcommands(table, name).count());
-    subcommands(table, name).for_each(|command| write_command(table, command.name, writer));
+    let subcommands = table.subcommands(name.as_bytes());
+    writer.array(subcommands.len());
+    subcommands.iter().for_each(|command| write_command(table, command.name, writer));
 }
 
 /// Writes help for these commands, or for all.
