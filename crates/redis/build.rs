@@ -1,5 +1,5 @@
-//! Builds Lua 5.1 from the unchanged sources of `lua-src`, with headers that change its hashes and
-//! its stack, and add a write barrier.
+//! Builds Lua 5.1 from the unchanged sources of `lua-src`, with headers that change its hashes, its
+//! stack, its collector and its conversions of numbers, and add a write barrier.
 
 use std::error::Error;
 use std::process::Command;
@@ -8,6 +8,17 @@ use std::{env, fs};
 /// The argument with which this program runs itself.
 const COMPILE: &str = "compile";
 
+/// Our files in C. They are copied to the folder in which Lua is built.
+const FILES: [&str; 7] = [
+    "collector.h",
+    "numbers.h",
+    "packed_call.c",
+    "seeded_hash.h",
+    "settings.h",
+    "string_hash.h",
+    "undo.h",
+];
+
 fn main() -> Result<(), Box<dyn Error>> {
     if env::args().any(|arg| arg == COMPILE) {
         // With its own checks Lua aborts where `pcall` returns many values.
@@ -15,14 +26,17 @@ fn main() -> Result<(), Box<dyn Error>> {
         println!("cargo::rustc-link-search=native={}", lua.lib_dir().display());
         // The linker meets `mlua`, which needs it, after this crate.
         println!("cargo::rustc-link-lib=static:+whole-archive=lua5.1");
+        let mut ours = cc::Build::new();
+        ours.file("packed_call.c").include(lua.include_dir()).opt_level(2).debug(false);
+        ours.link_lib_modifier("+whole-archive").try_compile("packed_call")?;
         return Ok(());
     }
     // `lua-src` takes flags only from the environment, which safe code can set only for a child.
     // Flags are split at spaces, so the headers are named without their folder.
     let folder = env::var("OUT_DIR")?;
-    for header in ["seeded_hash.h", "settings.h", "string_hash.h", "undo.h"] {
-        println!("cargo::rerun-if-changed={header}");
-        fs::copy(header, format!("{folder}/{header}"))?;
+    for file in FILES {
+        println!("cargo::rerun-if-changed={file}");
+        fs::copy(file, format!("{folder}/{file}"))?;
     }
     let given = env::var("CFLAGS").unwrap_or_default();
     let flags = format!("{given} -include seeded_hash.h -I. -DLUA_USER_H=<settings.h>");

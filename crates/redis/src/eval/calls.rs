@@ -10,9 +10,6 @@ use crate::run_state::dispatch;
 use crate::run_state::keyspace::{Keyspace, MemoryUse};
 use crate::script::Commands;
 
-/// Bytes of most replies to a script's commands.
-const USUAL_REPLY_LEN: usize = 64;
-
 /// What the commands of one script work on.
 pub(super) struct ScriptCalls<'s, 'r> {
     pub(super) keyspace: &'s mut Keyspace<'r>,
@@ -24,56 +21,45 @@ pub(super) struct ScriptCalls<'s, 'r> {
 }
 
 impl ScriptCalls<'_, '_> {
-    /// Executes a command if scripts may give it, and returns its reply.
-    fn reply_to(&mut self, args: Vec<Arg<'_>>, protocol: Protocol) -> Vec<u8> {
-        let keyspace = &mut *self.keyspace;
-        let mut reply = Vec::with_capacity(USUAL_REPLY_LEN);
-        let cx = CallContext { protocol, database: self.database, is_in_script: true, ..*self.cx };
-        let call = Call::parse(args, cx);
-        let admitted = match &call {
-            Ok(call) => keyspace.guard.admit(call).map(|()| call),
-            Err(text) => Err(Failure::from(*text)),
-        };
-        let refused: &str = match admitted {
-            Err(Failure(ref text)) => text,
-            Ok(call) if call.command.is(Flag::NoScript) => {
-                "ERR This Redis command is not allowed from script"
-            }
-            Ok(call)
-                if self.is_read_only
-                    && (call.command.is(Flag::Write) || call.as_message().is_some()) =>
-            {
-                "ERR Write commands are not allowed from read-only scripts."
-            }
-            Ok(call) if call.command.is(Flag::Selects) => {
-                hits::note_scripted();
-                let mut out = Writer::new(&mut reply, protocol);
-                match call.database(1).map(|database| self.database = database) {
-                    Ok(()) => out.simple("OK"),
-                    Err(Failure(text)) => out.error(text.as_bytes()),
-                }
-                return reply;
-            }
-            Ok(call) => {
-                hits::note_scripted();
-                match call.check_lengths() {
-                    Ok(()) => dispatch::execute(call, keyspace, &mut reply),
-                    Err(Failure(text)) => Writer::new(&mut reply, protocol).error(text.as_bytes()),
-                }
-                return reply;
-            }
-        };
-        Writer::new(&mut reply, protocol).error(refused);
-        reply
+    /// Executes a command and appends its reply, if scripts may give it.
+    fn execute_call(&mut self, call: &Call<'_>, reply: &mut Vec<u8>) -> Outcome<()> {
+        self.keyspace.guard.admit(call)?;
+        if call.command.is(Flag::NoScript) {
+            return Err("ERR This Redis command is not allowed from script".into());
+        }
+        if self.is_read_only && (call.command.is(Flag::Write) || call.as_message().is_some()) {
+            return Err("ERR Write commands are not allowed from read-only scripts.".into());
+        }
+        hits::note_scripted();
+        if call.command.is(Flag::Selects) {
+            self.database = call.database(1)?;
+            Writer::new(reply, call.cx.protocol).simple("OK");
+            return Ok(());
+        }
+        call.check_lengths()?;
+        self.keyspace.guard.active.is_timed = true;
+        dispatch::execute(call, self.keyspace, reply);
+        self.keyspace.guard.active.is_timed = false;
+        Ok(())
     }
 }
 
 impl Commands for ScriptCalls<'_, '_> {
-    fn execute(&mut self, args: Vec<Arg<'_>>, protocol: Protocol) -> Vec<u8> {
-        self.keyspace.guard.active.is_timed = true;
-        let reply = self.reply_to(args, protocol);
-        self.keyspace.guard.active.is_timed = false;
-        reply
+    fn execute<'a>(
+        &mut self,
+        args: Vec<Arg<'a>>,
+        protocol: Protocol,
+        reply: &mut Vec<u8>,
+    ) -> Vec<Arg<'a>> {
+        let cx = CallContext { protocol, database: self.database, is_in_script: true, ..*self.cx };
+        let (executed, args) = match Call::parse(args, cx) {
+            Ok(call) => (self.execute_call(&call, reply), call.args),
+            Err(text) => (Err(text.into()), Vec::new()),
+        };
+        if let Err(Failure(text)) = executed {
+            Writer::new(reply, protocol).error(text.as_bytes());
+        }
+        args
     }
 
     fn is_allowed(&mut self, args: Vec<Arg<'_>>) -> Outcome<bool> {

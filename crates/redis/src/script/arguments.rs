@@ -2,28 +2,16 @@
 
 use mlua::{Function, IntoLuaMulti, Lua, MultiValue, Value};
 
-use super::errors::{error_at_caller, load_own};
+use super::errors::error_at_caller;
 use super::limits;
-
-/// A function that needs as much of Lua's stacks as the prelude's finalizer.
-const PROBE: &str = "local function a() end local function b() a() end return function() b() end";
 
 /// The numbers that C's `long` can hold.
 const LONG: std::ops::Range<f64> = i64::MIN as f64..i64::MAX as f64;
-
-/// The compiled [`PROBE`].
-struct Probe(Function);
 
 /// The arguments of a call. The first one has the index 1.
 pub(super) struct Arguments<'l> {
     lua: &'l Lua,
     given: MultiValue,
-}
-
-/// Prepares a new state for [`Arguments`].
-pub(super) fn prepare(lua: &Lua) -> mlua::Result<()> {
-    lua.set_app_data(Probe(load_own(lua, PROBE).call(())?));
-    Ok(())
 }
 
 /// Returns a function for scripts.
@@ -44,14 +32,9 @@ pub(super) fn type_name(value: &Value) -> &'static str {
 }
 
 impl<'l> Arguments<'l> {
-    /// Returns the arguments of a call, unless the script's time is over or Lua's stack is full.
-    ///
-    /// Every function in Rust begins with this. `mlua` may start a garbage collection outside of a
-    /// protected call. On a full stack a finalizer would fail there, and its error would jump over
-    /// Rust's frames and leave the state locked.
+    /// Returns the arguments of a call, unless the script's time is over.
     pub(super) fn new(lua: &'l Lua, given: MultiValue) -> mlua::Result<Self> {
         limits::check(lua)?;
-        lua.app_data_ref::<Probe>().map_or(Ok(()), |probe| probe.0.call::<()>(()))?;
         Ok(Self { lua, given })
     }
 

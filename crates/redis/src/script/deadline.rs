@@ -2,14 +2,16 @@
 //!
 //! Reading a thread's processor time is a system call, and reading the wall clock is not. A thread
 //! cannot use more time than passes, so the first is read only when the second says that the time
-//! may be over.
+//! may be over. In the same way the coarse wall clock, which takes a quarter of the time, spares
+//! most readings of the exact one.
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use budget::Allowance;
-use rustix::time::{ClockId, clock_gettime};
+use rustix::time::{ClockId, Timespec, clock_getres, clock_gettime};
 
 use super::kill::{LongRun, Watch};
 use super::owner::Owner;
@@ -21,6 +23,10 @@ pub const TIME_MAX: Duration = Allowance::NOT_LONG.script_time;
 /// A script that has ended sooner is not worth a system call to measure it.
 const MEASURED_MIN: Duration = Duration::from_millis(1);
 
+/// How far the coarse clock may be behind: one tick of the kernel, and one more if that is late.
+static COARSE_LAG_MAX: LazyLock<Duration> =
+    LazyLock::new(|| 2 * duration_of(clock_getres(ClockId::MonotonicCoarse)));
+
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
     limit: Duration,
@@ -30,6 +36,8 @@ struct Deadline {
     until: Duration,
     /// When that can be reached at the earliest.
     not_before: Duration,
+    /// While the coarse clock shows less than this, `not_before` has not come.
+    coarse_not_before: Duration,
     /// Only a long run can be killed.
     watch: Option<Watch>,
 }
@@ -61,7 +69,11 @@ pub(super) fn wall_time() -> Duration {
 
 #[inline]
 fn read_clock(clock: ClockId) -> Duration {
-    let time = clock_gettime(clock);
+    duration_of(clock_gettime(clock))
+}
+
+#[inline]
+fn duration_of(time: Timespec) -> Duration {
     let (seconds, nanos) = (u64::try_from(time.tv_sec), u32::try_from(time.tv_nsec));
     Duration::new(seconds.unwrap_or_default(), nanos.unwrap_or_default())
 }
@@ -109,7 +121,9 @@ pub(super) fn with_limit<T>(limit: Duration, watch: Option<Watch>, work: impl Fn
     }
     let begun_at = wall_time();
     let until = processor_time() + limit;
-    DEADLINE.set(Some(Deadline { limit, begun_at, until, not_before: begun_at + limit, watch }));
+    let not_before = begun_at + limit;
+    let coarse_not_before = not_before.saturating_sub(*COARSE_LAG_MAX);
+    DEADLINE.set(Some(Deadline { limit, begun_at, until, not_before, coarse_not_before, watch }));
     let done = work();
     DEADLINE.set(None);
     done
@@ -128,8 +142,15 @@ pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
 
 /// Returns whether the time of this thread's scripts is over. If it is, it stays over.
 pub(crate) fn is_over() -> bool {
-    let Some(Deadline { not_before, watch, .. }) = DEADLINE.get() else { return false };
-    watch.is_some_and(Watch::was_killed) || wall_time() >= not_before && is_used_up()
+    let Some(Deadline { not_before, coarse_not_before, watch, .. }) = DEADLINE.get() else {
+        return false;
+    };
+    if watch.is_some_and(Watch::was_killed) {
+        return true;
+    }
+    read_clock(ClockId::MonotonicCoarse) >= coarse_not_before
+        && wall_time() >= not_before
+        && is_used_up()
 }
 
 /// Returns whether the processor time has reached the deadline, and notes when to look again.

@@ -58,18 +58,25 @@ fn store_text(lua: &Lua, text: impl AsRef<[u8]>, reply_line: Option<usize>) -> m
 
 /// Returns an error whose text is a whole error reply.
 pub(super) fn error_reply(lua: &Lua, text: impl AsRef<[u8]>) -> mlua::Error {
-    let line = caller(lua).map_or(0, |(_, line)| line);
+    let line = caller(lua, 1).map_or(0, |(_, line)| line);
+    store_text(lua, text, Some(line))
+}
+
+/// Does the same in `redis.call`, where the frame of `packed_call.c` lies below the function's own.
+pub(super) fn command_error(lua: &Lua, text: &[u8]) -> mlua::Error {
+    let line = caller(lua, 2).map_or(0, |(_, line)| line);
     store_text(lua, text, Some(line))
 }
 
 /// Returns an error with the place in the script that called the function.
 pub(super) fn error_at_caller(lua: &Lua, text: &str) -> mlua::Error {
-    let place = caller(lua).map_or(String::new(), |(source, line)| format!("{source}:{line}: "));
+    let place = caller(lua, 1).map_or(String::new(), |(source, line)| format!("{source}:{line}: "));
     store_text(lua, place + text, None)
 }
 
 /// Returns the source and line that called the running function, directly or through the prelude.
-fn caller(lua: &Lua) -> Option<(String, usize)> {
+/// The function has `frame_count` frames of its own.
+fn caller(lua: &Lua, frame_count: usize) -> Option<(String, usize)> {
     let place_at = |level| {
         lua.inspect_stack(level, |frame| {
             let source = frame.source();
@@ -78,7 +85,7 @@ fn caller(lua: &Lua) -> Option<(String, usize)> {
             is_caller.then(|| (name.into_owned(), frame.current_line()))
         })
     };
-    let (source, line) = (1..=LEVEL_MAX).map_while(place_at).flatten().next()?;
+    let (source, line) = (frame_count..).take(LEVEL_MAX).map_while(place_at).flatten().next()?;
     Some((source, line.filter(|line| *line > 0)?))
 }
 

@@ -11,7 +11,7 @@ use super::arguments::{Arguments, function};
 use super::errors::error_at_caller;
 use super::json_settings::{self, Choice, Settings, Shared};
 use super::limits::{self, CHECK_EVERY_LEN, TOO_LONG};
-use super::{deadline, json_encode};
+use super::{deadline, json_encode, values};
 
 /// A part of a JSON text.
 #[derive(Debug, PartialEq)]
@@ -345,7 +345,7 @@ impl<'a> Decoder<'a, '_> {
                     }
                 }
                 Some(Open::Object(table, key)) => {
-                    table.raw_set(self.lua.create_string(key)?, value)?;
+                    table.raw_set(values::text(&key), value)?;
                     match self.tokens.next() {
                         Token::ObjectEnd => table,
                         Token::Comma => {
@@ -370,9 +370,11 @@ fn decode(lua: &Lua, text: &[u8], settings: Settings) -> mlua::Result<Value> {
     let tokens = Tokens { text, offset: 0, begin: 0, has_all_numbers };
     let depth_max = usize::try_from(settings.decode_depth_max).unwrap_or(usize::MAX);
     let mut decoder = Decoder { lua, tokens, open: Vec::new(), depth_max };
-    decoder.decode().map_err(|failure| match failure {
-        Failure::Invalid(text) => error_at_caller(lua, &text),
-        Failure::Lua(error) => error,
+    limits::making_values(lua, text.len(), || {
+        decoder.decode().map_err(|failure| match failure {
+            Failure::Invalid(text) => error_at_caller(lua, &text),
+            Failure::Lua(error) => error,
+        })
     })
 }
 
@@ -385,7 +387,9 @@ pub(super) fn library(lua: &Lua, settings: &Shared) -> mlua::Result<Table> {
         let args = Arguments::new(lua, args)?;
         let value = args.get(1).filter(|_| args.count() == 1);
         let value = value.ok_or_else(|| args.error(1, "expected 1 argument"))?;
-        lua.create_string(json_encode::encode(lua, value.clone(), *own.lock())?)
+        // The only values that it makes are keys, which Lua has already.
+        let encode = || json_encode::encode(lua, value.clone(), *own.lock());
+        lua.create_string(limits::making_values(lua, 0, encode)?)
     };
     let own = settings.clone();
     let decode = move |lua: &Lua, args: MultiValue| {

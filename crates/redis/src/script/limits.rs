@@ -34,6 +34,10 @@ pub(super) const WORK_LEN_MAX: usize = 16 * 1024;
 /// at the clock takes longer than many a value.
 pub(super) const CHECK_EVERY_LEN: usize = 1024;
 
+/// Most memory of the values that one byte of text stands for. One byte of MessagePack is an empty
+/// table, which takes 64 bytes, and up to 48 for its place in an array that is growing.
+const VALUE_LEN_PER_BYTE: usize = 128;
+
 pub(super) const TOO_LONG: &str = "ERR the script took too long, so nothing of it was done";
 
 thread_local! {
@@ -100,7 +104,7 @@ pub(super) fn after_collection(lua: &Lua) -> mlua::Result<()> {
     hook_every(lua, instruction_count(lua))
 }
 
-/// Changes the limit of memory, unless there is none: nothing may fail in [`making_small_values`].
+/// Changes the limit of memory, unless there is none: nothing may fail in [`making_values`].
 fn limit_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
     if lua.set_memory_limit(len)? == NO_LIMIT {
         lua.set_memory_limit(NO_LIMIT)?;
@@ -108,14 +112,14 @@ fn limit_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
     Ok(())
 }
 
-/// Calls `make`, which makes values of about `len` bytes and runs no Lua. If they are small, it has no
-/// limit of memory: under a limit `mlua` protects each call, which costs more than the value.
-pub(super) fn making_small_values<T>(
+/// Calls `make`, which makes values from `len` bytes of text and runs no Lua. If they are sure to fit,
+/// it has no limit of memory: under a limit `mlua` protects each call, which costs more than the value.
+pub(super) fn making_values<T>(
     lua: &Lua,
     len: usize,
     make: impl FnOnce() -> mlua::Result<T>,
 ) -> mlua::Result<T> {
-    if len > WORK_LEN_MAX || lua.used_memory() > heap::len_max() / 2 {
+    if lua.used_memory() + len * VALUE_LEN_PER_BYTE > heap::len_max() / 2 {
         return make();
     }
     let limit = lua.set_memory_limit(NO_LIMIT)?;

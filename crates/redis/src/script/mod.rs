@@ -16,7 +16,7 @@
 //! | `pool`, `vm`, `prelude.lua` | the Lua states and their stacks; one state; its globals |
 //! | `owner`, `turns`, `overruns` | whose script it is; which scripts run at the same time; how long they may hold others up |
 //! | `deadline`, `heap`, `limits`, `kill` | the time of scripts; their memory; how a script is held to its limits; `SCRIPT KILL` |
-//! | `arguments`, `errors`, `values`, `tables` | what passes between Lua and Rust |
+//! | `arguments`, `errors`, `values`, `tables`, `words` | what passes between Lua and Rust |
 //! | `string_library`, `pattern` | Lua's own functions, in versions that can be interrupted |
 //! | `cache` | the scripts that a server knows |
 //! | `undo.lua` | puts back what a call has changed in the variables of its library |
@@ -52,6 +52,7 @@ mod tables;
 mod turns;
 mod values;
 mod vm;
+mod words;
 
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
 pub(crate) use deadline::{passed_short_limit, used_time, with_extension};

@@ -1,6 +1,6 @@
 //! Reads and writes MessagePack for scripts' library `cmsgpack`. Binary data, dates and extensions are no part of it, as in Redis.
 
-use mlua::{Lua, MultiValue, Table, Value};
+use mlua::{Lua, LuaString, MultiValue, Table, Value};
 use rmp::{Marker, encode};
 
 use super::arguments::Arguments;
@@ -31,18 +31,18 @@ struct Encoder<'l> {
 
 impl Encoder<'_> {
     fn write(&mut self, value: &Value, depth: usize) -> mlua::Result<()> {
-        let len = value.as_string().map_or(0, |text| text.as_bytes().len());
-        limits::check_len(self.lua, self.out.len() + len)?;
+        let text = value.as_string().map(LuaString::as_bytes);
+        let text = text.as_deref().unwrap_or_default();
+        limits::check_len(self.lua, self.out.len() + text.len())?;
         let out = &mut self.out;
         let written = match value {
             Value::Boolean(is_true) => encode::write_bool(out, *is_true)
                 .map_err(encode::ValueWriteError::InvalidMarkerWrite),
             Value::Integer(number) => encode::write_sint(out, *number).map(drop),
             Value::Number(number) => write_float(out, *number),
-            Value::String(text) => {
-                let text = text.as_bytes();
+            Value::String(_) => {
                 let written = encode::write_str_len(out, count(text.len())?).map(drop);
-                out.extend_from_slice(&text);
+                out.extend_from_slice(text);
                 written
             }
             Value::Table(table) if depth < PACKED_DEPTH_MAX => {
@@ -92,15 +92,14 @@ fn write_float(out: &mut Vec<u8>, number: f64) -> Result<(), encode::ValueWriteE
     }
 }
 
-fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<mlua::LuaString> {
+fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<LuaString> {
     let args = Arguments::new(lua, args)?;
     if args.count() == 0 {
         return Err(args.error(0, "MessagePack pack needs input."));
     }
     let mut encoder = Encoder { lua, out: Vec::new() };
-    for index in 1..=args.count() {
-        encoder.write(args.get(index).unwrap_or(&Value::Nil), 0)?;
-    }
+    // The only values that it makes are keys, which Lua has already.
+    limits::making_values(lua, 0, || args.all().iter().try_for_each(|arg| encoder.write(arg, 0)))?;
     lua.create_string(encoder.out)
 }
 
@@ -274,9 +273,12 @@ fn unpack_some(
     let count_max = if reads_all { usize::MAX } else { count_max };
     let mut decoder = Decoder { lua, rest, open: Vec::new() };
     let mut found = Vec::new();
-    while !decoder.rest.is_empty() && found.len() < count_max {
-        found.push(decoder.decode(found.len())?);
-    }
+    limits::making_values(lua, rest.len(), || {
+        while !decoder.rest.is_empty() && found.len() < count_max {
+            found.push(decoder.decode(found.len())?);
+        }
+        Ok(())
+    })?;
     if !reads_all {
         let is_end = decoder.rest.is_empty();
         let next = text.len() - decoder.rest.len();

@@ -5,6 +5,8 @@ local error, pcall, rawget, rawset, select, tonumber, type = error, pcall, rawge
 local collectgarbage, gcinfo, load, newproxy, tostring, unpack = collectgarbage, gcinfo, load, newproxy, tostring, unpack
 local concat, foreach, foreachi, insert, remove, sort = table.concat, table.foreach, table.foreachi, table.insert, table.remove, table.sort
 local modf, match, sub = math.modf, string.match, string.sub
+local packing = math.packing
+math.packing = nil
 local real = _G
 local base = {}
 for _, name in ipairs({"assert", "gcinfo", "getmetatable", "ipairs", "next", "pairs", "rawequal", "rawget", "rawset", "select",
@@ -345,7 +347,8 @@ base.setmetatable(base, {
 base.setmetatable(globals, {__index = base, __newindex = locked, __metatable = false})
 
 -- A library that registers its functions has no `redis.call`, and so no `redis.pcall`.
-local redis, redis_call, protected = host.redis, host.call, host.protected
+local redis, protected = host.redis, host.protected
+local redis_call = packing(host.call, protected)
 function redis.pcall(...)
     return redis.call(protected, ...)
 end

@@ -3,32 +3,38 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use mlua::{BorrowedBytes, Function, LightUserData, Lua, LuaString, MultiValue, Table, Value};
-use resp::{Arg, Protocol, Reply, read_reply};
+use mlua::{BString, Function, LightUserData, Lua, LuaString, MultiValue, Table, Value};
+use resp::{Arg, Protocol, Reply, Writer, read_reply};
 use scoped_tls_hkt::scoped_thread_local;
 use sha1::{Digest, Sha1};
-use smallvec::SmallVec;
 
 use super::arguments::{Arguments, function};
-use super::errors::error_reply;
+use super::errors::{command_error, error_reply};
 use super::limits::{self, WORK_LEN_MAX};
 use super::source::hex_of;
 use super::values;
+use super::words::{Words, recycle};
+use crate::base::REDIS_VERSION;
 use crate::base::failure::{Failure, Outcome};
-use crate::base::{REDIS_VERSION, digits};
 
 const NO_WORD: &str = "ERR Lua redis lib command arguments must be strings or integers";
 
-/// Most commands have fewer arguments.
-const USUAL_ARG_COUNT: usize = 8;
+/// Between two commands a state keeps the memory for so many arguments, and bytes of a reply.
+const KEPT_ARG_COUNT_MAX: usize = 64;
+const KEPT_REPLY_LEN_MAX: usize = 4096;
 
 /// The first argument with which `redis.pcall` calls `redis.call`. No script can get this value.
 pub(super) const PROTECTED: LightUserData = LightUserData(std::ptr::dangling_mut());
 
 /// The server, as a running script sees it.
 pub(crate) trait Commands {
-    /// Executes a command, and returns its reply.
-    fn execute(&mut self, args: Vec<Arg<'_>>, protocol: Protocol) -> Vec<u8>;
+    /// Executes a command, and appends its reply. Returns the memory of `args`.
+    fn execute<'a>(
+        &mut self,
+        args: Vec<Arg<'a>>,
+        protocol: Protocol,
+        reply: &mut Vec<u8>,
+    ) -> Vec<Arg<'a>>;
 
     /// Returns whether the script's user may have it give a command.
     fn is_allowed(&mut self, args: Vec<Arg<'_>>) -> Outcome<bool>;
@@ -44,7 +50,7 @@ pub(crate) trait Commands {
 }
 
 /// Executes or checks a command of the running script, and returns the result.
-type Execute<'e> = dyn FnMut(&Lua, &Arguments<'_>, Purpose) -> mlua::Result<Value> + 'e;
+type Execute<'e> = dyn FnMut(&Lua, &Words<'_>, Purpose) -> mlua::Result<Value> + 'e;
 
 // It is empty while a command runs, so a script that runs on this thread meanwhile cannot reach it.
 scoped_thread_local!(static mut EXECUTE: for<'e> &'e mut Execute<'e>);
@@ -61,6 +67,22 @@ enum Purpose {
 enum OnError {
     Raise,
     Return,
+}
+
+/// The memory that all commands of a state's scripts use in turn.
+#[derive(Debug, Default)]
+pub(super) struct CallBuffers {
+    args: Vec<Arg<'static>>,
+    reply: Vec<u8>,
+}
+
+impl CallBuffers {
+    fn clear(&mut self) {
+        self.reply.clear();
+        if self.args.capacity() > KEPT_ARG_COUNT_MAX || self.reply.capacity() > KEPT_REPLY_LEN_MAX {
+            *self = Self::default();
+        }
+    }
 }
 
 /// The version of the protocol whose replies a script wants.
@@ -96,7 +118,9 @@ pub(super) fn library(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Result<Tabl
     for (name, tag) in [("error_reply", "err"), ("status_reply", "ok")] {
         redis.set(name, function(lua, move |lua, args| tagged(lua, &args, tag))?)?;
     }
-    let check = |lua: &Lua, args: Arguments<'_>| in_script(lua, &args, Purpose::CheckPermissions);
+    let check = |lua: &Lua, args: Arguments<'_>| {
+        in_script(lua, &Words::new(b"", args.all()), Purpose::CheckPermissions)
+    };
     redis.set("acl_check_cmd", function(lua, check)?)?;
     redis.set("sha1hex", function(lua, sha1hex)?)?;
     let log = function(lua, |_, args| {
@@ -179,90 +203,86 @@ pub(super) fn sha1_in_time(lua: &Lua, text: &[u8]) -> mlua::Result<String> {
 }
 
 /// Calls `run`, in which `redis.call` goes to `commands`.
-pub(super) fn with_commands<T>(commands: &mut impl Commands, run: impl FnOnce() -> T) -> T {
-    let mut execute = |lua: &Lua, args: &Arguments<'_>, purpose| match purpose {
-        Purpose::Call(protocol, on_error) => call(lua, args, protocol, commands, on_error),
-        Purpose::CheckPermissions => is_allowed(lua, args, commands).map(Value::Boolean),
+pub(super) fn with_commands<T>(
+    commands: &mut impl Commands,
+    buffers: &mut CallBuffers,
+    run: impl FnOnce() -> T,
+) -> T {
+    let mut execute = |lua: &Lua, words: &Words<'_>, purpose| match purpose {
+        Purpose::Call(protocol, on_error) => {
+            let value = call(lua, words, protocol, commands, buffers)
+                .and_then(|()| reply_to_lua(lua, &buffers.reply, protocol, on_error));
+            buffers.clear();
+            value
+        }
+        Purpose::CheckPermissions => is_allowed(lua, words, commands).map(Value::Boolean),
     };
     EXECUTE.set(&mut execute, run)
 }
 
-/// Returns `redis.call`.
+/// Returns the part of `redis.call` that `packed_call.c` calls.
 pub(super) fn call_function(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Result<Function> {
     let protocol = protocol.clone();
-    lua.create_function(move |lua, mut args: MultiValue| {
-        let mut on_error = OnError::Raise;
-        if args.front().and_then(Value::as_light_userdata) == Some(PROTECTED) {
-            args.pop_front();
-            on_error = OnError::Return;
-        }
-        let args = Arguments::new(lua, args)?;
-        in_script(lua, &args, Purpose::Call(protocol.get(), on_error))
+    lua.create_function(move |lua, (is_protected, packed, rest): (bool, BString, MultiValue)| {
+        limits::check(lua)?;
+        let on_error = if is_protected { OnError::Return } else { OnError::Raise };
+        in_script(lua, &Words::new(&packed, &rest), Purpose::Call(protocol.get(), on_error))
     })
 }
 
-fn in_script(lua: &Lua, args: &Arguments<'_>, purpose: Purpose) -> mlua::Result<Value> {
+fn in_script(lua: &Lua, words: &Words<'_>, purpose: Purpose) -> mlua::Result<Value> {
     if !EXECUTE.is_set() {
         // The `__tostring` of an error runs after its script.
         return Err(mlua::Error::runtime("the script has ended"));
     }
-    EXECUTE.with(|execute| execute(lua, args, purpose))
+    EXECUTE.with(|execute| execute(lua, words, purpose))
 }
 
 /// `redis.acl_check_cmd`.
-fn is_allowed(lua: &Lua, args: &Arguments<'_>, commands: &mut impl Commands) -> mlua::Result<bool> {
-    let texts: Vec<_> =
-        args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)).collect();
-    limits::check_memory(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
-    let words = words_of(args.all(), &texts).ok_or_else(|| error_reply(lua, NO_WORD))?;
-    commands.is_allowed(words).map_err(|Failure(text)| error_reply(lua, text.as_bytes()))
+fn is_allowed(lua: &Lua, words: &Words<'_>, commands: &mut impl Commands) -> mlua::Result<bool> {
+    limits::check_memory(lua, words.len())?;
+    let args = words.to_args(Vec::new()).ok_or_else(|| error_reply(lua, NO_WORD))?;
+    commands.is_allowed(args).map_err(|Failure(text)| error_reply(lua, text.as_bytes()))
 }
 
+/// Executes a command, and leaves its reply in `buffers`.
 fn call(
     lua: &Lua,
-    args: &Arguments<'_>,
+    words: &Words<'_>,
     protocol: Protocol,
     commands: &mut impl Commands,
+    buffers: &mut CallBuffers,
+) -> mlua::Result<()> {
+    // One long text can be thousands of arguments, and one large value the value of as many keys.
+    limits::check_memory(lua, words.len())?;
+    let reply = &mut buffers.reply;
+    match words.to_args(std::mem::take(&mut buffers.args)) {
+        Some(args) => buffers.args = recycle(commands.execute(args, protocol, reply)),
+        None => Writer::new(reply, protocol).error(NO_WORD),
+    }
+    limits::check_len(lua, reply.len())?;
+    limits::reserve(lua, reply.len(), |len| commands.reserve(len))
+}
+
+/// Returns a command's reply as a Lua value, or raises it.
+fn reply_to_lua(
+    lua: &Lua,
+    reply: &[u8],
+    protocol: Protocol,
     on_error: OnError,
 ) -> mlua::Result<Value> {
-    // One long text can be thousands of arguments, and one large value the value of as many keys.
-    let mut texts = SmallVec::<_, USUAL_ARG_COUNT>::new();
-    texts.extend(args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)));
-    limits::check_memory(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
-    let reply = match words_of(args.all(), &texts) {
-        Some(words) => commands.execute(words, protocol),
-        None => format!("-{NO_WORD}\r\n").into_bytes(),
-    };
-    limits::check_len(lua, reply.len())?;
-    limits::reserve(lua, reply.len(), |len| commands.reserve(len))?;
-    match read_reply(&reply) {
+    match read_reply(reply) {
         Ok(Some((Reply::Error(text), _))) if on_error == OnError::Raise => {
-            Err(error_reply(lua, text))
+            Err(command_error(lua, text))
         }
         Ok(Some((Reply::Integer(number), _))) => Ok(Value::Number(number as f64)),
         Ok(Some((Reply::Array(items), _))) if reply.starts_with(b"~") => {
             values::set_to_lua(lua, &items)
         }
         Ok(Some((parsed, _))) => {
-            limits::making_small_values(lua, reply.len(), || values::to_lua(lua, &parsed, protocol))
+            limits::making_values(lua, reply.len(), || values::to_lua(lua, &parsed, protocol))
         }
         Ok(None) => Ok(Value::Nil),
         Err(_) => Err(mlua::Error::runtime("a reply cannot be read")),
     }
-}
-
-/// Returns the words of a script's command, if all are texts or numbers. `texts` has the bytes of
-/// those that are texts.
-fn words_of<'t>(args: &MultiValue, texts: &'t [Option<BorrowedBytes>]) -> Option<Vec<Arg<'t>>> {
-    let mut words: Vec<Arg<'t>> = Vec::with_capacity(args.len());
-    for (arg, text) in args.iter().zip(texts) {
-        words.push(match (arg, text) {
-            (_, Some(text)) => Arg::from(&**text),
-            #[allow(clippy::cast_precision_loss, reason = "it was a float")]
-            (Value::Integer(number), _) => digits::shortest(*number as f64).into_bytes().into(),
-            (Value::Number(number), _) => digits::shortest(*number).into_bytes().into(),
-            _ => return None,
-        });
-    }
-    Some(words)
 }

@@ -349,7 +349,6 @@ impl Substitution<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::arguments::prepare;
     use super::super::errors::catch;
     use super::*;
 
@@ -394,7 +393,6 @@ mod tests {
     const TEXT_BYTES: &[u8] = b"aaaabbb11AF()]-%.^ \x0b\n\0\x7f\xe9";
 
     fn compare_function(lua: &Lua) -> mlua::Result<Function> {
-        prepare(lua)?;
         let copy = "local all = {max = math.max, min = math.min} \
             for name, value in pairs(string) do all[name] = value end return all";
         let [theirs, ours]: [Table; 2] = [lua.load(copy).eval()?, lua.load(copy).eval()?];

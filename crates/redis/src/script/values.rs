@@ -9,7 +9,7 @@
 //! | float, map, set (RESP3) | a table with `double`, `map` or `set` |
 //! | no value | `false`, or `nil` after `redis.setresp(3)` |
 
-use mlua::{Lua, Table, Value};
+use mlua::{Either, IntoLua, Lua, LuaString, Table, Value};
 use resp::{Protocol, Reply, Writer};
 
 use super::limits;
@@ -19,14 +19,55 @@ use crate::base::memory_limits::{REPLY_LEN_MAX, fits_request};
 /// How deeply tables may contain each other in a reply.
 const DEPTH_MAX: usize = 32;
 
+/// A text of up to so many bytes is checked for UTF-8 faster than `mlua` makes a handle for it.
+const SHORT_TEXT_LEN_MAX: usize = 1024;
+
+/// Most items of an array that is made in one step. It needs no look at the clock for short texts.
+const SHORT_ARRAY_COUNT_MAX: usize = 128;
+
+/// Returns bytes as a `str`, if they are short. `mlua` gives only that type to Lua without a handle.
+fn as_short_str(bytes: &[u8]) -> Option<&str> {
+    if bytes.len() > SHORT_TEXT_LEN_MAX { None } else { str::from_utf8(bytes).ok() }
+}
+
+/// Returns bytes as what becomes a Lua string at the least cost.
+pub(super) fn text(bytes: &[u8]) -> impl IntoLua {
+    as_short_str(bytes).map_or_else(|| Either::Right(LuaString::wrap(bytes)), Either::Left)
+}
+
+/// An item of an array that is converted when its turn has come.
+struct Item<'r>(&'r Reply<'r>, Protocol);
+
+impl IntoLua for Item<'_> {
+    fn into_lua(self, lua: &Lua) -> mlua::Result<Value> {
+        to_lua(lua, self.0, self.1)
+    }
+}
+
+/// Returns the items of an array as a table.
+fn array_to_lua(lua: &Lua, items: &[Reply<'_>], protocol: Protocol) -> mlua::Result<Table> {
+    let may_have_holes = protocol == Protocol::Resp3;
+    if may_have_holes || !(1..=SHORT_ARRAY_COUNT_MAX).contains(&items.len()) {
+        let table = lua.create_table()?;
+        for (index, item) in items.iter().enumerate() {
+            table.raw_set(index + 1, Item(item, protocol))?;
+        }
+        return Ok(table);
+    }
+    // The table gets the size to which it would have grown, because `#` depends on that once a
+    // script has made a hole.
+    lua.create_sequence_from((0..items.len().next_power_of_two()).map(|index| {
+        Some(match items.get(index)? {
+            Reply::Bulk(bytes) if let Some(text) = as_short_str(bytes) => Either::Left(text),
+            item => Either::Right(Item(item, protocol)),
+        })
+    }))
+}
+
 /// Returns a reply as a Lua value.
 pub(super) fn to_lua(lua: &Lua, reply: &Reply<'_>, protocol: Protocol) -> mlua::Result<Value> {
     limits::check(lua)?;
-    let tagged = |tag: &str, text: &[u8]| {
-        let table = lua.create_table()?;
-        table.raw_set(tag, lua.create_string(text)?)?;
-        Ok(Value::Table(table))
-    };
+    let tagged = |tag: &str, bytes| lua.create_table_from([(tag, text(bytes))]).map(Value::Table);
     match reply {
         Reply::Simple(text) => tagged("ok", text),
         Reply::Error(text) => tagged("err", text),
@@ -39,13 +80,7 @@ pub(super) fn to_lua(lua: &Lua, reply: &Reply<'_>, protocol: Protocol) -> mlua::
         Reply::Null if protocol == Protocol::Resp3 => Ok(Value::Nil),
         Reply::Null => Ok(Value::Boolean(false)),
         Reply::Boolean(is_true) => Ok(Value::Boolean(*is_true)),
-        Reply::Array(items) => {
-            let table = lua.create_table()?;
-            for (index, item) in items.iter().enumerate() {
-                table.raw_set(index + 1, to_lua(lua, item, protocol)?)?;
-            }
-            Ok(Value::Table(table))
-        }
+        Reply::Array(items) => array_to_lua(lua, items, protocol).map(Value::Table),
         Reply::Map(pairs) => {
             let (outer, table) = (lua.create_table()?, lua.create_table()?);
             for (key, value) in pairs {
@@ -76,8 +111,19 @@ pub(super) fn check_reply_len(len: usize) -> mlua::Result<()> {
     Ok(())
 }
 
-/// Appends a Lua value as a reply.
-pub(super) fn write(
+/// Appends a script's result as a reply.
+pub(super) fn write_reply(
+    lua: &Lua,
+    value: &Value,
+    script_protocol: Protocol,
+    writer: &mut Writer<'_>,
+) -> mlua::Result<()> {
+    let mut write_all = || write(lua, value, script_protocol, writer, 0);
+    // The only new values are the names of the tags that a table may have.
+    if value.is_table() { limits::making_values(lua, 0, write_all) } else { write_all() }
+}
+
+fn write(
     lua: &Lua,
     value: &Value,
     script_protocol: Protocol,
@@ -86,10 +132,11 @@ pub(super) fn write(
 ) -> mlua::Result<()> {
     // A small table that contains itself, or one text many times, is a huge reply.
     limits::check(lua)?;
-    let len = value.as_string().map_or(0, |text| text.as_bytes().len());
-    check_reply_len(writer.written_len() + len)?;
+    let bytes = value.as_string().map(LuaString::as_bytes);
+    let bytes = bytes.as_deref().unwrap_or_default();
+    check_reply_len(writer.written_len() + bytes.len())?;
     match value {
-        Value::String(text) => writer.bulk(&*text.as_bytes()),
+        Value::String(_) => writer.bulk(bytes),
         Value::Integer(number) => writer.integer(*number),
         #[allow(clippy::cast_possible_truncation, reason = "numbers are cut to integers")]
         Value::Number(number) => writer.integer(*number as i64),
@@ -160,13 +207,12 @@ fn write_table(
             both.try_for_each(|item| write(lua, &item, script_protocol, writer, depth + 1))
         });
     }
+    // An item that is read as a boolean needs no handle.
     let mut item_count = 0;
-    while !table.raw_get::<Value>(item_count + 1)?.is_nil() {
-        limits::check(lua)?;
+    table.for_each_value(|_: bool| {
         item_count += 1;
-    }
+        limits::check(lua)
+    })?;
     writer.array(item_count);
-    (1..=item_count).try_for_each(|index| {
-        write(lua, &table.raw_get(index)?, script_protocol, writer, depth + 1)
-    })
+    table.for_each_value(|item| write(lua, &item, script_protocol, writer, depth + 1))
 }

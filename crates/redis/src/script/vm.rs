@@ -7,12 +7,12 @@ use lru::LruCache;
 use mlua::{Function, Lua, LuaOptions, LuaString, RegistryKey, StdLib, Table, Value};
 use resp::{Arg, Protocol, Writer};
 
-use super::arguments::{self, Arguments, function};
+use super::arguments::{Arguments, function};
 use super::errors::{self, Caught, NO_MEMORY};
 use super::json_settings::Shared;
 use super::kill::KILLED;
 use super::limits::{self, TOO_LONG};
-use super::redis_library::{self, Commands, ScriptProtocol};
+use super::redis_library::{self, CallBuffers, Commands, ScriptProtocol};
 use super::source::{self, Script};
 use super::{bit, deadline, json, msgpack, random, string_library, structs, values};
 use crate::base::memory_limits::lone_request_len_max;
@@ -108,6 +108,7 @@ pub(super) struct Vm {
     /// What the script has chosen for `cjson`.
     json_settings: Shared,
     protocol: ScriptProtocol,
+    buffers: CallBuffers,
     /// Compiled scripts with the lengths of their sources, by their hashes. They are in the
     /// registry, because Rust can hold only 8,000 values and `redis.call` may need nearly all.
     functions: LruCache<String, (RegistryKey, usize), RandomState>,
@@ -156,7 +157,6 @@ impl Vm {
         let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::default())?;
         limits::start(&lua)?;
-        arguments::prepare(&lua)?;
         string_library::install(&lua, &lua.globals().get("string")?, &lua.globals().get("math")?)?;
         let (json_settings, protocol) = (Shared::default(), ScriptProtocol::default());
         let (host, redis) = (host_functions(&lua)?, redis_library::library(&lua, &protocol)?);
@@ -188,6 +188,7 @@ impl Vm {
             recover,
             json_settings,
             protocol,
+            buffers: CallBuffers::default(),
             functions: LruCache::unbounded_with_hasher(RandomState::default()),
             sources_len: 0,
             lua,
@@ -238,19 +239,21 @@ impl Vm {
         let (keys, arguments) = self.tables_of(script)?;
         limits::start_again(&self.lua)?;
         random::seed_script(None);
-        let (is_done, value): (bool, Value) = redis_library::with_commands(commands, || {
-            let Some(name) = script.function else {
-                return self.run.call((function, keys, arguments));
-            };
-            let name = self.lua.create_string(name.to_ascii_lowercase())?;
-            self.call_function.call((function, name, keys, arguments))
-        })?;
+        let buffers = &mut self.buffers;
+        let (is_done, value): (bool, Value) =
+            redis_library::with_commands(commands, buffers, || {
+                let Some(name) = script.function else {
+                    return self.run.call((function, keys, arguments));
+                };
+                let name = self.lua.create_string(name.to_ascii_lowercase())?;
+                self.call_function.call((function, name, keys, arguments))
+            })?;
         if !is_done {
             let name = script.function.map_or(sha, String::from_utf8_lossy);
             return Err(self.failure(value, &name, Origin::of(script), out.len())?);
         }
         let mut writer = Writer::new(out, script.protocol);
-        Ok(values::write(&self.lua, &value, self.protocol.get(), &mut writer, 0)?)
+        Ok(values::write_reply(&self.lua, &value, self.protocol.get(), &mut writer)?)
     }
 
     /// Runs the source of a library, and returns the functions that it registers.
@@ -289,9 +292,10 @@ impl Vm {
             return Ok((self.table_in_time(keys)?, self.table_in_time(args)?));
         }
         // These take no time to speak of.
-        let table =
-            |texts: &[Arg<'_>]| self.lua.create_sequence_from(texts.iter().map(LuaString::wrap));
-        limits::making_small_values(&self.lua, len, || Ok((table(keys)?, table(args)?)))
+        let table = |texts: &[Arg<'_>]| {
+            self.lua.create_sequence_from(texts.iter().map(|it| values::text(it)))
+        };
+        limits::making_values(&self.lua, len, || Ok((table(keys)?, table(args)?)))
     }
 
     /// Returns a table of texts, unless the script's time ends first.
