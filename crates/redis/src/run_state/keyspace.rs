@@ -4,10 +4,11 @@
 //! together. Commands that follow see them. A value is copied when it first changes, and edited in
 //! place from then on. After a savepoint the overlay also keeps what it needs to go back.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashSet};
 
 use budget::Exit;
 use collections::{Keys, PresentValue, Saved, Written};
+use foldhash::HashMap;
 use foldhash::fast::FixedState;
 use names::{Name, PagesId, is_page};
 use records::Extent;
@@ -23,6 +24,7 @@ use crate::peers::receivers::ReceiverCounts;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
 use crate::queries::{Asker, Inquiry, ListedChange, RunView};
+use crate::run_state::changes::{self, Changes};
 use crate::run_state::guard::Guard;
 use crate::run_state::memory::RunMemory;
 use crate::run_state::read_cache::ReadCache;
@@ -52,12 +54,15 @@ pub(crate) fn too_long() -> Failure {
 /// What a change takes besides its key and value.
 const CHANGE_HEAD_LEN: usize = 64;
 
+/// A larger table of undo notes is not reused, because emptying it takes time for each place.
+const KEPT_UNDO_COUNT_MAX: usize = 64;
+
 const NO_SERVERS: &str = "ERR there are no servers to ask";
 
 /// Keys that a command can read and change, by their [names].
 pub(crate) struct Keyspace<'a> {
     pub(crate) source: ReadCache<'a>,
-    pub(crate) changes: BTreeMap<Name, Written>,
+    pub(crate) changes: Changes,
     /// Bytes of the changes, and the most that they may have.
     pub(super) len: usize,
     pub(super) len_max: usize,
@@ -75,6 +80,8 @@ pub(crate) struct Keyspace<'a> {
     pub(crate) event_log: Option<Box<EventLog>>,
     pub(crate) now_ms: u64,
     savepoint: Option<Savepoint>,
+    /// The way back for each change that is older than the savepoint, by its position.
+    undos: HashMap<usize, Undo>,
     /// Why none of the changes may be written.
     pub(crate) refusal: Option<Failure>,
     /// What the running script may use.
@@ -90,18 +97,19 @@ pub(crate) struct Keyspace<'a> {
 #[derive(Debug)]
 struct Savepoint {
     len: usize,
+    /// Later changes need no undo notes: they are cut off.
+    change_count: usize,
     notice_count: usize,
     event_count: usize,
     /// Bytes of the changes that were changed again. The way back keeps at most these.
     replaced_len: usize,
-    undos: BTreeMap<Vec<u8>, Undo>,
 }
 
 /// The way back for one key: restore `replaced`, then apply `edits` from the last to the first.
 #[derive(Debug, Default)]
 struct Undo {
-    /// The key's entry in the changes, if any, when it was first replaced as a whole.
-    replaced: Option<Option<Written>>,
+    /// The key's change when it was first replaced as a whole.
+    replaced: Option<Written>,
     /// The inverses of the edits before that, and their bytes.
     edits: Vec<ValueEdit>,
     edits_len: usize,
@@ -111,10 +119,16 @@ pub(super) fn change_len(key: &[u8], written: &Written) -> usize {
     CHANGE_HEAD_LEN + key.len() + written.as_ref().map_or(0, |(value, _)| value.len())
 }
 
-/// Returns what must be noted about a change to `key`, unless its way back is complete.
-fn open_undo<'s>(savepoint: &'s mut Option<Savepoint>, key: &[u8]) -> Option<&'s mut Undo> {
-    // The way back to no changes needs no notes.
-    let undo = savepoint.as_mut().filter(|it| it.len > 0)?.undos.entry(key.to_vec()).or_default();
+/// Returns what must be noted about the change at `index`, unless its way back is complete.
+fn open_undo<'u>(
+    savepoint: Option<&Savepoint>,
+    undos: &'u mut HashMap<usize, Undo>,
+    index: usize,
+) -> Option<&'u mut Undo> {
+    if index >= savepoint?.change_count {
+        return None;
+    }
+    let undo = undos.entry(index).or_default();
     undo.replaced.is_none().then_some(undo)
 }
 
@@ -124,7 +138,7 @@ impl<'a> Keyspace<'a> {
         Self {
             changes_len_max: source.records.stored.allowance().changes_len,
             source,
-            changes: BTreeMap::new(),
+            changes: Changes::default(),
             len: 0,
             len_max,
             new_ids: HashSet::default(),
@@ -135,6 +149,7 @@ impl<'a> Keyspace<'a> {
             event_log: None,
             now_ms: 0,
             savepoint: None,
+            undos: HashMap::default(),
             refusal: None,
             guard: Guard::default(),
             asker: None,
@@ -149,9 +164,10 @@ impl<'a> Keyspace<'a> {
         let notices = std::mem::take(&mut self.notices);
         let event_log = self.event_log.take();
         self.reduce_page_changes();
-        for (key, written) in &mut self.changes {
-            self.source.records.write(key, written.take());
-        }
+        let records = &mut self.source.records;
+        changes::drain_sorted(std::mem::take(&mut self.changes), |key, written| {
+            records.write(key, written);
+        });
         if let Some(log) = event_log {
             log.finish(&mut self.source.records);
         }
@@ -257,7 +273,7 @@ impl<'a> Keyspace<'a> {
 
     /// Takes a key's change out. There must be no savepoint.
     pub(super) fn forget(&mut self, key: &[u8]) {
-        self.len -= self.changes.remove(key).map_or(0, |written| change_len(key, &written));
+        self.len -= self.changes.swap_remove(key).map_or(0, |written| change_len(key, &written));
     }
 
     fn is_live(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool> {
@@ -274,18 +290,31 @@ impl<'a> Keyspace<'a> {
 
     #[inline]
     fn store(&mut self, key: &[u8], written: Written) -> Outcome<()> {
-        self.recount(self.len_of(key), change_len(key, &written))?;
-        self.replace(key, written)
+        let old = self.changes.get_full(key);
+        let index = old.map(|(index, ..)| index);
+        let old_len = old.map_or(0, |(.., old)| change_len(key, old));
+        self.recount(old_len, change_len(key, &written))?;
+        self.replace(key, index, written)
     }
 
-    fn replace(&mut self, key: &[u8], written: Written) -> Outcome<()> {
+    /// Gives a key its change. `index` is the position of its earlier one.
+    fn replace(&mut self, key: &[u8], index: Option<usize>, written: Written) -> Outcome<()> {
         self.note_change(key);
         let is_new = written.is_some() && self.is_new(key)?;
-        let old = self.changes.insert(Name::from(key), written);
-        self.log_change(key, is_new);
-        if let Some(undo) = open_undo(&mut self.savepoint, key) {
-            undo.replaced = Some(old);
+        if let Some(index) = index
+            && let Some((_, change)) = self.changes.get_index_mut(index)
+        {
+            let old = std::mem::replace(change, written);
+            if let Some(undo) = open_undo(self.savepoint.as_ref(), &mut self.undos, index) {
+                undo.replaced = Some(old);
+            }
+        } else {
+            if self.changes.capacity() == 0 {
+                self.changes = changes::take_spare();
+            }
+            self.changes.insert(Name::from(key), written);
         }
+        self.log_change(key, is_new);
         Ok(())
     }
 
@@ -294,13 +323,13 @@ impl<'a> Keyspace<'a> {
         let old_len = self.len_of(key);
         self.recount(old_len, change_len(key, &None) + edit.len)?;
         self.note_change(key);
-        let Some(Some(written)) = self.changes.get_mut(key) else {
+        let Some((index, _, Some(written))) = self.changes.get_full_mut(key) else {
             unreachable!("only a present value is edited")
         };
-        match open_undo(&mut self.savepoint, key) {
+        match open_undo(self.savepoint.as_ref(), &mut self.undos, index) {
             // The way back must not grow much larger than the value.
             Some(undo) if undo.edits_len > written.0.len() => {
-                undo.replaced = Some(Some(Some(written.clone())));
+                undo.replaced = Some(Some(written.clone()));
             }
             Some(undo) => {
                 undo.edits.push(edit.inverse(written));
@@ -381,13 +410,13 @@ impl Keyspace<'_> {
         let new_len = change_len(from, &None) + change_len(to, moved);
         self.recount(self.len_of(from) + self.len_of(to), new_len)?;
         self.note_change(from);
-        let old = self.changes.insert(Name::from(from), None);
+        let (index, old) = self.changes.insert_full(Name::from(from), None);
         let is_new = false;
         self.log_change(from, is_new);
-        if let Some(undo) = open_undo(&mut self.savepoint, from) {
-            undo.replaced = Some(old.clone());
+        if let Some(undo) = open_undo(self.savepoint.as_ref(), &mut self.undos, index) {
+            undo.replaced.clone_from(&old);
         }
-        self.replace(to, old.unwrap_or(stored))
+        self.replace(to, self.changes.get_index_of(to), old.unwrap_or(stored))
     }
 
     /// Says how much memory a part of the request needs now. It fails if the request is refused as
@@ -509,36 +538,48 @@ impl Keyspace<'_> {
         let notice_count = self.notices.len();
         self.savepoint = Some(Savepoint {
             len: self.len,
+            change_count: self.changes.len(),
             notice_count,
             event_count: self.event_log.as_ref().map_or(0, |log| log.count()),
             replaced_len: 0,
-            undos: BTreeMap::new(),
         });
     }
 
     /// Keeps or undoes the changes since the savepoint.
     pub(crate) fn end_savepoint(&mut self, is_undone: bool) {
-        let Some(Savepoint { len, notice_count, event_count, undos, .. }) =
-            self.savepoint.take().filter(|_| is_undone)
-        else {
-            return;
-        };
-        self.len = len;
-        self.notices.truncate(notice_count);
+        let Some(savepoint) = self.savepoint.take() else { return };
+        if is_undone {
+            self.undo(&savepoint);
+        } else if self.undos.capacity() > KEPT_UNDO_COUNT_MAX {
+            self.undos = HashMap::default();
+        } else {
+            self.undos.clear();
+        }
+    }
+
+    fn undo(&mut self, savepoint: &Savepoint) {
+        self.len = savepoint.len;
+        self.notices.truncate(savepoint.notice_count);
         if let Some(log) = &mut self.event_log {
-            log.truncate(event_count);
+            log.truncate(savepoint.event_count);
         }
-        if len == 0 {
-            std::mem::take(&mut self.changes).keys().for_each(|key| self.note_change(key));
-        }
-        for (key, Undo { replaced, edits, .. }) in undos {
+        while self.changes.len() > savepoint.change_count
+            && let Some((key, _)) = self.changes.pop()
+        {
             self.note_change(&key);
-            let present = self.changes.remove(&*key);
-            let Some(mut written) = replaced.unwrap_or(present) else { continue };
-            if let Some(written) = &mut written {
-                edits.iter().rev().for_each(|edit| edit.apply(written));
+        }
+        for (index, Undo { replaced, edits, .. }) in std::mem::take(&mut self.undos) {
+            let Some((key, change)) = self.changes.get_index_mut(index) else {
+                unreachable!("no change is taken out during a savepoint")
+            };
+            if let Some(replaced) = replaced {
+                *change = replaced;
             }
-            self.changes.insert(key.into(), written);
+            if let Some(value) = change {
+                edits.iter().rev().for_each(|edit| edit.apply(value));
+            }
+            let key = key.clone();
+            self.note_change(&key);
         }
     }
 }

@@ -7,6 +7,7 @@
 //! | `run_records`, `read_cache` | the records that it reads |
 //! | `guard` | what a script may use |
 //! | `keyspace` | what commands see: the records, and the changes until they are written |
+//! | `changes` | the table of those changes, whose memory a thread reuses |
 //! | `strings` | runs a command on a string, in one record or in pages |
 //! | `page_changes` | drops needless changes of pages |
 //! | `memory` | the memory that it reserves |
@@ -18,6 +19,7 @@
 //! run tells and asks, `script/` for its limits, the permissions of `connection/`, `base/` and
 //! `counts/`. It reaches the server through `host/`.
 
+mod changes;
 pub(crate) mod dispatch;
 pub(crate) mod drains;
 pub(crate) mod guard;

@@ -110,9 +110,10 @@ impl<'a> Request<'a> {
             answers,
         };
         // An empty argument is rare, and quicker to find than the keys.
-        let may_have_names = |call: &Call<'_>| {
-            call.cx.has_prefixed_names() || call.args.iter().any(|arg| arg.is_empty())
+        let has_empty_key = |call: &Call<'_>| {
+            call.args.iter().any(|arg| arg.is_empty()) && call.named_keys().any(<[u8]>::is_empty)
         };
+        let may_have_names = |call: &Call<'_>| call.cx.has_prefixed_names() || has_empty_key(call);
         let has_names = match request.transaction {
             Some(_) => request.calls().any(may_have_names),
             None => may_have_names(&request.call),

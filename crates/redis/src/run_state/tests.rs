@@ -101,7 +101,7 @@ fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
         SEEN.set((std::ptr::null(), 0));
         let (new, _) = Store::with_value(&value).on_keyspace(usize::MAX, |overlay| {
             calls.iter().for_each(|call| execute(call, overlay, &mut Vec::new()));
-            overlay.changes.remove(&b"k"[..]).flatten().unwrap()
+            overlay.changes.swap_remove(&b"k"[..]).flatten().unwrap()
         });
         assert_eq!(new.len(), new_len, "{form}");
         assert!(new.starts_with(b"vvvvvvvpatchv") && new.ends_with(b"tailtail"), "{form}");
@@ -184,7 +184,7 @@ fn what_follows_a_savepoint_is_undone_without_a_trace_or_kept_whole() {
                 }
                 overlay.end_savepoint(is_undone);
                 after.iter().for_each(|call| execute(call, overlay, &mut replies));
-                std::mem::take(&mut overlay.changes)
+                overlay.changes.drain(..).collect()
             });
             (changes, replies)
         };
@@ -328,4 +328,57 @@ fn a_scripts_seed_decides_only_its_own_calls_of_math_random() {
     assert_eq!(first.0, second.0);
     assert_ne!(first.1, second.1, "the position that SRANDMEMBER draws");
     assert_ne!(first.2, second.2, "the next script");
+}
+
+#[test]
+fn a_collection_that_begins_on_a_full_list_of_calls_leaves_the_state_usable_for_other_threads() {
+    // `last` finds the depth at which Lua's stack overflows.
+    let source = "
+        local t, rep, last = {}, string.rep, 0
+        local function down(n, depth)
+            if n ~= depth then last = n return (down(n + 1, depth)) end
+            for index = 1, 2^16 do t[index] = index end
+            return (rep('x', 2))
+        end
+        pcall(down, 1, 0)
+        local deepest = last
+        for depth = deepest - 3, deepest do
+            t = {}
+            collectgarbage()
+            pcall(down, 1, depth)
+        end
+        return 1";
+    assert_eq!(reply_of(source), ":1\r\n");
+    assert_eq!(reply_on_small_stack("return 2"), ":2\r\n");
+}
+
+#[test]
+fn a_scripts_command_gets_all_its_words_wherever_their_packing_ends() {
+    // The packed words have 2,048 bytes, with two for the length of each.
+    let source = "
+        for len = 2020, 2050 do
+            local words = {('w'):rep(len), 12, -7, '', 0.5, 2^62, 'last'}
+            redis.call('del', 'l')
+            redis.call('rpush', 'l', unpack(words))
+            local stored = table.concat(redis.pcall('lrange', 'l', 0, -1), ' ')
+            if stored ~= words[1] .. ' 12 -7  0.5 4611686018427387904 last' then return len end
+        end
+        return 0";
+    assert_eq!(reply_of(source), ":0\r\n");
+}
+
+#[test]
+fn whole_numbers_become_the_texts_that_c_writes_and_are_read_back() {
+    let source = "
+        for _, size in ipairs({0, 1, 9, 10, 1e9, 1e14 - 1, 1e14, 1e15 - 1, 1e15, 2^53, 1e18, 0.5}) do
+            for _, number in ipairs({size, -size}) do
+                local exact = ('%.17g'):format(number)
+                if number .. '' ~= ('%.14g'):format(number) or tonumber(exact) ~= number then
+                    return exact
+                end
+            end
+        end
+        return tonumber('007') == 7 and tonumber('0x1f') == 31 and tonumber('1 ') == 1
+            and not tonumber('') and not tonumber('1x') and 0";
+    assert_eq!(reply_of(source), ":0\r\n");
 }

@@ -13,7 +13,7 @@ use super::all_keys::is_flush_mode;
 use super::pubsub;
 use crate::base::failure::{Failure, Outcome, RESULT_GONE};
 use crate::base::flag::Flag;
-use crate::call::Call;
+use crate::call::{Call, CallContext};
 use crate::command::Run;
 use crate::connection::session::Context;
 use crate::counts::hits;
@@ -46,10 +46,24 @@ impl Execution {
         Self { transaction, free_len, ..Self::default() }
     }
 
-    /// Adds the next command.
-    pub(super) fn add(&mut self, mut call: Call<'static>, cx: &mut Context<'_>) {
+    /// Takes the queued commands. They get the context `present`, but keep their databases.
+    pub(super) fn add_all(
+        &mut self,
+        calls: Vec<Call<'static>>,
+        present: CallContext,
+        cx: &mut Context<'_>,
+    ) {
+        let step_of = |mut call: Call<'static>| {
+            call.cx = CallContext { database: call.cx.database, ..present };
+            self.step_of(call, cx)
+        };
+        // The steps take the memory of the calls.
+        self.transaction.steps = calls.into_iter().map(step_of).collect();
+    }
+
+    fn step_of(&mut self, mut call: Call<'static>, cx: &mut Context<'_>) -> MultiStep<'static> {
         let mut reply = Vec::new();
-        let step = match call.command.run {
+        match call.command.run {
             _ if call.command.is(Flag::ShowsTime) => MultiStep::Time,
             _ if call.command.is(Flag::AbortsOnError) => MultiStep::AbortOnError,
             Run::Session(_) if call.command.is(Flag::AllKeys) => MultiStep::Call(call),
@@ -70,8 +84,7 @@ impl Execution {
                     MultiStep::Answered(reply)
                 }
             },
-        };
-        self.transaction.steps.push(step);
+        }
     }
 
     fn defer(&mut self, call: Call<'static>) -> MultiStep<'static> {

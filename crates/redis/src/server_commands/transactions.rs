@@ -7,7 +7,7 @@ use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag::{AllowBusy, Fast, Loading, NoScript, SkipSlowlog, Stale};
 use crate::base::flag::{Flag, Group};
 use crate::base::memory_limits::Claim;
-use crate::call::{Call, CallContext};
+use crate::call::Call;
 use crate::command::Run::Session;
 use crate::command::{Command, KeyUse, command};
 use crate::connection::permissions;
@@ -97,10 +97,7 @@ fn exec(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         return Ok(());
     };
     let mut execution = Execution::new(watched, SOURCES_LEN_MAX);
-    for queued in calls {
-        let present = CallContext { database: queued.cx.database, ..call.cx };
-        execution.add(Call { cx: present, ..queued }, cx);
-    }
+    execution.add_all(calls, call.cx, cx);
     execution.begin(Call::of(call.command, [], call.cx), cx, out)
 }
 
