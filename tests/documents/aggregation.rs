@@ -122,6 +122,25 @@ fn a_cursor_gives_each_row_once_at_any_server_spread_and_pinned_r195() {
 }
 
 #[test]
+fn a_row_that_exceeds_a_page_comes_from_its_own_server_and_through_another_r195() {
+    let cluster = Setup::steady(2).with_servers(&NO_SYNC).start();
+    let clients = &mut [0, 1].map(|index| Resp::connect(cluster.servers[index].address()));
+    let text = "t".repeat(900_000);
+    clients[0].last_of(BOOKS);
+    for key in ["book:1", "book:2", "book:3"] {
+        assert_eq!(clients[0].ask(&["HSET", key, "text", &text]), b":1\r\n");
+    }
+    let open = "FT.AGGREGATE books * LOAD 8 __key text AS a text AS b text WITHCURSOR";
+    let (mut found, mut id) = page(&mut clients[0], open);
+    for client in clients {
+        let (keys, next_id) = page(client, &format!("FT.CURSOR READ books {id}"));
+        found.extend(keys);
+        id = next_id;
+    }
+    assert_eq!((found.join(" "), &*id), ("book:1 book:2 book:3".to_owned(), "0"));
+}
+
+#[test]
 fn a_cursor_ends_with_an_error_when_it_is_deleted_or_its_index_or_its_server_is_gone_r195() {
     let mut cluster = Setup::of(3).with_servers(&NO_SYNC).start();
     let [client, other] = &mut [0, 1].map(|index| Resp::connect(cluster.servers[index].address()));

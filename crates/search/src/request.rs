@@ -147,6 +147,7 @@ impl<'a> Options<'a> {
                     shown(name)
                 )));
             };
+            query.named_field_count = query.named_field_count.max(field + 1);
             query.restrict(if *is_searchable {
                 Node::Inside { field, circle }
             } else {
@@ -205,13 +206,20 @@ impl Request {
         needs_scores && self.count > 0 && has_scored
     }
 
+    /// Returns the fields of the schema up to the last one that it searches by name or sorts by.
+    pub(crate) fn named_field_count(&self) -> usize {
+        let sorted_count = if let Order::Field(position) = self.order { position + 1 } else { 0 };
+        self.query.named_field_count.max(sorted_count)
+    }
+
     /// Returns whether the documents of the hits are read, for their content or their order.
     pub(crate) fn needs_documents(&self) -> bool {
         self.has_content || self.is_sorted_by_start
     }
 
-    /// Names a part of it that needs format level 10, because servers of 0.1.16 cannot parse it
-    /// (R48). What needs a [new kind of field](Schema::novelty) is not named.
+    /// Names a part of it that needs format level 10, because servers of 0.1.16 cannot parse it,
+    /// or read it in another way (R48). What needs a [new kind of field](Schema::novelty) is
+    /// not named.
     #[must_use]
     pub fn novelty(&self) -> Option<&'static str> {
         if self.is_sorted_by_start {

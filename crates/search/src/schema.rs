@@ -1,4 +1,7 @@
 //! What an index covers, and its fields: the arguments of `FT.CREATE` behind the index's name.
+//!
+//! `FT.ALTER` appends its own arguments, from `SCHEMA ADD` on. These two words stay, because a new
+//! field such as `weight` would otherwise pass for an option of the field before it.
 
 use foldhash::HashSet;
 use rust_stemmers::{Algorithm, Stemmer};
@@ -69,6 +72,8 @@ pub struct Schema {
     pub own_stop_words: Option<Vec<Vec<u8>>>,
     /// Its fields. A query refers to them by their positions here.
     pub fields: Vec<Field>,
+    /// How often `FT.ALTER` has added fields.
+    pub revision: u64,
     algorithm: Algorithm,
     stop_words: HashSet<Vec<u8>>,
 }
@@ -188,6 +193,7 @@ impl Schema {
             language: "english",
             own_stop_words: None,
             fields: Vec::new(),
+            revision: 0,
             algorithm: Algorithm::English,
             stop_words: STOP_WORDS.split_whitespace().map(Vec::from).collect(),
         };
@@ -201,6 +207,11 @@ impl Schema {
         let cost = &mut json::Cost::default();
         let budget = &mut Budget::for_parsing(cost);
         while schema.fields.is_empty() || !args.is_empty() {
+            let mut rest = Arguments(args.0);
+            if rest.take("SCHEMA") && rest.take("ADD") {
+                args = rest;
+                schema.revision += 1;
+            }
             let field = Field::parse(&mut args, schema.key_type, budget)?;
             if schema.find(&field.name).is_some() {
                 let name = shown(&field.name);
@@ -251,6 +262,9 @@ impl Schema {
     /// stored definition (R48).
     #[must_use]
     pub fn novelty(&self) -> Option<&'static str> {
+        if self.revision > 0 {
+            return Some("FT.ALTER");
+        }
         self.fields.iter().find_map(|field| match &field.kind {
             _ if field.indexes_empty => Some("INDEXEMPTY"),
             _ if field.indexes_missing => Some("INDEXMISSING"),

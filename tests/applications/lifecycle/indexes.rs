@@ -9,12 +9,13 @@ use harness::{Server, eventually, run, skip};
 use super::{Site, write};
 use crate::server::memory_limit::info;
 
-const SEED: &str = "SELECT 1, FT.CREATE books ON JSON SCHEMA $.year AS year NUMERIC, \
+const SEED: &str = "SELECT 1, FT.CREATE books ON JSON SCHEMA $.title AS title TEXT, \
+                    FT.ALTER books SCHEMA ADD $.year AS year NUMERIC, FT.ALIASADD shelf books, \
                     JSON.SET book $ {\"year\":1815}";
 
-/// Returns the indexes of a connection's database 1, and what `books` finds there.
+/// Returns the indexes of a connection's database 1, and what the alias finds in the added field.
 fn state(mut client: Resp) -> [String; 2] {
-    ["SELECT 1,FT._LIST", "FT.SEARCH books @year<1900 NOCONTENT"].map(|it| client.last_of(it))
+    ["SELECT 1,FT._LIST", "FT.SEARCH shelf @year<1900 NOCONTENT"].map(|it| client.last_of(it))
 }
 
 #[test]
@@ -23,7 +24,7 @@ fn indexes_pass_through_backups_rewinds_and_changes_of_form_and_end_with_their_o
     let password = site.add("shop --store --databases 2");
     let neighbours = site.add("mail --store --databases 2");
     write(&mut site.log_in(&password), SEED);
-    assert_eq!(state(site.log_in(&neighbours)), ["", "-ERR No such index books"]);
+    assert_eq!(state(site.log_in(&neighbours)), ["", "-ERR No such index shelf"]);
     write(&mut site.plain(), &SEED.replace("book ", "plain "));
     site.run("backup --to file");
     site.run(&format!("backup --cluster {}", site.path("folder").display()));
@@ -117,6 +118,27 @@ fn an_import_from_a_running_ringcask_brings_its_indexes_and_compare_misses_them_
         let ended = compare();
         assert!(ended.code() == 1 && ended.stdout.contains(said), "{ended:?}");
     }
+}
+
+#[test]
+fn a_restore_takes_an_alias_from_another_index_only_if_it_may_replace_r174() {
+    let site = Site::standalone();
+    write(&mut site.plain(), SEED);
+    site.run("export all.jsonl");
+    site.run("backup --to file");
+    let moved = "SELECT 1, FT.CREATE new SCHEMA a TAG, FT.ALIASUPDATE shelf new, \
+                 FT.ALIASADD later books";
+    write(&mut site.plain(), moved);
+    let index_of = |name| {
+        let info = site.plain().last_of(&format!("SELECT 1,FT.INFO {name}"));
+        info.split(' ').nth(1).unwrap().to_owned()
+    };
+    let ended = run(&mut site.command("import all.jsonl"));
+    assert!(ended.code() == 1 && ended.stderr.contains("FT.ALIASDEL shelf"), "{ended:?}");
+    site.run("restore --cluster file --keep-existing");
+    assert_eq!(["shelf", "later"].map(index_of), ["new", "books"]);
+    site.run("restore --cluster file --replace");
+    assert_eq!(["shelf", "later"].map(index_of), ["books", "Unknown"]);
 }
 
 #[test]

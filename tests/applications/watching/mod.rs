@@ -3,6 +3,7 @@
 mod closed;
 mod counts;
 mod errors;
+mod indexes;
 mod info;
 mod lost_settings;
 mod secrets;

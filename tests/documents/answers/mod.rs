@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `recorded.jsonl` | random cases with the answers of Redis Stack 7.4; `answers.py` writes it |
 //! | `chosen.jsonl` | single cases, also those in which Redis 8 or Ringcask differs from that |
-//! | `aggregations.jsonl` | the same for aggregations |
+//! | `aggregations.jsonl`, `altering.jsonl` | the same for aggregations; for `FT.ALTER` and aliases |
 //!
 //! A line is `[request, reply]`, and sees the writes of the lines before it. A status begins with
 //! `+`. `{"error": …}` has a part of an error, and `{"document": …}` is a JSON text whose members
@@ -19,7 +19,11 @@ use serde_json::{Value, json};
 use super::NO_SYNC;
 
 const RECORDED: &str = include_str!("recorded.jsonl");
-const CHOSEN: &str = concat!(include_str!("chosen.jsonl"), include_str!("aggregations.jsonl"));
+const CHOSEN: &str = concat!(
+    include_str!("chosen.jsonl"),
+    include_str!("aggregations.jsonl"),
+    include_str!("altering.jsonl")
+);
 
 fn to_json(reply: &Reply<'_>) -> Value {
     let text = String::from_utf8_lossy;

@@ -103,10 +103,27 @@ fn options_that_the_last_release_lacks_wait_for_format_level_10_r48() {
     assert!(client.last_of(create).starts_with("-ERR GEO needs format level 10"));
     assert!(client.last_of(search).starts_with("-ERR fuzzy matching with % needs format level 10"));
     assert_eq!(client.last_of("FT._LIST"), "books");
+    // An aggregation sends the primaries only a search, which the last release knows.
+    let count = "FT.AGGREGATE books * GROUPBY 0 REDUCE COUNT 0 AS n";
+    assert_eq!(client.last_of(count), ":1 n 2");
+    let later = [
+        "FT.AGGREGATE books * WITHCURSOR",
+        "FT.AGGREGATE books %emmy%",
+        "FT.SEARCH books @title:emma|odd",
+        "FT.ALTER books SCHEMA ADD a TAG",
+        "FT.ALIASADD shelf books",
+        "FT.ALIASUPDATE shelf books",
+    ];
+    for request in later.iter().chain(&["FT.CURSOR READ books 1", "FT.CURSOR DEL books 1"]) {
+        assert!(client.last_of(request).contains("needs format level 10"), "{request}");
+    }
 
     kvclient_succeeds(server, &["cluster", "raise-level"]);
     eventually("the server has the new level", || client.last_of(search) == ":1 book:1");
     assert_eq!(client.last_of(create), "+OK");
+    for request in later {
+        assert!(!client.last_of(request).starts_with('-'), "{request}");
+    }
 }
 
 #[test]
@@ -134,7 +151,14 @@ fn a_user_finds_and_counts_only_the_keys_that_it_may_read_r176() {
     assert_eq!(client.last_of("MULTI,FT.SEARCH books emma,EXEC"), ":0");
     let info = client.last_of("FT.INFO books");
     assert!(info.contains("num_docs :1") && !info.contains("book:3"), "{info}");
-    for request in ["FT.DROPINDEX books", "FT.CREATE own PREFIX 1 book:2 SCHEMA a TAG"] {
+    for request in [
+        "FT.DROPINDEX books",
+        "FT.CREATE own PREFIX 1 book:2 SCHEMA a TAG",
+        "FT.ALTER books SCHEMA ADD a TAG",
+        "FT.ALIASADD shelf books",
+        "FT.ALIASUPDATE shelf books",
+        "FT.ALIASDEL shelf",
+    ] {
         assert!(client.last_of(request).starts_with("-NOPERM"), "{request}");
     }
 }

@@ -9,7 +9,7 @@ use harness::{Server, Setup, eventually, eventually_some, kvclient};
 use crate::server::memory_limit::{info, peak_len, try_connect};
 
 /// Sends requests that must succeed.
-fn send_all(client: &mut Resp, requests: impl Iterator<Item = String>) {
+pub(super) fn send_all(client: &mut Resp, requests: impl Iterator<Item = String>) {
     for requests in requests.collect::<Vec<_>>().chunks(100) {
         client.send_together(requests);
         requests.iter().for_each(|_| assert_eq!(client.gist(), ":1"));
@@ -170,6 +170,30 @@ fn a_cache_evicts_for_an_index_beside_it_r175() {
         client.number("DBSIZE").unwrap() < key_count.try_into().unwrap()
     });
     assert_eq!(client.last_of("SELECT 0,FT.SEARCH all 0x1 NOCONTENT"), ":1 k0");
+}
+
+#[test]
+fn a_new_index_waits_until_a_full_cache_has_made_room_r175() {
+    let server = Server::start(&["--sync=never", "--max-memory=96MiB"]);
+    let client = &mut Resp::connect(server.address());
+    let len_max = info(&server, "key_memory_max_bytes");
+    // Each word is new, and takes far more memory than disk.
+    let text = |number| Vec::from_iter((0..100).map(|word| format!("{number}x{word}"))).join(".");
+    let count = len_max / 2 / 6000;
+    send_all(client, (0..count).map(|number| format!("HSET k{number} text {}", text(number))));
+    assert_eq!(client.last_of("SELECT 1,CONFIG SET maxmemory-policy volatile-lru"), "+OK");
+    for number in 0..len_max * 2 / 3 / 4000 {
+        assert_eq!(client.last_of(&format!("SET {number:0>4000} v EX 9999")), "+OK");
+    }
+    let free_len = len_max - info(&server, "key_memory_bytes");
+
+    client.last_of("SELECT 0,FT.CREATE all SCHEMA text TEXT NOSTEM");
+    eventually("the index is built", || {
+        let reply = client.last_of("FT.SEARCH all * LIMIT 0 0");
+        assert!(!reply.starts_with("-OOM"), "{reply}");
+        reply == format!(":{count}")
+    });
+    assert!(info(&server, "index_memory_bytes") > free_len);
 }
 
 #[test]

@@ -14,18 +14,22 @@ fn a_followed_ringcask_brings_its_documents_and_indexes() {
     write("FT.CREATE early ON JSON SCHEMA $.year AS year NUMERIC");
     write(r#"JSON.SET book $ {"year":1}"#);
     write("FT.CREATE dropped ON JSON SCHEMA $.year AS year NUMERIC");
+    write("FT.ALIASADD newest early");
     let way = Move { nodes: &[source.address()], target: server.address(), options: "" };
     let follower = way.follow();
     assert_eq!(ask(server.address(), "FT.CREATE own SCHEMA a TAG"), "+OK");
     write("FT.DROPINDEX dropped");
     write("JSON.SET book $.year 1815");
     write("FT.CREATE late ON JSON SCHEMA $.year AS year NUMERIC");
+    write("FT.ALTER late SCHEMA ADD $.year AS added NUMERIC");
+    write("FT.ALIASUPDATE newest late");
     eventually("the change is found", || {
         ask(server.address(), "FT.SEARCH early @year>1800 NOCONTENT") == ":1 book"
     });
     drop(follower);
     way.finish();
     assert_eq!(ask(server.address(), "FT.SEARCH late @year>1800 NOCONTENT"), ":1 book");
+    assert_eq!(ask(server.address(), "FT.SEARCH newest @added>1800 NOCONTENT"), ":1 book");
     assert_eq!(ask(server.address(), "FT._LIST"), "early own late");
 }
 

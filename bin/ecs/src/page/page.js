@@ -12,6 +12,7 @@ const HEADS = ['Server', 'State', 'Share', 'Data', 'Free disk', 'Memory', 'Conne
 const ACTIVITY_HEADS = ['Connections', 'Requests/s', 'Errors/s', 'Slow/s', 'Evictions/s'];
 const APPLICATION_HEADS = ['Application', 'State', 'Data', 'Keys', ...ACTIVITY_HEADS];
 const DATABASE_HEADS = ['Database', 'Form', 'Keys', 'Data', 'Policy', ...ACTIVITY_HEADS];
+const INDEX_HEADS = ['Index', 'Owner', 'Documents', 'Left out', 'Memory of all copies'];
 const NODE_HEADS = ['Node', 'State', 'Role', 'Decisions behind', 'Version'];
 // Class and advice of each state of a server.
 const STATES = {
@@ -201,7 +202,10 @@ function rateOf(recent) {
 // Returns a line for each of the commonest errors of the last seconds.
 function errorLines(errors) {
   const recent = errors.filter((one) => one.recent > 0 && !one.is_probe).slice(0, ERRORS_SHOWN_MAX);
-  return recent.map((one) => make('small', {}, `${one.code} for ${one.command?.toUpperCase().replace('|', ' ') ?? 'an unknown command'}`));
+  return recent.map(({ code, command, lacking }) => {
+    const cause = lacking ? ` (${lacking} is not supported)` : '';
+    return make('small', {}, `${code} for ${command?.toUpperCase().replace('|', ' ') ?? 'an unknown command'}${cause}`);
+  });
 }
 
 // Returns the cells under ACTIVITY_HEADS, for an application or a database.
@@ -370,6 +374,7 @@ function showCluster(status) {
   find('servers').replaceChildren(...servers.map((server) => row(server, all, status.free_disk_bytes[server.id])));
   showApplications(status.applications ?? []);
   showDatabases((status.databases ?? []).filter((one) => !one.application));
+  showIndexes([...status.applications ?? [], ...status.databases ?? []]);
   find('state').classList.remove('old');
 }
 
@@ -380,6 +385,17 @@ function showDatabases(databases) {
   ];
   find('in-use').hidden = databases.length === 0;
   find('databases').replaceChildren(...databases.map((one) => rowOf(DATABASE_HEADS, cellsOf(one))));
+}
+
+// Shows the indexes of applications and of plain databases.
+function showIndexes(owners) {
+  const rows = owners.flatMap((owner) => (owner.indexes ?? []).map((index) => rowOf(INDEX_HEADS, [
+    index.name, `${owner.name ?? 'plain clients'}, database ${index.database}`,
+    index.is_unloaded ? make('span', { class: 'notable' }, 'unloaded') : number(index.documents),
+    make('span', index.left_out > 0 ? { class: 'notable' } : {}, number(index.left_out)), bytes(index.memory_bytes),
+  ])));
+  find('search').hidden = rows.length === 0;
+  find('indexes').replaceChildren(...rows);
 }
 
 // Changes only what differs, so that screen readers do not repeat it.
@@ -418,7 +434,9 @@ async function keepRefreshing() {
   setTimeout(keepRefreshing, REFRESH_MS);
 }
 
-const TABLES = { 'application-heads': APPLICATION_HEADS, 'heads': HEADS, 'database-heads': DATABASE_HEADS, 'node-heads': NODE_HEADS };
+const TABLES = {
+  'application-heads': APPLICATION_HEADS, 'heads': HEADS, 'database-heads': DATABASE_HEADS, 'index-heads': INDEX_HEADS, 'node-heads': NODE_HEADS,
+};
 for (const [id, heads] of Object.entries(TABLES)) {
   find(id).append(...heads.map((head) => make('th', { role: 'columnheader', scope: 'col' }, head)));
 }

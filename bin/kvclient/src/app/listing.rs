@@ -1,14 +1,14 @@
 //! `app list` and `app show`: the settings of applications, and what they do now (R124).
 //!
 //! Among the commonest errors, an unknown command has no name, and a module's commands are named
-//! together, as `JSON.*`.
+//! together, as `BF.*`. Those for search have their names.
 
 use std::time::UNIX_EPOCH;
 
 use applications::{Description, Stage};
 use cluster::coordinator::{
-    Activity, ApplicationStats, ApplicationStatus, CommonError, Gathered, LargeCollection,
-    ShareStatus, SlowCommand, UnownedDatabase,
+    Activity, ApplicationStats, ApplicationStatus, CommonError, Gathered, IndexStatus,
+    LargeCollection, ShareStatus, SlowCommand, UnownedDatabase,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -95,6 +95,7 @@ pub(super) fn show(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> 
     add_part(&mut lines, warnings(&application, status));
     add_part(&mut lines, legend(admin, std::slice::from_ref(&application))?);
     add_part(&mut lines, status.map(|status| share_lines(&status.shares)).unwrap_or_default());
+    add_part(&mut lines, status.map(|it| index_lines(&it.indexes)).unwrap_or_default());
     add_part(&mut lines, status.map(|it| error_lines(&it.common_errors)).unwrap_or_default());
     add_part(&mut lines, slow.as_deref().map(slow_lines).unwrap_or_default());
     add_part(&mut lines, largest.as_deref().map(largest_lines).unwrap_or_default());
@@ -218,6 +219,30 @@ fn share_lines(shares: &[ShareStatus]) -> Vec<String> {
         lines.push("keys that can be evicted use no share of the disk or memory".to_owned());
     }
     lines
+}
+
+fn index_lines(indexes: &[IndexStatus]) -> Vec<String> {
+    if indexes.is_empty() {
+        return Vec::new();
+    }
+    let rows = indexes.iter().map(|index| {
+        let remark = match &index.example {
+            _ if index.is_unloaded => "unloaded: its searches fail".to_owned(),
+            Some((key, why)) => format!("in {}, {}", show::key(key.as_bytes()), printable(why)),
+            None => String::new(),
+        };
+        vec![
+            show::key(index.name.as_bytes()),
+            index.database.to_string(),
+            number(index.documents),
+            size(index.memory_bytes),
+            number(index.left_out),
+            remark,
+        ]
+    });
+    let heads = ["<index", ">database", ">documents", ">memory", ">left out", "<remark"];
+    let title = "the search indexes, with their memory at all servers together:";
+    [vec![title.to_owned()], table(&heads, rows)].concat()
 }
 
 fn error_lines(errors: &[CommonError]) -> Vec<String> {

@@ -99,6 +99,7 @@ pub use status::databases::{DatabaseStatus, UnownedDatabase};
 pub use status::group::{GroupStatus, NodeRole, NodeStatus};
 pub use status::health::Health;
 pub use status::history::HistoryStatus;
+pub use status::indexes::IndexStatus;
 pub use status::moves::Moves;
 pub use status::pinned::PinnedStatus;
 pub use status::waits::{Loss, WaitStatus};

@@ -25,7 +25,8 @@ pub enum Feature {
     Compaction,
     /// Programs state their versions, and those that are too old for a store are refused (R191).
     StatedVersions,
-    /// A hit of a search can have JSON's `null` as a value (R176).
+    /// What searches have gained since 0.1.16: JSON's `null` in a hit, a share of memory, new kinds
+    /// of fields and queries, cursors, `FT.ALTER` and aliases (R174, R176, R195).
     SearchAnswers,
 }
 

@@ -11,6 +11,7 @@ use redis::{KindCount, LocalApplication};
 
 use super::copy_forecast::shares_with_copy;
 use super::databases::database_activities;
+use super::indexes::{own_indexes, remove_keys};
 use super::line::write_line;
 use crate::cache::holdings;
 use crate::context::server_context::ServerContext;
@@ -55,6 +56,7 @@ fn common_errors(context: &ServerContext, databases: &[u8]) -> Vec<CommonError> 
     CommonError::commonest(counts.map(|KindCount { kind, total, recent }| CommonError {
         code: kind.code.to_owned(),
         command: kind.command.map(str::to_owned),
+        lacking: kind.lacking.map(str::to_owned),
         is_probe: kind.is_probe(),
         total,
         recent,
@@ -106,6 +108,7 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
             largest_bytes: largest.map(|large| large.len).max().unwrap_or(0),
             connections: application.connection_count() as u64,
             common_errors: common_errors(context, &entry.databases),
+            indexes: own_indexes(context, node, (0..).zip(entry.databases.iter().copied())),
             shares: shares.collect(),
             ..ApplicationStatus::default()
         };
@@ -120,7 +123,9 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
 
 /// Appends the answer to `applications`.
 pub(crate) fn write_applications(context: &ServerContext, node: &Node, out: &mut Vec<u8>) {
-    write_line("applications", serde_json::to_vec(&own_applications(context, node)), out);
+    let mut parts = own_applications(context, node);
+    parts.iter_mut().for_each(|part| remove_keys(&mut part.indexes));
+    write_line("applications", serde_json::to_vec(&parts), out);
 }
 
 /// Returns the stored databases of an application, in the order of its numbers.
@@ -168,7 +173,7 @@ pub(super) fn own_largest(
 }
 
 /// Returns a client's bytes as text for JSON. A byte that is not UTF-8 becomes `\xff`.
-fn text_of(bytes: &[u8]) -> String {
+pub(super) fn text_of(bytes: &[u8]) -> String {
     bytes.utf8_chunks().map(|it| format!("{}{}", it.valid(), it.invalid().escape_ascii())).collect()
 }
 

@@ -7,6 +7,7 @@ use eviction::Databases;
 use node::Node;
 use redis::{Counted, Counts};
 
+use super::indexes::{own_indexes, remove_keys};
 use super::line::write_line;
 use crate::context::server_context::ServerContext;
 
@@ -89,6 +90,10 @@ pub(crate) fn write_databases(context: &ServerContext, node: &Node, out: &mut Ve
         share.bytes = bytes;
         context.redis.cache.rule_of(database).policy.name().clone_into(&mut share.policy);
         (share.writes, share.voted_writes) = context.databases.write_counts(database);
+        if share.application.is_none() {
+            share.indexes = own_indexes(context, node, [(database, database)]);
+            remove_keys(&mut share.indexes);
+        }
     }
     shares.retain(|share| {
         let is_used = share.connections > 0 || share.total != Activity::default();
@@ -96,6 +101,7 @@ pub(crate) fn write_databases(context: &ServerContext, node: &Node, out: &mut Ve
             || share.is_pinned
             || share.is_relaxed
             || share.keys > 0
+            || !share.indexes.is_empty()
             || share.application.is_some()
     });
     write_line("databases", serde_json::to_vec(&shares), out);

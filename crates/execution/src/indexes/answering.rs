@@ -12,7 +12,7 @@ use node::Node;
 use redis::indexes::{Definition, failure_of};
 use redis::memory_limits::request_len_max;
 use search::schema::KeyType;
-use search::{LiveIndex, Progress, Request, Scope, Search, Summary, View};
+use search::{LiveIndex, Progress, Request, Scope, Search, Source as _, Summary, View};
 
 use super::copies::{IndexedCopies, timer};
 use super::question::{IndexAnswer, IndexTask, QuestionHead};
@@ -22,6 +22,12 @@ use crate::context::server_context::ServerContext;
 /// A question takes changes in for so long. If more are left, it is asked again, so that the
 /// questions behind it on its link get their turns.
 const CATCH_UP_MAX: Duration = Duration::from_millis(100);
+
+/// A question works on added fields for so long, while all other searches of its index wait.
+const COMPLETION_MAX: Duration = Duration::from_millis(10);
+
+/// The answer for an index that waits for memory comes so late, because it is asked again at once.
+const EVICTION_PAUSE: Duration = Duration::from_millis(10);
 
 /// The time of one search at one primary: half of what the asking server waits.
 const SEARCH_MAX: Duration = Duration::from_secs(2);
@@ -47,7 +53,8 @@ pub(crate) fn answer(
     let head = &QuestionHead::from_bytes(head)?;
     let login = head.rights.map(Login::with_forwarded_rights).transpose().ok()?;
     let indexes = &context.indexes;
-    if indexes.get(head.id).is_none() {
+    let known = || indexes.get(head.id).filter(|(it, _)| it.schema.revision >= head.revision);
+    if known().is_none() {
         // A client of this server may have read the definition already.
         indexes.follow(&context.redis.indexes, &context.store);
         indexes.wake();
@@ -55,7 +62,7 @@ pub(crate) fn answer(
     if head.task != IndexTask::Summary {
         indexes.revive(head.id);
     }
-    let Some((definition, state)) = indexes.get(head.id) else {
+    let Some((definition, state)) = known() else {
         return Some(IndexAnswer::NotNow.to_bytes());
     };
     // A server that has missed a change of form would leave out the other slots (R106).
@@ -76,7 +83,12 @@ pub(crate) fn answer(
     };
     let answer = match node.list_together(&head.slots, look) {
         None => IndexAnswer::NotNow,
-        Some((_, Ok(None))) => IndexAnswer::Building,
+        Some((_, Ok(None))) => {
+            if !IndexedCopies::now(context, node, &definition).has_room() {
+                std::thread::sleep(EVICTION_PAUSE);
+            }
+            IndexAnswer::Building
+        }
         Some((_, Err(failure))) => IndexAnswer::Failed(failure.0.into_owned()),
         Some((slots, Ok(Some(bytes)))) => IndexAnswer::Given(Box::new(slots), bytes),
     };
@@ -127,7 +139,9 @@ impl Asked<'_> {
         records: IndexedCopies<'_>,
     ) -> search::Result<Option<Vec<u8>>> {
         let request = &Request::parse(self.args, &self.definition.schema)?;
-        if index.catch_up(&view, &records, &timer(CATCH_UP_MAX))? == Progress::Unfinished {
+        if index.complete_fields(request, &view, &records, &timer(COMPLETION_MAX)) != Progress::Done
+            || index.catch_up(&view, &records, &timer(CATCH_UP_MAX))? != Progress::Done
+        {
             return Ok(None);
         }
         let len_max = request_len_max().min(redis::REPLY_LEN_MAX / 2);

@@ -17,7 +17,6 @@ use redis::memory_limits::request_len_max;
 use search::schema::KeyType;
 use search::{Document, Error, Place, Source};
 
-use super::registry::LocalIndexes;
 use crate::context::server_context::ServerContext;
 
 /// An expired key stays in its index for so long. That is longer than any search takes from its
@@ -51,7 +50,7 @@ pub(super) struct IndexedCopies<'a> {
     node: &'a Node,
     key_type: KeyType,
     cx: CallContext,
-    indexes: &'a LocalIndexes,
+    context: &'a ServerContext,
     /// `None` unless the reads are those of a search's hits.
     search: Option<RunningSearch>,
 }
@@ -105,7 +104,7 @@ impl<'a> IndexedCopies<'a> {
             node,
             key_type: of.schema.key_type,
             cx,
-            indexes: &context.indexes,
+            context,
             search: None,
         }
     }
@@ -265,7 +264,7 @@ impl Source for IndexedCopies<'_> {
 
     fn flush_notes(&self) {
         if self.key_type == KeyType::Hash {
-            self.indexes.note_pages(self.store, &timer(PAGES_MAX));
+            self.context.indexes.note_pages(self.store, &timer(PAGES_MAX));
         }
     }
 
@@ -273,8 +272,14 @@ impl Source for IndexedCopies<'_> {
         self.search.is_some_and(|search| search.begun_at.elapsed() >= QUICK_MAX)
     }
 
+    fn has_room(&self) -> bool {
+        let indexes = &self.context.indexes;
+        let keys_len_max = self.context.memory.read().lasting_keys_len_max;
+        indexes.memory.has_room(indexes.memory_len(), self.store.keys_len(), keys_len_max)
+    }
+
     fn with_memory(&self, len: usize, work: &mut dyn FnMut()) {
-        self.indexes.memory.with_memory(len, work);
+        self.context.indexes.memory.with_memory(len, work);
     }
 }
 

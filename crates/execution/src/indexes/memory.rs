@@ -1,7 +1,8 @@
 //! Divides the memory for keys between indexes and caches, and meters indexing (R175).
 //!
 //! Eviction counts an index as data of its database, so caches make room for it. Evicted keys free
-//! their memory only later, and an index may borrow against that meanwhile.
+//! their memory only later, and an index may borrow against that meanwhile. A new index grows
+//! faster than a cache evicts, so its build pauses before it would be freed.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
@@ -12,6 +13,10 @@ use spare::{Pool, SPARE};
 /// Indexes may take so many hundredths of the memory that the keys leave. The allocator wastes more
 /// on their small pieces than on keys, and keeps the pieces of a freed index.
 const MEMORY_PERCENT: u64 = 75;
+
+/// A build pauses when less than this part of the memory for indexes and caches is free. Eviction
+/// keeps twice as much free, so the pause ends. Without a cache an index is freed before that.
+const RESERVE_PART: u64 = 8;
 
 /// A document whose parsed form is larger is indexed only while no other such document is.
 const PARALLEL_LEN_MAX: usize = 1 << 20;
@@ -50,6 +55,13 @@ impl IndexMemory {
         let kept_len = self.kept_len.load(Relaxed).min(keys_len);
         let lasting_len = keys_len_max.saturating_sub(kept_len) / 100 * MEMORY_PERCENT;
         lasting_len.min(keys_len_max.saturating_sub(keys_len))
+    }
+
+    /// Returns whether indexes of `len` bytes may grow before caches have evicted more.
+    pub(super) fn has_room(&self, len: u64, keys_len: u64, keys_len_max: u64) -> bool {
+        let kept_len = self.kept_len.load(Relaxed).min(keys_len);
+        let reserve_len = keys_len_max.saturating_sub(kept_len) / RESERVE_PART;
+        len + reserve_len <= keys_len_max.saturating_sub(keys_len)
     }
 
     /// Returns a server's report for eviction, in which its indexes count. `sizes` are needed only
@@ -132,6 +144,20 @@ mod tests {
         // The index stays until the evicted keys are gone, as long as both fit.
         assert_eq!(memory.len_max(480_000, LEN_MAX), 520_000);
         assert_eq!(IndexMemory::default().len_max(480_000, LEN_MAX), 390_000);
+    }
+
+    #[test]
+    fn a_build_pauses_only_while_a_cache_has_something_to_evict_r175() {
+        for len in (0..750_000).step_by(10_000) {
+            for cache_len in (0..LEN_MAX).step_by(10_000) {
+                let memory = IndexMemory::default();
+                let size = IndexSize { database: 0, memory_len: len, used_len: len };
+                let evicts = surplus_ppm(&memory, cache_len, size) > 0;
+                let has_room = memory.has_room(len, cache_len, LEN_MAX);
+                assert!(has_room || evicts, "{len} {cache_len}");
+                assert!(!has_room || len <= memory.len_max(cache_len, LEN_MAX));
+            }
+        }
     }
 
     #[test]

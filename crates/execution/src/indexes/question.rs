@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! question: `search` head [argument of FT.SEARCH …]
-//! head:     the index's id, is pinned, slots, [rights], [hidden key], task, and from level 10 on perhaps its memory
+//! head:     the index's id, is pinned, slots, [rights], [hidden key], task, and from level 10 on
+//!           perhaps its memory (0 for a request's limit) and the schema's revision
 //! task:     0 a summary | 1 a search, whole if possible | 2 a partial search | 3 the same, and counts
 //! answer:   one string: 0 not now | 1 being built | 2 and an error | 3, slots, and a part or a summary
 //! ```
@@ -34,6 +35,8 @@ pub(crate) enum IndexTask {
 #[derive(Clone, Debug)]
 pub(crate) struct QuestionHead<'a> {
     pub(crate) id: u64,
+    /// The revision of the index's schema that the asking server knows.
+    pub(crate) revision: u64,
     /// Whether the asking server takes the database for pinned, and so asks for only one slot.
     pub(crate) is_pinned: bool,
     /// The slots that are not answered yet.
@@ -78,7 +81,10 @@ impl<'a> QuestionHead<'a> {
                 counts.put(out);
             }
         }
-        self.len_max.iter().for_each(|len| put_number(*len as u64, out));
+        if self.len_max.is_some() || self.revision > 0 {
+            put_number(self.len_max.unwrap_or(0) as u64, out);
+            put_number(self.revision, out);
+        }
         bytes
     }
 
@@ -102,7 +108,8 @@ impl<'a> QuestionHead<'a> {
                 3 => IndexTask::Partial(Some(Counts::take(input)?)),
                 _ => return None,
             },
-            len_max: take_number(input).and_then(|len| len.try_into().ok()),
+            len_max: take_number(input).filter(|len| *len > 0).and_then(|len| len.try_into().ok()),
+            revision: take_number(input).unwrap_or(0),
         })
     }
 }

@@ -11,7 +11,7 @@ use eviction::{Holdings, Report, Rules};
 use names::PagesId;
 use redis::indexes::{Catalog, Definition, KnownIndexes};
 use search::schema::KeyType;
-use search::{LiveIndex, Progress};
+use search::{LiveIndex, Progress, Summary, View};
 
 use super::memory::{IndexMemory, IndexSize};
 use super::pages::ChangedPages;
@@ -115,6 +115,23 @@ fn new_index(definition: &Definition) -> IndexState {
     IndexState::Live(Arc::new(LiveIndex::new(&definition.schema, definition.database, SLOT_COUNT)))
 }
 
+impl Kept {
+    /// Returns its state for the present definition with its id.
+    fn into_state(self, definition: &Definition) -> IndexState {
+        if definition.args == self.definition.args {
+            return self.state;
+        }
+        let is_extended = definition.args.starts_with(&self.definition.args);
+        match self.state {
+            IndexState::Live(index) if is_extended && definition.flaw.is_none() => {
+                index.extend(&definition.schema);
+                IndexState::Live(index)
+            }
+            _ => new_index(definition),
+        }
+    }
+}
+
 impl LocalIndexes {
     /// Makes the thread read the definitions now.
     pub(crate) fn wake(&self) {
@@ -137,7 +154,22 @@ impl LocalIndexes {
     /// Returns about how many bytes of memory all indexes hold.
     #[must_use]
     pub fn memory_len(&self) -> u64 {
-        self.live().iter().map(|(_, index)| index.memory_len() as u64).sum()
+        self.table().by_database.values().flatten().map(|index| index.memory_len() as u64).sum()
+    }
+
+    /// Describes a view's part of each index of a stored database, for operators.
+    pub(crate) fn summaries(
+        &self,
+        database: u8,
+        view: &View<'_>,
+    ) -> Vec<(Arc<Definition>, Summary)> {
+        let is_wanted = |kept: &&Kept| kept.definition.database == database;
+        let wanted: Vec<_> = self.table().by_id.values().filter(is_wanted).cloned().collect();
+        let describe = |Kept { definition, state }| match state {
+            IndexState::Live(index) => (definition, index.count(view)),
+            _ => (definition, Summary { is_freed: true, ..Summary::default() }),
+        };
+        wanted.into_iter().map(describe).collect()
     }
 
     /// Returns how many indexes are freed for lack of memory.
@@ -188,7 +220,8 @@ impl LocalIndexes {
         drop(followed);
     }
 
-    /// Begins an index for each new definition, and drops those whose definitions are gone.
+    /// Begins an index for each new definition, gives the others their added fields, and drops
+    /// those whose definitions are gone.
     pub(super) fn follow(self: &Arc<Self>, known: &KnownIndexes, store: &Store) {
         self.change(|followed, kept| {
             // It is taken under the lock, so it is no older than the one that was followed.
@@ -200,8 +233,10 @@ impl LocalIndexes {
             for definition in &catalog.definitions {
                 // Until here a write of this server pays nothing.
                 store.observe(Arc::clone(self) as Arc<dyn Observer>);
-                let state =
-                    old.remove(&definition.id).map_or_else(|| new_index(definition), |it| it.state);
+                let state = match old.remove(&definition.id) {
+                    Some(known) => known.into_state(definition),
+                    None => new_index(definition),
+                };
                 kept.insert(definition.id, Kept { definition: Arc::clone(definition), state });
             }
             *followed = catalog;
@@ -280,6 +315,7 @@ impl Observer for LocalIndexes {
 
 #[cfg(test)]
 mod tests {
+    use redis::indexes::Aliases;
     use search::Schema;
 
     use super::*;
@@ -291,8 +327,15 @@ mod tests {
         indexes.change(|_, kept| {
             for (id, database) in (0..).zip(databases.iter().copied()) {
                 let schema = Arc::clone(&schema);
-                let definition =
-                    Definition { id, database, name: vec![], args: vec![], schema, flaw: None };
+                let definition = Definition {
+                    id,
+                    database,
+                    name: Vec::new(),
+                    aliases: Aliases::new(),
+                    args: Vec::new(),
+                    schema,
+                    flaw: None,
+                };
                 let state = new_index(&definition);
                 kept.insert(id, Kept { definition: Arc::new(definition), state });
             }

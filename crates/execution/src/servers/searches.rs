@@ -102,6 +102,7 @@ fn gather<T>(
         let Placement { is_pinned, slots } = rounds.unanswered().clone();
         let head = QuestionHead {
             id: definition.id,
+            revision: definition.schema.revision,
             is_pinned,
             slots,
             rights,

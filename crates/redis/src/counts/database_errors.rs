@@ -112,7 +112,7 @@ impl DatabaseErrors {
 mod tests {
     use super::*;
 
-    const KIND: ErrorKind = ErrorKind { code: "ERR", command: None };
+    const KIND: ErrorKind = ErrorKind { code: "ERR", command: None, lacking: None };
 
     #[test]
     fn recent_errors_are_those_of_ten_seconds_and_a_forgotten_database_has_none() {

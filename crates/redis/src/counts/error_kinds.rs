@@ -40,6 +40,36 @@ const PROBES: [&str; 9] =
 const MODULES: [&str; 8] =
     ["bf.*", "cf.*", "cms.*", "ft.*", "json.*", "tdigest.*", "topk.*", "ts.*"];
 
+/// The commands for search that Redis has, and Ringcask lacks.
+const LACKING_COMMANDS: [&str; 19] = [
+    "ft.add",
+    "ft.config",
+    "ft.del",
+    "ft.dictadd",
+    "ft.dictdel",
+    "ft.dictdump",
+    "ft.drop",
+    "ft.explain",
+    "ft.explaincli",
+    "ft.get",
+    "ft.profile",
+    "ft.spellcheck",
+    "ft.sugadd",
+    "ft.sugdel",
+    "ft.sugget",
+    "ft.suglen",
+    "ft.syndump",
+    "ft.synupdate",
+    "ft.tagvals",
+];
+
+/// The same for the options, types and functions of these commands. Errors have these words.
+const LACKING_OPTIONS: &str = "DIALECT EXPANDER EXPLAINSCORE FILTER FORMAT GEOSHAPE HIGHLIGHT \
+    INDEXALL INFIELDS INKEYS INT8 KNN LANGUAGE LANGUAGE_FIELD MAXTEXTFIELDS NOFIELDS NOFREQS NOHL \
+    NOOFFSETS NOSTOPWORDS PAYLOAD PAYLOAD_FIELD PHONETIC SCORER SCORE_FIELD SKIPINITIALSCAN SLOP \
+    SORTBY SUMMARIZE SVS-VAMANA TEMPORARY UINT8 WITHCURSOR WITHPAYLOADS WITHSORTKEYS COMBINE HLL \
+    HLL_SUM geodistance matched_terms wildcard";
+
 /// The code of an error reply, and the command that has got it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErrorKind {
@@ -47,6 +77,8 @@ pub struct ErrorKind {
     pub code: &'static str,
     /// The command's name, with its subcommand behind a bar. `None` if it is unknown.
     pub command: Option<&'static str>,
+    /// The option that the reply calls not supported.
+    pub lacking: Option<&'static str>,
 }
 
 impl ErrorKind {
@@ -55,7 +87,11 @@ impl ErrorKind {
     pub(crate) fn of(command: Option<&'static str>, text: &[u8]) -> Self {
         let word = text.split(u8::is_ascii_whitespace).next().unwrap_or_default();
         let code = CODES.into_iter().find(|code| code.as_bytes() == word).unwrap_or(OTHER_CODE);
-        Self { code, command: command.or_else(|| listed_name_in(text)) }
+        Self {
+            code,
+            command: command.or_else(|| listed_name_in(text)),
+            lacking: lacking_option_in(text),
+        }
     }
 
     /// Returns whether client libraries expect this error, and go on.
@@ -88,7 +124,14 @@ fn without_subcommand(command: &str) -> &str {
     command.split_once('|').map_or(command, |(name, _)| name)
 }
 
-/// Returns the probe or the module of which an error says that the server lacks it.
+/// Returns the listed option of which an error says that it is not supported.
+fn lacking_option_in(text: &[u8]) -> Option<&'static str> {
+    let subject = text.trim_ascii_end().strip_suffix(b" is not supported")?;
+    let listed = |word| LACKING_OPTIONS.split(' ').find(|it| it.as_bytes() == word);
+    subject.split(|byte| *byte == b' ').find_map(listed)
+}
+
+/// Returns the probe, the command or the module of which an error says that the server lacks it.
 fn listed_name_in(text: &[u8]) -> Option<&'static str> {
     let name = match text.strip_prefix(b"ERR unknown command '") {
         Some(rest) => rest.split(|byte| *byte == b'\'').next()?,
@@ -103,7 +146,7 @@ fn listed_name_in(text: &[u8]) -> Option<&'static str> {
         }
         None => name.eq_ignore_ascii_case(listed.as_bytes()),
     };
-    PROBES.into_iter().chain(MODULES).find(is_named)
+    PROBES.into_iter().chain(LACKING_COMMANDS).chain(MODULES).find(is_named)
 }
 
 #[cfg(test)]
@@ -125,7 +168,25 @@ mod tests {
             (Some("select"), "ERR DB index is out of range", "ERR", Some("select"), false),
         ] {
             let kind = ErrorKind::of(row, text.as_bytes());
-            assert_eq!((kind, kind.is_probe()), (ErrorKind { code, command }, is_probe), "{text}");
+            assert_eq!(
+                (kind, kind.is_probe()),
+                (ErrorKind { code, command, lacking: None }, is_probe),
+                "{text}"
+            );
         }
+    }
+
+    #[test]
+    fn only_a_listed_command_or_option_is_named_as_lacking_r165() {
+        for (text, lacking) in [
+            ("ERR the option HIGHLIGHT is not supported\r\n", Some("HIGHLIGHT")),
+            ("ERR the type GEOSHAPE of secret is not supported", Some("GEOSHAPE")),
+            ("ERR the option SECRET is not supported", None),
+            ("ERR SORTBY: `a` is no field of the index", None),
+        ] {
+            assert_eq!(ErrorKind::of(Some("ft.search"), text.as_bytes()).lacking, lacking);
+        }
+        let unknown = ErrorKind::of(None, b"ERR unknown command 'FT.SUGADD', with args");
+        assert_eq!(unknown.command, Some("ft.sugadd"));
     }
 }

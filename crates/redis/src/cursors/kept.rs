@@ -20,7 +20,7 @@ const COUNT_MAX: usize = 128;
 
 /// A page ends before its rows have more memory, unless it has only one. It may travel on the link
 /// that also carries published messages.
-pub(crate) const PAGE_LEN_MAX: usize = 1 << 20;
+pub(super) const PAGE_LEN_MAX: usize = 1 << 20;
 
 /// Ids stay below this, because JavaScript's clients keep them in doubles.
 const ID_END: i64 = 1 << f64::MANTISSA_DIGITS;
@@ -47,6 +47,8 @@ pub(super) struct Read {
     /// Most rows, if that differs from the cursor's own number.
     pub(super) count: Option<usize>,
     pub(super) protocol: Protocol,
+    /// The bytes of a reply for which the reader has claimed memory.
+    pub(super) len_max: usize,
     /// The random number of a read that another server may repeat.
     pub(super) nonce: Option<u64>,
 }
@@ -56,6 +58,14 @@ pub(super) struct Read {
 pub(super) struct Page {
     pub(super) reply: Vec<u8>,
     pub(super) is_last: bool,
+}
+
+/// What a read gets from its cursor.
+#[derive(Clone, Debug)]
+pub(super) enum Answer {
+    Page(Page),
+    /// The reply has so many bytes, which the reader must claim first. The cursor has not moved.
+    TooLong(usize),
 }
 
 #[derive(Debug)]
@@ -96,7 +106,8 @@ impl Cursor {
         self.table.names_len() + row.memory_len()
     }
 
-    fn next_page(&mut self, protocol: Protocol) -> Page {
+    /// Moves past the next page, unless its reply has over `len_max` bytes.
+    fn next_page(&mut self, protocol: Protocol, len_max: usize) -> Answer {
         let mut len = 0;
         let next_rows = self.table.rows.iter().rev().take(self.options.count);
         let fitting = next_rows.take_while(|row| {
@@ -106,15 +117,20 @@ impl Cursor {
         let left_count = self.table.rows.len().saturating_sub(fitting.count().max(1));
         let mut rows = self.table.rows.split_off(left_count);
         rows.reverse();
-        self.previous_id = Some(std::mem::replace(&mut self.id, CursorId::random()));
+        let next_id = CursorId::random();
 
         let is_last = left_count == 0;
         let mut reply = Vec::new();
         let mut out = Writer::new(&mut reply, protocol);
         out.array(2);
         write_rows(&self.table, &rows, &mut out);
-        out.integer(if is_last { 0 } else { self.id.0 });
-        Page { reply, is_last }
+        out.integer(if is_last { 0 } else { next_id.0 });
+        if reply.len() > len_max {
+            self.table.rows.extend(rows.into_iter().rev());
+            return Answer::TooLong(reply.len());
+        }
+        self.previous_id = Some(std::mem::replace(&mut self.id, next_id));
+        Answer::Page(Page { reply, is_last })
     }
 }
 
@@ -151,7 +167,9 @@ impl Cursors {
             sent: None,
             claim: Claim::default(),
         };
-        let page = cursor.next_page(protocol);
+        let Answer::Page(page) = cursor.next_page(protocol, usize::MAX) else {
+            unreachable!("no reply is longer")
+        };
         if page.is_last {
             return Ok(page.reply);
         }
@@ -173,23 +191,26 @@ impl Cursors {
     }
 
     /// Returns the next page, if this server has the cursor at that position.
-    pub(super) fn read(&self, read: &Read, now: Instant) -> Option<Page> {
+    pub(super) fn read(&self, read: &Read, now: Instant) -> Option<Answer> {
         let mut cursors = self.lock();
         let (index, cursor) = (cursors.iter_mut().enumerate())
             .find(|(_, cursor)| cursor.is_named(&read.owner, read.id) && !cursor.is_idle(now))?;
         if cursor.id != read.id {
             let (nonce, page) = cursor.sent.as_ref()?;
-            return (read.nonce == Some(*nonce)).then(|| page.clone());
+            return (read.nonce == Some(*nonce)).then(|| Answer::Page(page.clone()));
         }
         cursor.used_at = now;
         cursor.options.count = read.count.unwrap_or(cursor.options.count);
-        let page = cursor.next_page(read.protocol);
+        let page = match cursor.next_page(read.protocol, read.len_max) {
+            Answer::Page(page) => page,
+            too_long @ Answer::TooLong(_) => return Some(too_long),
+        };
         cursor.sent = read.nonce.map(|nonce| (nonce, page.clone()));
         // Another server deletes the cursor itself when it has got the last page.
         if page.is_last && read.nonce.is_none() {
             cursors.swap_remove(index);
         }
-        Some(page)
+        Some(Answer::Page(page))
     }
 
     /// Deletes a cursor, and returns whether this server had it.
@@ -231,7 +252,32 @@ mod tests {
     }
 
     fn read_of(id: CursorId, nonce: Option<u64>) -> Read {
-        Read { owner: OWNER, id, count: None, protocol: Protocol::Resp2, nonce }
+        Read {
+            owner: OWNER,
+            id,
+            count: None,
+            protocol: Protocol::Resp2,
+            len_max: usize::MAX,
+            nonce,
+        }
+    }
+
+    fn page_in(answer: Option<Answer>) -> Page {
+        let Some(Answer::Page(page)) = answer else { panic!("{answer:?}") };
+        page
+    }
+
+    #[test]
+    fn a_cursor_moves_only_when_its_reader_has_claimed_the_page_r195() {
+        let cursors = Cursors::default();
+        let now = Instant::now();
+        let id = open(&cursors, &["a", "b", "c"], 0, now).unwrap();
+        let read =
+            |len_max| cursors.read(&Read { len_max, count: Some(2), ..read_of(id, None) }, now);
+        let Some(Answer::TooLong(len)) = read(0) else { panic!("the page was given") };
+        assert!(matches!(read(len - 1), Some(Answer::TooLong(_))));
+        let reply = String::from_utf8(page_in(read(len)).reply).unwrap().replace("\r\n", " ");
+        assert!(reply.ends_with("$1 b *2 $5 __key $1 c :0 "), "{reply}");
     }
 
     #[test]
@@ -239,9 +285,9 @@ mod tests {
         let cursors = Cursors::default();
         let now = Instant::now();
         let id = open(&cursors, &["a", "b"], 0, now).unwrap();
-        let page = cursors.read(&read_of(id, Some(7)), now).unwrap();
+        let page = page_in(cursors.read(&read_of(id, Some(7)), now));
         assert!(page.is_last && page.reply.ends_with(b"$1\r\nb\r\n:0\r\n"));
-        assert_eq!(cursors.read(&read_of(id, Some(7)), now).unwrap().reply, page.reply);
+        assert_eq!(page_in(cursors.read(&read_of(id, Some(7)), now)).reply, page.reply);
         assert!(cursors.read(&read_of(id, Some(8)), now).is_none());
         assert!(cursors.read(&read_of(id, None), now).is_none());
         assert!(cursors.delete(&OWNER, id));

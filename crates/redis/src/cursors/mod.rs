@@ -17,4 +17,4 @@ pub(crate) mod routing;
 pub(crate) mod rows;
 
 pub use kept::Cursors;
-pub(crate) use kept::{CursorId, Owner, PAGE_LEN_MAX};
+pub(crate) use kept::{CursorId, Owner};

@@ -1,19 +1,20 @@
 //! Reads and deletes a cursor at whichever server has it, and answers the others' requests.
 //!
 //! ```text
-//! cursor-read   <database> <index> <rights> <id> <nonce> <count> <protocol>
+//! cursor-read   <database> <index> <rights> <id> <nonce> <count> <protocol> <length>
 //! cursor-delete <database> <index> <rights> <id>
 //! ```
 //!
 //! The rights are `*` for all keys, and otherwise `=` and their text. The count 0 means the cursor's
-//! own. The answer to a read is empty, or has 1 for the last page and the client's whole reply.
+//! own. The answer to a read is empty, or has 1 for the last page and the client's whole reply. In
+//! place of a reply that exceeds the claimed length, it has only that reply's length.
 
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use resp::{Arg, Protocol, Reply, Writer};
 
-use super::kept::{CursorId, Cursors, Owner, Page, Read};
+use super::kept::{Answer, CursorId, Cursors, Owner, PAGE_LEN_MAX, Page, Read};
 use crate::base::failure::Outcome;
 use crate::connection::session::Context;
 use crate::peers::exchange::items_of;
@@ -25,6 +26,9 @@ const TRY_COUNT_MAX: usize = 20;
 
 /// The pause between two tries, in which a silent server is probed again.
 const TRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// A page is in memory twice: as it is fetched, and in the reply.
+const PAGE_FACTOR: usize = 2;
 
 /// Clients look for Redis's words, which have no `ERR`.
 pub(crate) const NOT_FOUND: &str = "Cursor not found";
@@ -48,11 +52,12 @@ fn cursor_in([database, index_id, rights, id]: &[Arg<'_>; 4]) -> Option<(Owner, 
     Some((owner, CursorId(parse(id)?)))
 }
 
-fn page_in(answer: &[u8]) -> Option<Page> {
-    match items_of(answer)[..] {
+fn answer_in(bytes: &[u8]) -> Option<Answer> {
+    match items_of(bytes)[..] {
         [Reply::Integer(is_last), Reply::Bulk(reply)] => {
-            Some(Page { reply: reply.to_vec(), is_last: is_last == 1 })
+            Some(Answer::Page(Page { reply: reply.to_vec(), is_last: is_last == 1 }))
         }
+        [Reply::Integer(len)] => len.try_into().ok().map(Answer::TooLong),
         _ => None,
     }
 }
@@ -65,20 +70,33 @@ pub(crate) fn read(
     protocol: Protocol,
     cx: &mut Context<'_>,
 ) -> Outcome<Vec<u8>> {
-    let read = Read { owner, id, count, protocol, nonce: None };
-    if let Some(page) = cx.session.shared.cursors.read(&read, Instant::now()) {
-        return Ok(page.reply);
+    let mut read = Read { owner, id, count, protocol, len_max: PAGE_LEN_MAX, nonce: None };
+    loop {
+        // A command that lacks memory runs again, so it claims before it moves the cursor.
+        cx.reserve(PAGE_FACTOR * read.len_max)?;
+        match fetch(&read, cx)? {
+            Answer::Page(page) => return Ok(page.reply),
+            Answer::TooLong(len) => read.len_max = len,
+        }
     }
-    let mut words = words_of(&read.owner, id);
-    let version = if protocol == Protocol::Resp2 { 2 } else { 3 };
-    words.extend([word(fastrand::u64(..)), word(count.unwrap_or(0)), word(version)]);
+}
+
+/// Returns the answer of the server that has a cursor.
+fn fetch(read: &Read, cx: &mut Context<'_>) -> Outcome<Answer> {
+    if let Some(answer) = cx.session.shared.cursors.read(read, Instant::now()) {
+        return Ok(answer);
+    }
+    let mut words = words_of(&read.owner, read.id);
+    let version = if read.protocol == Protocol::Resp2 { 2 } else { 3 };
+    words.push(word(fastrand::u64(..)));
+    words.extend([read.count.unwrap_or(0), version, read.len_max].map(word));
     for _ in 0..TRY_COUNT_MAX {
         let answers = cx.servers().exchange().ask_peers(CURSOR_READ, &words);
-        if let Some(page) = answers.iter().find_map(|answer| page_in(answer)) {
-            if page.is_last {
-                delete(&read.owner, id, cx);
+        if let Some(answer) = answers.iter().find_map(|bytes| answer_in(bytes)) {
+            if matches!(answer, Answer::Page(Page { is_last: true, .. })) {
+                delete(&read.owner, read.id, cx);
             }
-            return Ok(page.reply);
+            return Ok(answer);
         }
         if answers.len() >= cx.servers().status().peer_count() {
             return Err(NOT_FOUND.into());
@@ -97,19 +115,29 @@ pub(crate) fn delete(owner: &Owner, id: CursorId, cx: &Context<'_>) -> bool {
 impl Cursors {
     /// Answers `cursor-read`. Writes nothing and returns `None` if this server lacks the page.
     pub(crate) fn read_for_peer(&self, args: &[Arg<'_>], out: &mut Writer<'_>) -> Option<()> {
-        let (cursor, [nonce, count, version]) = args.split_first_chunk()? else { return None };
+        let (cursor, [nonce, count, version, len_max]) = args.split_first_chunk()? else {
+            return None;
+        };
         let (owner, id) = cursor_in(cursor)?;
         let read = Read {
             owner,
             id,
             count: Some(parse(count)?).filter(|count| *count > 0),
             protocol: if **version == *b"2" { Protocol::Resp2 } else { Protocol::Resp3 },
+            len_max: parse(len_max)?,
             nonce: Some(parse(nonce)?),
         };
-        let page = self.read(&read, Instant::now())?;
-        out.array(2);
-        out.integer(page.is_last.into());
-        out.bulk(page.reply);
+        match self.read(&read, Instant::now())? {
+            Answer::Page(page) => {
+                out.array(2);
+                out.integer(page.is_last.into());
+                out.bulk(page.reply);
+            }
+            Answer::TooLong(len) => {
+                out.array(1);
+                out.integer(len.try_into().unwrap_or(i64::MAX));
+            }
+        }
         Some(())
     }
 

@@ -5,7 +5,8 @@
 //! | `i` | the version: a random number, and the databases with indexes as a mask, both in hex |
 //! | `{i}N` | the definitions of stored database `N`, as an array of RESP: `{ [ id, name, argument … ] } …` |
 //!
-//! The arguments are those of `FT.CREATE`. A change writes the version and one database together.
+//! The arguments are the [aliases], and those of `FT.CREATE` and each `FT.ALTER`. A change writes
+//! the version and one database together.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -13,6 +14,7 @@ use names::{SYSTEM_DATABASE, databases_in};
 use resp::{Protocol, Reply, Writer, read_reply};
 use search::Schema;
 
+use super::aliases::{self, Aliases};
 use crate::base::failure::Outcome;
 use crate::base::memory_limits::MemoryTurn;
 use crate::call::CallContext;
@@ -27,8 +29,8 @@ const UNREADABLE: &str = "ERR the stored definitions of indexes cannot be read";
 /// The schema of a definition with a flaw.
 const UNUSED_SCHEMA: [&[u8]; 3] = [b"SCHEMA", b"unused", b"TAG"];
 
-/// What `FT.CREATE` has said of an index.
-#[derive(Debug)]
+/// What `FT.CREATE` and later commands have said of an index.
+#[derive(Clone, Debug)]
 pub struct Definition {
     /// A random number. An index that is dropped and created again has another.
     pub id: u64,
@@ -36,6 +38,8 @@ pub struct Definition {
     pub database: u8,
     /// Its name in that database.
     pub name: Vec<u8>,
+    /// Its further names.
+    pub aliases: Aliases,
     /// The arguments behind the name.
     pub args: Vec<Vec<u8>>,
     /// What these mean, unless there is a flaw.
@@ -46,6 +50,11 @@ pub struct Definition {
 }
 
 impl Definition {
+    /// Returns whether this is its name or one of its aliases.
+    pub(crate) fn is_called(&self, name: &[u8]) -> bool {
+        self.name == name || self.aliases.contains(name)
+    }
+
     /// Checks that the index can be built and searched.
     ///
     /// # Errors
@@ -101,10 +110,11 @@ pub(super) fn to_stored(definitions: &[Arc<Definition>]) -> Vec<u8> {
     let mut out = Writer::new(&mut bytes, Protocol::Resp2);
     out.array(definitions.len());
     for definition in definitions {
-        out.array(2 + definition.args.len());
+        let words = aliases::join(&definition.aliases, &definition.args);
+        out.array(2 + words.len());
         out.bulk(definition.id.to_string());
         out.bulk(&definition.name);
-        definition.args.iter().for_each(|arg| out.bulk(arg));
+        words.iter().for_each(|word| out.bulk(word));
     }
     bytes
 }
@@ -119,7 +129,8 @@ pub(super) fn from_stored(database: u8, bytes: &[u8]) -> Option<Vec<Definition>>
     let (Reply::Array(items), _) = read_reply(bytes).ok()?? else { return None };
     let definition_in = |item| {
         let strings = strings_in(item)?;
-        let [id, name, args @ ..] = &strings[..] else { return None };
+        let [id, name, words @ ..] = &strings[..] else { return None };
+        let (aliases, args) = aliases::split(words);
         let (schema, flaw) = match Schema::parse(args) {
             Ok(schema) => (schema, None),
             Err(flaw) => (Schema::parse(&UNUSED_SCHEMA).ok()?, Some(flaw)),
@@ -128,6 +139,7 @@ pub(super) fn from_stored(database: u8, bytes: &[u8]) -> Option<Vec<Definition>>
             id: str::from_utf8(id).ok()?.parse().ok()?,
             database,
             name: name.to_vec(),
+            aliases,
             args: args.iter().map(|arg| arg.to_vec()).collect(),
             schema: Arc::new(schema),
             flaw,
@@ -142,8 +154,9 @@ impl Catalog {
         self.definitions.iter().filter(move |definition| definition.database == database)
     }
 
+    /// Returns the index with this name or alias.
     pub(crate) fn find(&self, database: u8, name: &[u8]) -> Option<Arc<Definition>> {
-        self.of_database(database).find(|definition| definition.name == name).cloned()
+        self.of_database(database).find(|definition| definition.is_called(name)).cloned()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Adds and drops the definitions of a database's indexes.
+//! Adds, changes and drops the definitions of a database's indexes.
 
 use std::sync::Arc;
 

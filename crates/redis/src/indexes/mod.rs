@@ -5,7 +5,8 @@
 //! | file | what it does |
 //! |---|---|
 //! | `catalog` | all definitions, their stored form, and this server's copy of them |
-//! | `changes` | adds and drops definitions |
+//! | `aliases` | the further names of an index |
+//! | `changes` | stores a change of the definitions |
 //! | `saved` | a definition as backups and moves carry it |
 //! | `documents` | reads a hash or a JSON document for an index |
 //! | `claims` | decides how much memory each try of a search has |
@@ -16,6 +17,7 @@
 //! **May call** the crate `search`, `connection/` for the session, `queries/` for the servers,
 //! `run_state/` for requests, `script/` for the time limit, and `base/`. It reaches the server through `host/`.
 
+mod aliases;
 mod catalog;
 pub(crate) mod changes;
 mod claims;
@@ -23,6 +25,7 @@ mod documents;
 mod saved;
 pub(crate) mod searching;
 
+pub use aliases::Aliases;
 pub use catalog::{Catalog, Definition, KnownIndexes, definitions_key};
 pub use documents::{DocumentReader, has_pages};
 pub use saved::SavedIndex;

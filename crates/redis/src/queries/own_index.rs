@@ -7,6 +7,8 @@ use search::Overlay;
 /// A run's own part of an index.
 #[derive(Debug)]
 pub(crate) struct OwnIndex {
+    /// The revision of the overlay's schema.
+    pub(crate) revision: u64,
     pub(crate) overlay: Overlay,
     /// The fields of hashes that the overlay has. `None` means all.
     pub(crate) fields: Option<BTreeSet<Vec<u8>>>,

@@ -224,7 +224,10 @@ impl<'a> RunView<'a> {
     /// Takes out the run's own part of an index, until [`keep_index`](Self::keep_index).
     pub(crate) fn take_index(&mut self, database: u8, id: u64, schema: &Arc<Schema>) -> OwnIndex {
         let own = self.databases.entry(database).or_default();
-        own.indexes.remove(&id).unwrap_or_else(|| OwnIndex {
+        // Another client may have added fields since the run's last search.
+        let kept = own.indexes.remove(&id).filter(|index| index.revision == schema.revision);
+        kept.unwrap_or_else(|| OwnIndex {
+            revision: schema.revision,
             overlay: Overlay::new(schema),
             fields: Some(BTreeSet::new()),
             keys: BTreeSet::new(),

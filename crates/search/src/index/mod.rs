@@ -38,6 +38,7 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
+use names::Form;
 use roaring::RoaringBitmap;
 
 use crate::document::{Document, Entry, FieldEntry, Misfit, Values};
@@ -121,6 +122,13 @@ pub(crate) struct Index {
     changing: BTreeSet<(u64, DocumentId)>,
     totals: BTreeMap<u16, Totals>,
     names_len: usize,
+    /// The rows with a name of the pinned form (R106).
+    pinned_count: usize,
+}
+
+/// Returns whether a stored name has the pinned form.
+fn is_pinned(name: &[u8]) -> bool {
+    matches!(names::database_and_form(name), Some((_, Form::Pinned)))
 }
 
 impl Row {
@@ -135,17 +143,9 @@ impl Row {
 
 impl Index {
     pub(crate) fn new(schema: &Arc<Schema>) -> Self {
-        let fields = schema.fields.iter().map(|field| match &field.kind {
-            Kind::Text { is_stemmed: true, .. } => {
-                FieldIndex::Terms(Box::new(Terms::with_stems(schema.stemmer())))
-            }
-            Kind::Text { .. } | Kind::Tag { .. } => FieldIndex::Terms(Box::default()),
-            Kind::Numeric | Kind::Geo => FieldIndex::Numbers(Numbers::default()),
-            Kind::Vector(kind) => FieldIndex::Vectors(Vectors::new(kind)),
-        });
-        Self {
+        let mut index = Self {
             schema: Arc::clone(schema),
-            fields: fields.collect(),
+            fields: Vec::new(),
             marked: BTreeMap::new(),
             rows: Column::default(),
             ids: HashTable::new(),
@@ -157,7 +157,33 @@ impl Index {
             changing: BTreeSet::new(),
             totals: BTreeMap::new(),
             names_len: 0,
-        }
+            pinned_count: 0,
+        };
+        index.extend(schema);
+        index
+    }
+
+    /// Takes a schema that begins with the present fields. No document has values in the others yet.
+    pub(crate) fn extend(&mut self, schema: &Arc<Schema>) {
+        let added = schema.fields.iter().skip(self.fields.len());
+        self.fields.extend(added.map(|field| match &field.kind {
+            Kind::Text { is_stemmed: true, .. } => {
+                FieldIndex::Terms(Box::new(Terms::with_stems(schema.stemmer())))
+            }
+            Kind::Text { .. } | Kind::Tag { .. } => FieldIndex::Terms(Box::default()),
+            Kind::Numeric | Kind::Geo => FieldIndex::Numbers(Numbers::default()),
+            Kind::Vector(kind) => FieldIndex::Vectors(Vectors::new(kind)),
+        }));
+        self.schema = Arc::clone(schema);
+    }
+
+    pub(crate) fn schema(&self) -> &Arc<Schema> {
+        &self.schema
+    }
+
+    /// Returns whether all its names have this form.
+    pub(crate) fn has_only(&self, form: Form) -> bool {
+        self.pinned_count == if form == Form::Pinned { self.ids.len() } else { 0 }
     }
 
     fn row(&self, id: DocumentId) -> &Row {
@@ -191,6 +217,7 @@ impl Index {
         self.expiring.extend(document.expires_at_ms.map(|at_ms| (at_ms, id)));
         self.changing.extend(document.changes_at_ms.map(|at_ms| (at_ms, id)));
         self.names_len += row.name.len() + ALLOCATION_LEN;
+        self.pinned_count += usize::from(is_pinned(&row.name));
         self.rows.set(id, row);
 
         let Self { ids, rows, hasher, .. } = self;
@@ -233,6 +260,7 @@ impl Index {
         let row = self.rows.take(id);
         self.free_ids.push(id);
         self.names_len -= row.name.len() + ALLOCATION_LEN;
+        self.pinned_count -= usize::from(is_pinned(&row.name));
         self.expiring.remove(&(row.expires_at_ms, id));
         self.changing.remove(&(row.changes_at_ms, id));
         if self.misfits.remove(&id).is_some() {

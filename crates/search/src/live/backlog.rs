@@ -19,6 +19,12 @@ pub(super) struct Backlog {
     places_len: usize,
     /// The slots to list, each with the cursor at which that goes on.
     pub(super) unlisted: BTreeMap<u16, u32>,
+    /// The same for the slots whose documents are read again only for added fields.
+    pub(super) unextended: BTreeMap<u16, u32>,
+    /// The documents of those slots have values for at least so many fields.
+    pub(super) complete_field_count: usize,
+    /// Whether all documents have been read once.
+    pub(super) was_built: bool,
     /// The documents that could not be read, and why. The index lacks them, or has an old entry.
     pub(super) unreadable: BTreeMap<Place, Error>,
     /// The index may lack the keys that expire up to this time.
@@ -31,6 +37,10 @@ impl Backlog {
         if self.places.insert(place) {
             self.places_len += len;
         }
+    }
+
+    pub(super) fn extend(&mut self, places: Vec<Place>) {
+        places.into_iter().for_each(|place| self.add(place));
     }
 
     /// Returns the lowest slot from `from` on that has records to read.
@@ -60,9 +70,15 @@ impl Backlog {
         taken
     }
 
+    /// Returns whether no record is left to read, and no slot to list.
+    pub(super) fn is_empty(&self) -> bool {
+        self.places.is_empty() && self.unlisted.is_empty()
+    }
+
     /// Returns how many of the wanted slots have work left.
     pub(super) fn unfinished_count(&self, has_slot: HasSlot<'_>) -> usize {
-        let slots = self.slots().chain(self.unlisted.keys().copied());
+        let unlisted = self.unlisted.keys().chain(self.unextended.keys());
+        let slots = self.slots().chain(unlisted.copied());
         slots.filter(|slot| has_slot(*slot)).collect::<BTreeSet<_>>().len()
     }
 

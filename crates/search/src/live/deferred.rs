@@ -30,9 +30,6 @@ pub(super) struct Deferred {
     len: usize,
     /// `None` until a search needs it after a change.
     supplement: Option<Arc<Supplement>>,
-    /// The form of the first name that has changed, and whether a later one had another.
-    form: Option<Form>,
-    has_both_forms: bool,
 }
 
 /// The index of the deferred changes at one moment.
@@ -43,22 +40,24 @@ pub(super) struct Supplement {
 }
 
 impl Deferred {
-    /// Notes changes of the index, whether they are deferred or not.
-    pub(super) fn note_forms(&mut self, changes: &[Change<'_>]) {
-        for (_, form) in changes.iter().filter_map(|it| names::database_and_form(&it.0.name)) {
-            self.has_both_forms |= *self.form.get_or_insert(form) != form;
-        }
+    /// Returns whether `main`, the deferred changes and these have names of only one form.
+    fn have_one_form(&self, main: &Index, changes: &[Change<'_>]) -> bool {
+        // All deferred changes have the same form.
+        let places = self.documents.keys().take(1).chain(changes.iter().map(|(place, _)| *place));
+        let forms = places.filter_map(|it| names::database_and_form(&it.name)).map(|it| it.1);
+        let is_only = |form| main.has_only(form) && forms.clone().all(|other| other == form);
+        [Form::Spread, Form::Pinned].into_iter().any(is_only)
     }
 
-    /// Keeps all of these changes, or none if they do not fit. Returns whether it has.
-    pub(super) fn try_add(&mut self, changes: &[Change<'_>]) -> bool {
+    /// Keeps all of these changes of `main`, or none if they do not fit. Returns whether it has.
+    pub(super) fn try_add(&mut self, main: &Index, changes: &[Change<'_>]) -> bool {
         let len_of = |(place, document): &Change<'_>| {
             place.name.len() + document.map_or(0, |it| it.memory_len() + it.parsed_len())
         };
         let len = self.len + changes.iter().map(len_of).sum::<usize>();
+        let fits = len <= LEN_MAX && self.documents.len() + changes.len() <= COUNT_MAX;
         // Documents are hidden by key, which would also hide that key in the other form (R106).
-        if self.has_both_forms || len > LEN_MAX || self.documents.len() + changes.len() > COUNT_MAX
-        {
+        if !fits || !self.have_one_form(main, changes) {
             return false;
         }
         self.documents.extend(changes.iter().map(|(place, it)| ((*place).clone(), it.cloned())));
@@ -140,5 +139,31 @@ impl Supplement {
         let mut summary = self.hiding(view, |view| main.summary(&view));
         summary.add(self.index.summary(view));
         summary
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use names::Pinned;
+
+    use super::*;
+    use crate::document::Body;
+
+    #[test]
+    fn changes_are_deferred_again_when_the_names_of_a_former_form_are_gone_r176() {
+        let schema = &Arc::new(Schema::parse(&[b"SCHEMA", b"a", b"TAG"]).unwrap());
+        let body = Body::Hash(Vec::new());
+        let document = &Document { version: 1, expires_at_ms: None, changes_at_ms: None, body };
+        let [spread, pinned] = &[Pinned::default(), Pinned::from_iter([1])]
+            .map(|forms| Place { slot: 0, name: forms.name(1, b"key").to_vec() });
+        let main = &mut Index::new(schema);
+        main.put(spread, document, document.entry(schema));
+        let mut deferred = Deferred::default();
+        assert!(!deferred.try_add(main, &[(pinned, Some(document))]));
+        main.put(pinned, document, document.entry(schema));
+        assert!(!deferred.try_add(main, &[(pinned, None)]));
+        main.remove(spread);
+        assert!(!deferred.try_add(main, &[(spread, None)]));
+        assert!(deferred.try_add(main, &[(pinned, None)]));
     }
 }

@@ -65,7 +65,6 @@ impl LiveIndex {
 
     /// Does the same, but may leave the page uncut.
     fn search_part(&self, search: &Search<'_>, source: &dyn Source) -> Result<Part> {
-        let fields = search.request.hash_fields(&self.schema);
         let mut loaded = Loaded::default();
         let mut backlog = None;
         let mut is_first_run = true;
@@ -74,6 +73,9 @@ impl LiveIndex {
             if !search.request.needs_documents() {
                 return Ok(found.part);
             }
+            // Fields can be added until the backlog is locked, and a new entry needs them all.
+            let schema = &self.index.schema();
+            let fields = search.request.hash_fields(schema);
             loaded.complete(&found, fields.as_deref(), search, source)?;
             let mut changed = Vec::new();
             for (place, version) in &found.sources {
@@ -85,7 +87,7 @@ impl LiveIndex {
             match backlog.as_deref() {
                 _ if changed.is_empty() => {
                     let search = &search.beside(loaded.len, loaded.documents.values().flatten())?;
-                    return found.with_content(search, &self.schema, |place| loaded.get(place));
+                    return found.with_content(search, schema, |place| loaded.get(place));
                 }
                 Some(backlog) => self.replace(backlog, &changed, source),
                 None if is_first_run && source.is_slow() => {

@@ -3,6 +3,7 @@
 //! ```text
 //! a published record ─▶ Notes ─▶ Backlog ─▶ the record is read ─▶ Index
 //! a new index, a clearing, a dropped slot, too many notes ─▶ the slot is listed ─▶ Backlog
+//! added fields ─▶ all slots are listed, but only searches of those fields wait for that
 //! ```
 //!
 //! A note says only where to look. So notes may come twice or in any order, and an entry is only
@@ -31,6 +32,7 @@ mod notes;
 mod occupancy;
 mod shared;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -38,6 +40,7 @@ use crate::document::Document;
 use crate::error::{Error, Result, shown};
 use crate::index::{Place, View};
 use crate::part::Summary;
+use crate::request::Request;
 use crate::schema::Schema;
 use backlog::{Backlog, HasSlot};
 use deferred::Change;
@@ -86,6 +89,11 @@ pub trait Source {
         false
     }
 
+    /// Returns whether a new index or new fields may grow now. Otherwise memory is being freed.
+    fn has_room(&self) -> bool {
+        true
+    }
+
     /// Calls `work` once, when it may use `len` bytes to index a document.
     fn with_memory(&self, _len: usize, work: &mut dyn FnMut()) {
         work();
@@ -104,7 +112,8 @@ pub enum Progress {
 /// An index that follows the records. Any thread may use it.
 #[derive(Debug)]
 pub struct LiveIndex {
-    schema: Arc<Schema>,
+    /// Its prefixes never change, so a write reads them without a lock.
+    first_schema: Arc<Schema>,
     database: u8,
     slot_count: u16,
     notes: Mutex<Notes>,
@@ -129,7 +138,7 @@ impl LiveIndex {
         let mut backlog = Backlog::default();
         backlog.unlisted.extend((0..slot_count).map(|slot| (slot, 0)));
         Self {
-            schema: Arc::clone(schema),
+            first_schema: Arc::clone(schema),
             database,
             slot_count,
             notes: Mutex::default(),
@@ -141,8 +150,20 @@ impl LiveIndex {
         }
     }
 
+    /// Takes a schema that has further fields behind the present ones. All documents are then read
+    /// again, while searches go on.
+    pub fn extend(&self, schema: &Arc<Schema>) {
+        let backlog = &mut *self.await_backlog();
+        if backlog.unextended.is_empty() {
+            backlog.complete_field_count = self.index.schema().fields.len();
+        }
+        backlog.unextended.extend((0..self.slot_count).map(|slot| (slot, 0)));
+        self.index.extend(schema);
+    }
+
     fn covers(&self, name: &[u8]) -> bool {
-        names::key_in(name).is_some_and(|(of, key)| of == self.database && self.schema.covers(key))
+        let Some((database, key)) = names::key_in(name) else { return false };
+        database == self.database && self.first_schema.covers(key)
     }
 
     /// Notes a key whose record or page was published, if it concerns the index.
@@ -185,7 +206,8 @@ impl LiveIndex {
         backlog
     }
 
-    /// Does a little of the work of all slots. Nothing is done while a slow search runs.
+    /// Does a little of the work of all slots. Nothing is done while a slow search runs, or while
+    /// a new index waits for memory.
     pub fn step(&self, source: &dyn Source) -> Progress {
         if self.index.has_slow_search() {
             return Progress::Done;
@@ -194,11 +216,17 @@ impl LiveIndex {
         if self.index.has_deferred() {
             self.replace(backlog, &[], source);
         }
+        if !backlog.was_built && !source.has_room() {
+            return Progress::Done;
+        }
         if self.read_some(backlog, &|_| true, source) {
             return Progress::Unfinished;
         }
         // Listing and notes take turns, so that neither keeps the other waiting.
-        let has_listed = self.list_some(backlog, &|_| true, source);
+        let has_listed = self.list_some(backlog, &|_| true, source)
+            || (!backlog.unextended.is_empty()
+                && source.has_room()
+                && self.list_unextended(backlog, &|_| true, source));
         self.take_notes(backlog, source);
         for place in self.index.read().expired_by(source.forgotten_ms()).take(STEP_COUNT_MAX) {
             backlog.add(place);
@@ -225,8 +253,15 @@ impl LiveIndex {
         for (place, _) in unreadable.collect::<Vec<_>>() {
             backlog.add(place);
         }
-        while self.read_some(backlog, has_slot, source) || self.list_some(backlog, has_slot, source)
-        {
+        loop {
+            let is_new = !backlog.was_built;
+            if is_new && !source.has_room() && backlog.unfinished_count(has_slot) > 0 {
+                return Ok(Progress::Unfinished);
+            }
+            let has_read = self.read_some(backlog, has_slot, source);
+            if !has_read && !self.list_some(backlog, has_slot, source) {
+                break;
+            }
             if is_late() {
                 return Ok(Progress::Unfinished);
             }
@@ -244,12 +279,44 @@ impl LiveIndex {
         Ok(Progress::Done)
     }
 
+    /// Lists a view's documents that lack an added field which a request names, until `is_late`
+    /// returns `true`. After that the next [`catch_up`](Self::catch_up) completes these fields.
+    pub fn complete_fields(
+        &self,
+        request: &Request,
+        view: &View<'_>,
+        source: &dyn Source,
+        is_late: &dyn Fn() -> bool,
+    ) -> Progress {
+        if request.named_field_count() <= self.first_schema.fields.len() {
+            return Progress::Done;
+        }
+        let backlog = &mut *self.await_backlog();
+        while request.named_field_count() > backlog.complete_field_count
+            && backlog.unextended.keys().any(|slot| (view.has_slot)(*slot))
+        {
+            if is_late() || !source.has_room() {
+                return Progress::Unfinished;
+            }
+            if !self.read_some(backlog, view.has_slot, source) {
+                self.list_unextended(backlog, view.has_slot, source);
+            }
+        }
+        Progress::Done
+    }
+
+    /// Counts a view's documents, and those that are left out. Unlike [`summary`](Self::summary) it
+    /// does not wait for a build.
+    #[must_use]
+    pub fn count(&self, view: &View<'_>) -> Summary {
+        Summary { memory_len: self.memory_len() as u64, ..self.index.summary(view) }
+    }
+
     /// Describes a view's part of the index, as far as it is built.
     #[must_use]
     pub fn summary(&self, view: &View<'_>) -> Summary {
         let unfinished_count = self.await_backlog().unfinished_count(view.has_slot) as u64;
-        let memory_len = self.memory_len() as u64;
-        Summary { unfinished_count, memory_len, ..self.index.summary(view) }
+        Summary { unfinished_count, ..self.count(view) }
     }
 
     /// Moves the notes into the backlog, with the hashes that have lost a field.
@@ -273,25 +340,43 @@ impl LiveIndex {
 
     /// Lists some keys of a wanted slot. Returns `false` if all these slots are listed.
     fn list_some(&self, backlog: &mut Backlog, has_slot: HasSlot<'_>, source: &dyn Source) -> bool {
-        let Some((slot, cursor)) = backlog.unlisted.extract_if(.., |it, _| has_slot(*it)).next()
-        else {
-            return false;
-        };
+        let places = self.list_from(&mut backlog.unlisted, has_slot, source);
+        places.map(|places| backlog.extend(places)).is_some()
+    }
+
+    /// Does the same for the slots whose documents lack added fields.
+    fn list_unextended(
+        &self,
+        backlog: &mut Backlog,
+        has_slot: HasSlot<'_>,
+        source: &dyn Source,
+    ) -> bool {
+        let places = self.list_from(&mut backlog.unextended, has_slot, source);
+        places.map(|places| backlog.extend(places)).is_some()
+    }
+
+    /// Advances the cursor of a wanted slot, if there is one, and returns the documents passed.
+    fn list_from(
+        &self,
+        cursors: &mut BTreeMap<u16, u32>,
+        has_slot: HasSlot<'_>,
+        source: &dyn Source,
+    ) -> Option<Vec<Place>> {
+        let (slot, cursor) = cursors.extract_if(.., |it, _| has_slot(*it)).next()?;
         let (names, next) = source.list(slot, cursor);
-        backlog.unlisted.extend(next.map(|next| (slot, next)));
-        for name in names.into_iter().filter(|name| self.covers(name)) {
-            backlog.add(Place { slot, name });
-        }
-        true
+        cursors.extend(next.map(|next| (slot, next)));
+        let names = names.into_iter().filter(|name| self.covers(name));
+        Some(names.map(|name| Place { slot, name }).collect())
     }
 
     /// Reads some records of the wanted slots. Returns `false` if none was left.
     fn read_some(&self, backlog: &mut Backlog, has_slot: HasSlot<'_>, source: &dyn Source) -> bool {
         let mut places = backlog.take(has_slot, STEP_COUNT_MAX);
         if places.is_empty() {
+            backlog.was_built |= backlog.is_empty();
             return false;
         }
-        let read = source.read(&places, Some(&self.schema.identifiers()));
+        let read = source.read(&places, Some(&self.index.schema().identifiers()));
         places.split_off(read.len()).into_iter().for_each(|place| backlog.add(place));
         let mut documents = Vec::new();
         for (place, read) in places.iter().zip(&read) {

@@ -7,7 +7,7 @@
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::deferred::{Change, Deferred};
 use super::{Source, lock};
@@ -19,7 +19,6 @@ use crate::schema::Schema;
 /// An index, and the changes that it lacks. The locks are taken in the order of the fields.
 #[derive(Debug)]
 pub(super) struct SharedIndex {
-    schema: Arc<Schema>,
     /// A change holds it while it waits for the index. `slow_count` rises only under it.
     gate: Mutex<()>,
     index: RwLock<Index>,
@@ -40,7 +39,6 @@ impl Drop for SlowSearch<'_> {
 impl SharedIndex {
     pub(super) fn new(schema: &Arc<Schema>) -> Self {
         Self {
-            schema: Arc::clone(schema),
             gate: Mutex::default(),
             index: RwLock::new(Index::new(schema)),
             deferred: Mutex::default(),
@@ -51,6 +49,10 @@ impl SharedIndex {
     /// Returns the index without the deferred changes.
     pub(super) fn read(&self) -> RwLockReadGuard<'_, Index> {
         self.index.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn schema(&self) -> Arc<Schema> {
+        Arc::clone(self.read().schema())
     }
 
     /// Returns how many documents the index has, unless that needs a wait.
@@ -82,7 +84,7 @@ impl SharedIndex {
 
     pub(super) fn summary(&self, view: &View<'_>) -> Summary {
         let index = self.read();
-        let supplement = lock(&self.deferred).supplement(&self.schema);
+        let supplement = lock(&self.deferred).supplement(index.schema());
         supplement.map_or_else(|| index.summary(view), |it| it.summary(&index, view))
     }
 
@@ -117,7 +119,7 @@ impl SharedIndex {
 
     fn find_once(&self, search: &Search<'_>) -> Result<Found> {
         let index = self.read();
-        let supplement = lock(&self.deferred).supplement(&self.schema);
+        let supplement = lock(&self.deferred).supplement(index.schema());
         supplement.map_or_else(|| index.find(search), |it| it.find(&index, search))
     }
 
@@ -125,26 +127,23 @@ impl SharedIndex {
     /// Only one thread may call this at a time.
     pub(super) fn change(&self, changes: &[Change<'_>], source: &dyn Source) -> Option<usize> {
         // Searches go on while the values are taken from the documents.
+        let schema = &self.schema();
         let mut entries = Vec::with_capacity(changes.len());
         for (_, document) in changes {
             let parsed_len = document.map_or(0, |document| document.parsed_len());
             source.with_memory(parsed_len, &mut || {
-                entries.push(document.map(|document| document.entry(&self.schema)));
+                entries.push(document.map(|document| document.entry(schema)));
             });
         }
-        lock(&self.deferred).note_forms(changes);
 
         let _gate = lock(&self.gate);
-        if self.has_slow_search() && lock(&self.deferred).try_add(changes) {
-            return None;
-        }
-        let mut index = self.index.write().unwrap_or_else(PoisonError::into_inner);
-        for (place, document) in lock(&self.deferred).take() {
-            match document {
-                Some(document) => index.put(&place, &document, document.entry(&self.schema)),
-                None => index.remove(&place),
+        if self.has_slow_search() {
+            let index = self.read();
+            if lock(&self.deferred).try_add(&index, changes) {
+                return None;
             }
         }
+        let mut index = self.write();
         for ((place, document), entry) in changes.iter().zip(entries) {
             match document.zip(entry) {
                 Some((document, entry)) => index.put(place, document, entry),
@@ -152,5 +151,26 @@ impl SharedIndex {
             }
         }
         Some(index.memory_len())
+    }
+
+    /// Adds the further fields of a schema. No [change](Self::change) may run meanwhile.
+    pub(super) fn extend(&self, schema: &Arc<Schema>) {
+        let _gate = lock(&self.gate);
+        self.write().extend(schema);
+    }
+
+    /// Locks the index, and gives it the deferred changes. The caller holds the gate.
+    fn write(&self) -> RwLockWriteGuard<'_, Index> {
+        let mut index = self.index.write().unwrap_or_else(PoisonError::into_inner);
+        for (place, document) in lock(&self.deferred).take() {
+            match document {
+                Some(document) => {
+                    let entry = document.entry(index.schema());
+                    index.put(&place, &document, entry);
+                }
+                None => index.remove(&place),
+            }
+        }
+        index
     }
 }

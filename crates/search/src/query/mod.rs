@@ -73,6 +73,8 @@ pub struct Closeness {
 pub struct Query {
     /// The condition that each hit meets.
     pub filter: Node,
+    /// The fields of the schema up to the last one that the query names.
+    pub(crate) named_field_count: usize,
     /// The number of `KNN`: only so many of the nearest documents are hits.
     pub neighbour_count: Option<usize>,
     /// The distance that each hit comes with.

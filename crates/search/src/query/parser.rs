@@ -34,9 +34,12 @@ pub(super) struct Parser<'a> {
     pub(super) schema: &'a Schema,
     pub(super) settings: Settings,
     pub(super) distance: Option<Distance>,
-    /// A part of the query that servers of 0.1.16 cannot parse.
+    /// A part of the query that servers of 0.1.16 cannot parse, or read in another way.
     pub(super) novelty: Option<&'static str>,
+    named_field_count: usize,
     depth: usize,
+    /// The operands so far that stand at `depth`.
+    operand_count: usize,
     term_count: usize,
     terms_len: usize,
 }
@@ -69,7 +72,9 @@ pub(crate) fn parse(
         settings,
         distance: None,
         novelty: None,
+        named_field_count: 0,
         depth: 0,
+        operand_count: 0,
         term_count: 0,
         terms_len: 0,
     };
@@ -85,8 +90,20 @@ pub(crate) fn parse(
     filter.prepare()?;
     let scorer = settings.scorer;
     let scored = scorer.scored_in(&mut filter, schema);
-    let Parser { distance, novelty, term_count, .. } = parser;
-    Ok(Query { filter, neighbour_count, distance, scorer, scored, term_count, novelty })
+    let Parser { distance, mut novelty, term_count, named_field_count, scanner, .. } = parser;
+    if scanner.has_skipped_quote {
+        novelty = Some("a single quote in dialect 1");
+    }
+    Ok(Query {
+        filter,
+        neighbour_count,
+        distance,
+        scorer,
+        scored,
+        term_count,
+        named_field_count,
+        novelty,
+    })
 }
 
 /// Returns whether a token binds more tightly in dialect 2 than `-`, `~` and a field's name.
@@ -170,6 +187,7 @@ impl<'a> Parser<'a> {
             return Err(self.scanner.error(format!("a query has at most {DEPTH_MAX} levels")));
         }
         self.depth += 1;
+        let earlier_count = std::mem::take(&mut self.operand_count);
         let node = if self.scanner.take_sign(b'-') {
             let reach: Reach = |next| {
                 !matches!(next, Token::Sign(b'-' | b'~')) && next.plain_form() != Some(Form::Quoted)
@@ -193,15 +211,20 @@ impl<'a> Parser<'a> {
             self.terms(texts)?
         };
         self.depth -= 1;
+        self.operand_count = earlier_count + 1;
         self.with_attributes(node)
     }
 
     /// Parses what a `-`, a `~` or a field's name applies to. `reach` is that of dialect 1.
     fn governed(&mut self, texts: &Texts, reach: Reach) -> Result<Option<Node>> {
-        match self.settings.dialect {
+        let node = match self.settings.dialect {
             Dialect::One => self.all_of(texts, reach),
             Dialect::Two => self.all_of(texts, binds_tightly),
+        };
+        if self.operand_count > 1 {
+            self.novelty.get_or_insert("a - or @field: before several terms without parentheses");
         }
+        node
     }
 
     /// Parses the attributes of a condition, if any follow, and applies them.
@@ -256,9 +279,12 @@ impl<'a> Parser<'a> {
     }
 
     /// Returns the field that the query names at `offset`, with its position.
-    pub(super) fn field_named(&self, name: &[u8], offset: usize) -> Result<(usize, &'a Field)> {
+    pub(super) fn field_named(&mut self, name: &[u8], offset: usize) -> Result<(usize, &'a Field)> {
         let problem = || format!("Unknown field `{}`", shown(name));
-        self.schema.find(name).ok_or_else(|| Error::Query { offset, problem: problem() })
+        let (position, field) =
+            self.schema.find(name).ok_or_else(|| Error::Query { offset, problem: problem() })?;
+        self.named_field_count = self.named_field_count.max(position + 1);
+        Ok((position, field))
     }
 
     /// Parses what follows an `@`. As in Redis, a field with `NOINDEX` has no values.
@@ -317,7 +343,8 @@ impl<'a> Parser<'a> {
             self.schema.fields.get(*position).is_some_and(|it| it.is_searchable)
         });
         // So `@a:x|@b:y` looks for `y` in no field.
-        if self.settings.dialect == Dialect::One {
+        if self.settings.dialect == Dialect::One && outer.are_named {
+            self.novelty = Some("a TEXT field inside another one's condition in dialect 1");
             fields.retain(|position| outer.fields.contains(position));
         }
         self.governed(&Texts { fields: fields.into(), are_named: true }, |_| false)

@@ -11,11 +11,13 @@ pub(super) struct Scanner<'a> {
     pub(super) offset: usize,
     parameters: &'a Parameters<'a>,
     dialect: Dialect,
+    /// Whether a `'` has only separated tokens. For servers of 0.1.16 it begins a phrase.
+    pub(super) has_skipped_quote: bool,
 }
 
 impl<'a> Scanner<'a> {
     pub(super) fn new(text: &'a [u8], parameters: &'a Parameters<'a>, dialect: Dialect) -> Self {
-        Self { text, offset: 0, parameters, dialect }
+        Self { text, offset: 0, parameters, dialect, has_skipped_quote: false }
     }
 
     pub(super) fn rest(&self) -> &'a [u8] {
@@ -32,7 +34,7 @@ impl<'a> Scanner<'a> {
         loop {
             match Token::at(self.rest(), self.dialect) {
                 Some(found) => return found,
-                None => self.offset += 1,
+                None => self.has_skipped_quote |= self.take_len(1) == b"'",
             }
         }
     }

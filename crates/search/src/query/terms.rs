@@ -90,6 +90,9 @@ impl<'a> Parser<'a> {
         if term.form == Form::Quoted && term.fit == Fit::Whole {
             return self.phrase(term.text, texts);
         }
+        if term.form == Form::Number && !term.text.iter().all(u8::is_ascii_alphanumeric) {
+            self.novelty = Some("a number with a sign or a point among words");
+        }
         let text = lowercase(&self.text_of(term)?);
         if term.fit != Fit::Whole {
             return self.word(Pattern { text, fit: term.fit, stem: None }, texts).map(Some);

@@ -2,15 +2,16 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use fastrand::Rng;
 use search::{
-    Body, Content, Counts, Document, Error, Overlay, Part, Place, Progress, Request, Scope, Search,
-    Source, View,
+    Body, Content, Counts, Document, Error, Overlay, Part, Place, Progress, Request, Schema, Scope,
+    Search, Source, View,
 };
 
 use crate::model::{self, Item, Question, Row, words_of};
-use crate::records::{Records, SLOT_COUNT, place_of};
+use crate::records::{Records, SLOT_COUNT, place_of, slices};
 
 /// Records, and what the model knows of them: each document with its expiry.
 struct World {
@@ -353,4 +354,60 @@ fn the_used_memory_of_an_index_falls_with_its_documents_r175() {
     (0..750).for_each(|number| records.delete(&format!("doc:{number}")));
     records.catch_up(&records.view()).unwrap();
     assert!((1..=full_len / 4).contains(&records.index.used_len()));
+}
+
+#[test]
+fn only_searches_of_an_added_field_wait_until_all_documents_are_read_again_r175() {
+    let mut records = Records::new(&words_of("SCHEMA a TAG"));
+    let body = |n: &str| Body::Hash(vec![(b"a".into(), b"x".into()), (b"n".into(), n.into())]);
+    (0..100).for_each(|number| records.put(&format!("doc:{number}"), body("1"), None));
+    while records.index.step(&records) == Progress::Unfinished {}
+    let extend = |records: &mut Records, schema| {
+        records.schema = Arc::new(Schema::parse(&slices(&words_of(schema))).unwrap());
+        records.index.extend(&records.schema);
+    };
+    extend(&mut records, "SCHEMA a TAG SCHEMA ADD n NUMERIC");
+    // A second change comes before the first is complete.
+    extend(&mut records, "SCHEMA a TAG SCHEMA ADD n NUMERIC SCHEMA ADD gone TAG INDEXMISSING");
+    let view = &records.view();
+    let complete = |query, is_late| {
+        let request = records.request(&words_of(query)).unwrap();
+        records.index.complete_fields(&request, view, &records, &|| is_late)
+    };
+    let total = |query| {
+        let request = records.request(&words_of(query)).unwrap();
+        records.search(&records.whole(&request)).unwrap().total
+    };
+
+    records.read_count.set(0);
+    assert_eq!(complete("@a:{x} RETURN 1 n", true), Progress::Done);
+    assert_eq!((total("@a:{x} NOCONTENT"), records.read_count.get()), (100, 0));
+    records.put("doc:new", body("2"), None);
+    records.delete("doc:0");
+    assert_eq!(total("@a:{x}"), 100);
+    for query in ["@n>0", "-@n>0", "* SORTBY n", "ismissing(@gone)"] {
+        assert_eq!(complete(query, true), Progress::Unfinished, "{query}");
+    }
+    assert_eq!(records.index.summary(view).unfinished_count, u64::from(SLOT_COUNT));
+
+    assert_eq!(complete("@n>0", false), Progress::Done);
+    assert_eq!([total("@n==1"), total("@n==2"), total("ismissing(@gone)")], [99, 1, 100]);
+    assert_eq!(records.index.summary(view).unfinished_count, 0);
+}
+
+#[test]
+fn a_new_index_waits_for_room_and_a_built_one_follows_its_records_without_any_r175() {
+    let mut records = Records::new(&words_of("SCHEMA n NUMERIC"));
+    records.put("doc:1", numbered(1), None);
+    records.has_room = false;
+    assert_eq!(records.index.step(&records), Progress::Done);
+    let progress = records.index.catch_up(&records.view(), &records, &|| false);
+    assert_eq!((progress, records.read_count.get()), (Ok(Progress::Unfinished), 0));
+
+    records.has_room = true;
+    while records.index.step(&records) == Progress::Unfinished {}
+    records.has_room = false;
+    records.put("doc:2", numbered(2), None);
+    let request = records.request(&words_of("*")).unwrap();
+    assert_eq!(records.search(&records.whole(&request)).unwrap().total, 2);
 }

@@ -209,8 +209,16 @@ fn what_the_last_release_cannot_parse_is_named_r48() {
         assert_eq!(schema.unwrap().novelty(), expected);
     }
     let records = texts();
-    assert_eq!(request(&records, "-red cu* @n>1", "SCORER BM25STD SORTBY g").novelty(), None);
+    for query in ["(-red) cu* @n>1", "-(red cu*)", "@t:(red|cup) @n>1", "@t:red cup 19", "cup -red"]
+    {
+        assert_eq!(request(&records, query, "SCORER BM25STD SORTBY g").novelty(), None, "{query}");
+    }
     for (query, options) in [
+        ("-red cu* @n>1", ""),
+        ("@t:red|cup", ""),
+        ("@t:red cu*", "DIALECT 2"),
+        ("covid-19", ""),
+        ("'red cup'", ""),
         ("~red", ""),
         ("%red%", ""),
         ("\"\"", ""),

@@ -33,6 +33,7 @@ pub(crate) struct Records {
     pub(crate) hot: Option<Place>,
     pub(crate) read_count: Cell<usize>,
     pub(crate) now_ms: u64,
+    pub(crate) has_room: bool,
     last_version: Cell<u64>,
 }
 
@@ -48,6 +49,7 @@ impl Records {
             hot: None,
             read_count: Cell::new(0),
             now_ms: 100,
+            has_room: true,
             last_version: Cell::new(0),
         }
     }
@@ -126,5 +128,9 @@ impl Source for Records {
 
     fn forgotten_ms(&self) -> u64 {
         self.now_ms - 5
+    }
+
+    fn has_room(&self) -> bool {
+        self.has_room
     }
 }

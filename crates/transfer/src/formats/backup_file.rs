@@ -11,7 +11,7 @@
 //! | head | the format's version; the time of the cut in Unix milliseconds. In version 3 also whether the backup is of one application, the plain databases as bytes, and the number of applications. In version 4 also the settings of the plain databases, as JSON. Last, in any version, the store's id as hexadecimal text; files before 0.1.17 lack it |
 //! | application | a [`SavedApplication`] as JSON; the source of each of its libraries; an array for each of its indexes |
 //! | library | `library`; the source of one of the plain clients' libraries of functions |
-//! | index | `index`; an array for an index of the plain databases: its database, its name, and the arguments of `FT.CREATE` |
+//! | index | `index`; an array for an index of the plain databases: its database, its name, and its [aliases and arguments](SavedIndex::to_words) |
 //! | piece | see `redis::piece_body` |
 //! | end | empty |
 //!
@@ -172,21 +172,22 @@ fn split_off_indexes(libraries: &[Vec<u8>], version: u64) -> (Vec<&[u8]>, Vec<Sa
 }
 
 fn write_index(body: &mut Vec<u8>, index: &SavedIndex) -> io::Result<()> {
-    let item_count = u32::try_from(2 + index.args.len()).map_err(io::Error::other)?;
+    let words = index.to_words();
+    let item_count = u32::try_from(2 + words.len()).map_err(io::Error::other)?;
     encode::write_array_len(body, item_count)?;
     encode::write_uint(body, index.database.into())?;
-    for word in [&index.name].into_iter().chain(&index.args) {
+    for word in [&index.name].into_iter().chain(&words) {
         encode::write_bin(body, word)?;
     }
     Ok(())
 }
 
 fn take_index(body: &mut &[u8]) -> Option<SavedIndex> {
-    let arg_count = decode::read_array_len(body).ok()?.checked_sub(2)?;
+    let word_count = decode::read_array_len(body).ok()?.checked_sub(2)?;
     let database = decode::read_int(body).ok()?;
-    let name = take_bytes(body)?.to_vec();
-    let args = (0..arg_count).map(|_| take_bytes(body).map(<[u8]>::to_vec));
-    Some(SavedIndex { database, name, args: args.collect::<Option<_>>()? })
+    let name = take_bytes(body)?;
+    let words: Vec<_> = (0..word_count).map(|_| take_bytes(body)).collect::<Option<_>>()?;
+    Some(SavedIndex::from_words(database, name, &words))
 }
 
 /// Returns the body of a piece's frame.
@@ -488,7 +489,8 @@ mod tests {
     #[test]
     fn indexes_have_their_own_place_from_level_10_on_and_are_read_from_both_r174() {
         let args = vec![b"SCHEMA".into(), b"\xff".into(), b"TAG".into()];
-        let index = SavedIndex { database: 1, name: b"books".into(), args };
+        let index =
+            SavedIndex { database: 1, name: b"books".into(), aliases: [b"b".into()].into(), args };
         let libraries = vec![b"#!lua name=lib".to_vec(), index.to_source()];
         let shop = r#"{"name":"shop","kind":"store","databases":[16,17],"len_max":0,"digests":[],
             "policy":"noeviction","has_cluster_clients":false,"event_letters":""}"#;

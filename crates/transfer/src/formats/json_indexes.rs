@@ -4,8 +4,8 @@
 //!   {"database":1,"index":"books","definition":["ON","JSON","SCHEMA","$.year","NUMERIC"]}
 //! ```
 //!
-//! The definition has the arguments of `FT.CREATE` behind the name. Such a line has no key, so no
-//! earlier version takes it for one.
+//! The definition has the arguments of `FT.CREATE` behind the name. An index with aliases also has
+//! `"aliases":["shelf"]`. Such a line has no key, so no earlier version takes it for one.
 
 use redis::indexes::SavedIndex;
 use serde::Serialize;
@@ -18,6 +18,7 @@ use crate::keys::piece::Column;
 /// The names of the fields beside the database.
 pub(crate) const INDEX: &str = "index";
 pub(crate) const DEFINITION: &str = "definition";
+pub(crate) const ALIASES: &str = "aliases";
 
 /// An index as it is written.
 #[derive(Serialize)]
@@ -25,6 +26,8 @@ pub(crate) struct IndexLine {
     database: u8,
     index: Value,
     definition: Vec<Value>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    aliases: Vec<Value>,
 }
 
 impl From<&SavedIndex> for IndexLine {
@@ -33,21 +36,30 @@ impl From<&SavedIndex> for IndexLine {
             database: index.database,
             index: write_word(&index.name, Column::Bytes),
             definition: index.args.iter().map(|arg| write_word(arg, Column::Bytes)).collect(),
+            aliases: index.aliases.iter().map(|alias| write_word(alias, Column::Bytes)).collect(),
         }
     }
 }
 
-/// Parses an index from the fields [`INDEX`] and [`DEFINITION`].
+/// Parses the array in a field. `items` says what it should have.
+fn read_words(json: &RawValue, field: &str, items: &str) -> Result<Vec<Vec<u8>>, String> {
+    let words: Vec<&RawValue> = serde_json::from_str(json.get())
+        .map_err(|_error| format!("{field} is no array of {items}"))?;
+    words.into_iter().map(|word| read_column(word, (field, Column::Bytes))).collect()
+}
+
+/// Parses an index from the fields [`INDEX`], [`DEFINITION`] and [`ALIASES`].
 pub(crate) fn read(
     database: u8,
     name: &RawValue,
     definition: &RawValue,
+    aliases: Option<&RawValue>,
 ) -> Result<SavedIndex, String> {
     let name = read_column(name, (INDEX, Column::Bytes))?;
-    let args: Vec<&RawValue> = serde_json::from_str(definition.get())
-        .map_err(|_error| format!("{DEFINITION} is no array of the arguments of FT.CREATE"))?;
-    let args = args.into_iter().map(|arg| read_column(arg, (DEFINITION, Column::Bytes)));
-    let index = SavedIndex { database, name, args: args.collect::<Result<_, _>>()? };
+    let args = read_words(definition, DEFINITION, "the arguments of FT.CREATE")?;
+    let aliases = aliases.map(|json| read_words(json, ALIASES, "names")).transpose()?;
+    let aliases = aliases.into_iter().flatten().collect();
+    let index = SavedIndex { database, name, aliases, args };
     // The server must not refuse it after it has dropped the old index.
     index.check().map_err(|why| format!("{DEFINITION}: {why}"))?;
     Ok(index)

@@ -96,7 +96,21 @@ pub(crate) fn library_clash(present: &BTreeMap<String, Vec<u8>>, source: &[u8]) 
 
 /// Returns why an index must not be created among the `present` ones of its database.
 pub(crate) fn index_clash(present: &[SavedIndex], index: &SavedIndex) -> Option<String> {
-    present.iter().find(|other| other.name == index.name && *other != index)?;
+    for other in present.iter().filter(|other| other.name != index.name) {
+        let Some(name) = index.names().find(|name| other.is_called(name)) else {
+            continue;
+        };
+        let command = if *name == other.name { "FT.DROPINDEX" } else { "FT.ALIASDEL" };
+        let name = name.escape_ascii();
+        return Some(format!(
+            "in Ringcask the name {name} stands for another index, which may be another program's. If it is not, send {command} {name} to Ringcask. Otherwise give each program an application"
+        ));
+    }
+    // An interrupted copy leaves an index that lacks some of its aliases.
+    let namesake = present.iter().find(|other| other.name == index.name)?;
+    if namesake.args == index.args && namesake.aliases.is_subset(&index.aliases) {
+        return None;
+    }
     Some(format!(
         "Ringcask has another definition under this name, which may be another program's. If it is not, send FT.DROPINDEX {} to Ringcask. Otherwise give each program an application",
         index.name.escape_ascii()

@@ -31,10 +31,12 @@ impl Inventory {
             }
         }
         for (name, definition) in self.indexes() {
-            if let (Some(index), Some(all)) = (definition, present.indexes.get(&name.database))
-                && !brought.indexes.contains(&name)
-            {
-                gaps.extend(index_clash(all, index).map(|why| Gap::index(index).because(&why)));
+            if let (Some(index), Some(all)) = (definition, present.indexes.get(&name.database)) {
+                let mut foreign = all.clone();
+                foreign.retain(|other| !brought.indexes.contains(&IndexName::of(other)));
+                gaps.extend(
+                    index_clash(&foreign, index).map(|why| Gap::index(index).because(&why)),
+                );
             }
         }
         gaps

@@ -20,27 +20,71 @@ const BUILD_MAX: Duration = Duration::from_secs(600);
 /// A server compares its indexes with their memory every 10 ms. This leaves time for a busy one.
 pub(super) const MEMORY_CHECK_WAIT: Duration = Duration::from_millis(100);
 
-/// Creates an index, and waits until it is built, so that a swap finds it ready. It may be repeated.
+/// Creates an index with its aliases, and waits until it is built, so that a swap finds it ready.
+/// It may be repeated.
 pub(crate) fn create(
     connection: &mut RedisConnection,
     index: &SavedIndex,
     existing: Existing,
 ) -> io::Result<()> {
     let present = connection.indexes_of(index.database)?;
-    let namesake = present.iter().find(|other| other.name == index.name);
-    let is_replaced = existing == Existing::Replace && namesake.is_some_and(|it| it != index);
-    if is_replaced {
-        connection.call(&[b"FT.DROPINDEX", &index.name], |_| Some(()))?;
-    }
-    if namesake.is_some_and(|it| it != index) {
-        let how = if is_replaced { "is replaced" } else { "stays" };
-        complain(&format!("note: {} had another definition, which {how}", IndexName::of(index)));
-    }
-    if is_replaced || namesake.is_none() {
+    let namesake = present.iter().find(|other| other.is_called(&index.name));
+    if namesake.is_none_or(|it| it.name != index.name || it.args != index.args) {
+        if let Some(other) = namesake {
+            let how = if existing == Existing::Replace { "is replaced" } else { "stays" };
+            let name = IndexName::of(index);
+            complain(&format!("note: {name} had another definition, which {how}"));
+            if existing != Existing::Replace {
+                return await_built(connection, index);
+            }
+            let command = if other.name == index.name { "FT.DROPINDEX" } else { "FT.ALIASDEL" };
+            connection.call(&[command.as_bytes(), &index.name], |_| Some(()))?;
+        }
         let mut words = vec![b"FT.CREATE", &*index.name];
         words.extend(index.args.iter().map(Vec::as_slice));
         connection.call(&words, |_| Some(()))?;
     }
+    // An alias moves only to an index that can answer.
+    await_built(connection, index)?;
+    set_aliases(connection, index, existing)
+}
+
+/// Gives an index its aliases. Unless what exists is kept, it takes them from other indexes, and
+/// loses any further ones.
+fn set_aliases(
+    connection: &mut RedisConnection,
+    index: &SavedIndex,
+    existing: Existing,
+) -> io::Result<()> {
+    let present = connection.indexes_of(index.database)?;
+    let owner_of = |name: &[u8]| present.iter().find(|other| other.is_called(name));
+    for alias in &index.aliases {
+        match owner_of(alias) {
+            Some(owner) if owner.name == index.name => {}
+            Some(owner) if existing != Existing::Replace => {
+                let owner = IndexName::of(owner);
+                complain(&format!("note: {} still stands for {owner}", alias.escape_ascii()));
+            }
+            owner => {
+                if let Some(namesake) = owner.filter(|owner| owner.name == *alias) {
+                    complain(&format!("note: an alias replaces {}", IndexName::of(namesake)));
+                    connection.call(&[b"FT.DROPINDEX", alias], |_| Some(()))?;
+                }
+                connection.call(&[b"FT.ALIASUPDATE", alias, &index.name], |_| Some(()))?;
+            }
+        }
+    }
+    if existing == Existing::Replace
+        && let Some(created) = owner_of(&index.name)
+    {
+        for alias in created.aliases.difference(&index.aliases) {
+            connection.call(&[b"FT.ALIASDEL", alias], |_| Some(()))?;
+        }
+    }
+    Ok(())
+}
+
+fn await_built(connection: &mut RedisConnection, index: &SavedIndex) -> io::Result<()> {
     let begun_at = Instant::now();
     while connection.call(&[b"FT.INFO", &index.name], is_indexing)?
         && begun_at.elapsed() < BUILD_MAX

@@ -23,6 +23,7 @@ use super::Status;
 use super::activity::{Activity, WARNING_PERCENT, percent_of};
 use super::common_errors::CommonError;
 use super::databases::UnownedDatabase;
+use super::indexes::IndexStatus;
 
 /// The status names an application whose slow commands take this long on average, if together they
 /// take half of the time. A slow disk alone makes many commands slow, but none so long.
@@ -71,6 +72,8 @@ pub struct ApplicationStatus {
     pub recent: Activity,
     /// Its [commonest](CommonError::commonest) errors.
     pub common_errors: Vec<CommonError>,
+    /// Its search indexes.
+    pub indexes: Vec<IndexStatus>,
     /// Each of its shares, at the server where it has used the most of it.
     pub shares: Vec<ShareStatus>,
     /// Sentences for the operator. A server's part has none.
@@ -193,6 +196,7 @@ impl ApplicationStatus {
         self.closed_s = self.closed_s.max(part.closed_s);
         let errors = self.common_errors.iter().chain(&part.common_errors);
         self.common_errors = CommonError::commonest(errors.cloned());
+        IndexStatus::add_all(&mut self.indexes, &part.indexes);
         for share in &part.shares {
             match self.shares.iter_mut().find(|known| known.of == share.of) {
                 Some(known) if known.percent() < share.percent() => known.clone_from(share),

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The error replies with one code to one command. Both words are the server's own, never a
+/// The error replies with one code to one command. All words are the server's own, never a
 /// client's, because the ECS's page has no login.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -14,6 +14,8 @@ pub struct CommonError {
     pub code: String,
     /// The command in small letters, with its subcommand behind a bar. `None` if it is unknown.
     pub command: Option<String>,
+    /// The option of the command that Ringcask lacks, if that is the cause.
+    pub lacking: Option<String>,
     /// Whether client libraries expect this error, and go on.
     pub is_probe: bool,
     /// How many there were since the servers' starts.
@@ -32,7 +34,7 @@ impl CommonError {
     pub fn commonest(parts: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut sums: Vec<Self> = Vec::new();
         for part in parts {
-            match sums.iter_mut().find(|sum| sum.code == part.code && sum.command == part.command) {
+            match sums.iter_mut().find(|sum| sum.kind() == part.kind()) {
                 Some(sum) => {
                     sum.total = sum.total.saturating_add(part.total);
                     sum.recent = sum.recent.saturating_add(part.recent);
@@ -45,12 +47,20 @@ impl CommonError {
         sums
     }
 
-    /// Returns the command as people write it.
+    fn kind(&self) -> (&str, Option<&str>, Option<&str>) {
+        (&self.code, self.command.as_deref(), self.lacking.as_deref())
+    }
+
+    /// Returns the command as people write it, with the option that Ringcask lacks.
     #[must_use]
     pub fn command_in_words(&self) -> String {
-        match &self.command {
+        let command = match &self.command {
             Some(name) => name.to_ascii_uppercase().replace('|', " "),
             None => "an unknown command".to_owned(),
+        };
+        match &self.lacking {
+            Some(option) => format!("{command} ({option} is not supported)"),
+            None => command,
         }
     }
 }

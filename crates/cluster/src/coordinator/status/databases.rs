@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Status;
 use super::activity::Activity;
+use super::indexes::IndexStatus;
 
 /// The status names a spread database that needs votes only after so many writes.
 const JUDGED_WRITE_COUNT_MIN: u64 = 1000;
@@ -44,6 +45,9 @@ pub struct DatabaseStatus {
     /// What has happened in it in the last [ten seconds](Activity::RECENT_S).
     #[serde(default)]
     pub recent: Activity,
+    /// Its search indexes, unless it is an application's.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub indexes: Vec<IndexStatus>,
 }
 
 /// A database that has keys and no owner, because the settings were lost (R165). A server reports
@@ -127,12 +131,13 @@ impl Status {
                 sum.connections = sum.connections.saturating_add(share.connections);
                 sum.total.add(&share.total);
                 sum.recent.add(&share.recent);
+                IndexStatus::add_all(&mut sum.indexes, &share.indexes);
                 sum.is_relaxed |= share.is_relaxed;
                 sum.policy.clone_from(&share.policy);
                 sum.application = sum.application.or_else(|| share.application.clone());
             }
             self.hints.extend(sum.hint());
-            if is_pinned || sum.is_relaxed || sum.keys > 0 {
+            if is_pinned || sum.is_relaxed || sum.keys > 0 || !sum.indexes.is_empty() {
                 self.databases.push(sum);
             }
         }

@@ -27,6 +27,7 @@ pub(super) mod group;
 pub(super) mod health;
 mod hints;
 pub(super) mod history;
+pub(super) mod indexes;
 pub(super) mod moves;
 pub(super) mod pinned;
 mod plan;

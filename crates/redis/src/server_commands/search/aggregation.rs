@@ -16,7 +16,7 @@ use crate::call::Call;
 use crate::connection::session::Context;
 use crate::cursors::routing::{self, NOT_FOUND};
 use crate::cursors::rows::{write_hybrid, write_rows};
-use crate::cursors::{CursorId, Owner, PAGE_LEN_MAX};
+use crate::cursors::{CursorId, Owner};
 use crate::indexes::searching::ParsedSearch;
 use crate::indexes::{Definition, failure_of};
 use crate::queries::{Inquiry, RunView};
@@ -185,8 +185,6 @@ pub(super) fn read_cursor(
         _ => return Err(Failure::SYNTAX),
     };
     let (owner, id) = cursor_of(call, cx)?.ok_or(NOT_FOUND)?;
-    // A command that lacks memory runs again, so it claims before it moves the cursor.
-    cx.reserve(ROW_FACTOR * PAGE_LEN_MAX)?;
     let protocol = writer_for(cx, out).protocol();
     out.raw(&routing::read(owner, id, count.filter(|count| *count > 0), protocol, cx)?);
     Ok(())

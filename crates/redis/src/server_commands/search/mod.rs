@@ -3,6 +3,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `mod` | the rows; creates, lists and drops indexes |
+//! | `altering` | `FT.ALTER` and the commands for aliases |
 //! | `hits` | `FT.SEARCH`, also inside a request |
 //! | `aggregation` | `FT.AGGREGATE`, `FT.HYBRID` and `FT.CURSOR` |
 //! | `info` | `FT.INFO` |
@@ -12,6 +13,7 @@
 //! **May call** `indexes/`, `cursors/`, and what `server_commands/` may call.
 
 mod aggregation;
+mod altering;
 mod hits;
 mod info;
 
@@ -33,7 +35,7 @@ use crate::commands::keys::DELETE_TYPED;
 use crate::connection::session::Context;
 use crate::host::Retries;
 use crate::indexes::searching::ParsedSearch;
-use crate::indexes::{Definition, SavedIndex, changes, failure_of};
+use crate::indexes::{Aliases, Definition, SavedIndex, changes, failure_of};
 use crate::queries::Inquiry;
 use crate::run_state::request::Request;
 
@@ -46,6 +48,10 @@ const READS: &[Flag] = &[AllKeys, NeedsRead];
 pub(super) static COMMANDS: &[Command] = &[
     command("ft._list", -1, &[ReadOnly], (0, 0, 0), Session(|call, cx, out| list(call, &cx.inquiry(), out)), ORIGIN, "Names the indexes of the database").with_all(READS).query(|view, call, keyspace, out| view.reply(list, call, keyspace, out)),
     command("ft.aggregate", -3, &[ReadOnly], (0, 0, 0), Session(aggregation::aggregate), ORIGIN, "Groups, transforms and sorts what a search finds").with_all(READS).query(aggregation::aggregate_in_run),
+    command("ft.aliasadd", 3, &[Write, DenyOom, NoScript], (0, 0, 0), Session(altering::add_alias), ORIGIN, "Gives an index a further name").with(AllKeys),
+    command("ft.aliasdel", 2, &[Write, NoScript], (0, 0, 0), Session(altering::delete_alias), ORIGIN, "Deletes an alias of an index").with(AllKeys),
+    command("ft.aliasupdate", 3, &[Write, DenyOom, NoScript], (0, 0, 0), Session(altering::update_alias), ORIGIN, "Gives an index an alias, and takes that from any other").with(AllKeys),
+    command("ft.alter", -5, &[Write, DenyOom, NoScript], (0, 0, 0), Session(altering::alter), ORIGIN, "Adds fields to an index").with(AllKeys),
     command("ft.create", -5, &[Write, DenyOom, NoScript], (0, 0, 0), Session(create), ORIGIN, "Creates an index of hashes or JSON documents").with(AllKeys),
     command("ft.cursor|del", 4, &[ReadOnly, NoScript], (0, 0, 0), Session(aggregation::delete_cursor), ORIGIN, "Deletes the cursor of an aggregation").with_all(READS),
     command("ft.cursor|read", -4, &[ReadOnly, NoScript], (0, 0, 0), Session(aggregation::read_cursor), ORIGIN, "Returns the next rows of an aggregation").with_all(READS),
@@ -106,11 +112,11 @@ fn list(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> 
     let catalog = cx.shared().indexes.read(cx.servers, call.cx)?;
     let database = call.cx.numbering.number_of(call.cx.database).unwrap_or(0);
     out.set(catalog.of_database(call.cx.database).count());
-    for Definition { name, args, .. } in catalog.of_database(call.cx.database).map(|it| &**it) {
+    for definition in catalog.of_database(call.cx.database) {
         if has_definitions {
-            out.bulk(SavedIndex { database, name: name.clone(), args: args.clone() }.to_source());
+            out.bulk(SavedIndex::of(Definition::clone(definition), database).to_source());
         } else {
-            out.bulk(name);
+            out.bulk(&definition.name);
         }
     }
     Ok(())
@@ -125,16 +131,18 @@ fn create(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
         id: fastrand::u64(..),
         database: call.cx.database,
         name: call.arg(1).to_vec(),
+        aliases: Aliases::new(),
         args: args.iter().map(|arg| arg.to_vec()).collect(),
         schema: Arc::new(schema),
         flaw: None,
     });
     changes::change(call.cx.database, call.cx, cx, |definitions| {
-        match definitions.iter().find(|definition| definition.name == new.name) {
+        match definitions.iter().find(|definition| definition.is_called(&new.name)) {
             None => definitions.push(Arc::clone(&new)),
             // An earlier try has stored it, and its reply was lost.
             Some(known) if known.id == new.id => {}
-            Some(_) => return Err("Index already exists".into()),
+            Some(known) if known.name == new.name => return Err("Index already exists".into()),
+            Some(_) => return Err("Index already exists: an alias has this name".into()),
         }
         Ok(())
     })?;

@@ -31,14 +31,17 @@ pub(super) fn copy(
     }
     for index in origin.indexes() {
         let name = IndexName::of(index);
-        let is_free =
-            state_of(target).indexes.contains(&name) || redis.databases.fills_application();
-        let present = target.retry(|connection| connection.indexes_of(index.database))?;
-        if is_free || present.iter().all(|other| other.name != index.name) {
+        let mut foreign = target.retry(|connection| connection.indexes_of(index.database))?;
+        foreign.retain(|other| {
+            let is_own = state_of(target).indexes.contains(&IndexName::of(other));
+            !is_own && !redis.databases.fills_application()
+        });
+        if let Some(why) = index_clash(&foreign, index) {
+            return Err(format!("cannot store {name}: {why}, or add --without indexes").into());
+        }
+        if foreign.iter().all(|other| other.name != index.name) {
             // The name comes first, so that an interrupted copy leaves nothing that is not known.
             update_state(target, |state| state.indexes.extend([name.clone()]))?;
-        } else if let Some(why) = index_clash(&present, index) {
-            return Err(format!("cannot store {name}: {why}, or add --without indexes").into());
         }
         target.retry(|connection| indexes::create(connection, index, Existing::Replace))?;
     }

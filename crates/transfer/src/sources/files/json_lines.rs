@@ -15,7 +15,7 @@ use super::expiries::Expiries;
 use super::input::Input;
 use crate::formats::cells::from_base64;
 use crate::formats::header::{self, EXPIRES_AT};
-use crate::formats::json_indexes::{self, DEFINITION, INDEX};
+use crate::formats::json_indexes::{self, ALIASES, DEFINITION, INDEX};
 use crate::formats::json_pieces::{self, DATABASE, MORE, PIECE};
 use crate::formats::reading::Form;
 use crate::keys::entry::{Entry, Found, Place};
@@ -249,7 +249,8 @@ impl<'j> Fields<'j> {
         if given(&form.key).is_some() || given(&format!("{}_base64", form.key)).is_some() {
             return Ok(None);
         }
-        json_indexes::read(self.database(self.database_name(form))?, name, definition).map(Some)
+        let database = self.database(self.database_name(form))?;
+        json_indexes::read(database, name, definition, given(ALIASES)).map(Some)
     }
 
     /// Returns the part and the rows if the object is a piece. One that has a value is none.

@@ -1,0 +1,166 @@
+//! The commands that change the definition of an index: `FT.ALTER`, `FT.ALIASADD`, `FT.ALIASUPDATE`
+//! and `FT.ALIASDEL` (R174).
+//!
+//! A change is repeated if its reply is lost. So each command first checks what must not be so
+//! already, and its change then accepts its own effect. Libraries compare the errors with Redis's,
+//! which have no `ERR`.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use access::Act;
+use resp::Writer;
+use search::Schema;
+
+use super::{args_of, check_level, find};
+use crate::base::failure::Outcome;
+use crate::call::Call;
+use crate::connection::session::Context;
+use crate::host::IndexQuestion;
+use crate::indexes::{Definition, changes, failure_of};
+use crate::waiters::clients::Alarm;
+
+/// `FT.ALTER` waits so long for its fields, which is less than the usual timeouts of clients.
+const BUILD_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// The pause between two looks at the index meanwhile.
+const BUILD_PAUSE: Duration = Duration::from_millis(10);
+
+const UNKNOWN_INDEX: &str = "Unknown index name";
+const ALIAS_EXISTS: &str = "Alias already exists";
+
+/// Logs a change, and replies.
+fn conclude(act: Act, call: &Call<'_>, cx: &Context<'_>, out: &mut Writer<'_>) {
+    cx.session.login.log(act.then(format_args!("in database {}", call.cx.database)));
+    out.simple("OK");
+}
+
+/// Returns a definition with the further arguments of `FT.ALTER`.
+fn extended(definition: &Definition, added: &[Vec<u8>]) -> Outcome<Definition> {
+    definition.check()?;
+    let args = [&definition.args, added].concat();
+    let schema = Schema::parse(&Vec::from_iter(args.iter().map(Vec::as_slice)));
+    let schema = Arc::new(schema.map_err(|error| failure_of(&error))?);
+    Ok(Definition { args, schema, ..definition.clone() })
+}
+
+/// `FT.ALTER index SCHEMA ADD field …`.
+pub(super) fn alter(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    check_level(Some("FT.ALTER"), &cx.inquiry())?;
+    let old = find(call, &cx.inquiry())?.ok_or(UNKNOWN_INDEX)?;
+    if call.is(2, "skipinitialscan") {
+        return Err("ERR the option SKIPINITIALSCAN is not supported".into());
+    } else if !call.is(2, "schema") {
+        return Err("ALTER must be followed by SCHEMA".into());
+    } else if !call.is(3, "add") {
+        return Err("Unknown action passed to ALTER SCHEMA".into());
+    }
+    let added: Vec<_> = args_of(call).into_iter().map(<[u8]>::to_vec).collect();
+    let new = extended(&old, &added)?;
+    changes::change(call.cx.database, call.cx, cx, |definitions| {
+        let present = definitions.iter_mut().find(|it| it.id == old.id).ok_or(UNKNOWN_INDEX)?;
+        let later_args = present.args.get(old.args.len()..).unwrap_or_default();
+        if !later_args.windows(added.len()).any(|args| args == added) {
+            *present = Arc::new(extended(present, &added)?);
+        }
+        Ok(())
+    })?;
+    await_fields(&new, cx);
+    conclude(Act::new("FT.ALTER").quoting(&new.name), call, cx, out);
+    Ok(())
+}
+
+/// Waits a while until the primaries have indexed the fields. The change is stored in any case.
+fn await_fields(definition: &Definition, cx: &mut Context<'_>) {
+    let begun_at = Instant::now();
+    let question = IndexQuestion { definition, rights: None, hidden_keys: &[] };
+    while begun_at.elapsed() < BUILD_WAIT_MAX
+        && let Ok(summary) = cx.servers().caches().indexes().summary(question)
+        && summary.unfinished_count > 0
+        && !summary.is_freed
+    {
+        cx.connection.await_alarm(&Alarm::default(), BUILD_PAUSE);
+    }
+}
+
+/// What a command does with an alias that another index has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Taken {
+    Refuse,
+    Move,
+}
+
+/// Gives the index in argument 2 the alias in argument 1. One write takes it from any other index,
+/// so each search finds one of the two.
+fn set_alias(call: &Call<'_>, cx: &mut Context<'_>, taken: Taken) -> Outcome<()> {
+    let alias = call.arg(1);
+    changes::change(call.cx.database, call.cx, cx, |definitions| {
+        if !definitions.iter().any(|it| it.name == call.arg(2)) {
+            return Err("Unknown index name (or name is an alias itself)".into());
+        }
+        for definition in definitions {
+            if definition.name == alias {
+                return Err("Alias conflicts with an existing index name".into());
+            } else if definition.name == call.arg(2) {
+                Arc::make_mut(definition).aliases.insert(alias.to_vec());
+            } else if definition.aliases.contains(alias) {
+                if taken == Taken::Refuse {
+                    return Err(ALIAS_EXISTS.into());
+                }
+                Arc::make_mut(definition).aliases.remove(alias);
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Returns whether argument 1 is an alias.
+fn is_alias(call: &Call<'_>, cx: &Context<'_>) -> Outcome<bool> {
+    Ok(find(call, &cx.inquiry())?.is_some_and(|definition| definition.name != call.arg(1)))
+}
+
+/// `FT.ALIASADD alias index`.
+pub(super) fn add_alias(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    check_level(Some("FT.ALIASADD"), &cx.inquiry())?;
+    if is_alias(call, cx)? {
+        return Err(ALIAS_EXISTS.into());
+    }
+    set_alias(call, cx, Taken::Refuse)?;
+    conclude(Act::new("FT.ALIASADD").quoting(call.arg(1)).quoting(call.arg(2)), call, cx, out);
+    Ok(())
+}
+
+/// `FT.ALIASUPDATE alias index`.
+pub(super) fn update_alias(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    check_level(Some("FT.ALIASUPDATE"), &cx.inquiry())?;
+    set_alias(call, cx, Taken::Move)?;
+    conclude(Act::new("FT.ALIASUPDATE").quoting(call.arg(1)).quoting(call.arg(2)), call, cx, out);
+    Ok(())
+}
+
+/// `FT.ALIASDEL alias`.
+pub(super) fn delete_alias(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    if !is_alias(call, cx)? {
+        return Err("Alias does not exist".into());
+    }
+    changes::change(call.cx.database, call.cx, cx, |definitions| {
+        for definition in definitions.iter_mut().filter(|it| it.aliases.contains(call.arg(1))) {
+            Arc::make_mut(definition).aliases.remove(call.arg(1));
+        }
+        Ok(())
+    })?;
+    conclude(Act::new("FT.ALIASDEL").quoting(call.arg(1)), call, cx, out);
+    Ok(())
+}

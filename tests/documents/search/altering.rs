@@ -1,0 +1,76 @@
+//! `FT.ALTER` and aliases in whole servers (R174). `answers/altering.jsonl` has their replies.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+
+use harness::resp::Resp;
+use harness::{Server, Setup, eventually};
+
+use super::limits::send_all;
+
+const NO_SYNC: [&str; 1] = ["--sync=never"];
+
+const SHELF: &str = "FT.CREATE books PREFIX 1 book: SCHEMA title TEXT,\
+                     HSET book:1 title Emma weight 300,HSET book:2 title Ulysses weight 900,\
+                     FT.ALTER books SCHEMA ADD weight NUMERIC,FT.ALIASADD shelf books";
+
+const HEAVY: &str = "FT.SEARCH shelf @weight>500 NOCONTENT";
+
+#[test]
+fn added_fields_and_aliases_survive_a_kill_and_a_failover_r174() {
+    let mut server = Server::start(&[]);
+    assert_eq!(Resp::connect(server.address()).last_of(SHELF), "+OK");
+    server.kill();
+    server.start_again();
+    assert_eq!(Resp::connect(server.address()).last_of(HEAVY), ":1 book:2");
+
+    let mut cluster = Setup::of(3).with_servers(&NO_SYNC).start();
+    assert_eq!(Resp::connect(cluster.servers[0].address()).last_of(SHELF), "+OK");
+    cluster.servers[0].kill();
+    let client = &mut Resp::connect(cluster.servers[1].address());
+    eventually("the others answer", || {
+        let reply = client.last_of(HEAVY);
+        assert!(reply == ":1 book:2" || reply.starts_with("-TRYAGAIN"), "{reply}");
+        reply.starts_with(':')
+    });
+}
+
+#[test]
+fn searches_find_all_documents_while_fields_are_added_and_an_alias_moves_r175() {
+    let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
+    let [client, other] = &mut [0, 1].map(|it| Resp::connect(cluster.servers[it].address()));
+    client.last_of("FT.CREATE one SCHEMA a TAG,FT.CREATE two SCHEMA a TAG,FT.ALIASADD all one");
+    send_all(client, (0..1000).map(|number| format!("HSET k{number} a 1")));
+    let is_done = &AtomicBool::new(false);
+    thread::scope(|scope| {
+        let searcher = scope.spawn(|| {
+            while !is_done.load(Relaxed) {
+                assert_eq!(other.last_of("FT.SEARCH all @a:{1} LIMIT 0 0"), ":1000");
+            }
+        });
+        let replies = (0..6).map(|round| {
+            let index = ["one", "two"][round % 2];
+            client.last_of(&format!(
+                "FT.ALIASUPDATE all {index},FT.ALTER all SCHEMA ADD a AS n{round} NUMERIC,\
+                 FT.SEARCH {index} @n{round}>0 LIMIT 0 0"
+            ))
+        });
+        let replies: Vec<_> = replies.collect();
+        is_done.store(true, Relaxed);
+        searcher.join().unwrap();
+        assert_eq!(replies, [":1000"; 6]);
+    });
+}
+
+#[test]
+fn a_cursor_outlasts_an_added_field_and_a_script_finds_its_own_value_in_one() {
+    let server = Server::start(&NO_SYNC);
+    let client = &mut Resp::connect(server.address());
+    client.last_of(SHELF);
+    let page = client.last_of("FT.AGGREGATE shelf * LOAD 1 title WITHCURSOR COUNT 1");
+    let (_, id) = page.rsplit_once(" :").unwrap();
+    let read = format!("FT.ALTER shelf SCHEMA ADD year NUMERIC,FT.CURSOR READ books {id}");
+    assert_eq!(client.last_of(&read), ":2 title Ulysses :0");
+    let own = "MULTI,HSET book:1 year 1815,FT.SEARCH shelf @year>0 NOCONTENT,EXEC";
+    assert_eq!(client.last_of(own), ":1 :1 book:1");
+}
