@@ -73,6 +73,8 @@ pub(crate) struct FieldEntry {
     pub(crate) values: Values,
     /// Whether the field is missing or has an empty value, if the index notes that.
     pub(crate) mark: Option<Mark>,
+    /// Whether `RETURN` gives something else than the first value, such as a whole JSON array.
+    pub(crate) is_irregular: bool,
 }
 
 /// Why a document is left out: the position of a field, and what that needs.
@@ -139,7 +141,11 @@ impl Document {
         let opened = self.open(cost).or(Err(Misfit { field: 0, needed: "valid JSON" }))?;
         let allowance = &mut Allowance::for_document(opened.indexed_len(schema));
         let values_of = |(position, field): (usize, &Field)| {
-            let mut entry = FieldEntry { values: Values::none_of(&field.kind), mark: None };
+            let mut entry = FieldEntry {
+                values: Values::none_of(&field.kind),
+                mark: None,
+                is_irregular: false,
+            };
             let added = opened.add_values(field, schema, &mut entry, allowance, cost);
             added.map(|()| entry).map_err(|needed| Misfit { field: position, needed })
         };
@@ -191,6 +197,10 @@ impl Opened<'_> {
                 if found.is_empty() {
                     entry.note(Mark::Missing, field);
                 }
+                entry.is_irregular = !matches!(
+                    found[..],
+                    [] | [Value::Null] | [Value::String(_) | Value::Number(_), ..]
+                );
                 found
                     .into_iter()
                     .try_for_each(|value| entry.add_json(value, field, schema, allowance))

@@ -18,6 +18,7 @@
 //! | `live/` | keeps an index up to date with the records |
 //! | `overlay` | searches the documents that a transaction has changed |
 //! | `aggregate/` | `FT.AGGREGATE` and `FT.HYBRID`: a pipeline that turns the hits of searches into rows |
+//! | `tally`, `sum` | the documents of a group as a primary reduces them; exact sums |
 //! | `part`, `wire` | one server's answer, how answers are merged, and their bytes |
 //! | `arguments`, `error`, `limits` | what all of these share |
 //!
@@ -38,6 +39,8 @@ mod part;
 pub mod query;
 mod request;
 pub mod schema;
+mod sum;
+mod tally;
 mod vector;
 mod wire;
 mod words;

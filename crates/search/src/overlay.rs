@@ -60,7 +60,7 @@ impl Overlay {
     pub fn search(&self, search: &Search<'_>) -> Result<Part> {
         let found = self.index.find(search)?;
         if !search.request.needs_documents() {
-            return Ok(found.part);
+            return Ok(found.into_part());
         }
         let hits = found.sources.iter().filter_map(|(place, _)| self.documents.get(place));
         let search = &search.beside(0, hits)?;

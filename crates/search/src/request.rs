@@ -7,6 +7,7 @@ use crate::error::{Error, Result, shown};
 use crate::limits::{HIT_COUNT_MAX, RETURNED_COUNT_MAX, TERM_COUNT_MAX};
 use crate::query::{self, Circle, Closeness, Dialect, Node, Parameters, Query, Scorer, Settings};
 use crate::schema::{Field, KeyType, Kind, Schema};
+use crate::tally::{TALLY, TalliedFields};
 
 /// The hits of a page without `LIMIT`, as in Redis.
 const USUAL_HIT_COUNT: usize = 10;
@@ -55,6 +56,8 @@ pub struct Request {
     pub(crate) is_sorted_by_start: bool,
     /// The values of `RETURN` with their names. `None` asks for the whole document.
     pub(crate) returned: Option<Vec<(Vec<u8>, Returned)>>,
+    /// The fields by which an aggregation lets the matches be grouped.
+    pub(crate) tallied: Option<TalliedFields>,
 }
 
 /// The options, before the query is known.
@@ -171,8 +174,13 @@ impl Request {
         let mut args = Arguments(args);
         let text = args.value("the query")?;
         let mut options = Options::default();
+        let mut tallied = None;
         while let Some(option) = args.keyword() {
-            options.set(&option, &mut args)?;
+            if option == TALLY {
+                tallied = Some(TalliedFields::parse(&mut args, schema)?);
+            } else {
+                options.set(&option, &mut args)?;
+            }
         }
         let query = options.query(text, schema)?;
         let (order, is_descending) = match options.sorted_by {
@@ -194,6 +202,7 @@ impl Request {
             has_scores: options.has_scores,
             has_content: !options.has_no_content && options.returned != Some(&[]),
             returned: returned.transpose()?,
+            tallied,
             query,
         })
     }
@@ -206,10 +215,23 @@ impl Request {
         needs_scores && self.count > 0 && has_scored
     }
 
-    /// Returns the fields of the schema up to the last one that it searches by name or sorts by.
+    /// Returns the fields of the schema up to the last one that it searches by name, sorts by or
+    /// tallies.
     pub(crate) fn named_field_count(&self) -> usize {
         let sorted_count = if let Order::Field(position) = self.order { position + 1 } else { 0 };
-        self.query.named_field_count.max(sorted_count)
+        let tallied = self.tallied.iter().flat_map(TalliedFields::all).map(|position| position + 1);
+        tallied.fold(self.query.named_field_count.max(sorted_count), usize::max)
+    }
+
+    /// Checks that it has no option that only an aggregation may add.
+    ///
+    /// # Errors
+    /// It has one.
+    pub fn check_public(&self) -> Result<()> {
+        match self.tallied {
+            Some(_) => Err(Error::Unsupported(format!("the option {TALLY}"))),
+            None => Ok(()),
+        }
     }
 
     /// Returns whether the documents of the hits are read, for their content or their order.

@@ -20,12 +20,15 @@ use names::varint::{put_bytes, put_number, take_bytes, take_number};
 use crate::part::{Counts, Hit, Part, SortValue, Summary};
 use crate::vector::narrow;
 
-fn put_list<T>(items: &[T], out: &mut Vec<u8>, put: impl Fn(&T, &mut Vec<u8>)) {
+pub(crate) fn put_list<T>(items: &[T], out: &mut Vec<u8>, put: impl Fn(&T, &mut Vec<u8>)) {
     put_number(items.len() as u64, out);
     items.iter().for_each(|item| put(item, out));
 }
 
-fn take_list<T>(bytes: &mut &[u8], take: impl Fn(&mut &[u8]) -> Option<T>) -> Option<Vec<T>> {
+pub(crate) fn take_list<T>(
+    bytes: &mut &[u8],
+    take: impl Fn(&mut &[u8]) -> Option<T>,
+) -> Option<Vec<T>> {
     (0..take_number(bytes)?).map(|_| take(bytes)).collect()
 }
 
@@ -56,6 +59,30 @@ impl Counts {
     }
 }
 
+impl SortValue<'_> {
+    pub(crate) fn put(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Number(number) => {
+                [0, number.to_bits()].iter().for_each(|it| put_number(*it, out))
+            }
+            Self::Text(text) => {
+                put_number(1, out);
+                put_bytes(text, out);
+            }
+            Self::Missing => put_number(2, out),
+        }
+    }
+
+    pub(crate) fn take(bytes: &mut &[u8]) -> Option<Self> {
+        match take_number(bytes)? {
+            0 => Some(Self::Number(f64::from_bits(take_number(bytes)?))),
+            1 => Some(Self::Text(take_bytes(bytes)?.to_vec().into())),
+            2 => Some(Self::Missing),
+            _ => None,
+        }
+    }
+}
+
 fn put_distance(distance: Option<f64>, out: &mut Vec<u8>) {
     let Some(distance) = distance else { return put_number(0, out) };
     let single = narrow(distance);
@@ -68,16 +95,7 @@ fn put_hit(hit: &Hit<'_>, out: &mut Vec<u8>) {
     put_bytes(&hit.key, out);
     put_number(hit.score.to_bits(), out);
     put_distance(hit.distance, out);
-    match &hit.sort_value {
-        SortValue::Number(number) => {
-            [0, number.to_bits()].iter().for_each(|it| put_number(*it, out))
-        }
-        SortValue::Text(text) => {
-            put_number(1, out);
-            put_bytes(text, out);
-        }
-        SortValue::Missing => put_number(2, out),
-    }
+    hit.sort_value.put(out);
     put_list(&hit.content, out, |(name, value), out| {
         put_pair(name, value.as_deref().unwrap_or_default(), out);
     });
@@ -93,12 +111,7 @@ fn take_hit(bytes: &mut &[u8]) -> Option<Hit<'static>> {
             [_, double] => Some(f64::from_bits(double)),
             _ => return None,
         },
-        sort_value: match take_number(bytes)? {
-            0 => SortValue::Number(f64::from_bits(take_number(bytes)?)),
-            1 => SortValue::Text(take_bytes(bytes)?.to_vec().into()),
-            2 => SortValue::Missing,
-            _ => return None,
-        },
+        sort_value: SortValue::take(bytes)?,
         content: take_list(bytes, |bytes| take_pair(bytes).map(|(name, it)| (name, Some(it))))?,
     })
 }

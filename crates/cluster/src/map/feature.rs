@@ -26,7 +26,7 @@ pub enum Feature {
     /// Programs state their versions, and those that are too old for a store are refused (R191).
     StatedVersions,
     /// What searches have gained since 0.1.16: JSON's `null` in a hit, a share of memory, new kinds
-    /// of fields and queries, cursors, `FT.ALTER` and aliases (R174, R176, R195).
+    /// of fields and queries, cursors, tallies, `FT.ALTER` and aliases (R174, R176, R195).
     SearchAnswers,
 }
 

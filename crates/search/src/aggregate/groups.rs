@@ -12,7 +12,7 @@ use super::value::Value;
 use crate::error::Result;
 
 /// The memory of a group besides its values: its entries in a table and a list, which may double.
-const GROUP_LEN: usize = 256;
+pub(super) const GROUP_LEN: usize = 256;
 
 /// A `GROUPBY` with its reducers. Its rows have the keys' values, and then the reducers' results.
 #[derive(Debug)]

@@ -255,7 +255,7 @@ impl<'a> Aggregation<'a> {
         }
         let method = head.method.unwrap_or(Method::Rank { constant: USUAL_CONSTANT });
         let fusion = Some(Fusion { method, metric, score_columns });
-        Ok(Self { cursor: None, searches: searches.into(), fusion, plan })
+        Ok(Self { cursor: None, searches: searches.into(), fusion, plan, tallied: None })
     }
 }
 

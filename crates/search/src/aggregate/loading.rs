@@ -170,6 +170,23 @@ impl<'a> Loader<'a> {
         self.stored().find(|(own, _)| *own == column).map(|(_, stored)| stored)
     }
 
+    /// Returns the field of a column, if an index has its values as the column gets them.
+    pub(super) fn indexed_field<'s>(
+        &self,
+        column: Column,
+        schema: &'s Schema,
+    ) -> Option<&'s Field> {
+        let stored = self.stored_in(column).filter(|_| !self.has_whole_document)?;
+        let (_, field) = schema.find(&stored.name)?;
+        let is_same = match (&field.kind, &stored.form) {
+            (Kind::Numeric, Form::Number)
+            | (Kind::Tag { .. } | Kind::Text { .. }, Form::Lowercase) => true,
+            (Kind::Tag { .. } | Kind::Text { .. }, Form::Text) => !schema.sorts_without_case(field),
+            _ => false,
+        };
+        is_same.then_some(field)
+    }
+
     /// Returns whether the search returns all fields of a hash under their own names.
     fn has_whole_hash(&self) -> bool {
         self.has_whole_document && !self.is_json

@@ -17,13 +17,14 @@
 //! | `loading` | asks a search for the columns, and turns its hits into rows |
 //! | `steps` | applies, filters and sorts |
 //! | `groups`, `reducers` | `GROUPBY` and `REDUCE` |
+//! | `tallied` | a first `GROUPBY` that the primaries begin |
 //! | `expression/` | parses and evaluates the expressions of `APPLY` and `FILTER` |
 //! | `table`, `value` | rows, and what they hold |
 //! | `meter`, `limits` | time and memory; the limits of the arguments |
 //!
 //! **Owns** no state.
 //!
-//! **May call** `request`, `schema`, `document` and `content`.
+//! **May call** `request`, `schema`, `document`, `content`, `tally` and `sum`.
 
 mod clauses;
 mod expression;
@@ -36,6 +37,7 @@ mod plan;
 mod reducers;
 mod steps;
 mod table;
+mod tallied;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -57,6 +59,8 @@ use clauses::Clauses;
 use hybrid::Fusion;
 use meter::Meter;
 use plan::{Plan, Planner, SCORE};
+use steps::Step;
+use tallied::TalliedGrouping;
 
 /// A parsed `FT.AGGREGATE` or `FT.HYBRID`.
 #[derive(Debug)]
@@ -68,6 +72,8 @@ pub struct Aggregation<'a> {
     /// `None` if there is only one search.
     fusion: Option<Fusion>,
     plan: Plan<'a>,
+    /// The plan's first step, if the primaries begin it.
+    tallied: Option<TalliedGrouping>,
 }
 
 impl<'a> Aggregation<'a> {
@@ -98,7 +104,22 @@ impl<'a> Aggregation<'a> {
         let mut search_args: Vec<_> = search_args.into_iter().map(Cow::Borrowed).collect();
         let options = plan.loader.search_options(plan.page(schema));
         search_args.extend(options.into_iter().map(Cow::Owned));
-        Ok(Self { cursor, searches: vec![search_args], fusion: None, plan })
+        Ok(Self { cursor, searches: vec![search_args], fusion: None, plan, tallied: None })
+    }
+
+    /// Lets the primaries begin a first `GROUPBY`, if they can. That needs format level 10 (R48).
+    pub fn group_at_primaries(&mut self, schema: &Schema) {
+        // The nearest vectors are known only when all parts are merged.
+        if let ([search], None) = (&mut self.searches[..], &self.tallied)
+            && Request::parse(&Vec::from_iter(search.iter().map(|arg| &**arg)), schema)
+                .is_ok_and(|request| request.query.neighbour_count.is_none())
+            && let Some(Step::Group(grouping)) = self.plan.steps.first()
+            && let Some((tallied, options)) =
+                TalliedGrouping::new(grouping, &self.plan.loader, schema)
+        {
+            search.extend(options.into_iter().map(Cow::Owned));
+            self.tallied = Some(tallied);
+        }
     }
 
     /// Returns the arguments of each `FT.SEARCH` whose answer [`run`](Self::run) needs.
@@ -121,7 +142,7 @@ impl<'a> Aggregation<'a> {
         meter.hold(answers.iter().flat_map(|answer| &answer.hits).map(Hit::memory_len).sum())?;
         let mut table = self.load(answers, schema, meter)?;
         let random = &mut fastrand::Rng::with_seed(seed);
-        for step in &self.plan.steps {
+        for step in self.plan.steps.iter().skip(self.tallied.is_some().into()) {
             step.run(&mut table, random, meter)?;
         }
         // Each row of the reply repeats the names, which no step has counted.
@@ -129,7 +150,7 @@ impl<'a> Aggregation<'a> {
         Ok(table)
     }
 
-    /// Returns the rows before the first step.
+    /// Returns the rows before the first step, or behind it if the primaries have begun it.
     fn load(
         &self,
         mut answers: Vec<Part>,
@@ -142,11 +163,20 @@ impl<'a> Aggregation<'a> {
             return Ok(Table { columns, total: rows.len() as u64, rows });
         }
         let Part { hits, total, .. } = answers.pop().unwrap_or_default();
-        if self.plan.page(schema).is_none() && total > hits.len() as u64 {
-            return Err(Error::Argument(format!(
-                "an aggregation reads at most {HIT_COUNT_MAX} documents; narrow its query"
-            )));
+        let check_count = |count: u64| {
+            if self.plan.page(schema).is_none() && count < total {
+                return Err(Error::Argument(format!(
+                    "an aggregation reads at most {HIT_COUNT_MAX} documents; narrow its query"
+                )));
+            }
+            Ok(())
+        };
+        if let Some(tallied) = &self.tallied {
+            let (rows, document_count) = tallied.run(hits, &self.plan.loader, meter)?;
+            check_count(document_count)?;
+            return Ok(Table { columns, total: rows.len() as u64, rows });
         }
+        check_count(hits.len() as u64)?;
         let rows = hits.into_iter().map(|hit| self.plan.loader.row(hit, meter));
         Ok(Table { columns, rows: rows.collect::<Result<_>>()?, total })
     }

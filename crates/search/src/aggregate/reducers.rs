@@ -13,6 +13,7 @@ use super::table::{Column, Row};
 use super::value::Value;
 use crate::arguments::Arguments;
 use crate::error::{Error, Result};
+use crate::sum::ExactSum;
 
 /// The memory that a reducer needs for each value while it runs: entries in a list and a table.
 const ENTRY_LEN: usize = 32;
@@ -144,7 +145,7 @@ impl Summary {
 
     fn of(self, mut values: Vec<&Value>, random: &mut fastrand::Rng) -> Value {
         let numbers = || values.iter().filter_map(|value| value.to_number());
-        let sum = || numbers().reduce(|sum, number| sum + number).unwrap_or(f64::NAN);
+        let sum = || numbers().next().map_or(f64::NAN, |_| ExactSum::from_iter(numbers()).total());
         match self {
             Self::Sum => Value::Number(sum()),
             Self::Average => Value::Number(sum() / numbers().count() as f64),

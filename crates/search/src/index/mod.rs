@@ -14,10 +14,12 @@
 //! | `tree_scoring`, `norms` | the other scorers; the measures of a document that these divide by |
 //! | `word_tables` | the words of a query that each term fits, for closeness and scores |
 //! | `ranking` | counts the matches that a user may see, and keeps the best |
+//! | `tallies` | groups the matches for an aggregation |
 //!
 //! **Owns** these structures, and the count of their memory.
 //!
-//! **May call** `document`, `content`, `query/`, `request`, `part`, `schema`, `vector` and `grid`.
+//! **May call** `document`, `content`, `query/`, `request`, `part`, `schema`, `tally`,
+//! `vector` and `grid`.
 
 mod closeness;
 mod column;
@@ -27,6 +29,7 @@ mod numbers;
 mod postings;
 mod ranking;
 mod scoring;
+mod tallies;
 mod terms;
 mod tree_scoring;
 mod vectors;
@@ -110,6 +113,8 @@ pub(crate) struct Index {
     fields: Vec<FieldIndex>,
     /// The documents that lack a field or have an empty value in it, by the field's position.
     marked: BTreeMap<(usize, Mark), Postings>,
+    /// For each field the documents for which `RETURN` does not give the first value.
+    irregular: Vec<RoaringBitmap>,
     rows: Column<Row>,
     ids: HashTable<DocumentId>,
     hasher: RandomState,
@@ -147,6 +152,7 @@ impl Index {
             schema: Arc::clone(schema),
             fields: Vec::new(),
             marked: BTreeMap::new(),
+            irregular: Vec::new(),
             rows: Column::default(),
             ids: HashTable::new(),
             hasher: RandomState::default(),
@@ -174,6 +180,7 @@ impl Index {
             Kind::Numeric | Kind::Geo => FieldIndex::Numbers(Numbers::default()),
             Kind::Vector(kind) => FieldIndex::Vectors(Vectors::new(kind)),
         }));
+        self.irregular.resize_with(self.fields.len(), RoaringBitmap::new);
         self.schema = Arc::clone(schema);
     }
 
@@ -229,7 +236,10 @@ impl Index {
     fn insert_values(&mut self, id: DocumentId, entries: Vec<FieldEntry>) -> u32 {
         let mut word_count = 0;
         for (position, (field, entry)) in self.fields.iter_mut().zip(entries).enumerate() {
-            let FieldEntry { values, mark } = entry;
+            let FieldEntry { values, mark, is_irregular } = entry;
+            if is_irregular && let Some(documents) = self.irregular.get_mut(position) {
+                documents.insert(id);
+            }
             if let Some(mark) = mark {
                 self.marked.entry((position, mark)).or_default().insert(id);
             }
@@ -271,6 +281,7 @@ impl Index {
         totals.document_count -= 1;
         totals.word_count -= u64::from(row.word_count);
         self.marked.values_mut().for_each(|documents| documents.remove(id));
+        self.irregular.iter_mut().for_each(|documents| _ = documents.remove(id));
         for field in &mut self.fields {
             match field {
                 FieldIndex::Terms(terms) => terms.remove(id),
@@ -346,6 +357,7 @@ impl Index {
             self.expiring.len() + self.changing.len() + self.totals.len() + 2 * self.misfits.len();
         self.fields.iter().map(field_len).sum::<usize>()
             + self.marked.values().map(|it| 2 * TREE_ITEM_LEN + it.heap_len()).sum::<usize>()
+            + self.irregular.iter().map(RoaringBitmap::serialized_size).sum::<usize>()
             + self.rows.memory_len()
             + self.ids.allocation_size()
             + self.free_ids.capacity() * size_of::<DocumentId>()

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::scoring::Scoring;
+use super::tallies::Tallies;
 use super::{DocumentId, Index, Place, Row};
 use crate::document::{Document, TEXT_START_LEN};
 use crate::error::{Error, Result};
@@ -74,6 +75,8 @@ pub(crate) struct Found {
     pub(crate) part: Part,
     /// For each hit its record, and the version that was matched.
     pub(crate) sources: Vec<(Place, u64)>,
+    /// The hits that stand for [groups](crate::tally), and need no document.
+    pub(crate) groups: Vec<Hit<'static>>,
 }
 
 /// The best hits so far, and some others.
@@ -183,11 +186,13 @@ impl Index {
             Scope::Partial(Some(counts)) => Some(counts),
             Scope::Partial(None) => {
                 let part = Part { counts: self.counts(search)?, ..Part::default() };
-                return Ok(Found { part, sources: Vec::new() });
+                return Ok(Found { part, ..Found::default() });
             }
         };
-        let (mut total, mut hits) = self.best_hits(search, counts)?;
-        let is_whole = matches!(search.scope, Scope::Whole);
+        let mut tallies = Tallies::new(self, request);
+        let (mut total, mut hits) = self.best_hits(search, counts, tallies.as_mut())?;
+        // Groups and hits are put in order when parts are merged.
+        let is_whole = matches!(search.scope, Scope::Whole) && tallies.is_none();
         if is_whole && !request.is_sorted_by_start {
             total = request.cut_page(&mut hits, total, |(hit, _)| hit);
         }
@@ -196,14 +201,16 @@ impl Index {
         let source_of = |id| (self.row(id).place(), self.row(id).version);
         let (hits, sources) =
             hits.into_iter().map(|(hit, id)| (hit.into_owned(), source_of(id))).unzip();
-        Ok(Found { part: Part { counts: Counts::default(), total, hits, is_whole }, sources })
+        let part = Part { counts: Counts::default(), total, hits, is_whole };
+        Ok(Found { part, sources, groups: tallies.map_or_default(Tallies::into_hits) })
     }
 
-    /// Returns the number of matches, and the best of them in no order.
+    /// Returns the number of matches, and in no order the best of those that `tallies` do not take.
     fn best_hits<'a>(
         &'a self,
         search: &Search<'a>,
         counts: Option<&Counts>,
+        mut tallies: Option<&mut Tallies<'a>>,
     ) -> Result<(u64, Vec<(Hit<'a>, DocumentId)>)> {
         let request = search.request;
         let query = &request.query;
@@ -242,7 +249,15 @@ impl Index {
             };
             let sort_value = sort_value.unwrap_or(SortValue::Missing);
             let key = Cow::Borrowed(row.key());
-            best.offer(Hit { key, score, distance, sort_value, content: Vec::new() }, id);
+            let hit = Hit { key, score, distance, sort_value, content: Vec::new() };
+            if let Some(tallies) = &mut tallies
+                && tallies.try_add(&hit, id)
+            {
+                timer.spend(tallies.work_count())?;
+                search.check_len(tallies.memory_len)?;
+            } else {
+                best.offer(hit, id);
+            }
         }
         best.drop_others();
         best.hits.append(&mut best.ties);
@@ -250,7 +265,7 @@ impl Index {
     }
 
     /// Returns the first value that a document has in a field.
-    fn sort_value(&self, field: usize, id: DocumentId) -> Option<SortValue<'_>> {
+    pub(super) fn sort_value(&self, field: usize, id: DocumentId) -> Option<SortValue<'_>> {
         let text = match self.schema.fields.get(field)?.kind {
             Kind::Numeric => return self.numbers(field).first(id).map(SortValue::Number),
             Kind::Tag { .. } => {
@@ -264,6 +279,12 @@ impl Index {
 }
 
 impl Found {
+    /// Returns the part, with its groups among the hits.
+    pub(crate) fn into_part(mut self) -> Part {
+        self.part.hits.append(&mut self.groups);
+        self.part
+    }
+
     /// Replaces the starts of texts by the whole ones, and drops the hits that these rule out.
     fn sort_by_whole_texts<'d>(
         &mut self,
@@ -308,12 +329,11 @@ impl Found {
         {
             self.sort_by_whole_texts(search, field, &document_at)?;
         }
-        let Self { mut part, sources } = self;
         if !search.request.has_content {
-            return Ok(part);
+            return Ok(self.into_part());
         }
         let mut len = 0;
-        for (hit, (place, _)) in part.hits.iter_mut().zip(&sources) {
+        for (hit, (place, _)) in self.part.hits.iter_mut().zip(&self.sources) {
             search.check_time()?;
             if let Some(document) = document_at(place) {
                 let len_max = search.len_max.saturating_sub(len);
@@ -322,6 +342,6 @@ impl Found {
             len += hit.memory_len();
             search.check_len(len)?;
         }
-        Ok(part)
+        Ok(self.into_part())
     }
 }

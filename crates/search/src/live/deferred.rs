@@ -120,6 +120,7 @@ impl Supplement {
             found.part.total += own.part.total;
             found.part.hits.append(&mut own.part.hits);
             found.sources.append(&mut own.sources);
+            found.groups.append(&mut own.groups);
             Ok(found)
         };
         let counts;

@@ -71,7 +71,7 @@ impl LiveIndex {
         loop {
             let found = self.index.find(search, source)?;
             if !search.request.needs_documents() {
-                return Ok(found.part);
+                return Ok(found.into_part());
             }
             // Fields can be added until the backlog is locked, and a new entry needs them all.
             let schema = &self.index.schema();

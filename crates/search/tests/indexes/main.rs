@@ -4,6 +4,7 @@
 
 #[path = "../../../../tests/fuzz/checks/query.rs"]
 mod fuzz;
+mod groups;
 mod limits;
 mod live;
 mod model;

@@ -39,8 +39,19 @@ struct ParsedAggregation<'a> {
 }
 
 impl<'a> ParsedAggregation<'a> {
-    fn new(definition: Arc<Definition>, args: &'a [&'a [u8]], parse: Parse<'a>) -> Outcome<Self> {
-        let aggregation = parse(args, &definition.schema).map_err(|error| failure_of(&error))?;
+    /// Parses the `args` behind the index's name.
+    fn new(
+        call: &Call<'_>,
+        args: &'a [&'a [u8]],
+        parse: Parse<'a>,
+        cx: &Inquiry<'_>,
+    ) -> Outcome<Self> {
+        let definition = existing(call, cx)?;
+        let mut aggregation =
+            parse(args, &definition.schema).map_err(|error| failure_of(&error))?;
+        if cx.caches().allows_new_searches() {
+            aggregation.group_at_primaries(&definition.schema);
+        }
         Ok(Self { definition, aggregation })
     }
 
@@ -105,7 +116,7 @@ pub(super) fn aggregate(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let args = args_of(call);
-    let parsed = ParsedAggregation::new(existing(call, &cx.inquiry())?, &args, Aggregation::parse)?;
+    let parsed = ParsedAggregation::new(call, &args, Aggregation::parse, &cx.inquiry())?;
     let table = parsed.run_on_connection(call, cx)?;
     let out = &mut writer_for(cx, out);
     let Some(options) = parsed.aggregation.cursor else {
@@ -127,8 +138,8 @@ pub(super) fn aggregate_in_run(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let args = args_of(call);
-    let definition = view.ask(call, keyspace, |cx| existing(call, cx))?;
-    let parsed = ParsedAggregation::new(definition, &args, Aggregation::parse)?;
+    let parsed =
+        view.ask(call, keyspace, |cx| ParsedAggregation::new(call, &args, Aggregation::parse, cx))?;
     let table = parsed.run_in_request(view, call, keyspace)?;
     write_rows(&table, &table.rows, out);
     Ok(())
@@ -138,8 +149,7 @@ pub(super) fn aggregate_in_run(
 pub(super) fn hybrid(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let begun_at = Instant::now();
     let args = args_of(call);
-    let definition = existing(call, &cx.inquiry())?;
-    let parsed = ParsedAggregation::new(definition, &args, Aggregation::parse_hybrid)?;
+    let parsed = ParsedAggregation::new(call, &args, Aggregation::parse_hybrid, &cx.inquiry())?;
     write_hybrid(&parsed.run_on_connection(call, cx)?, begun_at.elapsed(), out);
     Ok(())
 }
@@ -153,8 +163,9 @@ pub(super) fn hybrid_in_run(
 ) -> Outcome<()> {
     let begun_at = Instant::now();
     let args = args_of(call);
-    let definition = view.ask(call, keyspace, |cx| existing(call, cx))?;
-    let parsed = ParsedAggregation::new(definition, &args, Aggregation::parse_hybrid)?;
+    let parsed = view.ask(call, keyspace, |cx| {
+        ParsedAggregation::new(call, &args, Aggregation::parse_hybrid, cx)
+    })?;
     write_hybrid(&parsed.run_in_request(view, call, keyspace)?, begun_at.elapsed(), out);
     Ok(())
 }

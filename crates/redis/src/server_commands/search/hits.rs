@@ -9,6 +9,7 @@ use crate::base::digits::count;
 use crate::base::failure::Outcome;
 use crate::call::Call;
 use crate::connection::session::Context;
+use crate::indexes::failure_of;
 use crate::indexes::searching::ParsedSearch;
 use crate::queries::{Inquiry, RunView};
 use crate::run_state::keyspace::Keyspace;
@@ -18,6 +19,7 @@ const HIT_FACTOR: usize = 2;
 
 fn parse<'c>(call: &'c Call<'_>, cx: &Inquiry<'_>) -> Outcome<ParsedSearch<'c>> {
     let search = ParsedSearch::new(existing(call, cx)?, args_of(call), call.cx.now_ms)?;
+    search.request.check_public().map_err(|error| failure_of(&error))?;
     check_level(search.request.novelty(), cx)?;
     Ok(search)
 }

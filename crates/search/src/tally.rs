@@ -1,0 +1,125 @@
+//! The documents of one group, as a primary reduces them for `GROUPBY` without reading them (R195).
+//!
+//! An aggregation adds the private option `TALLY count key … count measure …` to its search. Each
+//! group is then one hit: that of its first document, with one value named `TALLY`.
+//!
+//! ```text
+//! value:   for each key a sort value, documents, for each measure: numbers, min, max, [term of the sum]
+//! ```
+//!
+//! The bytes are those of [`wire`](crate::wire), and need format level 10. A document whose values
+//! the index does not have as `RETURN` gives them stays an ordinary hit.
+
+use names::varint::{put_number, take_number};
+
+use crate::arguments::Arguments;
+use crate::error::{Error, Result, shown};
+use crate::limits::RETURNED_COUNT_MAX;
+use crate::schema::Schema;
+use crate::sum::ExactSum;
+use crate::wire::{put_list, take_list};
+
+/// The option, and the name of a group's value.
+pub(crate) const TALLY: &str = "TALLY";
+
+/// The positions of the fields that `TALLY` names.
+#[derive(Debug)]
+pub(crate) struct TalliedFields {
+    /// Those whose values a group's documents share.
+    pub(crate) keys: Vec<usize>,
+    /// Those whose numbers are summed up.
+    pub(crate) measures: Vec<usize>,
+}
+
+/// The numbers that some documents have in one field.
+#[derive(Clone, Debug)]
+pub(crate) struct Measure {
+    pub(crate) count: u64,
+    pub(crate) sum: ExactSum,
+    pub(crate) min: f64,
+    pub(crate) max: f64,
+}
+
+/// Some documents of one group.
+#[derive(Debug)]
+pub(crate) struct Tally {
+    pub(crate) document_count: u64,
+    pub(crate) measures: Vec<Measure>,
+}
+
+impl TalliedFields {
+    /// Parses the arguments behind the option's name.
+    pub(crate) fn parse(args: &mut Arguments<'_>, schema: &Schema) -> Result<Self> {
+        let position_of = |name: &&[u8]| {
+            let unknown = || Error::Argument(format!("Unknown field `{}`", shown(name)));
+            schema.find(name).map(|(position, _)| position).ok_or_else(unknown)
+        };
+        let mut list = || -> Result<Vec<usize>> {
+            args.list(TALLY, RETURNED_COUNT_MAX)?.iter().map(position_of).collect()
+        };
+        Ok(Self { keys: list()?, measures: list()? })
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = usize> {
+        self.keys.iter().chain(&self.measures).copied()
+    }
+}
+
+impl Measure {
+    fn new() -> Self {
+        Self { count: 0, sum: ExactSum::default(), min: f64::INFINITY, max: f64::NEG_INFINITY }
+    }
+
+    fn add(&mut self, number: f64) {
+        self.count += 1;
+        self.sum.add(number);
+        self.min = self.min.min(number);
+        self.max = self.max.max(number);
+    }
+
+    /// Adds the measure at the front of `bytes`.
+    fn add_from(&mut self, bytes: &mut &[u8]) -> Option<()> {
+        let take_float = |bytes: &mut &[u8]| take_number(bytes).map(f64::from_bits);
+        self.count = self.count.checked_add(take_number(bytes)?)?;
+        self.min = self.min.min(take_float(bytes)?);
+        self.max = self.max.max(take_float(bytes)?);
+        take_list(bytes, take_float)?.into_iter().for_each(|term| self.sum.add(term));
+        Some(())
+    }
+}
+
+impl Tally {
+    pub(crate) fn new(measure_count: usize) -> Self {
+        Self { document_count: 0, measures: vec![Measure::new(); measure_count] }
+    }
+
+    /// Returns about how many bytes of memory it holds.
+    pub(crate) fn memory_len(&self) -> usize {
+        size_of::<Self>() + size_of_val(&*self.measures)
+    }
+
+    /// Adds a document, with the number that it has for each measure.
+    pub(crate) fn add(&mut self, numbers: impl Iterator<Item = Option<f64>>) {
+        self.document_count += 1;
+        for (measure, number) in self.measures.iter_mut().zip(numbers) {
+            if let Some(number) = number {
+                measure.add(number);
+            }
+        }
+    }
+
+    pub(crate) fn put(&self, out: &mut Vec<u8>) {
+        put_number(self.document_count, out);
+        for Measure { count, sum, min, max } in &self.measures {
+            [*count, min.to_bits(), max.to_bits()].into_iter().for_each(|it| put_number(it, out));
+            let terms = Vec::from_iter(sum.terms());
+            put_list(&terms, out, |term, out| put_number(term.to_bits(), out));
+        }
+    }
+
+    /// Adds the tally at the front of `bytes`.
+    pub(crate) fn add_from(&mut self, bytes: &mut &[u8]) -> Option<()> {
+        self.document_count = self.document_count.checked_add(take_number(bytes)?)?;
+        self.measures.iter_mut().try_for_each(|measure| measure.add_from(bytes))
+    }
+}
