@@ -14,10 +14,13 @@ Each peer promises what Ringcask promises in that row:
 * Beside a `--cache` stands the first of these.
 * The floor is no store, but a model that only replicates and syncs: see `kvbench floor --help`.
 * Kvrocks is the peer for JSON documents. It has `rocksdb.write_options.sync yes`.
+* Redis Stack is the peer for searches, without persistence. It is not from Redis's makers, so it
+  runs only if $RINGCASK_REDIS_STACK names a script that starts it without privileges.
 * For a failover Valkey has three Sentinels, and a new set of servers in each round.
 """
 
 import json
+import os
 import random
 import re
 import shutil
@@ -51,7 +54,7 @@ REDIS_PERSISTENCE = {
 class Spec:
     """Describes a store. Consecutive rows with equal specs share one running store."""
 
-    kind: Literal["ringcask", "redis", "valkey", "kvrocks", "floor"]
+    kind: Literal["ringcask", "redis", "valkey", "kvrocks", "floor", "stack"]
     server_count: int = 1
     sync: Literal["always", "interval=1000", "never"] = "always"
     flags: tuple[str, ...] = ()
@@ -77,6 +80,8 @@ QUEUE = replace(CLUSTER, application="--queue")
 VALKEY = Spec("valkey", 3)
 FLOOR = Spec("floor", 3)
 KVROCKS = Spec("kvrocks")
+STACK = Spec("stack")
+STACK_SCRIPT = os.environ.get("RINGCASK_REDIS_STACK", "")
 
 
 @cache
@@ -132,6 +137,8 @@ class Store:
             self.start_kvrocks()
         elif self.spec.kind == "floor":
             self.start_floor()
+        elif self.spec.kind == "stack":
+            self.start_stack()
         else:
             self.start_peer()
 
@@ -217,6 +224,13 @@ class Store:
         replicas = [self.launch([*command, self.folder / str(index), "--replica"]) for index in range(1, self.spec.server_count)]
         primary = self.launch([*command, self.folder / "0", "--replicas", addresses([listening_port(server) for server in replicas])])
         self.ports.append(listening_port(primary))
+
+    def start_stack(self) -> None:
+        port = free_port()
+        server = self.launch([STACK_SCRIPT, "--bind", "127.0.0.1", "--port", port, "--save", ""])
+        # By default it cuts an answer short after half a second.
+        server.wait_until(partial(try_call, port, "FT.CONFIG", "SET", "TIMEOUT", 0))
+        self.ports.append(port)
 
     def launch(self, command: Arguments) -> Server:
         variables = {}

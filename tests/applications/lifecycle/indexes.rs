@@ -249,9 +249,14 @@ fn a_rewind_whose_index_does_not_fit_brings_its_keys_back_and_then_exits_with_1_
     }
 }
 
-/// Runs `tests/clients/agents/run.sh`, and returns what it prints, unless PyPI cannot be reached.
 fn agents(site: &Site, password: &str, words: &[&str]) -> Option<String> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/agents/run.sh");
+    run_libraries("clients/agents/run.sh", site, password, words)
+}
+
+/// Runs a script with an application's address, and returns what it prints, unless PyPI cannot be
+/// reached.
+fn run_libraries(script: &str, site: &Site, password: &str, words: &[&str]) -> Option<String> {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(script);
     let url = format!("redis://shop:{password}@{}", site.address(0));
     let output = Command::new(script).arg(url).args(words).output().unwrap();
     if output.status.code() == Some(3) {
@@ -268,6 +273,14 @@ fn the_libraries_of_agents_work_unchanged_standalone_pinned_and_spread() {
     let sites = [Site::standalone(), Site::cluster(), Site::cluster()];
     for (site, kind) in sites.iter().zip(["--store", "--queue", "--store"]) {
         agents(site, &site.add(&format!("shop {kind}")), &["uses"]);
+    }
+}
+
+#[test]
+#[ignore = "installs mem0, Haystack and redis-om for Node"]
+fn mem0_haystack_and_redis_om_for_node_work_unchanged_standalone_and_spread() {
+    for site in [Site::standalone(), Site::cluster()] {
+        run_libraries("clients/agents/more/run.sh", &site, &site.add("shop --store"), &[]);
     }
 }
 
