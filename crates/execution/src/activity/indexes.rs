@@ -6,7 +6,7 @@ use cluster::coordinator::IndexStatus;
 use node::{Node, wall_clock};
 use search::View;
 
-use super::applications::text_of;
+use super::text::text_of;
 use crate::context::server_context::ServerContext;
 
 /// Most bytes of a name or a key that are told.

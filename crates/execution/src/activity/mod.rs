@@ -8,6 +8,7 @@
 //! | `copy_forecast` | what a change of form will store at this server |
 //! | `gathering` | asks all servers for those, for `APP STATS`, `SLOWLOG` and `LARGEST` |
 //! | `line` | the form of these answers in the line protocol |
+//! | `text` | a client's bytes as text |
 //!
 //! **Owns** no state. The crate `redis` has the counts, and the sweeper the sizes of collections.
 //!
@@ -19,6 +20,7 @@ mod databases;
 pub(crate) mod gathering;
 mod indexes;
 mod line;
+mod text;
 
 pub use applications::own_applications;
 pub(crate) use applications::write_applications;
