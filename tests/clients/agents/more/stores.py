@@ -46,7 +46,7 @@ def mem0_store():
         expect.assertEqual(list(store.list_cols()), [])
 
 
-def document_store():
+def document_store(name):
     address = urlsplit(url)
     return ValkeyDocumentStore(
         [(address.hostname, address.port)],
@@ -54,14 +54,14 @@ def document_store():
         password=Secret.from_token(address.password),
         # The default of half a second is too short for a busy machine.
         request_timeout=30_000,
-        index_name="documents",
+        index_name=name,
         embedding_dim=DIMENSION,
         metadata_fields={"kind": str, "year": int},
     )
 
 
 def haystack_store():
-    store = document_store()
+    store = document_store("documents")
     metas = [{"kind": "food", "year": 1}, {"kind": "day job", "year": 2}, {"kind": "food", "year": 3}]
     documents = [Document(content=text, embedding=embed(text), meta=meta) for text, meta in zip(TEXTS, metas, strict=True)]
     expect.assertEqual((store.write_documents(documents), store.count_documents()), (3, 3))
@@ -79,6 +79,8 @@ def haystack_store():
     expect.assertEqual(store.update_by_filter(early_food, {"year": 9}), 1)
     expect.assertEqual(store.get_metadata_field_min_max("year"), {"min": 2, "max": 9})
     expect.assertEqual((store.delete_by_filter(is_food), store.count_documents()), (2, 1))
+    # The next call only drops the index, and the index of the next store covers all keys.
+    store.delete_documents([documents[1].id])
     store.delete_all_documents()
     expect.assertEqual(store.count_documents(), 0)
     store.close()
@@ -86,7 +88,7 @@ def haystack_store():
 
 def async_haystack_store():
     async def use():
-        store = document_store()
+        store = document_store("async")
         await store.write_documents_async([Document(content=text, embedding=embed(text)) for text in TEXTS])
         found = await ValkeyEmbeddingRetriever(document_store=store, top_k=1).run_async(embed("storage engines"))
         expect.assertEqual([document.content for document in found["documents"]], [TEXTS[1]])
