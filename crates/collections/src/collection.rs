@@ -6,15 +6,15 @@
 //!
 //! Deleting or replacing a collection touches only the head. The sweep finds the pages (R54).
 
-use std::rc::Rc;
-
 use names::{Cut, FieldExpiry, Name, PagesId, Subtree, is_head, token_of};
 
 use crate::deadlines::Deadlines;
 use crate::failure::{Failure, Outcome};
 use crate::keys::{Keys, Saved, Settings};
 use crate::source::{Access, DAMAGED};
-use crate::tree::{Buffers, Meta, Node, NodeCache, Pages, ROOT_NUMBERS, Source as _, Tree};
+use crate::tree::{
+    Buffers, HeadParts, Meta, NodeCache, Pages, ROOT_NUMBERS, Source as _, StoredHead, Tree,
+};
 use crate::value::PresentValue;
 
 pub use crate::tree::{Head, Kind};
@@ -44,8 +44,8 @@ pub struct Collection<'d> {
     /// What else its type needs: the members of a sorted set by name, the groups of a stream, the
     /// deadlines of a hash.
     pub second: Tree<'d>,
-    /// A few bytes for its type. A stream or a string exists if it has some.
-    pub meta: Meta,
+    meta: Meta,
+    has_new_meta: bool,
     /// Its type.
     pub kind: Kind,
     pub(crate) deadlines: Deadlines,
@@ -53,13 +53,13 @@ pub struct Collection<'d> {
     pub(crate) buffers: Buffers,
     /// The event of something that the command has done besides its own work.
     pub side_event: Option<&'static str>,
-    pub(crate) pages: Rc<Pages<'d>>,
+    pub(crate) pages: Pages<'d>,
     name: Name,
     /// The key's own deadline. Its record may expire earlier, with the last field.
     pub(crate) expires_at_ms: Option<u64>,
     id: Option<PagesId>,
-    /// What it was when it was opened. `None`: it replaces whatever the key has.
-    opened: Option<Opened>,
+    /// How many elements it had when it was opened. `None`: it replaces whatever the key has.
+    opened_count: Option<usize>,
 }
 
 /// What becomes of the elements in a list's buffers when it is opened.
@@ -67,11 +67,6 @@ pub struct Collection<'d> {
 pub(crate) enum Buffered {
     Stays,
     MovesToTree,
-}
-
-struct Opened {
-    count: usize,
-    meta: Meta,
 }
 
 /// Records subtrees of the pages `id` for the sweep (R64).
@@ -110,18 +105,33 @@ impl Collection<'_> {
         self.len() > 0 || matches!(self.kind, Kind::Stream | Kind::String) && !self.meta.is_empty()
     }
 
+    /// Returns a few bytes for its type. A stream or a string exists if it has some.
+    #[inline]
+    pub fn meta(&self) -> &[u8] {
+        &self.meta
+    }
+
+    /// Replaces those bytes.
+    #[inline]
+    pub(crate) fn set_meta(&mut self, meta: &[u8]) {
+        if *self.meta != *meta {
+            self.meta = Meta::from(meta);
+            self.has_new_meta = true;
+        }
+    }
+
     /// Remembers what it is now, so that saving it can tell what has changed.
     #[inline]
     fn note_opened(&mut self) {
-        self.opened = Some(Opened { count: self.len(), meta: Meta::from(self.meta.as_slice()) });
+        self.count_expired();
+        self.opened_count = Some(self.len());
     }
 
     /// Returns whether a blocked client may find something now that it has not found before.
     fn is_ready(&self) -> bool {
-        let count = self.opened.as_ref().map_or(0, |opened| opened.count);
         match self.kind {
-            Kind::List | Kind::SortedSet => count == 0,
-            Kind::Stream => self.opened.as_ref().is_none_or(|opened| opened.meta != self.meta),
+            Kind::List | Kind::SortedSet => self.opened_count.unwrap_or(0) == 0,
+            Kind::Stream => self.opened_count.is_none() || self.has_new_meta,
             Kind::Hash | Kind::Set | Kind::String => false,
         }
     }
@@ -156,13 +166,16 @@ impl<'k> Database<'k> {
     }
 
     /// Gives a record's value to `look`, if it has one.
-    pub(crate) fn look(&self, name: &[u8], look: &mut dyn FnMut(PresentValue<'_>)) -> Outcome<()> {
+    #[inline]
+    pub(crate) fn look(&self, name: &[u8], mut look: impl FnMut(PresentValue<'_>)) -> Outcome<()> {
         self.access.keyspace.borrow_mut().read(name, &mut |current| {
             let live = current.filter(|it| it.is_live_at(self.settings.now_ms));
             if let Some(note_hit) = self.settings.note_hit {
                 note_hit(live.is_some());
             }
-            live.into_iter().for_each(&mut *look);
+            if let Some(live) = live {
+                look(live);
+            }
         })
     }
 
@@ -199,143 +212,149 @@ impl<'k> Database<'k> {
     ) -> Outcome<Collection<'_>> {
         let name = self.settings.name(key);
         let mut found = None;
-        let expires_at_ms = self.read_head(&name, &mut found)?;
-        let head = match (found, kinds) {
-            (Some(head), _) if kinds.contains(&head.kind) => head,
-            (None, [kind, ..]) => Head::new(*kind),
+        self.read_head(&name, &mut found)?;
+        let collection = match (&mut found, kinds) {
+            (Some(collection), _) if kinds.contains(&collection.kind) => collection,
+            (found @ None, [kind, ..]) => found.insert(self.empty(&name, *kind)),
             _ => return Err(Failure::WRONG_TYPE),
         };
-        let mut collection = self.collection(&name, head, expires_at_ms);
         collection.note_opened();
         if buffered == Buffered::MovesToTree && collection.buffers.count() > 0 {
             collection.flush_buffers();
         }
-        Ok(collection)
+        found.ok_or(Failure::WRONG_TYPE)
     }
 
     /// Opens a key's list with its buffers, if it has one. A key without a value costs only the look.
     pub(crate) fn open_if_present(&self, key: &[u8]) -> Outcome<Option<Collection<'_>>> {
-        let name = self.settings.name(key);
-        let Some((head, expires_at_ms)) = self.head(&name)? else { return Ok(None) };
-        if head.kind != Kind::List {
-            return Err(Failure::WRONG_TYPE);
+        let mut found = None;
+        self.read_head(&self.settings.name(key), &mut found)?;
+        match &mut found {
+            Some(list) if list.kind == Kind::List => list.note_opened(),
+            Some(_) => return Err(Failure::WRONG_TYPE),
+            None => {}
         }
-        let mut collection = self.collection(&name, head, expires_at_ms);
-        collection.note_opened();
-        Ok(Some(collection))
+        Ok(found)
     }
 
     /// Returns an empty collection that replaces a key's value and expiry when it is saved.
     #[inline]
     pub fn create(&self, key: &[u8], kind: Kind) -> Collection<'_> {
-        self.collection(&self.settings.name(key), Head::new(kind), None)
+        self.empty(&self.settings.name(key), kind)
     }
 
-    #[inline(always)]
-    fn head(&self, name: &[u8]) -> Outcome<Option<(Head, Option<u64>)>> {
-        let mut found = None;
-        let expires_at_ms = self.read_head(name, &mut found)?;
-        Ok(found.map(|head| (head, expires_at_ms)))
+    fn empty(&self, name: &[u8], kind: Kind) -> Collection<'_> {
+        let empty = self.collection(name, &StoredHead::new(kind), None);
+        empty.unwrap_or_else(|| unreachable!("an empty head is whole"))
     }
 
-    /// Reads a key's head into `found`, and returns when it expires. A head is large, and each result
+    /// Puts a key's collection into `found`, if it has one. A collection is large, and each result
     /// that wrapped it would copy it.
     #[inline(always)]
-    fn read_head(&self, name: &[u8], found: &mut Option<Head>) -> Outcome<Option<u64>> {
-        let mut outcome = Ok(None);
-        self.look(name, &mut |PresentValue { value, expires_at_ms }| {
-            *found = Head::parse(value);
-            outcome = match found {
-                Some(_) => Ok(expires_at_ms),
-                None if is_head(value) && names::document::text_in(value).is_none() => {
-                    Err(DAMAGED.into())
-                }
-                None => Err(Failure::WRONG_TYPE),
-            };
+    fn read_head<'d>(&'d self, name: &[u8], found: &mut Option<Collection<'d>>) -> Outcome<()> {
+        let mut failure = None;
+        self.look(name, |PresentValue { value, expires_at_ms }| {
+            *found = StoredHead::parse(value)
+                .and_then(|head| self.collection(name, &head, expires_at_ms));
+            if found.is_none() {
+                let is_damaged = is_head(value) && names::document::text_in(value).is_none();
+                failure = Some(if is_damaged { DAMAGED.into() } else { Failure::WRONG_TYPE });
+            }
         })?;
-        outcome
+        failure.map_or(Ok(()), Err)
     }
 
+    /// Returns the collection of a head whose record expires at this time, unless that is damaged.
+    /// It does not use the keyspace.
     #[inline(always)]
     pub(crate) fn collection(
         &self,
         name: &[u8],
-        head: Head,
+        head: &StoredHead<'_>,
         expires_at_ms: Option<u64>,
-    ) -> Collection<'_> {
-        let Head { kind, id, last_page, page_count, meta, roots, expiry, buffers } = head;
-        let expires_at_ms = expiry.map_or(expires_at_ms, |expiry| expiry.key_ms);
+    ) -> Option<Collection<'_>> {
+        let StoredHead { kind, id, last_page, page_count, expiry, .. } = *head;
+        let [main, second] = head.decode_roots()?;
+        let buffers = head.decode_buffers()?;
         // A new score changes three leaves.
         let leaves = (self.settings.leaf_len_max, kind == Kind::SortedSet);
-        let pages = Rc::new(Pages::new(&self.access, id, (last_page, page_count), leaves));
+        let pages = Pages::new(&self.access, id, (last_page, page_count), leaves);
         if id.is_some() {
             pages.cut_count_min.set(self.settings.cut_count_min.into());
         }
-        let [main, second] = roots;
-        let main = Tree::new(main, ROOT_NUMBERS[0], &pages);
-        let second = Tree::new(second, ROOT_NUMBERS[1], &pages);
-        let deadlines = Deadlines::at(self.settings.now_ms, expiry, &second);
-        Collection {
-            main,
-            second,
-            meta,
+        Some(Collection {
+            main: Tree::new(main, ROOT_NUMBERS[0], &pages),
+            second: Tree::new(second, ROOT_NUMBERS[1], &pages),
+            meta: Meta::from(head.meta),
+            has_new_meta: false,
             kind,
-            deadlines,
+            deadlines: Deadlines::at(self.settings.now_ms, expiry),
             buffers,
             pages,
             name: Name::from(name),
-            expires_at_ms,
+            expires_at_ms: expiry.map_or(expires_at_ms, |expiry| expiry.key_ms),
             id,
-            opened: None,
+            opened_count: None,
             side_event: None,
-        }
+        })
     }
 
     /// Stores the changes of a collection, if it has any. Each change writes the head, so the head's
     /// version stands for all pages.
+    #[inline]
     pub fn save(&self, mut collection: Collection<'_>) -> Outcome<()> {
+        self.save_in_place(&mut collection)
+    }
+
+    /// Does the same without moving the collection, which is useless afterwards.
+    pub(crate) fn save_in_place(&self, collection: &mut Collection<'_>) -> Outcome<()> {
         self.access.check()?;
-        let is_same = |opened: &Opened| opened.meta == collection.meta;
-        if !collection.pages.has_changed.get() && collection.opened.as_ref().is_some_and(is_same) {
-            return Ok(());
-        }
         // A copy has stored its pages already, and must not change them.
-        if collection.opened.is_some() {
+        if collection.opened_count.is_some() {
+            if !collection.pages.has_changed.get() && !collection.has_new_meta {
+                return Ok(());
+            }
             collection.remove_share_of_expired();
         }
         let expiry = collection.field_expiry(collection.expires_at_ms);
         self.access.check()?;
-        let side_event = collection.side_event;
-        let has_expired_fields = collection.deadlines.has_removed_expired;
-        let (exists, is_ready) = (collection.exists(), collection.is_ready());
-        let old_id = collection.id;
-        let had_elements = collection.opened.as_ref().is_some_and(|opened| opened.count > 0);
-        let Collection { main, second, meta, kind, buffers, pages, name, expires_at_ms, .. } =
-            collection;
+        let exists = collection.exists();
+        let Collection { main, second, pages, name, .. } = &*collection;
         let id = if exists || pages.count.get() == 0 {
             // The sweep finds expired fields by their hash's anchor (R73).
             let needs_anchor = pages.count.get() > 0 || exists && expiry.is_some();
-            self.save_pages(&name, old_id, &pages, needs_anchor)?
+            self.save_pages(name, collection.id, pages, needs_anchor)?
         } else {
             None
         };
         let mut keyspace = self.access.keyspace.borrow_mut();
-        if !exists && !had_elements && !keyspace.has_value(&name, self.settings.now_ms)? {
+        let had_elements = collection.opened_count.is_some_and(|count| count > 0);
+        if !exists && !had_elements && !keyspace.has_value(name, self.settings.now_ms)? {
             return Ok(());
         }
-        let page_count = pages.count.get();
-        let last_page = if id.is_some() { pages.last.get() } else { 0 };
-        let roots = [main.root, second.root];
-        let head = Head { kind, id, last_page, page_count, meta, roots, expiry, buffers };
+        let head = HeadParts {
+            kind: collection.kind,
+            id,
+            last_page: if id.is_some() { pages.last.get() } else { 0 },
+            page_count: pages.count.get(),
+            meta: &collection.meta,
+            roots: [&main.root, &second.root],
+            expiry,
+            buffers: &collection.buffers,
+        };
         if let Some(id) = id {
-            for (number, root) in ROOT_NUMBERS.into_iter().zip(&head.roots) {
+            for (number, root) in ROOT_NUMBERS.into_iter().zip(head.roots) {
                 NodeCache::keep(id, number, root);
             }
         }
-        let expires_at_ms = expiry.map_or(expires_at_ms, FieldExpiry::record_ms);
-        keyspace.put(&name, exists.then(|| (head.to_bytes(), expires_at_ms)))?;
-        let is_ready = exists && is_ready && !mutant!("a push without a hint");
-        keyspace.note_saved(Saved { name, side_event, has_expired_fields, is_ready });
+        let expires_at_ms = expiry.map_or(collection.expires_at_ms, FieldExpiry::record_ms);
+        keyspace.put(name, exists.then(|| (head.to_bytes(), expires_at_ms)))?;
+        keyspace.note_saved(Saved {
+            is_ready: exists && collection.is_ready() && !mutant!("a push without a hint"),
+            side_event: collection.side_event,
+            has_expired_fields: collection.deadlines.has_removed_expired,
+            name: std::mem::take(&mut collection.name),
+        });
         Ok(())
     }
 
@@ -350,19 +369,19 @@ impl<'k> Database<'k> {
         if old_id.is_none() && !needs_anchor {
             return Ok(None);
         }
-        let changes = pages.take_changes();
         let cut_off = pages.cut_off.take();
-        let is_large = changes.len() > DELETED_COUNT_MAX || !cut_off.is_empty();
-        if !needs_anchor && is_large {
+        let is_large = || pages.changed_count() > DELETED_COUNT_MAX || !cut_off.is_empty();
+        if !needs_anchor && is_large() {
             return Ok(None);
         }
+        let mut changes = pages.take_changes();
         let keyspace = &mut **self.access.keyspace.borrow_mut();
         let id = old_id.unwrap_or_else(|| keyspace.new_pages_id(name));
-        for (number, node) in changes {
+        for (number, node) in changes.drain() {
             if let Some(node) = &node {
                 NodeCache::keep(id, number, node);
             }
-            keyspace.put(&id.page_name(number), node.map(|node| (Node::into_bytes(node), None)))?;
+            keyspace.put(&id.page_name(number), node.map(|node| (node.into_bytes(), None)))?;
         }
         put_cuts(keyspace, id, &cut_off)?;
         if !needs_anchor {
@@ -378,8 +397,11 @@ impl<'k> Database<'k> {
     /// Gives the collection of the name `from` to the name `to` as well. If it `is_moved`, the caller
     /// deletes `from`, and pages stay where they are unless the slot changes, or they leave a cache.
     pub fn copy(&self, from: &[u8], to: &[u8], is_moved: bool) -> Outcome<()> {
-        let Some((head, expires_at_ms)) = self.head(from)? else { return Ok(()) };
-        let mut collection = self.collection(to, head, expires_at_ms);
+        let mut found = None;
+        self.read_head(from, &mut found)?;
+        let Some(mut collection) = found else { return Ok(()) };
+        collection.name = Name::from(to);
+        collection.count_expired();
         let database = names::key_in(to).map(|(database, _)| database);
         let is_there = |id: &PagesId| {
             let is_in_slot = id.slot() == token_of(to).slot();

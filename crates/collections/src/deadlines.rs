@@ -15,7 +15,6 @@ use names::FieldExpiry;
 
 use super::collection::{Collection, Kind};
 use super::members::{ORDER_LEN, hashed, number_in, order_of, parts};
-use super::tree::Tree;
 
 const BY_DEADLINE: u8 = 0;
 const BY_FIELD: u8 = 1;
@@ -31,6 +30,8 @@ const REMOVED_LEN_MAX: usize = 256 << 10;
 #[derive(Default)]
 pub(crate) struct Deadlines {
     now_ms: u64,
+    /// Whether the head's earliest deadline has passed.
+    is_due: bool,
     /// The stored fields that have expired.
     expired_count: usize,
     /// The deadlines that this command has set.
@@ -42,15 +43,12 @@ pub(crate) struct Deadlines {
 }
 
 impl Deadlines {
-    /// Returns the state of a collection that is opened at `now_ms`. `second` is its second tree.
+    /// Returns the state of a collection that is opened at `now_ms`, before its expired fields are
+    /// [counted](Collection::count_expired).
     #[inline]
-    pub(crate) fn at(now_ms: u64, expiry: Option<FieldExpiry>, second: &Tree<'_>) -> Self {
-        let mut expired_count = 0;
-        if expiry.is_some_and(|expiry| expiry.first_ms <= now_ms) {
-            let next = order_of(now_ms.min(Collection::DEADLINE_MS_MAX) + 1);
-            expired_count = second.find(&[&[BY_DEADLINE][..], &next].concat()).0;
-        }
-        Self { now_ms, expired_count, ..Self::default() }
+    pub(crate) fn at(now_ms: u64, expiry: Option<FieldExpiry>) -> Self {
+        let is_due = expiry.is_some_and(|expiry| expiry.first_ms <= now_ms);
+        Self { now_ms, is_due, ..Self::default() }
     }
 }
 
@@ -65,6 +63,16 @@ fn by_field(field: &[u8]) -> Vec<u8> {
 impl Collection<'_> {
     /// The latest deadline of a field, as in Redis.
     pub const DEADLINE_MS_MAX: u64 = (1 << 46) - 1;
+
+    /// Counts the expired fields of a collection whose head has just been read. It may read pages.
+    #[inline]
+    pub(crate) fn count_expired(&mut self) {
+        if self.deadlines.is_due {
+            let next = order_of(self.deadlines.now_ms.min(Self::DEADLINE_MS_MAX) + 1);
+            self.deadlines.expired_count =
+                self.second.find(&[&[BY_DEADLINE][..], &next].concat()).0;
+        }
+    }
 
     /// Returns how many entries of the main tree are expired fields.
     #[inline]
@@ -162,12 +170,13 @@ impl Collection<'_> {
     /// Removes the expired fields that are the share of the command that has changed the hash.
     #[inline]
     pub(crate) fn remove_share_of_expired(&mut self) {
-        if !self.deadlines.was_swept {
+        if !self.deadlines.was_swept && self.expired_count() > 0 {
             self.remove_expired(REMOVED_PER_WRITE_COUNT + self.deadlines.set_count);
         }
     }
 
     /// Returns what its head must say about expiring fields, if the key expires at `key_ms`.
+    #[inline]
     pub(crate) fn field_expiry(&self, key_ms: Option<u64>) -> Option<FieldExpiry> {
         let count = self.expiring_count();
         if count == 0 {

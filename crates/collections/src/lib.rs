@@ -12,9 +12,11 @@
 //! | `keys`, `value`, `failure` | the records that a command gives; one of them; the errors |
 //! | `collection` | opens a key's head, and saves it with the changed pages |
 //! | `source` | reads pages for a command, and counts its memory |
+//! | `spares` | the memory that a thread keeps for its next command |
 //! | `tree/` | the B-tree in those pages |
 //! | `list` | lists, and the buffers at their ends |
 //! | `members`, `scores` | hashes, sets and sorted sets |
+//! | `member_hashes` | the hashes that order their members |
 //! | `deadlines` | the expiry of hash fields |
 //! | `string` | large strings in pages, and access to parts of any string |
 //! | `single_page` | a string whose expiry changes, in one page |
@@ -41,12 +43,14 @@ mod failure;
 pub mod hyperloglog;
 mod keys;
 pub mod list;
+mod member_hashes;
 pub mod members;
 pub mod payload;
 pub mod scores;
 pub mod single_page;
 pub mod small;
 mod source;
+mod spares;
 pub mod stream;
 pub mod string;
 pub mod tree;

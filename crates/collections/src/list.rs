@@ -22,24 +22,15 @@ use super::collection::{Buffered, Collection, Database, Kind};
 use super::tree::{Buffer, Order};
 use crate::failure::Outcome;
 
+pub use super::tree::End;
+
 /// Most elements of a buffer, which also has at most the bytes of a leaf. More would hardly save
 /// writes, and each must be inserted when another command opens the list.
 const BUFFERED_COUNT_MAX: usize = 16;
 
-/// An end of a list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
-    /// The first element.
-    Left,
-    /// The last element.
-    Right,
-}
-
 /// A list that is open with its buffers. It is empty if its key has no value.
 pub struct List<'d> {
     collection: Collection<'d>,
-    /// Most bytes of a buffer.
-    buffer_len_max: usize,
 }
 
 impl End {
@@ -64,25 +55,19 @@ impl Database<'_> {
     /// `WRONGTYPE`, if it has another type.
     #[inline]
     pub fn open_list(&self, key: &[u8]) -> Outcome<List<'_>> {
-        self.open_with(key, &[Kind::List], Buffered::Stays)
-            .map(|collection| self.list_of(collection))
+        self.open_with(key, &[Kind::List], Buffered::Stays).map(|collection| List { collection })
     }
 
     /// Opens a key's list if it has one. A key without a value costs only the look.
     #[inline]
     pub fn open_present_list(&self, key: &[u8]) -> Outcome<Option<List<'_>>> {
-        Ok(self.open_if_present(key)?.map(|collection| self.list_of(collection)))
-    }
-
-    #[inline]
-    fn list_of<'d>(&self, collection: Collection<'d>) -> List<'d> {
-        List { collection, buffer_len_max: self.settings.leaf_len_max }
+        Ok(self.open_if_present(key)?.map(|collection| List { collection }))
     }
 
     /// Stores the changes of a list, if it has any.
     #[inline]
-    pub fn save_list(&self, list: List<'_>) -> Outcome<()> {
-        self.save(list.collection)
+    pub fn save_list(&self, mut list: List<'_>) -> Outcome<()> {
+        self.save_in_place(&mut list.collection)
     }
 }
 
@@ -91,17 +76,21 @@ impl Collection<'_> {
         if end == End::Left { &mut self.buffers.left } else { &mut self.buffers.right }
     }
 
-    fn push_to_tree(&mut self, end: End, element: &[u8]) {
-        self.main.insert_at(if end == End::Left { 0 } else { self.main.len() }, element);
+    /// Adds elements at an end of a list's tree, one after the other. That buffer must be empty.
+    #[inline]
+    pub(crate) fn push_to_tree(
+        &mut self,
+        end: End,
+        elements: impl IntoIterator<Item: AsRef<[u8]>>,
+    ) {
+        self.main.extend(end, elements.into_iter().map(|element| ([], element)));
     }
 
     /// Moves the elements of a buffer into the tree.
     fn flush_buffer(&mut self, end: End) {
         let buffer = std::mem::take(self.buffer(end));
         let elements: SmallVec<_, BUFFERED_COUNT_MAX> = buffer.elements().collect();
-        for element in elements.into_iter().rev() {
-            self.push_to_tree(end, element);
-        }
+        self.push_to_tree(end, elements.iter().rev());
     }
 
     /// Moves all elements into the tree, which does not count as a change.
@@ -136,7 +125,7 @@ impl<'d> List<'d> {
 
     /// Returns whether so many elements with so many bytes fit into a buffer.
     fn fit(&self, count: usize, len: usize) -> bool {
-        count <= BUFFERED_COUNT_MAX && count + len <= self.buffer_len_max
+        count <= BUFFERED_COUNT_MAX && count + len <= self.collection.pages.leaf_len_max
     }
 
     /// Adds elements at an end, one after the other.
@@ -156,9 +145,7 @@ impl<'d> List<'d> {
                 self.collection.buffer(end).push_outer(element.as_ref());
             }
         } else {
-            for element in elements {
-                self.collection.push_to_tree(end, element.as_ref());
-            }
+            self.collection.push_to_tree(end, elements);
         }
     }
 

@@ -15,12 +15,12 @@
 
 use std::ops::{ControlFlow, Range};
 
-use hashring::Token;
 use resp::parse_integer;
-use smallvec::SmallVec;
 
 use super::collection::{Collection, Kind};
-use super::tree::{Meta, Order, Tree};
+use super::member_hashes::{cached_hash_of, hash_of};
+use super::scores::{decode, stored};
+use super::tree::{End, Key, Order, Seeker, Tree};
 
 /// Bytes of an order that is a hash or a sequence number. It is a cursor, so it must fit into a float.
 pub const ORDER_LEN: usize = 6;
@@ -40,8 +40,26 @@ pub(crate) const LARGE: [u8; 1] = [1];
 /// Every position.
 pub const ALL: Range<usize> = 0..usize::MAX;
 
-/// The key of an entry. That of a usual member needs no allocation.
-pub(crate) type Key = SmallVec<u8, 64>;
+/// A member with its score, behind the number in its order.
+type Ordered<'m> = (u64, &'m (Vec<u8>, f64));
+
+/// A member that a scan of a set or a sorted set has come to.
+#[derive(Clone, Copy)]
+pub struct Scanned<'e> {
+    /// The member.
+    pub member: &'e [u8],
+    /// Its value.
+    pub value: &'e [u8],
+    /// Its key, if that is [`hashed`]. Such keys rise during a scan.
+    hashed_key: Option<&'e [u8]>,
+}
+
+/// Looks the members of one scan up in another set or sorted set: a merge join, if both are ordered
+/// by hashes.
+pub struct Probe<'c, 'd> {
+    collection: &'c Collection<'d>,
+    seeker: Seeker<'c, 'd>,
+}
 
 /// Returns the key of a member with this order.
 #[inline]
@@ -57,7 +75,7 @@ pub(crate) fn key_with(order: &[u8], member: &[u8]) -> Key {
 /// Returns the key of a member that is ordered by its hash.
 #[inline]
 pub fn hashed(member: &[u8]) -> Key {
-    key_with(Token::of_key(member).0.to_be_bytes().split_at(ORDER_LEN).0, member)
+    key_with(&hash_of(member), member)
 }
 
 /// Returns the number in an order.
@@ -79,11 +97,22 @@ pub fn parts(key: &[u8], order_len: usize) -> (&[u8], &[u8]) {
     key.split_at(order_len.min(key.len()))
 }
 
+impl Probe<'_, '_> {
+    /// Returns a member's score, which is 1 in a set.
+    #[inline]
+    pub fn score_of(&mut self, scanned: Scanned<'_>) -> Option<f64> {
+        match scanned.hashed_key {
+            Some(key) if self.collection.has_hashed_keys() => self.seeker.seek(key).map(decode),
+            _ => self.collection.score_of(scanned.member),
+        }
+    }
+}
+
 impl<'d> Collection<'d> {
     /// Returns whether it has never passed the limits of the compact form.
     #[inline]
     pub fn is_compact(&self) -> bool {
-        self.meta.is_empty()
+        self.meta().is_empty()
     }
 
     /// Returns the tree in which members are found by their names.
@@ -106,16 +135,38 @@ impl<'d> Collection<'d> {
             (Kind::Set, true) => {
                 Some(key_with(&(parse_integer(member)? ^ i64::MIN).to_be_bytes(), member))
             }
-            _ => Some(hashed(member)),
+            _ => Some(self.hashed_key_of(member)),
         }
+    }
+
+    /// Returns the same as [`hashed`].
+    #[inline]
+    fn hashed_key_of(&self, member: &[u8]) -> Key {
+        // The members of a large collection, and those of a sorted set, seldom come again.
+        if self.main.has_pages() || self.kind == Kind::SortedSet {
+            return hashed(member);
+        }
+        key_with(&cached_hash_of(member), member)
+    }
+
+    /// Returns whether the keys of its map are [`hashed`].
+    #[inline]
+    fn has_hashed_keys(&self) -> bool {
+        self.kind == Kind::SortedSet || !self.is_compact()
     }
 
     /// Returns a member's value, which is empty in a set and the score in a sorted set.
     pub fn value_of(&self, member: &[u8]) -> Option<Vec<u8>> {
+        self.read_value(member, <[u8]>::to_vec)
+    }
+
+    /// Returns what `read` makes of that value.
+    #[inline]
+    pub fn read_value<T>(&self, member: &[u8], read: impl FnOnce(&[u8]) -> T) -> Option<T> {
         if self.has_expired(member) {
             return None;
         }
-        self.map().find(&self.key_of(member)?).1
+        self.map().read(&self.key_of(member)?, read)
     }
 
     /// Gives that value to `look`, for a command that needs nothing else of the collection. `look`
@@ -139,7 +190,7 @@ impl<'d> Collection<'d> {
         };
         let key = key.unwrap_or_else(|| {
             self.expand();
-            hashed(member)
+            self.hashed_key_of(member)
         });
         let mut is_new = false;
         self.main.update(&key, |old| {
@@ -170,18 +221,53 @@ impl<'d> Collection<'d> {
 
     /// Orders a compact hash or set by the hashes of its members.
     fn expand(&mut self) {
+        if self.main.len() == 0 {
+            return self.set_meta(&LARGE);
+        }
         let mut entries = Vec::new();
         // Expired fields move too, because the second tree still has them.
         self.main.each(ALL, Order::Ascending, |key, value| {
             let (member, value) = self.member_in(key, value);
-            entries.push((hashed(member), value.to_vec()));
+            entries.push((self.hashed_key_of(member), value.to_vec()));
         });
         entries.sort_unstable();
         self.main.remove_range(ALL);
-        self.meta = Meta::from(&LARGE);
-        for (key, value) in entries {
-            self.main.put(&key, &value);
+        self.set_meta(&LARGE);
+        self.main.extend(End::Right, entries.iter().map(|(key, value)| (&key[..], &value[..])));
+    }
+
+    /// Fills a new set or sorted set with members, whose scores only the latter keeps.
+    pub fn fill(&mut self, members: &[(Vec<u8>, f64)]) {
+        assert_eq!(self.len(), 0, "only a new collection is filled");
+        if members.len() <= COMPACT_COUNT_MAX {
+            for (member, score) in members {
+                match self.kind {
+                    Kind::SortedSet => self.put_score(member, *score),
+                    _ => _ = self.put_member(member, &[]),
+                }
+            }
+            return;
         }
+
+        // Each tree gets its entries in their order, so it is built a leaf at a time.
+        self.set_meta(&LARGE);
+        self.pages.hold(members.len() * size_of::<Ordered<'_>>());
+        let by_hash = members.iter().map(|scored| (number_in(&hash_of(&scored.0)), scored));
+        let mut all: Vec<Ordered<'_>> = by_hash.collect();
+        all.sort_unstable_by_key(|(order, (member, _))| (*order, member));
+        all.dedup_by_key(|(order, (member, _))| (*order, member));
+        let keys = all.iter().map(|(order, (member, _))| key_with(&order_of(*order), member));
+        if self.kind != Kind::SortedSet {
+            return self.main.extend(End::Right, keys.map(|key| (key, [])));
+        }
+        let scores = all.iter().map(|(_, (_, score))| stored(*score));
+        self.second.extend(End::Right, keys.zip(scores));
+        for (order, (_, score)) in &mut all {
+            *order = u64::from_be_bytes(stored(*score));
+        }
+        all.sort_unstable_by_key(|(order, (member, _))| (*order, member));
+        let keys = all.iter().map(|(order, (member, _))| key_with(&order.to_be_bytes(), member));
+        self.main.extend(End::Right, keys.map(|key| (key, [])));
     }
 
     /// Removes a member, and returns whether it was one.
@@ -206,6 +292,22 @@ impl<'d> Collection<'d> {
             Kind::Hash if self.has_expired(parts(key, ORDER_LEN).1) => ControlFlow::Continue(()),
             _ => visit(self.member_in(key, value).0, value),
         });
+    }
+
+    /// Does the same for a set or a sorted set, whose members are looked up by [probes](Self::probe).
+    pub fn scan_for_probes(&self, mut visit: impl FnMut(Scanned<'_>) -> ControlFlow<()>) {
+        let has_hashed_keys = self.has_hashed_keys();
+        let order_len = if has_hashed_keys { ORDER_LEN } else { size_of::<i64>() };
+        self.map().scan(ALL, Order::Ascending, |key, value| {
+            let hashed_key = has_hashed_keys.then_some(key);
+            visit(Scanned { member: parts(key, order_len).1, value, hashed_key })
+        });
+    }
+
+    /// Returns a probe of a set or a sorted set, for the members of one scan of `scanned`.
+    pub fn probe(&self, scanned: &Collection<'_>) -> Probe<'_, 'd> {
+        self.map().expect_ascending(scanned.len());
+        Probe { collection: self, seeker: Seeker::new(self.map()) }
     }
 
     /// Shows all members and their values to `visit`, which must count what it collects.

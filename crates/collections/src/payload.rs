@@ -9,11 +9,14 @@ use super::scores;
 use super::stream::entries::Stream;
 use super::stream::group::{Consumer, Group, Pending};
 use super::stream::id::Id;
-use super::tree::Order;
+use super::tree::{End, Order};
 use crate::failure::{Failure, Outcome};
 
 /// The error for a payload that contradicts itself.
 pub const BAD_FORMAT: &str = "ERR Bad data format";
+
+/// So many bytes of a list's elements wait, to be added a leaf at a time.
+const WAITING_LEN_MAX: usize = 8 << 10;
 
 const KINDS: [(Kind, rdb::Kind); 5] = [
     (Kind::List, rdb::Kind::List),
@@ -139,7 +142,9 @@ fn dump_stream(stream: &Stream<'_>, add: &mut dyn FnMut(Element)) {
 
 /// A collection that is being built from a payload. Nothing is stored before it is saved.
 pub enum Restored<'d> {
-    /// A list, a hash, a set or a sorted set.
+    /// A list, and its next elements behind their lengths.
+    List(Collection<'d>, Vec<u8>),
+    /// A hash, a set or a sorted set.
     Plain(Collection<'d>),
     /// A stream.
     Stream(Stream<'d>),
@@ -148,6 +153,9 @@ pub enum Restored<'d> {
 impl<'d> Restored<'d> {
     /// Begins with an empty collection.
     pub fn new(empty: Collection<'d>) -> Self {
+        if empty.kind == Kind::List {
+            return Self::List(empty, Vec::new());
+        }
         if empty.kind != Kind::Stream {
             return Self::Plain(empty);
         }
@@ -167,6 +175,7 @@ impl<'d> Restored<'d> {
     /// It is too long, or has come before.
     pub fn add(&mut self, element: Element, len_max: usize) -> Outcome<()> {
         match self {
+            Self::List(list, waiting) => add_to_list(list, waiting, element, len_max),
             Self::Plain(collection) => add_to_collection(collection, element, len_max),
             Self::Stream(stream) => add_to_stream(stream, element, len_max),
         }
@@ -175,6 +184,10 @@ impl<'d> Restored<'d> {
     /// Stores it with this expiry.
     pub fn save(self, db: &Database<'_>, expires_at_ms: Option<u64>) -> Outcome<()> {
         match self {
+            Self::List(mut list, mut waiting) => {
+                push_waiting(&mut list, &mut waiting);
+                Self::Plain(list).save(db, expires_at_ms)
+            }
             Self::Plain(mut collection) => {
                 collection.expires_at_ms = expires_at_ms;
                 db.save(collection)
@@ -187,6 +200,29 @@ impl<'d> Restored<'d> {
     }
 }
 
+fn add_to_list(
+    list: &mut Collection<'_>,
+    waiting: &mut Vec<u8>,
+    element: Element,
+    len_max: usize,
+) -> Outcome<()> {
+    let Element::Bytes(value) = element else { return Err(BAD_FORMAT.into()) };
+    check_len(&value, len_max)?;
+    if waiting.len() + value.len() < WAITING_LEN_MAX {
+        put_bytes(&value, waiting);
+    } else {
+        push_waiting(list, waiting);
+        list.push_to_tree(End::Right, [value]);
+    }
+    Ok(())
+}
+
+fn push_waiting(list: &mut Collection<'_>, waiting: &mut Vec<u8>) {
+    let mut rest = &waiting[..];
+    list.push_to_tree(End::Right, std::iter::from_fn(|| take_bytes(&mut rest)));
+    waiting.clear();
+}
+
 fn add_to_collection(
     collection: &mut Collection<'_>,
     element: Element,
@@ -194,11 +230,6 @@ fn add_to_collection(
 ) -> Outcome<()> {
     let count_before = collection.len();
     let is_new = match element {
-        Element::Bytes(value) if collection.kind == Kind::List => {
-            check_len(&value, len_max)?;
-            collection.main.insert_at(count_before, &value);
-            true
-        }
         Element::Bytes(member) => {
             check_len(&member, len_max)?;
             collection.put_member(&member, &[])

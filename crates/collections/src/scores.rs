@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use super::collection::Collection;
 use super::members::{COMPACT_ITEM_LEN_MAX, LARGE, hashed, key_with, number_in, parts};
-use super::tree::{Meta, Order};
+use super::tree::Order;
 
 const SIGN: u64 = 1 << 63;
 
@@ -22,7 +22,7 @@ pub fn encode(score: f64) -> [u8; 8] {
 }
 
 /// Returns the bytes under which a score is stored.
-fn stored(score: f64) -> [u8; 8] {
+pub(crate) fn stored(score: f64) -> [u8; 8] {
     encode(if score == 0.0 { 0.0 } else { score })
 }
 
@@ -39,7 +39,7 @@ impl Collection<'_> {
     /// Returns a member's score.
     #[inline]
     pub fn score_of(&self, member: &[u8]) -> Option<f64> {
-        self.value_of(member).as_deref().map(decode)
+        self.read_value(member, decode)
     }
 
     /// Adds a member to a sorted set, or changes its score.
@@ -64,7 +64,7 @@ impl Collection<'_> {
         self.main.put(&key_with(&new, member), &[]);
         let is_large = self.len() > COMPACT_COUNT_MAX || member.len() > COMPACT_ITEM_LEN_MAX;
         if is_large && self.is_compact() {
-            self.meta = Meta::from(&LARGE);
+            self.set_meta(&LARGE);
         }
     }
 

@@ -14,9 +14,8 @@ impl SmallCollection {
     #[must_use]
     pub fn parse(value: &[u8]) -> Option<Self> {
         let head = Head::parse(value)?;
-        let [main, _] = &head.roots;
-        let is_plain = head.expiry.is_none() && head.buffers.count() == 0;
-        (is_plain && main.leaf_entries()?.len() > 0).then_some(Self(head))
+        let is_plain = !head.has_expiring_fields && head.buffered_count == 0;
+        (is_plain && head.main.leaf_entries()?.len() > 0).then_some(Self(head))
     }
 
     /// Returns its type.
@@ -28,10 +27,9 @@ impl SmallCollection {
     /// Gives each member to `visit`, with its value or its [score](crate::scores::decode). The
     /// elements of a list are values without members.
     pub fn each(&self, mut visit: impl FnMut(&[u8], &[u8])) {
-        let [main, _] = &self.0.roots;
-        for (key, value) in main.leaf_entries().into_iter().flatten() {
+        for (key, value) in self.0.main.leaf_entries().into_iter().flatten() {
             match self.0.kind {
-                Kind::Set if self.0.meta.is_empty() => visit(parts(key, NUMBER_LEN).1, value),
+                Kind::Set if !self.0.has_meta => visit(parts(key, NUMBER_LEN).1, value),
                 Kind::Set | Kind::Hash => visit(parts(key, ORDER_LEN).1, value),
                 Kind::SortedSet => {
                     let (score, member) = parts(key, NUMBER_LEN);

@@ -13,10 +13,11 @@ use std::ops::Range;
 use names::varint::put_number;
 use names::{SinglePage, StringLayout, is_head, is_paged_string};
 
-use crate::collection::{Collection, Database, Head, Kind};
+use crate::collection::{Collection, Database, Kind};
 use crate::failure::{Failure, Outcome};
 use crate::single_page;
 use crate::source::DAMAGED;
+use crate::tree::StoredHead;
 use crate::value::PresentValue;
 
 /// The bytes of a chunk, which fill a leaf. Each field of a `BITFIELD` may lie in another chunk, and a
@@ -56,11 +57,11 @@ pub struct OpenString<'d, 'k> {
 }
 
 /// What a key has.
-enum Stored {
+enum Stored<'d> {
     Nothing,
     Plain(Vec<u8>),
-    /// A head, unless it is damaged.
-    Paged(Option<Head>),
+    /// Its chunks, unless its head is damaged.
+    Paged(Option<Box<Collection<'d>>>),
     Collection,
 }
 
@@ -112,7 +113,7 @@ impl<'k> Database<'k> {
         match self.find_string(key)? {
             (Stored::Nothing | Stored::Collection, _) => Ok(None),
             (Stored::Plain(value), _) => Ok(Some(value)),
-            (Stored::Paged(head), _) => self.open_head(key, head, None)?.read_all().map(Some),
+            (Stored::Paged(chunks), _) => self.open_chunks(chunks)?.read_all().map(Some),
         }
     }
 
@@ -124,20 +125,17 @@ impl<'k> Database<'k> {
         let (stored, expires_at_ms) = self.find_string(key)?;
         let value = match stored {
             Stored::Collection => return Err(Failure::WRONG_TYPE),
-            Stored::Paged(head) => return self.open_head(key, head, expires_at_ms),
+            Stored::Paged(chunks) => return self.open_chunks(chunks),
             Stored::Nothing => None,
             Stored::Plain(value) => Some(value),
         };
         let mut string = OpenString {
             database: self,
-            chunks: self.collection(
-                &self.settings.name(key),
-                Head::new(Kind::String),
-                expires_at_ms,
-            ),
+            chunks: self.create(key, Kind::String),
             layout: StringLayout { len: 0, chunk_len: self.settings.chunk_len.into() },
             exists: value.is_some(),
         };
+        string.chunks.expires_at_ms = expires_at_ms;
         if let Some(value) = value {
             string.chunks.hold_item(value.len());
             string.write(&Patch { offset: 0, bytes: value.into() })?;
@@ -147,13 +145,18 @@ impl<'k> Database<'k> {
 
     /// Returns what a key has, and when that expires. A string in a single page counts as plain, so
     /// an edit divides it into new pages and never changes that page.
-    fn find_string(&self, key: &[u8]) -> Outcome<(Stored, Option<u64>)> {
+    fn find_string(&self, key: &[u8]) -> Outcome<(Stored<'_>, Option<u64>)> {
         let mut found = (Stored::Nothing, None);
         let mut page = None;
-        self.look(&self.settings.name(key), &mut |PresentValue { value, expires_at_ms }| {
+        let name = self.settings.name(key);
+        self.look(&name, |PresentValue { value, expires_at_ms }| {
             let stored = if is_paged_string(value) {
                 page = SinglePage::in_head(value);
-                Stored::Paged(Head::parse(value))
+                let head = StoredHead::parse(value);
+                Stored::Paged(
+                    head.and_then(|head| self.collection(&name, &head, expires_at_ms))
+                        .map(Box::new),
+                )
             } else if is_head(value) {
                 Stored::Collection
             } else {
@@ -170,15 +173,12 @@ impl<'k> Database<'k> {
         Ok(found)
     }
 
-    fn open_head(
-        &self,
-        key: &[u8],
-        head: Option<Head>,
-        expires_at_ms: Option<u64>,
-    ) -> Outcome<OpenString<'_, 'k>> {
-        let head = head.ok_or(DAMAGED)?;
-        let layout = StringLayout::parse(&head.meta).ok_or(DAMAGED)?;
-        let chunks = self.collection(&self.settings.name(key), head, expires_at_ms);
+    fn open_chunks<'d>(
+        &'d self,
+        chunks: Option<Box<Collection<'d>>>,
+    ) -> Outcome<OpenString<'d, 'k>> {
+        let chunks = *chunks.ok_or(DAMAGED)?;
+        let layout = StringLayout::parse(chunks.meta()).ok_or(DAMAGED)?;
         Ok(OpenString { database: self, chunks, layout, exists: true })
     }
 
@@ -235,7 +235,7 @@ impl OpenString<'_, '_> {
         let mut meta = Vec::new();
         put_number(self.layout.len as u64, &mut meta);
         put_number(self.layout.chunk_len as u64, &mut meta);
-        self.chunks.meta = meta.into();
+        self.chunks.set_meta(&meta);
         self.database.save(self.chunks)
     }
 }

@@ -2,14 +2,15 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use names::varint::{put_number, take_bytes, take_number};
+use names::varint::{number_len, put_bytes, put_number, take_bytes, take_number};
 use resp::Writer;
 
 use super::group::Group;
 use super::id::Id;
 use crate::collection::{Collection, Database, Kind};
 use crate::failure::{Failure, Outcome};
-use crate::tree::{Order, Tree};
+use crate::spares::ReusedBytes;
+use crate::tree::{Meta, Order, Tree};
 
 /// A stream.
 pub struct Stream<'d> {
@@ -42,7 +43,7 @@ impl<'d> Stream<'d> {
     /// Opens a key's stream, which is empty if the key has no value.
     pub fn open(db: &'d Database<'_>, key: &[u8]) -> Outcome<Self> {
         let trees = db.open(key, Kind::Stream)?;
-        let meta = &mut &trees.meta[..];
+        let meta = &mut trees.meta();
         let [last_id, deleted_id] = [(); 2].map(|()| Id::take(meta));
         let [added_count, wake_count] = [(); 2].map(|()| take_number(meta).unwrap_or(0));
         Ok(Self { exists: trees.exists(), trees, last_id, deleted_id, added_count, wake_count })
@@ -57,12 +58,35 @@ impl<'d> Stream<'d> {
     /// Stores its changes, if it has any.
     pub fn save(mut self, db: &Database<'_>) -> Outcome<()> {
         if self.exists {
-            let mut meta = [self.last_id, self.deleted_id].map(Id::to_bytes).concat();
+            let mut meta = ReusedBytes::default();
+            meta.reserve(size_of::<Meta>());
+            meta.extend_from_slice(&self.last_id.to_bytes());
+            meta.extend_from_slice(&self.deleted_id.to_bytes());
             put_number(self.added_count, &mut meta);
             put_number(self.wake_count, &mut meta);
-            self.trees.meta = meta.into();
+            self.trees.set_meta(&meta);
         }
-        db.save(self.trees)
+        db.save_in_place(&mut self.trees)
+    }
+
+    /// Adds an entry with these fields and values. Its id must be above the last one.
+    ///
+    /// # Errors
+    /// The entry has over `len_max` bytes.
+    pub fn add(&mut self, id: Id, words: &[impl AsRef<[u8]>], len_max: usize) -> Outcome<()> {
+        let words = words.iter().map(AsRef::as_ref);
+        let len = words.clone().map(|word| number_len(word.len() as u64) + word.len()).sum();
+        if len > len_max {
+            return Err(format!("ERR an entry has at most {len_max} bytes").into());
+        }
+        let mut value = ReusedBytes::default();
+        value.reserve(len);
+        words.for_each(|word| put_bytes(word, &mut value));
+        self.trees.main.put(&id.to_bytes(), &value);
+        self.exists = true;
+        self.last_id = id;
+        self.added_count += 1;
+        Ok(())
     }
 
     /// Returns the number of its entries.

@@ -1,5 +1,6 @@
 //! The ids of entries: milliseconds, and a sequence number.
 
+use core::fmt::NumBuffer;
 use std::ops::RangeInclusive;
 
 use resp::Writer;
@@ -101,6 +102,18 @@ impl Id {
     /// Writes it as a reply.
     #[inline]
     pub fn write(self, out: &mut Writer<'_>) {
-        out.bulk(format!("{}-{}", self.ms(), self.0 & u128::from(u64::MAX)));
+        let ms_digits = &mut NumBuffer::new();
+        let sequence_digits = &mut NumBuffer::new();
+        let parts =
+            [self.ms().format_into(ms_digits), "-", self.sequence().format_into(sequence_digits)];
+        out.bulk_of(parts.iter().map(|part| part.len()).sum(), |text| {
+            parts.iter().for_each(|part| text.extend_from_slice(part.as_bytes()));
+        });
+    }
+
+    #[inline]
+    #[allow(clippy::cast_possible_truncation, reason = "it is the lower half")]
+    fn sequence(self) -> u64 {
+        self.0 as u64
     }
 }

@@ -7,10 +7,13 @@
 
 use names::varint::{put_bytes, take_bytes};
 
+use super::node::{digit_count, overwrite_front};
+use crate::spares::ReusedBytes;
+
 /// The elements at one end of a list.
 #[derive(Debug, Default)]
 pub(crate) struct Buffer {
-    bytes: Vec<u8>,
+    bytes: ReusedBytes,
     count: usize,
 }
 
@@ -31,7 +34,10 @@ impl Buffer {
             take_bytes(&mut rest)?;
             count += 1;
         }
-        Some(Self { bytes: bytes.to_vec(), count })
+        let mut buffer = Self { count, ..Self::default() };
+        buffer.bytes.reserve(bytes.len());
+        buffer.bytes.extend_from_slice(bytes);
+        Some(buffer)
     }
 
     #[inline]
@@ -54,16 +60,20 @@ impl Buffer {
 
     /// Adds an element on the outside.
     pub(crate) fn push_outer(&mut self, element: &[u8]) {
-        let mut bytes = Vec::with_capacity(size_of::<u32>() + element.len() + self.len());
-        put_bytes(element, &mut bytes);
-        bytes.extend_from_slice(&self.bytes);
-        self.bytes = bytes;
+        let old_len = self.len();
+        let added_len = digit_count(element.len()) + element.len();
+        self.bytes.reserve(added_len);
+        self.bytes.resize(old_len + added_len, 0);
+        self.bytes.copy_within(..old_len, added_len);
+        overwrite_front(element.len(), self.bytes.split_at_mut(added_len).0)
+            .copy_from_slice(element);
         self.count += 1;
     }
 
     /// Adds an element on the inside.
     #[inline]
     pub(crate) fn push_inner(&mut self, element: &[u8]) {
+        self.bytes.reserve(digit_count(element.len()) + element.len());
         put_bytes(element, &mut self.bytes);
         self.count += 1;
     }
@@ -75,7 +85,8 @@ impl Buffer {
         for _ in 0..count {
             take(take_bytes(&mut rest).unwrap_or_default());
         }
-        self.bytes.drain(..self.bytes.len() - rest.len());
+        let popped_len = self.len() - rest.len();
+        self.bytes.drain(..popped_len);
         self.count -= count;
         count
     }

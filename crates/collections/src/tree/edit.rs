@@ -6,23 +6,16 @@
 //! and comes back when it fits again.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use names::Subtree;
+use smallvec::SmallVec;
 
 use super::node::{Child, Entry, Node};
-use super::{Path, Place, Step, Tree, part_of};
-
-/// The end of the tree at which an entry is added.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
-    Front,
-    Back,
-}
+use super::{End, Key, Path, Place, SharedNode, Step, Steps, Tree, part_of};
 
 /// What becomes of the entry at the end of a path, when a new one is stored there.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Present {
+pub(super) enum Present {
     Stays,
     IsReplaced,
 }
@@ -37,11 +30,14 @@ struct Replaced<'n> {
 /// The pages that a removal takes as a whole.
 #[derive(Default)]
 struct Dropped {
-    subtrees: Vec<Subtree>,
+    subtrees: SmallVec<Subtree, 2>,
     page_count: usize,
     /// Their numbers, as long as they are too few for a cut.
-    pages: Vec<u64>,
+    pages: SmallVec<u64, 2>,
 }
+
+/// The nodes into which one is split, each with its separator.
+type Parts = SmallVec<(Key, SharedNode), 2>;
 
 /// Returns whether a node that shrinks to `len` bytes falls below a quarter of its size.
 fn has_become_small(old: &Node, len: usize, len_max: usize) -> bool {
@@ -95,7 +91,7 @@ impl Tree<'_> {
         }
     }
 
-    fn insert(&mut self, path: Path, new: Entry<'_>, present: Present) {
+    pub(super) fn insert(&mut self, path: Path, new: Entry<'_>, present: Present) {
         self.pages.has_changed.set(true);
         let Step { node: ref leaf, index } = path.leaf;
         let is_replacing = present == Present::IsReplaced && index < leaf.entry_count();
@@ -104,10 +100,15 @@ impl Tree<'_> {
         }
         let end = match path.rank {
             _ if is_replacing => None,
-            rank if rank == self.len() => Some(End::Back),
-            0 => Some(End::Front),
+            rank if rank == self.len() => Some(End::Right),
+            0 => Some(End::Left),
             _ => None,
         };
+        if let Some(end) = end
+            && self.has_pages()
+        {
+            return self.add_at_end(path, end, new, &mut |_, _| ());
+        }
         let replaced = index..index + usize::from(is_replacing);
         self.edit_leaf(path, replaced, Some(new), end);
     }
@@ -116,7 +117,7 @@ impl Tree<'_> {
     /// above it as far as needed.
     fn edit_leaf(
         &mut self,
-        mut path: Path,
+        path: Path,
         indexes: Range<usize>,
         new: Option<Entry<'_>>,
         end: Option<End>,
@@ -127,18 +128,30 @@ impl Tree<'_> {
         // What `changed` has been, unless it is edited in place. A split compares its parts with that.
         let mut old = None;
         if len > self.pages.len_max_of_leaf(changed.entry_count() + 1) {
-            old = Some(Arc::clone(&changed));
+            old = Some(changed.clone());
         } else {
             self.release_below(path.inner.last());
         }
-        Arc::make_mut(&mut changed).splice(indexes, new);
-        while let Some(Step { node: mut parent, index }) = path.inner.pop() {
+        changed.edit().splice(indexes, new);
+        self.store_path(path.inner, changed, old, end);
+    }
+
+    /// Stores the changed node below some steps, and changes their nodes as far as needed. `old` is
+    /// what the node has been, if it may have to be split.
+    pub(super) fn store_path(
+        &mut self,
+        mut steps: Steps,
+        mut changed: SharedNode,
+        mut old: Option<SharedNode>,
+        end: Option<End>,
+    ) {
+        while let Some(Step { node: mut parent, index }) = steps.pop() {
             let child = parent.child(index);
             if changed.is_overfull(self.pages.len_max(&changed)) {
                 let replaced = Replaced { child, node: old.as_deref() };
-                changed = Arc::new(parent.spliced(index..index + 1, 0, |above| {
+                changed = parent.spliced(index..index + 1, 0, |above| {
                     self.store(above, parent.entry(index).key, changed, Some(replaced), end);
-                }));
+                });
                 old = Some(parent);
                 continue;
             }
@@ -146,26 +159,26 @@ impl Tree<'_> {
             if count == child.count {
                 return;
             }
-            self.release_below(path.inner.last());
-            Arc::make_mut(&mut parent).set_count(index, count);
+            self.release_below(steps.last());
+            parent.edit().set_count(index, count);
             changed = parent;
             old = None;
         }
         while !self.fits_the_head(&changed) {
-            let mut above = Node::with_capacity(changed.level + 1, 0, 0);
-            self.store(&mut above, &[], changed, None, end);
-            changed = Arc::new(above);
+            changed = SharedNode::build(changed.level + 1, 0, 0, |above| {
+                self.store(above, &[], changed, None, end);
+            });
         }
         self.root = changed;
     }
 
     /// Drops the references to the node below a step, or to the root. An edit then copies that node
     /// only while another command reads it. The caller must store it again.
-    fn release_below(&mut self, step: Option<&Step>) {
+    pub(super) fn release_below(&mut self, step: Option<&Step>) {
         if let Some(Step { node, index }) = step {
             self.pages.release(node.child(*index).page);
         } else {
-            let root = std::mem::replace(&mut self.root, Node::empty());
+            let root = std::mem::take(&mut self.root);
             self.pages.release_cached(self.root_number, &root);
         }
     }
@@ -183,28 +196,29 @@ impl Tree<'_> {
         &self,
         parent: &mut Node,
         key: &[u8],
-        node: Arc<Node>,
+        node: SharedNode,
         old: Option<Replaced<'_>>,
         end: Option<End>,
     ) {
-        let mut parts = Vec::new();
-        self.split(key.to_vec(), Arc::unwrap_or_clone(node), end, &mut parts);
-        let same = parts.iter().position(|(_, part)| old.is_some_and(|old| old.node == Some(part)));
+        let mut parts = Parts::new();
+        self.split(Key::from(key), node, end, &mut parts);
+        let same =
+            parts.iter().position(|(_, part)| old.is_some_and(|old| old.node == Some(&**part)));
         let mut page = old.filter(|_| same.is_none()).map(|old| old.child.page);
         for (index, (key, part)) in parts.into_iter().enumerate() {
             let child = match old {
                 Some(old) if same == Some(index) => old.child,
-                _ => self.pages.store(page.take(), Arc::new(part)),
+                _ => self.pages.store(page.take(), part),
             };
             parent.push_child(&key, child);
         }
     }
 
-    fn split(&self, key: Vec<u8>, node: Node, end: Option<End>, parts: &mut Vec<(Vec<u8>, Node)>) {
+    fn split(&self, key: Key, node: SharedNode, end: Option<End>, parts: &mut Parts) {
         if !node.is_overfull(self.pages.len_max(&node)) {
             return parts.push((key, node));
         }
-        let index = end.map(|end| if end == End::Front { 1 } else { usize::MAX });
+        let index = end.map(|end| if end == End::Left { 1 } else { usize::MAX });
         let (first, later_key, later) = node.split(index);
         drop(node);
         self.split(key, first, None, parts);
@@ -215,7 +229,7 @@ impl Tree<'_> {
     pub fn remove_range(&mut self, range: Range<usize>) {
         let Some(range) = part_of(&range, &(0..self.len())) else { return };
         let mut dropped = Dropped::default();
-        self.root = Arc::new(self.remove_below(&self.root, &range, &mut dropped));
+        self.root = self.remove_below(&self.root, &range, &mut dropped);
         self.free(dropped);
         self.end_removal();
     }
@@ -252,13 +266,13 @@ impl Tree<'_> {
             self.root = only;
         }
         if self.root.entry_count() == 0 {
-            self.root = Node::empty();
+            self.root = SharedNode::default();
         }
         self.pages.has_changed.set(true);
     }
 
     /// Returns the root's child, if that is the only one and can take its place.
-    fn only_child(&self, root: &Node) -> Option<(u64, Arc<Node>)> {
+    fn only_child(&self, root: &Node) -> Option<(u64, SharedNode)> {
         if root.level == 0 || root.entry_count() != 1 {
             return None;
         }
@@ -268,7 +282,7 @@ impl Tree<'_> {
     }
 
     /// Returns a node without the elements at some positions.
-    fn remove_below(&self, node: &Node, range: &Range<usize>, dropped: &mut Dropped) -> Node {
+    fn remove_below(&self, node: &Node, range: &Range<usize>, dropped: &mut Dropped) -> SharedNode {
         let indexes = node.indexes_of(range);
         if node.level == 0 {
             return node.spliced(indexes, 0, |_| ());
@@ -295,7 +309,7 @@ impl Tree<'_> {
                 if has_become_small(&old, changed.len(), self.pages.len_max(&changed)) {
                     shrunk_pages.push(child.page);
                 }
-                rest.push_child(entry.key, self.pages.store(Some(child.page), Arc::new(changed)));
+                rest.push_child(entry.key, self.pages.store(Some(child.page), changed));
             }
         });
         for page in shrunk_pages {
@@ -337,7 +351,7 @@ impl Tree<'_> {
     }
 
     /// Joins child number `index` and the next one, if they fit into one page. Returns their parent.
-    fn join(&self, node: &Node, index: usize) -> Option<Node> {
+    fn join(&self, node: &Node, index: usize) -> Option<SharedNode> {
         if index + 1 >= node.entry_count() {
             return None;
         }
@@ -349,7 +363,7 @@ impl Tree<'_> {
             return None;
         }
         self.pages.free(next.child().page);
-        let child = self.pages.store(Some(first.child().page), Arc::new(joined));
+        let child = self.pages.store(Some(first.child().page), joined);
         Some(node.spliced(index..index + 2, 0, |parent| parent.push_child(first.key, child)))
     }
 }

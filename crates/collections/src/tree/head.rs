@@ -8,16 +8,14 @@
 //! A hash with expiring fields has a type of its own and always an id, and adds its [`FieldExpiry`].
 //! A list with elements in its [`Buffers`] has a type of its own too, and adds these.
 
-use std::sync::Arc;
-
 use bitcask::reserved::{BUFFERED_LIST, EXPIRING_HASH, PAGED_STRING, PREFIX};
 use names::varint::{put_bytes, put_number, take_bytes, take_number};
 use names::{FieldExpiry, PagesId};
 use smallvec::SmallVec;
 
 use super::buffers::Buffers;
-use super::node::Node;
 use super::node_cache::{NodeCache, ROOT_NUMBERS};
+use super::shared_node::SharedNode;
 
 /// The type of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,35 +47,57 @@ const KINDS: [(Kind, &str, [&str; 2]); 6] = [
 /// About the most bytes of a head besides its meta bytes, roots and buffers.
 const FIXED_LEN_MAX: usize = 48;
 
-/// A few bytes for a collection's type. Only a stream has more than fit without an allocation.
-pub type Meta = SmallVec<u8, 16>;
+/// A few bytes for a collection's type. A stream has the most: two ids and two counts.
+pub(crate) type Meta = SmallVec<u8, 48>;
 
-/// A head.
+/// What a head tells of a collection that is not opened.
 #[derive(Debug)]
 pub struct Head {
     /// The collection's type.
     pub kind: Kind,
-    pub(crate) id: Option<PagesId>,
-    pub(crate) last_page: u64,
     /// How many pages the collection has.
     pub page_count: u64,
-    pub(crate) meta: Meta,
-    pub(crate) roots: [Arc<Node>; 2],
-    pub(crate) expiry: Option<FieldExpiry>,
-    pub(crate) buffers: Buffers,
+    pub(crate) has_meta: bool,
+    pub(crate) main: SharedNode,
+    pub(crate) has_expiring_fields: bool,
+    pub(crate) buffered_count: usize,
 }
 
-impl Head {
+/// The parts of a head. Its roots and buffers are bytes when it is read, and decoded when it is written.
+#[derive(Clone, Copy)]
+pub(crate) struct HeadParts<'h, Root, Ends> {
+    pub(crate) kind: Kind,
+    pub(crate) id: Option<PagesId>,
+    pub(crate) last_page: u64,
+    pub(crate) page_count: u64,
+    pub(crate) meta: &'h [u8],
+    pub(crate) roots: [Root; 2],
+    pub(crate) expiry: Option<FieldExpiry>,
+    pub(crate) buffers: Ends,
+}
+
+/// A head as it is read.
+pub(crate) type StoredHead<'h> = HeadParts<'h, &'h [u8], Option<&'h [u8]>>;
+
+impl<'h> StoredHead<'h> {
     /// Returns the head of a collection without elements.
+    #[inline]
     pub(crate) fn new(kind: Kind) -> Self {
-        let meta = Meta::new();
-        let roots = [Node::empty(), Node::empty()];
-        let buffers = Buffers::default();
-        Self { kind, id: None, last_page: 0, page_count: 0, meta, roots, expiry: None, buffers }
+        Self {
+            kind,
+            id: None,
+            last_page: 0,
+            page_count: 0,
+            meta: &[],
+            roots: [&[0]; 2],
+            expiry: None,
+            buffers: None,
+        }
     }
 
-    /// Returns the head that a value is, if it is one.
-    pub fn parse(value: &[u8]) -> Option<Self> {
+    /// Returns the parts of a value, if it is a head.
+    #[inline(always)]
+    pub(crate) fn parse(value: &'h [u8]) -> Option<Self> {
         let (number, rest) = value.strip_prefix(&PREFIX)?.split_first()?;
         let kind = match *number {
             EXPIRING_HASH => Kind::Hash,
@@ -85,29 +105,39 @@ impl Head {
             number => KINDS.iter().map(|it| it.0).find(|kind| *kind as u8 == number)?,
         };
         let rest = &mut rest.get(size_of::<PagesId>()..)?;
-        let (last_page, page_count) = (take_number(rest)?, take_number(rest)?);
-        let meta = Meta::from(take_bytes(rest)?);
-        let id = PagesId::in_head(value);
-        // A head without an id has only leaves, which the cache does not keep.
-        let mut take_root =
-            |number| NodeCache::parse(id.unwrap_or(PagesId(0)), number, take_bytes(rest)?);
-        let roots = [take_root(ROOT_NUMBERS[0])?, take_root(ROOT_NUMBERS[1])?];
+        let last_page = take_number(rest)?;
+        let page_count = take_number(rest)?;
+        let meta = take_bytes(rest)?;
+        let roots = [take_bytes(rest)?, take_bytes(rest)?];
         let (expiry, buffers) = match *number {
-            BUFFERED_LIST => (None, Buffers::parse(rest)?),
-            _ => (FieldExpiry::parse(rest), Buffers::default()),
+            BUFFERED_LIST => (None, Some(*rest)),
+            _ => (FieldExpiry::parse(rest), None),
         };
+        let id = PagesId::in_head(value);
         Some(Self { kind, id, last_page, page_count, meta, roots, expiry, buffers })
     }
 
-    /// Returns how many elements are stored.
-    #[inline]
-    pub fn element_count(&self) -> usize {
-        let [main, _] = &self.roots;
-        main.count() + self.buffers.count()
+    /// Returns its roots, if they are whole.
+    #[inline(always)]
+    pub(crate) fn decode_roots(&self) -> Option<[SharedNode; 2]> {
+        // A head without an id has only leaves, which the cache does not keep.
+        let id = self.id.unwrap_or(PagesId(0));
+        let [main, second] = self.roots;
+        let main = NodeCache::parse(id, ROOT_NUMBERS[0], main)?;
+        Some([main, NodeCache::parse(id, ROOT_NUMBERS[1], second)?])
     }
 
-    pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        let id = self.id.map_or(0, |id| id.0).to_be_bytes();
+    /// Returns its buffers, if they are whole.
+    #[inline(always)]
+    pub(crate) fn decode_buffers(&self) -> Option<Buffers> {
+        self.buffers.map_or_else(|| Some(Buffers::default()), Buffers::parse)
+    }
+}
+
+impl HeadParts<'_, &SharedNode, &Buffers> {
+    /// Returns the value of the collection's key.
+    #[inline]
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
         let number = if self.expiry.is_some() {
             EXPIRING_HASH
         } else if self.buffers.count() > 0 {
@@ -120,10 +150,11 @@ impl Head {
         let mut out = Vec::with_capacity(len);
         out.extend_from_slice(&PREFIX);
         out.push(number);
-        out.extend_from_slice(&id);
-        [self.last_page, self.page_count].into_iter().for_each(|it| put_number(it, &mut out));
-        put_bytes(&self.meta, &mut out);
-        for root in &self.roots {
+        out.extend_from_slice(&self.id.map_or(0, |id| id.0).to_be_bytes());
+        put_number(self.last_page, &mut out);
+        put_number(self.page_count, &mut out);
+        put_bytes(self.meta, &mut out);
+        for root in self.roots {
             put_number(root.stored_len() as u64, &mut out);
             root.write(&mut out);
         }
@@ -134,15 +165,37 @@ impl Head {
         }
         out
     }
+}
+
+impl Head {
+    /// Returns the head that a value is, if it is one.
+    pub fn parse(value: &[u8]) -> Option<Self> {
+        let stored = StoredHead::parse(value)?;
+        let [main, _] = stored.decode_roots()?;
+        Some(Self {
+            kind: stored.kind,
+            page_count: stored.page_count,
+            has_meta: !stored.meta.is_empty(),
+            main,
+            has_expiring_fields: stored.expiry.is_some(),
+            buffered_count: stored.decode_buffers()?.count(),
+        })
+    }
+
+    /// Returns how many elements are stored.
+    #[inline]
+    pub fn element_count(&self) -> usize {
+        self.main.count() + self.buffered_count
+    }
 
     /// Returns the name of its type, and that of the encoding which Redis would use.
     pub fn names(&self) -> (&'static str, &'static str) {
-        if self.expiry.is_some() && self.meta.is_empty() {
+        if self.has_expiring_fields && !self.has_meta {
             return ("hash", "listpackex");
         }
         let row = KINDS.iter().find(|row| row.0 == self.kind);
         row.map_or(("", ""), |(_, name, [compact, other])| {
-            (name, if self.meta.is_empty() { compact } else { other })
+            (name, if self.has_meta { other } else { compact })
         })
     }
 }

@@ -7,9 +7,12 @@
 //! |---|---|
 //! | `mod` | finds a key |
 //! | `scan` | reads ranges |
+//! | `seek` | finds many keys in ascending order |
 //! | `edit` | inserts and removes, and splits and joins nodes |
+//! | `ends` | adds entries at an end, a leaf at a time |
 //! | `separators` | removes keys so that no inner node keeps their bytes |
 //! | `node` | the bytes of a node |
+//! | `shared_node` | shares a node, and reuses its memory |
 //! | `node_cache` | keeps inner nodes ready for a search |
 //! | `head` | the bytes of a collection's head, which has the roots |
 //! | `buffers` | the bytes of the elements that a list's head has besides |
@@ -26,29 +29,35 @@
 
 mod buffers;
 mod edit;
+mod ends;
 mod head;
 mod node;
 mod node_cache;
 mod page_map;
 mod pages;
 mod scan;
+mod seek;
 mod separators;
+mod shared_node;
 #[cfg(test)]
 mod tests;
 
 use std::cell::Cell;
 use std::ops::Range;
-use std::rc::Rc;
-use std::sync::Arc;
 
 use smallvec::SmallVec;
 
 pub(crate) use buffers::{Buffer, Buffers};
-pub use head::{Head, Kind, Meta};
-pub(crate) use node::Node;
+pub use ends::End;
+pub use head::{Head, Kind};
+pub(crate) use head::{HeadParts, Meta, StoredHead};
 pub(crate) use node_cache::{NodeCache, ROOT_NUMBERS};
 pub(crate) use pages::{Pages, Source};
 pub(crate) use scan::RESULT_LEN_MAX;
+pub(crate) use seek::Seeker;
+pub(crate) use shared_node::SharedNode;
+
+use node::Node;
 
 /// Searches in the order of their keys read ahead if they look for one entry in so many. They then
 /// need a good part of all leaves.
@@ -56,6 +65,12 @@ const DENSE_SHARE: usize = 32;
 
 /// The levels of a tree with millions of entries.
 const USUAL_LEVEL_COUNT: usize = 6;
+
+/// The key of an entry. That of a usual member needs no allocation.
+pub(crate) type Key = SmallVec<u8, 64>;
+
+/// The inner nodes on a path, from the root on.
+type Steps = SmallVec<Step, USUAL_LEVEL_COUNT>;
 
 /// The direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,13 +90,13 @@ enum Place<'k> {
 
 /// A node on a path, and the index of the entry that the path takes there.
 struct Step {
-    node: Arc<Node>,
+    node: SharedNode,
     index: usize,
 }
 
 /// The nodes from the root to a place. Any other change of the tree makes a path useless.
 struct Path {
-    inner: SmallVec<Step, USUAL_LEVEL_COUNT>,
+    inner: Steps,
     leaf: Step,
     /// The number of entries before the place.
     rank: usize,
@@ -96,10 +111,10 @@ impl Path {
 
 /// A tree. Its root is no page: it is stored in the collection's head.
 pub struct Tree<'s> {
-    pub(crate) root: Arc<Node>,
+    pub(crate) root: SharedNode,
     /// One of the [`ROOT_NUMBERS`].
     root_number: u64,
-    pages: Rc<Pages<'s>>,
+    pages: Pages<'s>,
     /// Whether a search announces the pages behind those that it needs.
     is_reading_ahead: Cell<bool>,
 }
@@ -124,8 +139,8 @@ impl Place<'_> {
 
 impl<'s> Tree<'s> {
     #[inline]
-    pub(crate) fn new(root: Arc<Node>, root_number: u64, pages: &Rc<Pages<'s>>) -> Self {
-        Self { root, root_number, pages: Rc::clone(pages), is_reading_ahead: false.into() }
+    pub(crate) fn new(root: SharedNode, root_number: u64, pages: &Pages<'s>) -> Self {
+        Self { root, root_number, pages: pages.clone(), is_reading_ahead: false.into() }
     }
 
     /// Returns the number of entries.
@@ -142,7 +157,7 @@ impl<'s> Tree<'s> {
 
     /// Returns how many entries the leaf at a position has. It reads no leaf.
     pub(crate) fn leaf_count_at(&self, mut position: usize) -> usize {
-        let mut node = Arc::clone(&self.root);
+        let mut node = self.root.clone();
         while node.level > 0 {
             let index = node.child_at(position);
             if node.level == 1 {
@@ -162,10 +177,16 @@ impl<'s> Tree<'s> {
         (path.rank, path.value_of(key).map(<[u8]>::to_vec))
     }
 
+    /// Returns what `read` makes of a key's value, if it has one.
+    #[inline]
+    pub(crate) fn read<T>(&self, key: &[u8], read: impl FnOnce(&[u8]) -> T) -> Option<T> {
+        self.path_to(Place::Key(key))?.value_of(key).map(read)
+    }
+
     /// Gives a key's value to `look`, if it has one, for a command that needs nothing else of the
     /// tree. `look` must not use the source.
     pub fn look_up_once(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) {
-        let mut below: Option<Arc<Node>> = None;
+        let mut below: Option<SharedNode> = None;
         loop {
             let node = below.as_ref().unwrap_or(&self.root);
             if node.level == 0 {
@@ -184,7 +205,7 @@ impl<'s> Tree<'s> {
     fn path_to(&self, place: Place<'_>) -> Option<Path> {
         let mut rank = 0;
         let mut inner = SmallVec::new();
-        let mut node = Arc::clone(&self.root);
+        let mut node = self.root.clone();
         loop {
             let index = place.after(rank).index_in(&node);
             rank += node.count_before(index);

@@ -10,14 +10,16 @@
 //! means nothing. The sweep reads inner nodes too (`names/cut.rs`).
 //!
 //! In memory a node also has the offsets of its entries, so a search is binary. An inner node has the
-//! sums of its children's counts, and the beginnings of their keys. It is built once, from the left,
-//! and only a child's count changes in place. A leaf's entries do too.
+//! sums of its children's counts, and the beginnings of their keys. Entries, children and counts
+//! change in place. A split, a join or the removal of a range builds new nodes, from the left.
 
 use std::cmp::Ordering;
 use std::ops::Range;
-use std::sync::Arc;
 
 use names::varint::{number_len, overwrite_number, put_number, take_len, take_number};
+
+use super::Key;
+use super::shared_node::SharedNode;
 
 /// An inner node has room for so many children, however long their keys are.
 const CHILD_COUNT_MIN: usize = 4;
@@ -27,6 +29,9 @@ const CHILD_COUNT_MIN: usize = 4;
 const CHILD_LEN: usize = 20;
 const STRETCH_MAX: usize = 4;
 
+/// Most bytes of a child's page and count.
+const CHILD_VALUE_LEN_MAX: usize = 20;
+
 /// The bytes of a list's inner entry, for a guess of how many a node has. Few others are shorter.
 const USUAL_ENTRY_LEN: usize = 4;
 
@@ -34,15 +39,10 @@ const USUAL_ENTRY_LEN: usize = 4;
 const GUESSED_COUNT_MAX: usize = 128;
 
 /// A leaf in memory has space for so many more bytes, so that the next edit need not move it.
-const SPARE_LEN: usize = 256;
+const FREE_LEN: usize = 256;
 
-/// The spare bytes end here. A full leaf fits, and glibc is slower with larger blocks.
-const SPARE_END: usize = 1032;
-
-thread_local! {
-    /// Threads do not share it, because they would contend for its reference count.
-    static EMPTY: Arc<Node> = Arc::default();
-}
+/// The free bytes end here. A full leaf fits, and glibc is slower with larger blocks.
+const FREE_END: usize = 1032;
 
 /// A leaf or an inner node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -88,6 +88,29 @@ fn take_entry<'b>(bytes: &mut &'b [u8]) -> Option<Entry<'b>> {
     Some(Entry { key, value })
 }
 
+/// Returns the bytes of a number in a node.
+#[inline(always)]
+pub(super) fn digit_count(number: usize) -> usize {
+    match number {
+        ..0x80 => 1,
+        0x80..0x4000 => 2,
+        _ => number_len(number as u64),
+    }
+}
+
+/// Writes a number over the front of `place`, which has room for it, and returns the rest.
+#[inline(always)]
+pub(super) fn overwrite_front(number: usize, place: &mut [u8]) -> &mut [u8] {
+    let (digits, rest) = place.split_at_mut(digit_count(number));
+    let [low, ..] = number.to_le_bytes();
+    match digits {
+        [only] => *only = low,
+        [first, second] => [*first, *second] = [low | 0x80, (number >> 7).to_le_bytes()[0]],
+        _ => overwrite_number(number, digits),
+    }
+    rest
+}
+
 #[allow(clippy::cast_possible_truncation, reason = "a node has a few records' bytes at most")]
 fn to_end(offset: usize) -> u32 {
     offset as u32
@@ -110,24 +133,39 @@ fn guessed_count(entries: &[u8]) -> usize {
 }
 
 /// Returns the memory for a leaf whose entries have `len` bytes, and for its level.
-fn leaf_capacity(len: usize) -> usize {
-    (len + SPARE_LEN).min(SPARE_END).max(len + 1)
+pub(super) fn leaf_capacity(len: usize) -> usize {
+    (len + FREE_LEN).min(FREE_END).max(len + 1)
+}
+
+/// Returns the shortest key that is above `before`, and not above `first`, which follows it.
+pub(super) fn separator<'k>(before: &[u8], first: &'k [u8]) -> &'k [u8] {
+    let common_len = before.iter().zip(first).take_while(|(a, b)| a == b).count();
+    first.get(..=common_len).unwrap_or(first)
+}
+
+impl Child {
+    /// Returns the value of its entry, for which `space` has room.
+    fn to_value(self, space: &mut [u8; CHILD_VALUE_LEN_MAX]) -> &[u8] {
+        let page = usize::try_from(self.page).unwrap_or(usize::MAX);
+        let unused_len = overwrite_front(self.count, overwrite_front(page, space)).len();
+        space.split_at(CHILD_VALUE_LEN_MAX - unused_len).0
+    }
 }
 
 impl Entry<'_> {
     /// Returns its bytes in a node.
     #[inline]
     pub(super) fn stored_len(&self) -> usize {
-        let lens = [self.key.len(), self.value.len()];
-        lens.into_iter().map(|len| number_len(len as u64) + len).sum()
+        digit_count(self.key.len())
+            + digit_count(self.value.len())
+            + self.key.len()
+            + self.value.len()
     }
 
     /// Overwrites `place`, which has its [length](Self::stored_len).
     fn overwrite(&self, mut place: &mut [u8]) {
         for len in [self.key.len(), self.value.len()] {
-            let (digits, rest) = place.split_at_mut(number_len(len as u64));
-            overwrite_number(len, digits);
-            place = rest;
+            place = overwrite_front(len, place);
         }
         let (key, value) = place.split_at_mut(self.key.len());
         key.copy_from_slice(self.key);
@@ -144,56 +182,74 @@ impl Entry<'_> {
 }
 
 impl Node {
-    /// Returns a leaf without entries, and allocates nothing.
+    /// A leaf without entries.
+    pub(super) const EMPTY: Self =
+        Self { level: 0, bytes: Vec::new(), ends: Vec::new(), sums: Vec::new(), links: Vec::new() };
+
+    /// Removes all entries, and makes room for `count` that have `len` bytes in all.
     #[inline]
-    pub(super) fn empty() -> Arc<Self> {
-        EMPTY.with(Arc::clone)
+    pub(super) fn reset(&mut self, level: u8, count: usize, len: usize) {
+        self.level = level;
+        self.bytes.clear();
+        self.ends.clear();
+        self.sums.clear();
+        self.links.clear();
+        self.bytes.reserve_exact(len);
+        self.ends.reserve_exact(count);
+        if level > 0 {
+            self.sums.reserve_exact(count);
+            self.links.reserve_exact(count);
+        }
     }
 
-    /// Returns a node without entries, with room for `count` that have `len` bytes in all.
-    pub(super) fn with_capacity(level: u8, count: usize, len: usize) -> Self {
-        let child_count = if level > 0 { count } else { 0 };
-        Self {
-            level,
-            bytes: Vec::with_capacity(len),
-            ends: Vec::with_capacity(count),
-            sums: Vec::with_capacity(child_count),
-            links: Vec::with_capacity(child_count),
-        }
+    /// Returns the bytes that it has allocated.
+    #[inline]
+    pub(super) fn memory_len(&self) -> usize {
+        let children_len = self.links.capacity() * (size_of::<Link>() + size_of::<usize>());
+        self.bytes.capacity() + self.ends.capacity() * size_of::<u32>() + children_len
     }
 
     /// Returns the node of these bytes, if they are whole entries.
-    #[inline]
-    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
-        match *bytes {
-            [] => None,
-            [level] => (level == 0).then(Self::default),
-            [0, ref entries @ ..] => Self::parse_leaf(entries),
-            [level, ref entries @ ..] => Self::parse_inner(level, entries),
+    pub(crate) fn parse(bytes: &[u8]) -> Option<SharedNode> {
+        let (&level, entries) = bytes.split_first()?;
+        if entries.is_empty() {
+            return (level == 0).then(SharedNode::default);
         }
+        let len = if level == 0 { leaf_capacity(entries.len()) } else { entries.len() };
+        let mut noted = None;
+        let node = SharedNode::build(level, guessed_count(entries), len, |node| {
+            node.bytes.extend_from_slice(entries);
+            noted =
+                if level == 0 { node.note_entries(entries) } else { node.note_children(entries) };
+        });
+        noted.map(|()| node)
     }
 
-    fn parse_leaf(entries: &[u8]) -> Option<Self> {
-        let mut ends = Vec::with_capacity(guessed_count(entries));
+    /// Takes note of a leaf's entries. Returns `None` if the last one is cut off.
+    fn note_entries(&mut self, entries: &[u8]) -> Option<()> {
+        // A local vector stays in registers.
+        let mut ends = std::mem::take(&mut self.ends);
         let mut rest = entries;
         while !rest.is_empty() {
-            take_entry(&mut rest)?;
+            if let [key_len @ ..0x80, value_len @ ..0x80, ref later @ ..] = *rest {
+                rest = later.get(usize::from(key_len) + usize::from(value_len)..)?;
+            } else {
+                take_entry(&mut rest)?;
+            }
             ends.push(to_end(entries.len() - rest.len()));
         }
-        let mut bytes = Vec::with_capacity(leaf_capacity(entries.len()));
-        bytes.extend_from_slice(entries);
-        Some(Self { bytes, ends, ..Self::default() })
+        self.ends = ends;
+        Some(())
     }
 
-    fn parse_inner(level: u8, entries: &[u8]) -> Option<Self> {
-        let mut node = Self::with_capacity(level, guessed_count(entries), entries.len());
-        node.bytes.extend_from_slice(entries);
+    /// Does the same for an inner node.
+    fn note_children(&mut self, entries: &[u8]) -> Option<()> {
         let mut rest = entries;
         while !rest.is_empty() {
             let entry = take_entry(&mut rest)?;
-            node.note_child(entry.key, entry.child(), entries.len() - rest.len());
+            self.note_child(entry.key, entry.child(), entries.len() - rest.len());
         }
-        Some(node)
+        Some(())
     }
 
     /// Gives a key's value in a stored leaf to `look`, if it has one. Returns how many entries the
@@ -226,16 +282,11 @@ impl Node {
         out
     }
 
-    /// Does the same in the node's own memory, unless somebody else has the node too.
-    pub(crate) fn into_bytes(self: Arc<Self>) -> Vec<u8> {
-        match Arc::try_unwrap(self) {
-            Ok(Self { level, mut bytes, .. }) => {
-                bytes.reserve_exact(1);
-                bytes.insert(0, level);
-                bytes
-            }
-            Err(shared) => shared.to_bytes(),
-        }
+    /// Does the same in the node's own memory.
+    pub(super) fn into_bytes(mut self) -> Vec<u8> {
+        self.bytes.reserve_exact(1);
+        self.bytes.insert(0, self.level);
+        self.bytes
     }
 
     #[inline]
@@ -348,18 +399,37 @@ impl Node {
         let mut high = self.entry_count();
         while low < high {
             let middle = (low + high) / 2;
-            let mut rest = self.bytes.get(self.offset_of(middle)..).unwrap_or_default();
-            let key_len = take_len(&mut rest).unwrap_or(0);
-            let _value_len = take_len(&mut rest);
-            // Most keys differ in their prefixes, which is too soon for `memcmp` to pay.
-            let by_prefix = prefix_of(rest, key_len).cmp(&prefix);
-            match by_prefix.then_with(|| rest.get(..key_len).unwrap_or_default().cmp(key)) {
+            match self.compare(middle, prefix, key) {
                 Ordering::Less => low = middle + 1,
                 Ordering::Equal => return Ok(middle),
                 Ordering::Greater => high = middle,
             }
         }
         Err(low)
+    }
+
+    /// Does the same entry by entry, which is quicker if the key is near.
+    pub(super) fn search_forward(&self, low: usize, key: &[u8]) -> Result<usize, usize> {
+        let prefix = prefix_of(key, key.len());
+        for index in low..self.entry_count() {
+            match self.compare(index, prefix, key) {
+                Ordering::Less => {}
+                Ordering::Equal => return Ok(index),
+                Ordering::Greater => return Err(index),
+            }
+        }
+        Err(self.entry_count())
+    }
+
+    /// Compares an entry's key with a key that has this [prefix](prefix_of).
+    #[inline(always)]
+    fn compare(&self, index: usize, prefix: u64, key: &[u8]) -> Ordering {
+        let mut rest = self.bytes.get(self.offset_of(index)..).unwrap_or_default();
+        let key_len = take_len(&mut rest).unwrap_or(0);
+        let _value_len = take_len(&mut rest);
+        // Most keys differ in their prefixes, which is too soon for `memcmp` to pay.
+        let by_prefix = prefix_of(rest, key_len).cmp(&prefix);
+        by_prefix.then_with(|| rest.get(..key_len).unwrap_or_default().cmp(key))
     }
 
     /// Returns the index of the child that has the element at a position, or of the last.
@@ -387,21 +457,22 @@ impl Node {
         self.offset_of(index + 1) - self.offset_of(index)
     }
 
-    /// Puts an entry, or nothing, in place of some entries of a leaf.
+    /// Puts an entry, or nothing, in place of one entry of a leaf, or of none.
     pub(super) fn splice(&mut self, indexes: Range<usize>, new: Option<Entry<'_>>) {
+        assert!(indexes.len() <= 1, "a range is removed by building a new node");
         let start = self.offset_of(indexes.start);
         let old_end = self.offset_of(indexes.end);
         let new_end = start + new.map_or(0, |entry| entry.stored_len());
         if new_end != old_end {
             self.move_entries(indexes.end, new_end);
         }
-        if let (Some(entry), Some(place)) = (new, self.bytes.get_mut(start..new_end)) {
+        let Some(entry) = new else { return drop(self.ends.drain(indexes)) };
+        if let Some(place) = self.bytes.get_mut(start..new_end) {
             entry.overwrite(place);
         }
-        match new {
-            Some(_) if indexes.is_empty() => self.ends.insert(indexes.start, to_end(new_end)),
-            Some(_) => drop(self.ends.splice(indexes, [to_end(new_end)])),
-            None => drop(self.ends.drain(indexes)),
+        match self.ends.get_mut(indexes.clone()) {
+            Some([end]) => *end = to_end(new_end),
+            _ => self.ends.insert(indexes.start, to_end(new_end)),
         }
     }
 
@@ -434,6 +505,35 @@ impl Node {
         self.note_child(key, child, self.len());
     }
 
+    /// Inserts a child into an inner node, before the one at `index` or at the end.
+    pub(super) fn insert_child(&mut self, index: usize, key: &[u8], child: Child) {
+        let space = &mut [0; CHILD_VALUE_LEN_MAX];
+        self.splice(index..index, Some(Entry { key, value: child.to_value(space) }));
+        self.links.insert(index, Link { prefix: prefix_of(key, key.len()), page: child.page });
+        self.sums.insert(index, self.count_before(index));
+        self.add_to_sums(index, child.count);
+    }
+
+    /// Puts another child in place of one, under the same key.
+    pub(super) fn set_child(&mut self, index: usize, child: Child) {
+        let added_count = child.count.wrapping_sub(self.positions(index).len());
+        let key = Key::from(self.entry(index).key);
+        let space = &mut [0; CHILD_VALUE_LEN_MAX];
+        self.splice(index..index + 1, Some(Entry { key: &key, value: child.to_value(space) }));
+        if let Some(link) = self.links.get_mut(index) {
+            link.page = child.page;
+        }
+        self.add_to_sums(index, added_count);
+    }
+
+    /// Adds to the count of a child in memory. A number that has wrapped around subtracts.
+    #[inline]
+    fn add_to_sums(&mut self, index: usize, added_count: usize) {
+        for sum in self.sums.get_mut(index..).unwrap_or_default() {
+            *sum = sum.wrapping_add(added_count);
+        }
+    }
+
     /// Takes note of the next child, whose entry ends at the offset `end`.
     #[inline]
     fn note_child(&mut self, key: &[u8], child: Child, end: usize) {
@@ -445,21 +545,16 @@ impl Node {
     /// Changes the number of elements below a child.
     pub(super) fn set_count(&mut self, index: usize, count: usize) {
         let old_count = self.positions(index).len();
-        let len = number_len(count as u64);
-        if len != number_len(old_count as u64) {
-            let entry = self.entry(index);
-            let child = Child { count, ..entry.child() };
-            *self = self.spliced(index..index + 1, 0, |node| node.push_child(entry.key, child));
-            return;
+        let len = digit_count(count);
+        if len != digit_count(old_count) {
+            return self.set_child(index, Child { count, ..self.child(index) });
         }
         // The count ends its entry.
         let end = self.offset_of(index + 1);
         if let Some(digits) = self.bytes.get_mut(end.saturating_sub(len)..end) {
-            overwrite_number(count, digits);
+            overwrite_front(count, digits);
         }
-        for sum in self.sums.get_mut(index..).unwrap_or_default() {
-            *sum = sum.wrapping_sub(old_count).wrapping_add(count);
-        }
+        self.add_to_sums(index, count.wrapping_sub(old_count));
     }
 
     /// Appends some entries of another node of its level.
@@ -472,6 +567,9 @@ impl Node {
         let added_len = to_end(self.bytes.len()).wrapping_sub(to_end(offsets.start));
         self.bytes.extend_from_slice(other.bytes.get(offsets).unwrap_or_default());
         self.ends.extend(ends.iter().map(|end| end.wrapping_add(added_len)));
+        if self.level == 0 {
+            return;
+        }
         self.links.extend_from_slice(other.links.get(indexes.clone()).unwrap_or_default());
         let sums = other.sums.get(indexes).unwrap_or_default();
         self.sums.extend(sums.iter().map(|sum| sum.wrapping_add(added_count)));
@@ -484,35 +582,38 @@ impl Node {
         indexes: Range<usize>,
         added_len: usize,
         fill: impl FnOnce(&mut Self),
-    ) -> Self {
+    ) -> SharedNode {
         let len = self.len() + added_len + CHILD_LEN;
-        let mut node = Self::with_capacity(self.level, self.entry_count() + 1, len);
-        node.extend_from(self, 0..indexes.start);
-        fill(&mut node);
-        node.extend_from(self, indexes.end..self.entry_count());
-        node
+        SharedNode::build(self.level, self.entry_count() + 1, len, |node| {
+            node.extend_from(self, 0..indexes.start);
+            fill(node);
+            node.extend_from(self, indexes.end..self.entry_count());
+        })
     }
 
-    fn part(&self, indexes: Range<usize>) -> Self {
+    /// Returns a node with some of its entries.
+    pub(super) fn part(&self, indexes: Range<usize>) -> SharedNode {
         let len = self.offset_of(indexes.end) - self.offset_of(indexes.start);
-        let mut node = Self::with_capacity(self.level, indexes.len(), len);
-        node.extend_from(self, indexes);
-        node
+        SharedNode::build(self.level, indexes.len(), len, |node| node.extend_from(self, indexes))
     }
 
     /// Returns whether it has more than `len_max` bytes, and can be split.
+    #[inline]
     pub(super) fn is_overfull(&self, len_max: usize) -> bool {
+        if self.len() <= len_max {
+            return false;
+        }
         let count_min = match self.level {
             0 => 1,
             _ if self.len() > STRETCH_MAX * len_max => CHILD_COUNT_MIN,
             _ => CHILD_COUNT_MIN.max(len_max / CHILD_LEN),
         };
-        self.len() > len_max && self.entry_count() > count_min
+        self.entry_count() > count_min
     }
 
     /// Returns its entries as two nodes, with the key that separates them. The second begins at
     /// number `index`, or has about half of the bytes.
-    pub(super) fn split(&self, index: Option<usize>) -> (Self, Vec<u8>, Self) {
+    pub(super) fn split(&self, index: Option<usize>) -> (SharedNode, Key, SharedNode) {
         let count = self.entry_count();
         assert!(count > 1, "an overfull node has two entries");
         let is_in_first_half =
@@ -522,15 +623,13 @@ impl Node {
             _ => count / 2,
         };
         let index = index.unwrap_or_else(half).clamp(1, count - 1);
-        let before = self.entry(index - 1).key;
         let first = self.entry(index).key;
-        let common_len = before.iter().zip(first).take_while(|(a, b)| a == b).count();
-        let shortest = first.get(..=common_len).filter(|_| self.level == 0);
-        (self.part(0..index), shortest.unwrap_or(first).to_vec(), self.part(index..count))
+        let key = if self.level == 0 { separator(self.entry(index - 1).key, first) } else { first };
+        (self.part(0..index), Key::from(key), self.part(index..count))
     }
 
     /// Returns a node with its entries and those of the next, which `key` has separated from it.
-    pub(super) fn joined(&self, key: &[u8], next: &Self) -> Self {
+    pub(super) fn joined(&self, key: &[u8], next: &Self) -> SharedNode {
         let end = self.entry_count();
         self.spliced(end..end, key.len() + next.len(), |node| {
             if self.level > 0 {

@@ -8,11 +8,12 @@
 //! descends once, and changes its leaf and the counts on its path in place. A read of one member
 //! searches its leaf where the engine has put it.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use names::PagesId;
 
 use super::node::Node;
+use super::shared_node::SharedNode;
 
 /// The inner pages of half a million elements of 100 bytes.
 const PLACE_COUNT: usize = 2048;
@@ -23,12 +24,13 @@ const KEPT_LEN_MAX: usize = 1024;
 /// The numbers under which the two roots of a head are kept. No page has them.
 pub(crate) const ROOT_NUMBERS: [u64; 2] = [u64::MAX, u64::MAX - 1];
 
-static PLACES: [Mutex<Option<Arc<Node>>>; PLACE_COUNT] = [const { Mutex::new(None) }; PLACE_COUNT];
+static PLACES: [Mutex<Option<SharedNode>>; PLACE_COUNT] = [const { Mutex::new(None) }; PLACE_COUNT];
 
 /// The inner nodes that this process has used lately.
 pub(crate) struct NodeCache;
 
-fn place_of(id: PagesId, number: u64) -> MutexGuard<'static, Option<Arc<Node>>> {
+#[inline]
+fn place_of(id: PagesId, number: u64) -> MutexGuard<'static, Option<SharedNode>> {
     // Ids are random, and a collection's pages have successive numbers.
     let index = id.0.wrapping_add(number.into()) % PLACE_COUNT as u128;
     let place = usize::try_from(index).ok().and_then(|index| PLACES.get(index));
@@ -38,27 +40,31 @@ fn place_of(id: PagesId, number: u64) -> MutexGuard<'static, Option<Arc<Node>>> 
 
 impl NodeCache {
     /// Returns the node of a page's bytes, if they are one.
-    pub(crate) fn parse(id: PagesId, number: u64, bytes: &[u8]) -> Option<Arc<Node>> {
-        if bytes == [0] {
-            return Some(Node::empty());
+    #[inline]
+    pub(crate) fn parse(id: PagesId, number: u64, bytes: &[u8]) -> Option<SharedNode> {
+        match bytes {
+            [0] => Some(SharedNode::default()),
+            [0, ..] => Node::parse(bytes),
+            _ => Self::parse_inner(id, number, bytes),
         }
-        let is_inner = bytes.first().is_some_and(|level| *level > 0);
-        if is_inner
-            && let Some(kept) = &*place_of(id, number)
+    }
+
+    fn parse_inner(id: PagesId, number: u64, bytes: &[u8]) -> Option<SharedNode> {
+        if let Some(kept) = &*place_of(id, number)
             && kept.is_stored_as(bytes)
         {
-            return Some(Arc::clone(kept));
+            return Some(kept.clone());
         }
-        let node = Arc::new(Node::parse(bytes)?);
+        let node = Node::parse(bytes)?;
         Self::keep(id, number, &node);
         Some(node)
     }
 
     /// Keeps a node that a page has, or is about to get.
     #[inline]
-    pub(crate) fn keep(id: PagesId, number: u64, node: &Arc<Node>) {
+    pub(crate) fn keep(id: PagesId, number: u64, node: &SharedNode) {
         if node.level > 0 && node.len() <= KEPT_LEN_MAX {
-            *place_of(id, number) = Some(Arc::clone(node));
+            *place_of(id, number) = Some(node.clone());
         }
     }
 
@@ -77,7 +83,7 @@ mod tests {
     fn a_page_is_decoded_again_only_when_its_bytes_have_changed() {
         // No other test's page has this place for long, so one of a few tries finds it unchanged.
         let parse = |count: u8| NodeCache::parse(PagesId(7), 1, &[1, 0, 2, 9, count]).unwrap();
-        assert!((0..9).any(|_| Arc::ptr_eq(&parse(5), &parse(5))));
+        assert!((0..9).any(|_| std::ptr::eq(&*parse(5), &*parse(5))));
         assert_eq!([parse(5).count(), parse(6).count(), parse(5).count()], [5, 6, 5]);
         assert!(NodeCache::parse(PagesId(7), 1, &[1, 0, 2, 9]).is_none());
     }

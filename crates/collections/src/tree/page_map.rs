@@ -2,73 +2,94 @@
 //! paths, and a hash table would cost them more to set up and to drop than to search.
 
 use foldhash::HashMap;
-use smallvec::SmallVec;
 
 /// So many pages are searched one by one.
 const LISTED_COUNT_MAX: usize = 16;
 
-/// Pages with something for each. Those of two paths need no allocation.
-pub(crate) type PageList<T> = SmallVec<(u64, T), 8>;
-
 /// Something for each of some pages.
-#[derive(Default)]
-pub(super) enum PageMap<T> {
-    /// Unlike an empty list, this has no bytes that a move must copy.
-    #[default]
-    Unused,
-    Listed(PageList<T>),
-    Hashed(HashMap<u64, T>),
+pub(super) struct PageMap<T> {
+    /// It is empty while there is a table, and keeps its memory.
+    list: Vec<(u64, T)>,
+    table: Option<HashMap<u64, T>>,
+}
+
+impl<T> Default for PageMap<T> {
+    fn default() -> Self {
+        Self { list: Vec::new(), table: None }
+    }
 }
 
 impl<T> PageMap<T> {
     #[inline]
     pub(super) fn get(&self, page: u64) -> Option<&T> {
-        match self {
-            Self::Unused => None,
-            Self::Listed(list) => list.iter().find(|it| it.0 == page).map(|(_, value)| value),
-            Self::Hashed(table) => table.get(&page),
+        match &self.table {
+            None => self.list.iter().find(|it| it.0 == page).map(|(_, value)| value),
+            Some(table) => table.get(&page),
         }
     }
 
-    /// Stores a page's value, and returns the old one.
     #[inline]
-    pub(super) fn insert(&mut self, page: u64, value: T) -> Option<T> {
-        if let Self::Unused = self {
-            *self = Self::Listed(PageList::new());
+    pub(super) fn get_mut(&mut self, page: u64) -> Option<&mut T> {
+        match &mut self.table {
+            None => self.list.iter_mut().find(|it| it.0 == page).map(|(_, value)| value),
+            Some(table) => table.get_mut(&page),
         }
-        let list = match self {
-            Self::Unused => unreachable!("it was just replaced"),
-            Self::Listed(list) => list,
-            Self::Hashed(table) => return table.insert(page, value),
-        };
-        if let Some((_, old)) = list.iter_mut().find(|it| it.0 == page) {
-            return Some(std::mem::replace(old, value));
-        }
-        list.push((page, value));
-        if list.len() > LISTED_COUNT_MAX {
-            *self = Self::Hashed(list.drain(..).collect());
-        }
-        None
     }
 
+    /// Adds a page that it does not have.
+    #[inline]
+    pub(super) fn add(&mut self, page: u64, value: T) {
+        if self.table.is_none() && self.list.len() < LISTED_COUNT_MAX {
+            self.list.push((page, value));
+        } else {
+            self.add_to_table(page, value);
+        }
+    }
+
+    #[inline(never)]
+    fn add_to_table(&mut self, page: u64, value: T) {
+        self.table.get_or_insert_with(|| self.list.drain(..).collect()).insert(page, value);
+    }
+
+    #[inline]
     pub(super) fn remove(&mut self, page: u64) -> Option<T> {
-        match self {
-            Self::Unused => None,
-            Self::Listed(list) => {
-                let index = list.iter().position(|it| it.0 == page)?;
-                Some(list.swap_remove(index).1)
-            }
-            Self::Hashed(table) => table.remove(&page),
+        let Some(table) = &mut self.table else {
+            let index = self.list.iter().position(|it| it.0 == page)?;
+            return Some(self.list.swap_remove(index).1);
+        };
+        table.remove(&page)
+    }
+
+    /// Returns the values, in no order.
+    pub(super) fn values(&self) -> impl Iterator<Item = &T> {
+        self.list.iter().map(|(_, value)| value).chain(self.table.iter().flat_map(|it| it.values()))
+    }
+
+    /// Removes the pages whose values are not wanted.
+    #[inline]
+    pub(super) fn retain(&mut self, is_wanted: impl Fn(&T) -> bool) {
+        match &mut self.table {
+            None => self.list.retain(|(_, value)| is_wanted(value)),
+            Some(table) => table.retain(|_, value| is_wanted(value)),
         }
     }
 
-    /// Takes all pages out, in no order.
-    pub(super) fn take_all(&mut self) -> PageList<T> {
-        match std::mem::take(self) {
-            Self::Unused => PageList::new(),
-            Self::Listed(list) => list,
-            Self::Hashed(table) => table.into_iter().collect(),
+    /// Takes all pages out, in the order of their numbers.
+    #[inline]
+    pub(super) fn drain(&mut self) -> impl Iterator<Item = (u64, T)> {
+        if let Some(table) = self.table.take() {
+            self.list.extend(table);
         }
+        self.list.sort_unstable_by_key(|(page, _)| *page);
+        self.list.drain(..)
+    }
+
+    /// Removes all pages, and frees all memory but that of a short list.
+    #[inline]
+    pub(super) fn clear(&mut self) {
+        self.list.clear();
+        self.list.shrink_to(LISTED_COUNT_MAX);
+        self.table = None;
     }
 }
 
@@ -89,12 +110,18 @@ mod tests {
                 assert_eq!(map.get(page), model.get(&page));
                 if value % 20 == 0 {
                     assert_eq!(map.remove(page), model.remove(&page));
+                } else if let Some(old) = map.get_mut(page) {
+                    assert_eq!(Some(std::mem::replace(old, value)), model.insert(page, value));
                 } else {
-                    assert_eq!(map.insert(page, value), model.insert(page, value));
+                    map.add(page, value);
+                    model.insert(page, value);
                 }
             }
-            assert_eq!(matches!(map, PageMap::Hashed(_)), page_count > LISTED_COUNT_MAX);
-            assert_eq!(BTreeMap::from_iter(map.take_all()), model);
+            assert_eq!(map.table.is_some(), page_count > LISTED_COUNT_MAX);
+            map.retain(|value| value % 2 == 0);
+            model.retain(|_, value| *value % 2 == 0);
+            assert_eq!(map.values().count(), model.len());
+            assert!(map.drain().eq(model));
         }
     }
 }

@@ -1,13 +1,16 @@
 //! The pages of one collection, while a command uses them: those that it has read, and its changes.
 
-use std::cell::{Cell, RefCell};
-use std::sync::Arc;
+use std::cell::{Cell, RefCell, RefMut};
+use std::ops::Deref;
+use std::rc::Rc;
 
 use names::{PagesId, Subtree};
 
 use super::node::{Child, Node};
 use super::node_cache::NodeCache;
-use super::page_map::{PageList, PageMap};
+use super::page_map::PageMap;
+use super::shared_node::SharedNode;
+use crate::spares::Spares;
 
 /// Where stored pages and memory come from.
 pub(crate) trait Source {
@@ -37,6 +40,9 @@ pub(crate) trait Source {
 /// Most bytes of unchanged pages that stay in memory, besides the last one.
 const KEPT_LEN_MAX: usize = 4 << 20;
 
+/// The source hears of a collection's memory when that has changed by so much.
+const REPORTED_STEP_LEN: usize = 2048;
+
 /// What a page in memory takes besides its entries.
 const PAGE_HEAD_LEN: usize = 64;
 
@@ -44,13 +50,24 @@ const PAGE_HEAD_LEN: usize = 64;
 /// no more pages, each of which takes memory.
 const SHORT_LEAF_COUNT_MIN: usize = 10;
 
-/// The pages of a collection's trees.
+thread_local! {
+    static SPARE_STATES: Spares<Rc<PagesState>> = const { Spares::new() };
+}
+
+/// A handle to the pages of a collection's trees.
+#[derive(Clone)]
 pub(crate) struct Pages<'s> {
     pub(crate) source: &'s dyn Source,
+    state: Rc<PagesState>,
+}
+
+/// What all handles to a collection's pages share.
+#[derive(Default)]
+pub(crate) struct PagesState {
     /// The id of the stored pages, if there are any.
     id: Option<PagesId>,
     /// Most bytes of a leaf. An inner node has a quarter of that, because its counts change so often.
-    pub(super) leaf_len_max: usize,
+    pub(crate) leaf_len_max: usize,
     /// Whether leaves outside the head are short, so that a change writes less.
     has_short_leaves: bool,
     /// The highest number that a page has had before this command, and until now. None is used twice.
@@ -63,11 +80,9 @@ pub(crate) struct Pages<'s> {
     /// A removal of so many whole pages cuts them off, and leaves them to the sweep (R64).
     pub(crate) cut_count_min: Cell<usize>,
     pub(crate) cut_off: RefCell<Vec<Subtree>>,
-    /// Unchanged pages that may be needed again, and their bytes.
-    kept: RefCell<PageMap<Arc<Node>>>,
+    in_memory: RefCell<PageMap<Page>>,
+    /// The bytes of the pages that are kept, and of the others.
     kept_len: Cell<usize>,
-    /// `None` deletes a page.
-    changes: RefCell<PageMap<Option<Arc<Node>>>>,
     changes_len: Cell<usize>,
     /// Other bytes that the command needs for this collection.
     held_len: Cell<usize>,
@@ -75,14 +90,65 @@ pub(crate) struct Pages<'s> {
     reported_len: Cell<usize>,
 }
 
-impl Drop for Pages<'_> {
-    fn drop(&mut self) {
-        self.source.close(self.reported_len.get());
+/// A page that a command has in memory.
+enum Page {
+    /// It is as it is stored, and may be needed again.
+    Kept(SharedNode),
+    Changed(SharedNode),
+    Deleted,
+}
+
+/// The changed pages of a collection that is being saved.
+pub(crate) struct PageChanges<'p>(RefMut<'p, PageMap<Page>>);
+
+impl Page {
+    #[inline]
+    fn node(&self) -> Option<&SharedNode> {
+        match self {
+            Self::Kept(node) | Self::Changed(node) => Some(node),
+            Self::Deleted => None,
+        }
+    }
+
+    #[inline]
+    fn is_kept(&self) -> bool {
+        matches!(self, Self::Kept(_))
+    }
+
+    #[inline]
+    fn memory_len(&self) -> usize {
+        PAGE_HEAD_LEN + self.node().map_or(0, |node| node.len())
     }
 }
 
-fn memory_len(node: Option<&Arc<Node>>) -> usize {
-    PAGE_HEAD_LEN + node.map_or(0, |node| node.len())
+impl PageChanges<'_> {
+    /// Takes the changes out, in the order of their pages. `None` deletes a page.
+    #[inline]
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = (u64, Option<SharedNode>)> {
+        self.0.drain().filter_map(|(number, page)| match page {
+            Page::Kept(_) => None,
+            Page::Changed(node) => Some((number, Some(node))),
+            Page::Deleted => Some((number, None)),
+        })
+    }
+}
+
+impl Drop for Pages<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        if Rc::strong_count(&self.state) == 1 {
+            self.close();
+        }
+    }
+}
+
+impl Deref for Pages<'_> {
+    type Target = PagesState;
+
+    #[inline(always)]
+    fn deref(&self) -> &PagesState {
+        &self.state
+    }
 }
 
 impl<'s> Pages<'s> {
@@ -94,26 +160,33 @@ impl<'s> Pages<'s> {
         (last, count): (u64, u64),
         (leaf_len_max, has_short_leaves): (usize, bool),
     ) -> Self {
-        Self {
-            source,
-            id,
-            leaf_len_max,
-            has_short_leaves,
-            stored_last: last,
-            last: last.into(),
-            count: count.into(),
-            has_changed: false.into(),
-            cut_count_min: usize::MAX.into(),
-            cut_off: RefCell::default(),
-            kept: RefCell::default(),
-            kept_len: 0.into(),
-            changes: RefCell::default(),
-            changes_len: 0.into(),
-            held_len: 0.into(),
-            reported_len: 0.into(),
-        }
+        let mut state = Spares::take(&SPARE_STATES).unwrap_or_default();
+        let Some(new) = Rc::get_mut(&mut state) else { unreachable!("a spare has no handles") };
+        new.id = id;
+        new.leaf_len_max = leaf_len_max;
+        new.has_short_leaves = has_short_leaves;
+        new.stored_last = last;
+        new.last.set(last);
+        new.count.set(count);
+        new.has_changed.set(false);
+        new.cut_count_min.set(usize::MAX);
+        Self { source, state }
     }
 
+    /// Drops all pages and changes, and keeps the state for the thread's next collection.
+    fn close(&self) {
+        if let len @ 1.. = self.reported_len.take() {
+            self.source.close(len);
+        }
+        self.cut_off.take();
+        self.in_memory.borrow_mut().clear();
+        for len in [&self.kept_len, &self.changes_len, &self.held_len] {
+            len.set(0);
+        }
+        Spares::keep(&SPARE_STATES, Rc::clone(&self.state));
+    }
+
+    #[inline]
     pub(super) fn len_max(&self, node: &Node) -> usize {
         if node.level == 0 {
             self.len_max_of_leaf(node.entry_count())
@@ -131,20 +204,19 @@ impl<'s> Pages<'s> {
 
     /// Returns a page if it is in memory.
     #[inline]
-    pub(super) fn loaded(&self, page: u64) -> Option<Arc<Node>> {
-        let changed = self.changes.borrow().get(page).cloned().flatten();
-        changed.or_else(|| self.kept.borrow().get(page).cloned())
+    pub(super) fn loaded(&self, page: u64) -> Option<SharedNode> {
+        self.in_memory.borrow().get(page)?.node().cloned()
     }
 
     /// Returns a child of a node on `level`, and keeps it for a while.
     #[inline]
-    pub(super) fn load(&self, child: Child, level: u8) -> Option<Arc<Node>> {
+    pub(super) fn load(&self, child: Child, level: u8) -> Option<SharedNode> {
         self.load_then(child, level, |node| self.keep(child.page, node))
     }
 
     /// Returns a child that is needed only once.
     #[inline]
-    pub(super) fn load_once(&self, child: Child, level: u8) -> Option<Arc<Node>> {
+    pub(super) fn load_once(&self, child: Child, level: u8) -> Option<SharedNode> {
         self.load_then(child, level, |_| ())
     }
 
@@ -152,16 +224,21 @@ impl<'s> Pages<'s> {
         &self,
         child: Child,
         level: u8,
-        on_read: impl FnOnce(&Arc<Node>),
-    ) -> Option<Arc<Node>> {
+        on_read: impl FnOnce(&SharedNode),
+    ) -> Option<SharedNode> {
         if self.source.has_failed() {
             return None;
         }
         let is_below = |node: &Node| Some(node.level) == level.checked_sub(1);
-        if let Some(node) = self.loaded(child.page).filter(|node| is_below(node)) {
-            return Some(node);
+        if let Some(page) = self.in_memory.borrow().get(child.page) {
+            let node = page.node().filter(|node| is_below(node)).cloned();
+            if node.is_none() {
+                // Two parents name this page.
+                self.source.note_damage();
+            }
+            return node;
         }
-        let fits = |node: &Arc<Node>| is_below(node) && node.count() == child.count;
+        let fits = |node: &SharedNode| is_below(node) && node.count() == child.count;
         let mut node = None;
         if let Some(id) = self.id {
             let parse = &mut |bytes: &[u8]| node = NodeCache::parse(id, child.page, bytes);
@@ -187,20 +264,23 @@ impl<'s> Pages<'s> {
         }
     }
 
-    fn keep(&self, page: u64, node: &Arc<Node>) {
-        let mut kept = self.kept.borrow_mut();
-        // The lowest levels go first, because their pages are needed again least often.
+    #[inline]
+    fn keep(&self, number: u64, node: &SharedNode) {
         if self.kept_len.get() > KEPT_LEN_MAX {
-            for level in (0..=u8::MAX).take_while(|_| self.kept_len.get() > KEPT_LEN_MAX / 2) {
-                self.kept_len.set(0);
-                for (page, node) in kept.take_all().into_iter().filter(|(_, it)| it.level > level) {
-                    self.kept_len.set(self.kept_len.get() + memory_len(Some(&node)));
-                    kept.insert(page, node);
-                }
-            }
+            self.drop_kept();
         }
-        kept.insert(page, Arc::clone(node));
-        self.grow(&self.kept_len, memory_len(Some(node)));
+        self.set(number, Page::Kept(node.clone()));
+    }
+
+    /// Drops half of the kept pages or more. The lowest levels go first, because their pages are
+    /// needed again least often.
+    #[cold]
+    fn drop_kept(&self) {
+        let mut pages = self.in_memory.borrow_mut();
+        for level in (0..=u8::MAX).take_while(|_| self.kept_len.get() > KEPT_LEN_MAX / 2) {
+            pages.retain(|page| !matches!(page, Page::Kept(node) if node.level <= level));
+            self.kept_len.set(pages.values().filter(|it| it.is_kept()).map(Page::memory_len).sum());
+        }
     }
 
     /// Announces children that will be loaded in this order.
@@ -218,33 +298,45 @@ impl<'s> Pages<'s> {
         self.grow(&self.held_len, len);
     }
 
+    #[inline]
     fn grow(&self, part: &Cell<usize>, len: usize) {
         part.set(part.get() + len);
         let changes_len = self.changes_len.get();
         let sum = changes_len + self.kept_len.get() + self.held_len.get();
-        self.source.resize(self.reported_len.replace(sum), sum, changes_len);
+        if sum.abs_diff(self.reported_len.get()) >= REPORTED_STEP_LEN {
+            self.source.resize(self.reported_len.replace(sum), sum, changes_len);
+        }
     }
 
-    fn change(&self, page: u64, node: Option<Arc<Node>>) {
-        let len = memory_len(node.as_ref());
-        if let Some(old) = self.changes.borrow_mut().insert(page, node) {
-            self.changes_len.set(self.changes_len.get() - memory_len(old.as_ref()));
-        }
-        self.grow(&self.changes_len, len);
+    /// Returns the sum of bytes to which a page counts.
+    #[inline]
+    fn part_of(&self, page: &Page) -> &Cell<usize> {
+        if page.is_kept() { &self.kept_len } else { &self.changes_len }
     }
 
-    fn remove_change(&self, page: u64) {
-        if let Some(old) = self.changes.borrow_mut().remove(page) {
-            self.changes_len.set(self.changes_len.get() - memory_len(old.as_ref()));
+    #[inline]
+    fn subtract(&self, page: &Page) {
+        self.part_of(page).update(|len| len - page.memory_len());
+    }
+
+    fn set(&self, number: u64, page: Page) {
+        let part = self.part_of(&page);
+        let len = page.memory_len();
+        let mut pages = self.in_memory.borrow_mut();
+        match pages.get_mut(number) {
+            Some(old) => self.subtract(&std::mem::replace(old, page)),
+            None => pages.add(number, page),
         }
+        drop(pages);
+        self.grow(part, len);
     }
 
     /// Drops all references to a page's node, even if it has changed. The caller must store it again.
-    pub(super) fn release(&self, page: u64) {
-        self.remove_change(page);
-        if let Some(old) = self.kept.borrow_mut().remove(page) {
-            self.kept_len.set(self.kept_len.get() - memory_len(Some(&old)));
-            self.release_cached(page, &old);
+    pub(super) fn release(&self, number: u64) {
+        let Some(old) = self.in_memory.borrow_mut().remove(number) else { return };
+        self.subtract(&old);
+        if let Page::Kept(node) = &old {
+            self.release_cached(number, node);
         }
     }
 
@@ -256,33 +348,37 @@ impl<'s> Pages<'s> {
         }
     }
 
-    /// Takes the changes, in the order of their pages. `None` deletes a page.
-    pub(crate) fn take_changes(&self) -> PageList<Option<Arc<Node>>> {
-        let mut changes = self.changes.borrow_mut().take_all();
-        changes.sort_unstable_by_key(|(page, _)| *page);
+    /// Returns how many pages are changed or deleted.
+    pub(crate) fn changed_count(&self) -> usize {
+        self.in_memory.borrow().values().filter(|page| !page.is_kept()).count()
+    }
+
+    /// Hands the changes over. They no longer count as memory of the collection.
+    #[inline]
+    pub(crate) fn take_changes(&self) -> PageChanges<'_> {
         self.changes_len.set(0);
         self.grow(&self.changes_len, 0);
-        changes
+        PageChanges(self.in_memory.borrow_mut())
     }
 
     /// Stores a node, in a new page unless it has one.
-    pub(super) fn store(&self, page: Option<u64>, node: Arc<Node>) -> Child {
+    pub(super) fn store(&self, page: Option<u64>, node: SharedNode) -> Child {
         let page = page.unwrap_or_else(|| {
             self.count.set(self.count.get() + 1);
             self.last.set(self.last.get() + 1);
             self.last.get()
         });
         let child = Child { page, count: node.count() };
-        self.change(page, Some(node));
+        self.set(page, Page::Changed(node));
         child
     }
 
     pub(super) fn free(&self, page: u64) {
         self.count.set(self.count.get().saturating_sub(1));
         if page > self.stored_last {
-            self.remove_change(page);
+            self.release(page);
         } else {
-            self.change(page, None);
+            self.set(page, Page::Deleted);
         }
     }
 }

@@ -9,7 +9,6 @@
 //! than the old separator, so no node overflows.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use super::{Place, Step, Tree};
 
@@ -44,7 +43,7 @@ impl Tree<'_> {
     /// Returns whether a separator right before a position has over `order_len` bytes. It reads no
     /// page, because a removal has loaded all nodes in which it can outdate a separator.
     fn has_long_separator(&self, mut position: usize, order_len: usize) -> bool {
-        let mut node = Arc::clone(&self.root);
+        let mut node = self.root.clone();
         while node.level > 0 {
             let index = node.child_at(position);
             position -= node.count_before(index);
@@ -74,9 +73,9 @@ impl Tree<'_> {
                 match path.inner.last() {
                     Some(above) => {
                         let page = above.node.child(above.index).page;
-                        self.pages.store(Some(page), Arc::new(changed));
+                        self.pages.store(Some(page), changed);
                     }
-                    None => self.root = Arc::new(changed),
+                    None => self.root = changed,
                 }
             }
             if index > 0 {

@@ -1,21 +1,19 @@
 //! The tree against the standard collections, and what its operations cost.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use fastrand::Rng;
 use names::PagesId;
 
-use super::{Node, Order, Pages, Place, Source, Tree};
+use super::{End, Node, Order, Pages, Place, Seeker, SharedNode, Source, Tree};
 
 /// A stored tree, which each operation opens anew.
 #[derive(Default)]
 struct Stored {
     id: u128,
     pages: RefCell<BTreeMap<u64, Vec<u8>>>,
-    root: RefCell<Arc<Node>>,
+    root: RefCell<SharedNode>,
     numbers: Cell<(u64, u64)>,
     leaf_len_max: usize,
     has_short_leaves: bool,
@@ -54,12 +52,12 @@ impl Stored {
 
     fn with<T>(&self, run: impl FnOnce(&mut Tree<'_>) -> T) -> T {
         let leaves = (self.leaf_len_max, self.has_short_leaves);
-        let pages = Rc::new(Pages::new(self, Some(PagesId(self.id)), self.numbers.get(), leaves));
+        let pages = Pages::new(self, Some(PagesId(self.id)), self.numbers.get(), leaves);
         let mut tree = Tree::new(self.root.borrow().clone(), 0, &pages);
         let (damage_count, result) = (self.damage_count.get(), run(&mut tree));
         if self.damage_count.get() == damage_count {
-            for (number, node) in pages.take_changes() {
-                let bytes = node.map(Node::into_bytes);
+            for (number, node) in pages.take_changes().drain() {
+                let bytes = node.map(SharedNode::into_bytes);
                 self.written_len.set(self.written_len.get() + bytes.as_ref().map_or(0, Vec::len));
                 match bytes {
                     Some(bytes) => drop(self.pages.borrow_mut().insert(number, bytes)),
@@ -163,6 +161,64 @@ fn a_tree_without_keys_behaves_like_a_deque_r52() {
     }
 }
 
+#[test]
+fn entries_that_are_added_together_get_the_same_leaves_as_one_by_one() {
+    for seed in 0..12 {
+        let new = || Stored { has_short_leaves: seed % 2 == 0, ..Stored::new(64 << (seed % 3)) };
+        let together = new();
+        let one_by_one = new();
+        let rng = &mut Rng::with_seed(seed);
+        let mut model = VecDeque::new();
+        let mut distance = 0_u32;
+        for _ in 0..100 {
+            let end = if rng.bool() { End::Left } else { End::Right };
+            let mut entries = Vec::new();
+            for _ in 0..rng.usize(..30) {
+                distance += rng.u32(1..300);
+                let number =
+                    if end == End::Left { (1 << 31) - distance } else { (1 << 31) + distance };
+                let key = if seed < 6 { number.to_be_bytes().to_vec() } else { Vec::new() };
+                entries.push((key, bytes(rng)));
+            }
+            together.with(|tree| tree.extend(end, entries.iter().cloned()));
+            for (key, value) in entries {
+                one_by_one.with(|tree| match (&key[..], end) {
+                    ([], End::Left) => tree.insert_at(0, &value),
+                    ([], End::Right) => tree.insert_at(model.len(), &value),
+                    _ => assert_eq!(tree.put(&key, &value), None),
+                });
+                model.insert(if end == End::Left { 0 } else { model.len() }, (key, value));
+            }
+        }
+        together.check(model.clone().into());
+        let leaves = |stored: &Stored| {
+            BTreeSet::from_iter(stored.pages.borrow().values().filter(|it| it[0] == 0).cloned())
+        };
+        assert_eq!(leaves(&together), leaves(&one_by_one));
+        for (rank, (key, value)) in model.into_iter().enumerate().filter(|_| seed < 6) {
+            assert_eq!(together.with(|tree| tree.find(&key)), (rank, Some(value)));
+        }
+    }
+}
+
+#[test]
+fn ascending_keys_are_found_with_one_read_of_each_page() {
+    let rng = &mut Rng::with_seed(1);
+    for (count, step) in [(0, 1), (3, 1), (2000, 1), (2000, 7), (2000, 300)] {
+        let stored = Stored::new(128);
+        let model: BTreeMap<_, _> = (0..count).map(|_| (rng.u16(..4000), bytes(rng))).collect();
+        stored.with(|tree| model.iter().for_each(|(key, it)| _ = tree.put(&key.to_be_bytes(), it)));
+        stored.read_count.set(0);
+        stored.with(|tree| {
+            let mut seeker = Seeker::new(tree);
+            for key in (0..4100_u16).step_by(step) {
+                assert_eq!(seeker.seek(&key.to_be_bytes()), model.get(&key).map(Vec::as_slice));
+            }
+        });
+        assert!(stored.read_count.get() <= stored.pages.borrow().len());
+    }
+}
+
 fn list_of(count: usize, value: &[u8]) -> Stored {
     let stored = Stored::new(1024);
     stored.with(|tree| (0..count).for_each(|index| tree.insert_at(index, value)));
@@ -212,13 +268,13 @@ fn a_count_and_a_leaf_change_in_place_unless_another_command_reads_the_node() {
     // No other test's pages have the same places in the cache of nodes.
     let stored = Stored { id: 1500, ..list_of(2005, &[0; 100]) };
     stored.with(|tree| {
-        let shared = Arc::clone(&tree.root);
+        let shared = tree.root.clone();
         tree.insert_at(2005, b"a");
         assert_eq!((shared.count(), tree.len()), (2005, 2006));
         let addresses = |tree: &Tree<'_>| {
             let path = tree.path_to(Place::Index(2005)).unwrap();
             let steps = path.inner.iter().chain([&path.leaf]);
-            steps.map(|step| Arc::as_ptr(&step.node)).collect::<Vec<_>>()
+            steps.map(|step| std::ptr::from_ref(&*step.node)).collect::<Vec<_>>()
         };
         let before = addresses(tree);
         tree.insert_at(2006, b"b");
@@ -227,12 +283,27 @@ fn a_count_and_a_leaf_change_in_place_unless_another_command_reads_the_node() {
 }
 
 #[test]
+fn the_next_command_decodes_its_leaf_in_the_memory_of_the_last_one() {
+    let stored = list_of(100, &[0; 100]);
+    let address_at = |index| {
+        stored.with(|tree| {
+            let leaf = tree.path_to(Place::Index(index)).unwrap().leaf.node;
+            leaf.entry(0).value.as_ptr()
+        })
+    };
+    let first = address_at(0);
+    // These would take that memory, if it had been freed.
+    let _others: Vec<_> = (1000..1040).map(Vec::<u8>::with_capacity).collect();
+    assert_eq!(address_at(50), first);
+}
+
+#[test]
 fn a_count_is_stored_right_when_its_length_changes() {
     let mut node = Node::parse(&[1, 1, 2, b'a', 7, 1, 1, 2, b'b', 8, 5]).unwrap();
     for count in [127, 128, 300, 16_383, 16_384, 20_000, 127, 1] {
-        node.set_count(0, count);
+        node.edit().set_count(0, count);
         assert_eq!((node.count(), node.entry(0).child().page), (count + 5, 7));
-        assert_eq!(Node::parse(&node.to_bytes()).as_ref(), Some(&node));
+        assert_eq!(Node::parse(&node.to_bytes()).as_deref(), Some(&*node));
     }
 }
 

@@ -63,14 +63,20 @@ fn hsetnx(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<(
     db.save(hash)
 }
 
+/// Returns the length of the value of the field in argument 2, if the hash has that field.
+fn len_of_field(call: &Call<'_>, db: &Database<'_>) -> Outcome<Option<usize>> {
+    let mut len = None;
+    db.open(call.key(), Hash)?.look_up_once(call.arg(2), &mut |value| len = Some(value.len()));
+    Ok(len)
+}
+
 fn hexists(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.integer(db.open(call.key(), Hash)?.value_of(call.arg(2)).is_some().into());
+    out.integer(len_of_field(call, db)?.is_some().into());
     Ok(())
 }
 
 fn hstrlen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let value = db.open(call.key(), Hash)?.value_of(call.arg(2));
-    out.integer(count(value.map_or(0, |value| value.len())));
+    out.integer(count(len_of_field(call, db)?.unwrap_or(0)));
     Ok(())
 }
 

@@ -9,6 +9,7 @@
 //! | `remote` | a side behind a socket; starts `redis-server` |
 //! | `local` | the side in this process, on a map; checks its pages |
 //! | `events` | compares keyspace notifications with those of Redis 7.4 |
+//! | `algebra` | compares results and payloads that have many pages |
 //! | `payloads` | gives wrong payloads to `RESTORE` on that side |
 //! | `sizes` | counts what large requests read, write and reserve on that side |
 //! | `strings` | compares strings in tiny pages with Redis; counts the bytes of edits |
@@ -25,6 +26,7 @@
 //! each. With other seeds a score may have other digits than in Redis.
 #![cfg(test)]
 
+mod algebra;
 mod compare;
 mod events;
 mod field_expiry;

@@ -150,13 +150,16 @@ fn bitop(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> 
     let mut result = Vec::new();
     for (index, key) in call.args_from(3).iter().enumerate() {
         super::strings::look_at_string(call, keyspace, key, |value| {
+            if index == 0 && !not {
+                return result.extend_from_slice(value);
+            }
             result.resize(result.len().max(value.len()), 0);
             let (common, rest) = result.split_at_mut(value.len());
             let pairs = common.iter_mut().zip(value);
             match () {
                 () if not => pairs.for_each(|(to, from)| *to = !from),
                 () if xor => pairs.for_each(|(to, from)| *to ^= from),
-                () if or || index == 0 => pairs.for_each(|(to, from)| *to |= from),
+                () if or => pairs.for_each(|(to, from)| *to |= from),
                 () => {
                     pairs.for_each(|(to, from)| *to &= from);
                     rest.fill(0);

@@ -167,15 +167,16 @@ impl<'d> Query<'d> {
     fn intersect(&mut self, mut visit: impl FnMut(&Collection<'_>, &[u8], f64)) -> usize {
         self.sort_operands();
         let Some(((smallest, weight), others)) = self.operands.split_first() else { return 0 };
-        others.iter().for_each(|(other, _)| other.map().expect_ascending(smallest.len()));
+        let mut probes: Vec<_> =
+            others.iter().map(|(other, weight)| (other.probe(smallest), *weight)).collect();
         let mut count = 0;
-        smallest.scan_members(|member, value| {
-            let first = or_zero(scores::decode(value) * weight);
-            let score = others.iter().try_fold(first, |score, (other, weight)| {
-                Some((self.aggregate)(score, other.score_of(member)? * weight))
+        smallest.scan_for_probes(|scanned| {
+            let first = or_zero(scores::decode(scanned.value) * weight);
+            let score = probes.iter_mut().try_fold(first, |score, (probe, weight)| {
+                Some((self.aggregate)(score, probe.score_of(scanned)? * *weight))
             });
             if let Some(score) = score {
-                visit(smallest, member, score);
+                visit(smallest, scanned.member, score);
                 count += 1;
             }
             if count < self.limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
@@ -188,13 +189,15 @@ impl<'d> Query<'d> {
         // Looking each member up in many small operands would cost more than reading those.
         let others = others.iter().map(|(other, _)| other);
         let (small, large): (Vec<_>, Vec<_>) = others.partition(|it| it.len() <= first.len() / 2);
-        large.iter().for_each(|other| other.map().expect_ascending(first.len()));
-        let mut left = BTreeMap::new();
-        first.pass_members(|member, value| {
-            if large.iter().all(|other| other.value_of(member).is_none()) {
-                left.insert(copy(first, member), scores::decode(value));
+        let mut probes: Vec<_> = large.iter().map(|other| other.probe(first)).collect();
+        let mut left = Vec::new();
+        first.scan_for_probes(|scanned| {
+            if probes.iter_mut().all(|probe| probe.score_of(scanned).is_none()) {
+                left.push((copy(first, scanned.member), scores::decode(scanned.value)));
             }
+            ControlFlow::Continue(())
         });
+        let mut left = BTreeMap::from_iter(left);
         for other in small {
             other.pass_members(|member, _| _ = left.remove(member));
         }
@@ -282,12 +285,7 @@ pub(crate) fn store(
     members: &[(Vec<u8>, f64)],
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
-    for (member, score) in members {
-        match target.kind {
-            Kind::SortedSet => target.put_score(member, *score),
-            _ => _ = target.put_member(member, &[]),
-        }
-    }
+    target.fill(members);
     out.integer(count(members.len()));
     db.save(target)
 }

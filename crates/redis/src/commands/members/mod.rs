@@ -117,10 +117,10 @@ pub(super) fn get_many(
     out.array(call.args_from(2).len());
     let collection = db.open(call.key(), kind)?;
     call.args_from(2).iter().try_for_each(|member| {
-        let value = collection.value_of(member);
-        db.collect(value.as_ref().map_or(0, Vec::len))?;
-        write_value(kind, value.as_deref(), out);
-        Ok(())
+        let written = collection.read_value(member, |value| {
+            db.collect(value.len()).map(|()| write_value(kind, Some(value), out))
+        });
+        written.unwrap_or_else(|| db.check().map(|()| write_value(kind, None, out)))
     })
 }
 

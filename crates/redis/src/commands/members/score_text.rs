@@ -1,13 +1,22 @@
 //! Scores in arguments and replies.
 
-use resp::Writer;
+use core::fmt::NumBuffer;
+
+use resp::{Writer, parse_integer};
 
 use crate::base::digits;
 use crate::base::failure::Outcome;
 use crate::commands::numbers::{NOT_A_FLOAT, parse_float};
 
+/// All whole numbers below this are floats, and are written with all their digits.
+const EXACT_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
+
 /// Parses a score. A number that is too large or too small for a float is none.
 pub(crate) fn parse(text: &[u8]) -> Outcome<f64> {
+    // Most scores are ids or times. The conversion rounds as the parser of floats does.
+    if let Some(whole) = parse_integer(text) {
+        return Ok(whole as f64);
+    }
     let score = parse_float(text)?;
     let mut digits = text.iter().take_while(|byte| !byte.eq_ignore_ascii_case(&b'e'));
     let is_too_small = score == 0.0 && digits.any(|digit| (b'1'..=b'9').contains(digit));
@@ -16,5 +25,10 @@ pub(crate) fn parse(text: &[u8]) -> Outcome<f64> {
 
 /// Writes a score.
 pub(crate) fn write(score: f64, out: &mut Writer<'_>) {
+    #[allow(clippy::cast_possible_truncation, reason = "it is checked")]
+    let whole = score as i64;
+    if whole as f64 == score && (1..EXACT_MAX).contains(&whole.unsigned_abs()) {
+        return out.double(whole.format_into(&mut NumBuffer::new()));
+    }
     out.double(&digits::shortest(score));
 }

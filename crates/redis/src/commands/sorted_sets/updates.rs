@@ -3,6 +3,7 @@
 use collections::collection::{Collection, Database, Kind};
 use collections::tree::Order;
 use resp::Writer;
+use smallvec::SmallVec;
 
 use super::ranges::{remove_and_save, seen_from, write_ranks};
 use crate::base::digits::count;
@@ -87,7 +88,7 @@ pub(super) fn zadd(
     options.check(rest.len())?;
     let pairs =
         rest.as_chunks().0.iter().map(|[score, member]| Ok((member, score_text::parse(score)?)));
-    let pairs: Vec<_> = pairs.collect::<Outcome<_>>()?;
+    let pairs: SmallVec<_, 4> = pairs.collect::<Outcome<_>>()?;
     let (mut set, mut counted, mut last) = (db.open(call.key(), Kind::SortedSet)?, 0, None);
     for (member, given) in pairs {
         let mut decided = Ok(None);

@@ -4,7 +4,6 @@ use collections::collection::Database;
 use collections::stream::entries::{Stream, between, first};
 use collections::stream::id::Id;
 use collections::tree::Order;
-use names::varint::put_bytes;
 use resp::{Arg, Writer};
 
 use super::limit;
@@ -151,18 +150,13 @@ pub(super) fn xadd(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
     if wanted == Wanted::Exactly(Id::MIN) {
         return Err("ERR The ID specified in XADD must be greater than 0-0".into());
     }
-    let (mut stream, mut value) = (Stream::open(db, call.key())?, Vec::new());
+    let mut stream = Stream::open(db, call.key())?;
     if options.must_exist && !stream.exists {
         out.null();
         return Ok(());
     }
     let id = wanted.after(stream.last_id, call.cx.now_ms)?;
-    fields.iter().for_each(|item| put_bytes(item, &mut value));
-    if value.len() > call.cx.value_len_max {
-        return Err(format!("ERR an entry has at most {} bytes", call.cx.value_len_max).into());
-    }
-    stream.trees.main.put(&id.to_bytes(), &value);
-    (stream.exists, stream.last_id, stream.added_count) = (true, id, stream.added_count + 1);
+    stream.add(id, fields, call.cx.value_len_max)?;
     if options.trim(&mut stream) > 0 {
         stream.trees.side_event = Some("xtrim");
     }

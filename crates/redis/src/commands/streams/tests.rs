@@ -27,7 +27,7 @@ fn a_stream_keeps_its_bytes() {
     let checked = store.on_keyspace(usize::MAX, |keyspace| {
         Database::with(cx.for_collections(), keyspace, |db| {
             let stream = db.open(b"x", Stream)?;
-            assert_eq!(*stream.meta, [id, &[0; 16], &[1, 0]].concat());
+            assert_eq!(stream.meta(), [id, &[0; 16], &[1, 0]].concat());
             assert_eq!(entries_of(&stream.main), [entry(&[id], &[b"\x01f\x05value"])]);
             let expected = [
                 entry(&[b"c\x03grpme"], &[b"\x09"]),
