@@ -6,7 +6,7 @@
 //!
 //! Deleting or replacing a collection touches only the head. The sweep finds the pages (R54).
 
-use names::{Cut, FieldExpiry, Name, PagesId, Subtree, is_head, token_of};
+use names::{Cut, FieldExpiry, Name, NameBuffer, PagesId, Subtree, is_head, token_of};
 
 use crate::deadlines::Deadlines;
 use crate::failure::{Failure, Outcome};
@@ -210,12 +210,13 @@ impl<'k> Database<'k> {
         kinds: &[Kind],
         buffered: Buffered,
     ) -> Outcome<Collection<'_>> {
-        let name = self.settings.name(key);
+        let buffer = &mut NameBuffer::new();
+        let name = self.settings.name_in(key, buffer);
         let mut found = None;
-        self.read_head(&name, &mut found)?;
+        self.read_head(name, &mut found)?;
         let collection = match (&mut found, kinds) {
             (Some(collection), _) if kinds.contains(&collection.kind) => collection,
-            (found @ None, [kind, ..]) => found.insert(self.empty(&name, *kind)),
+            (found @ None, [kind, ..]) => found.insert(self.empty(name, *kind)),
             _ => return Err(Failure::WRONG_TYPE),
         };
         collection.note_opened();
@@ -228,7 +229,7 @@ impl<'k> Database<'k> {
     /// Opens a key's list with its buffers, if it has one. A key without a value costs only the look.
     pub(crate) fn open_if_present(&self, key: &[u8]) -> Outcome<Option<Collection<'_>>> {
         let mut found = None;
-        self.read_head(&self.settings.name(key), &mut found)?;
+        self.read_head(self.settings.name_in(key, &mut NameBuffer::new()), &mut found)?;
         match &mut found {
             Some(list) if list.kind == Kind::List => list.note_opened(),
             Some(_) => return Err(Failure::WRONG_TYPE),

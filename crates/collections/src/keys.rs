@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use names::{Name, PagesId, Pinned};
+use names::{Name, NameBuffer, PagesId, Pinned};
 
 use crate::failure::Outcome;
 use crate::value::{PresentValue, Written};
@@ -80,5 +80,11 @@ impl Settings {
     #[inline]
     pub fn name<'k>(&self, key: &'k [u8]) -> Cow<'k, [u8]> {
         self.pinned.name(self.database, key)
+    }
+
+    /// Does the same without an allocation.
+    #[inline]
+    pub(crate) fn name_in<'k>(&self, key: &'k [u8], buffer: &'k mut NameBuffer) -> &'k [u8] {
+        self.pinned.name_in(self.database, key, buffer)
     }
 }

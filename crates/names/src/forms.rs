@@ -7,10 +7,13 @@
 
 use std::borrow::Cow;
 
-use bitcask::reserved::{DATABASE, PINNED, PREFIX, pinned_database};
+use bitcask::reserved::{DATABASE, DATABASE_PREFIX_LEN, PINNED, PREFIX, pinned_database};
 use hashring::{SLOT_COUNT, SlotId};
 
 use crate::{DATABASE_COUNT, STORED_DATABASE_COUNT, key_in, of_key};
+
+/// Memory for a name that is needed only for a moment. A usual name needs no allocation.
+pub type NameBuffer = smallvec::SmallVec<u8, 120>;
 
 /// How the keys of a database are placed on the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +72,22 @@ impl Pinned {
     #[inline]
     pub fn name(self, database: u8, key: &[u8]) -> Cow<'_, [u8]> {
         if self.has(database) { pinned_name(database, key).into() } else { of_key(database, key) }
+    }
+
+    /// Returns the same name, which lies in `buffer` unless it is the key itself.
+    #[inline]
+    pub fn name_in<'k>(self, database: u8, key: &'k [u8], buffer: &'k mut NameBuffer) -> &'k [u8] {
+        let stored = if self.has(database) { PINNED + database } else { database };
+        if stored == 0 && !key.is_empty() {
+            return key;
+        }
+        buffer.resize(DATABASE_PREFIX_LEN + key.len(), 0);
+        let (prefix, rest) = buffer.split_at_mut(DATABASE_PREFIX_LEN);
+        let (reserved, kind) = prefix.split_at_mut(PREFIX.len());
+        reserved.copy_from_slice(&PREFIX);
+        kind.copy_from_slice(&[DATABASE, stored]);
+        rest.copy_from_slice(key);
+        buffer
     }
 
     /// Returns the name that the key of a name has under this set.
@@ -152,6 +171,18 @@ mod tests {
                 assert_eq!(key_in(&name), Some((database, key)));
                 let page = PagesId::new(&name, u128::MAX).page(1);
                 assert_eq!([&name[..], &page].map(|it| token_of(it).slot().index()), [index; 2]);
+            }
+        }
+    }
+
+    #[test]
+    fn a_name_in_a_buffer_is_the_same_whatever_the_buffer_has_had() {
+        let buffer = &mut NameBuffer::new();
+        for pinned in [Pinned::NONE, Pinned(u64::MAX)] {
+            for database in [0, 1, 63, SYSTEM_DATABASE] {
+                for key in [&[b'k'; 200][..], b"", b"k"] {
+                    assert_eq!(pinned.name_in(database, key, buffer), &*pinned.name(database, key));
+                }
             }
         }
     }

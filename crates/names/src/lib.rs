@@ -37,12 +37,14 @@ pub use field_expiry::{Deadlines, FieldExpiry};
 
 pub use self::{
     cut::{Cut, Subtree},
-    forms::{Form, Pinned, database_and_form, databases_in, in_other_form, pinned_slot},
+    forms::{
+        Form, NameBuffer, Pinned, database_and_form, databases_in, in_other_form, pinned_slot,
+    },
     head_summary::summarize_head,
     numbering::Numbering,
     paged_string::{PagedString, ReadPage, StringLayout},
     single_page::SinglePage,
-    token_cache::cached_token_of,
+    token_cache::{cached_token_of, slot_token_of},
 };
 
 /// A name that is kept for a while. That of a page, or of a usual key, needs no allocation.
@@ -117,18 +119,31 @@ pub fn is_page(name: &[u8]) -> bool {
 #[must_use]
 #[inline]
 pub fn token_of(name: &[u8]) -> Token {
-    if is_reserved(name) { token_of_reserved(name) } else { Token::of_key(name) }
+    token_with(name, Token::of_key)
 }
 
-fn token_of_reserved(name: &[u8]) -> Token {
+/// Does the same with a function for the MD5 of some bytes.
+#[inline]
+fn token_with(name: &[u8], md5_of: impl Fn(&[u8]) -> Token + Copy) -> Token {
+    let token = slot_token_with(name, md5_of);
+    if is_reserved(name) && key_in(name).is_some() {
+        return in_slot(token.slot(), md5_of(name).0);
+    }
+    token
+}
+
+/// Returns a token in the slot of a name. It is the name's own, unless that is a key with a prefix.
+#[inline]
+fn slot_token_with(name: &[u8], md5_of: impl Fn(&[u8]) -> Token) -> Token {
+    if !is_reserved(name) {
+        return md5_of(name);
+    }
     if let Some((database, Form::Pinned)) = database_and_form(name) {
-        return in_slot(pinned_slot(database), Token::of_key(name).0);
+        return pinned_slot(database).first_token();
     }
     match key_in(name) {
-        Some((_, key)) => {
-            in_slot(SlotId::of_key(tag_of(key).unwrap_or(key)), Token::of_key(name).0)
-        }
-        None => PagesId::in_name(name).map_or_else(|| Token::of_key(name), |id| Token(id.0)),
+        Some((_, key)) => md5_of(tag_of(key).unwrap_or(key)),
+        None => PagesId::in_name(name).map_or_else(|| md5_of(name), |id| Token(id.0)),
     }
 }
 

@@ -1,7 +1,8 @@
-//! Remembers the tokens of the keys that a thread has used last.
+//! Remembers the MD5s of the keys and tags that a thread has used last.
 //!
 //! A script or a transaction needs a key's slot to be routed, for each read and for the write, and
-//! the next request often has the same queue or hash. Each token costs one or two MD5s.
+//! the next request often has the same queue or hash. The cache is set-associative, and replaces the
+//! least recently used entry of a set, so the keys of single jobs do not push a queue's keys out.
 
 use std::cell::RefCell;
 use std::hash::BuildHasher as _;
@@ -9,73 +10,127 @@ use std::hash::BuildHasher as _;
 use foldhash::fast::FixedState;
 use hashring::Token;
 
-use crate::{PagesId, token_of};
+use crate::{slot_token_with, token_with};
 
-/// The scripts of job queues use about a dozen keys. Each key has one place, which it takes from
-/// whatever was there.
-const PLACE_COUNT: usize = 32;
+/// The scripts of a job queue use about two dozen keys.
+const SET_COUNT: usize = 16;
+const WAY_COUNT: usize = 4;
 
-/// Longer names are not kept, so a thread has 10 KiB at most.
+/// Longer names are not kept, so a thread has 20 KiB at most.
 const NAME_LEN_MAX: usize = 256;
 
-type Place = Option<(Vec<u8>, Token)>;
-
-thread_local! {
-    static PLACES: RefCell<Vec<Place>> = const { RefCell::new(Vec::new()) };
+#[derive(Default)]
+struct Entry {
+    /// A quick hash of the name, which is compared first.
+    hash: u64,
+    name: Vec<u8>,
+    md5: u128,
+    /// The number of the last look-up that has used it. 0: the entry is free.
+    used_at: u64,
 }
 
-/// Returns the same as [`token_of`].
+struct Cache {
+    sets: Vec<[Entry; WAY_COUNT]>,
+    look_up_count: u64,
+}
+
+thread_local! {
+    static CACHE: RefCell<Cache> = const { RefCell::new(Cache { sets: Vec::new(), look_up_count: 0 }) };
+}
+
+/// Returns the same as [`token_of`](crate::token_of).
 #[must_use]
 #[inline]
 pub fn cached_token_of(name: &[u8]) -> Token {
-    // A page's name contains its token.
-    PagesId::in_name(name).map_or_else(|| token_of_key(name), |id| Token(id.0))
+    token_with(name, cached_md5_of)
 }
 
-fn token_of_key(name: &[u8]) -> Token {
+/// Returns some token in the slot of a name. It takes no MD5 in a pinned database, and only that of
+/// the tag if the name has one.
+#[must_use]
+#[inline]
+pub fn slot_token_of(name: &[u8]) -> Token {
+    slot_token_with(name, cached_md5_of)
+}
+
+fn cached_md5_of(name: &[u8]) -> Token {
     if name.len() > NAME_LEN_MAX {
-        return token_of(name);
+        return Token::of_key(name);
     }
-    let [index, ..] = FixedState::default().hash_one(name).to_le_bytes();
-    PLACES.with_borrow_mut(|places| {
-        if places.is_empty() {
-            places.resize(PLACE_COUNT, None);
+    let hash = FixedState::default().hash_one(name);
+    CACHE.with_borrow_mut(|Cache { sets, look_up_count }| {
+        if sets.is_empty() {
+            sets.resize_with(SET_COUNT, Default::default);
         }
-        let Some(place) = places.get_mut(usize::from(index) % PLACE_COUNT) else {
+        *look_up_count += 1;
+        let [.., index] = hash.to_be_bytes();
+        let Some(set) = sets.get_mut(usize::from(index) % SET_COUNT) else {
             unreachable!("it is a remainder")
         };
-        match place {
-            Some((known, token)) if known == name => *token,
-            Some((known, token)) => {
-                name.clone_into(known);
-                *token = token_of(name);
-                *token
-            }
-            None => place.insert((name.to_vec(), token_of(name))).1,
+        let is_known = |it: &&mut Entry| it.hash == hash && it.used_at > 0 && it.name == name;
+        if let Some(entry) = set.iter_mut().find(is_known) {
+            entry.used_at = *look_up_count;
+            return Token(entry.md5);
         }
+        let token = Token::of_key(name);
+        if let Some(oldest) = set.iter_mut().min_by_key(|entry| entry.used_at) {
+            name.clone_into(&mut oldest.name);
+            oldest.hash = hash;
+            oldest.md5 = token.0;
+            oldest.used_at = *look_up_count;
+        }
+        token
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{PagesId, Pinned, SYSTEM_DATABASE, of_key, token_of};
+
+    fn is_kept(name: &[u8]) -> bool {
+        CACHE.with_borrow(|cache| cache.sets.iter().flatten().any(|entry| entry.name == name))
+    }
 
     #[test]
-    fn keys_that_share_a_place_get_their_own_tokens() {
-        for number in (0..4 * PLACE_COUNT).chain(0..4 * PLACE_COUNT) {
-            let key = number.to_string().into_bytes();
-            for name in [crate::of_key(1, &key).into(), PagesId(7).page(number as u64), key] {
+    fn keys_that_share_a_set_get_their_own_tokens_and_slots() {
+        let count = 4 * SET_COUNT * WAY_COUNT;
+        let keys = (0..count).flat_map(|it| [format!("{it}"), format!("{{{}}}{it}", it % 5)]);
+        let keys = keys.chain([String::new()]);
+        for (number, key) in (0..).zip(keys.clone().chain(keys)) {
+            let key = key.as_bytes();
+            let id = PagesId::new(key, u128::MAX);
+            for name in [
+                of_key(0, key),
+                of_key(1, key),
+                of_key(SYSTEM_DATABASE, key),
+                Pinned(1).name(0, key),
+                id.page(number).into(),
+                id.anchor().into(),
+            ] {
                 assert_eq!([cached_token_of(&name), cached_token_of(&name)], [token_of(&name); 2]);
+                assert_eq!(slot_token_of(&name).slot(), token_of(&name).slot());
             }
         }
     }
 
     #[test]
+    fn the_keys_of_a_queue_stay_while_those_of_its_jobs_come_and_go() {
+        let queue = [&b"q:id"[..], b"q:waiting", b"q:events"];
+        queue.iter().for_each(|name| _ = slot_token_of(name));
+        for job in 0..1000 {
+            _ = slot_token_of(format!("q:{job}").as_bytes());
+            assert!(queue.iter().all(|name| is_kept(name)));
+            queue.iter().for_each(|name| _ = slot_token_of(name));
+        }
+    }
+
+    #[test]
     fn a_name_at_the_limit_is_kept_and_a_longer_one_is_not() {
-        for (len, kept_count) in [(NAME_LEN_MAX + 1, 0), (NAME_LEN_MAX, 1)] {
+        for len in [NAME_LEN_MAX + 1, NAME_LEN_MAX] {
             let name = vec![b'k'; len];
             assert_eq!(cached_token_of(&name), token_of(&name));
-            assert_eq!(PLACES.with_borrow(|places| places.iter().flatten().count()), kept_count);
+            assert_eq!(is_kept(&name), len == NAME_LEN_MAX);
         }
     }
 }

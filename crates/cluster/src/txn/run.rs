@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 
 use budget::{Budget, Exit};
 use hashring::Ring;
-use names::{PagesId, cached_token_of};
+use names::{PagesId, slot_token_of};
 
 use super::event::{Need, Supply};
 use super::keys::{Key, KeyNeed, Keys, Origin};
@@ -419,7 +419,7 @@ impl TxnRun<'_> {
 impl Records for TxnRun<'_> {
     fn slot_of(&self, name: &[u8]) -> SlotId {
         let known = if stands_for_itself(name) { self.runner.keys.get(name) } else { None };
-        known.map_or_else(|| self.ring.slot_of(cached_token_of(name)), |key| key.slot)
+        known.map_or_else(|| self.ring.slot_of(slot_token_of(name)), |key| key.slot)
     }
 
     fn read(&mut self, slot: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {

@@ -6,7 +6,7 @@
 
 use budget::{Allowance, Exit, Spent};
 use hashring::Ring;
-use names::{cached_token_of, is_page};
+use names::{is_page, slot_token_of};
 use smallvec::SmallVec;
 
 use crate::event::Refusal;
@@ -267,7 +267,7 @@ impl Records for ReadRun<'_> {
         if key == self.first_key {
             self.first_slot
         } else {
-            self.reader.ring.slot_of(cached_token_of(key))
+            self.reader.ring.slot_of(slot_token_of(key))
         }
     }
 

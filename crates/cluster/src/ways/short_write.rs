@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use budget::{Allowance, Exit, Spent};
-use names::{Deadlines, FieldExpiry, Name, PagesId, cached_token_of, is_page};
+use names::{Deadlines, FieldExpiry, Name, PagesId, is_page, slot_token_of};
 use smallvec::SmallVec;
 
 use crate::event::{Refusal, WriteOutcome};
@@ -312,7 +312,7 @@ impl Records for ShortWriteRun<'_> {
         if key == self.own_key {
             self.own_slot
         } else {
-            self.server.map().ring().slot_of(cached_token_of(key))
+            self.server.map().ring().slot_of(slot_token_of(key))
         }
     }
 

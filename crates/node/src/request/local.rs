@@ -16,7 +16,7 @@ use std::sync::Arc;
 use bitcask::{CACHED_LEN_MAX, Intent};
 use cluster::router::Access;
 use cluster::{Refusal, Reply, SlotId};
-use names::cached_token_of;
+use names::slot_token_of;
 use net::LARGE_REPLY_LEN;
 use smallvec::SmallVec;
 use spare::{LargeValue, SPARE};
@@ -124,7 +124,7 @@ impl Node {
         request.visit_read_keys(&mut |key| {
             // The slot of a single key is known, which saves hashing it again.
             let has_one_key = command.key.is_some();
-            let slot = if has_one_key { command.slot } else { self.slot_of(cached_token_of(key)) };
+            let slot = if has_one_key { command.slot } else { self.slot_of(slot_token_of(key)) };
             visit(slot, key);
         });
     }
