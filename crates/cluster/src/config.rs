@@ -39,6 +39,8 @@ pub struct Config {
     pub is_standalone: bool,
     /// How long to wait before a connection or a request is tried again.
     pub retry_every: Duration,
+    /// How often the ECS is told the writes of this server's clients to pinned slots (R196).
+    pub write_report_every: Duration,
     /// Bytes a second that all transfers of this server send together.
     pub move_rate: u64,
     /// How many slots this server copies to learners at the same time.
@@ -110,6 +112,7 @@ impl Default for Config {
             is_durable_when_written: false,
             is_standalone: false,
             retry_every: Duration::from_millis(100),
+            write_report_every: Duration::from_millis(500),
             move_rate: 64 << 20,
             compared_count_max: 1024,
             transfer_count_max: 64,

@@ -108,6 +108,7 @@ pub use mutants::{
     RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
+pub use router::write_counts::WriteCounts;
 pub use server::{
     Identity, ListMark, ListState, Notice, Role, Server, SlotStatus, TransactionCounts,
     Verification, Waits,

@@ -369,6 +369,13 @@ pub enum ToEcs {
         /// The number of keys.
         key_count: u64,
     },
+    /// The writes of a server's own clients since its last report (R196). It needs no answer.
+    Writes {
+        /// The server.
+        server: ServerId,
+        /// The pinned slots that had writes, each with their number.
+        counts: Vec<(SlotId, u32)>,
+    },
     /// A large slot's learner has stored more of its copy (R109). It needs no answer.
     Copying {
         /// The slot's primary.
@@ -434,6 +441,7 @@ impl ToEcs {
             Self::Register { server, .. }
             | Self::Request { server, .. }
             | Self::Counted { server, .. }
+            | Self::Writes { server, .. }
             | Self::Copying { server, .. }
             | Self::UnanimousSuspects { server, .. } => *server,
         }

@@ -422,6 +422,8 @@ pub const FORM_MUTANTS: &[(&str, &str)] = &[
     ("a new leader that leaves a database closed", "R106"),
     ("a form changed before a replica has the map", "R106"),
     ("a blocked client that keeps its old name", "R106"),
+    ("two members that take a slot from each other for ever", "R196"),
+    ("a slot that follows the busiest of all its servers", "R196"),
     ("a request pushed out by other clients", "R24"),
     ("a scan that skips the rest of a part", "R108"),
     ("a copy complete while a chunk is under way", "R109"),

@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use crate::map::forms::{Forms, SharedForms};
 use crate::pending_keys::PendingKeys;
+use crate::router::write_counts::WriteCounts;
 use crate::rules::safe_reads;
 use crate::types::{SlotId, Time};
 
@@ -43,6 +44,7 @@ pub struct Permits {
     /// The forms of the databases in the state machine's map.
     forms: SharedForms,
     pending_keys: PendingKeys,
+    write_counts: WriteCounts,
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +74,7 @@ impl Permits {
             were_read: (0..slot_count.div_ceil(WORD_LEN)).map(|_| AtomicU64::new(0)).collect(),
             forms: SharedForms::default(),
             pending_keys: PendingKeys::new(slot_count),
+            write_counts: WriteCounts::new(slot_count),
         }
     }
 
@@ -81,6 +84,13 @@ impl Permits {
     #[inline]
     pub fn forms(&self) -> &SharedForms {
         &self.forms
+    }
+
+    /// Returns the counts of the writes of this server's clients (R196).
+    #[must_use]
+    #[inline]
+    pub fn write_counts(&self) -> &WriteCounts {
+        &self.write_counts
     }
 
     pub(crate) fn set_forms(&self, forms: Forms) {

@@ -164,6 +164,8 @@ pub struct Plan {
     pub has_clearings: bool,
     /// Whether a database is pinned and spread again while it is used.
     pub has_forms: bool,
+    /// Whether the primaries of pinned slots follow their writes.
+    pub has_busy_servers: bool,
     /// What is added to the numbers of the databases that are pinned, or change their form.
     pub database_offset: u8,
     /// Whether applications are added, swapped and removed while they are used.
@@ -267,6 +269,7 @@ impl Plan {
             has_pipelines: false,
             has_clearings: false,
             has_forms: false,
+            has_busy_servers: false,
             database_offset: 0,
             has_applications: false,
             has_transactions: false,
@@ -366,7 +369,8 @@ impl Plan {
             }
             false => (self.config.lease, self.config.read_lease),
         };
-        Config { lease, read_lease, ..self.config.clone() }
+        let write_report_every = self.write_report_every();
+        Config { lease, read_lease, write_report_every, ..self.config.clone() }
     }
 
     /// Returns the plan of a seed in which the coordinator grows and shrinks by itself, with loads that rise and fall as no

@@ -84,6 +84,8 @@ pub enum What {
     Clear { slot: u16 },
     /// Somebody uses the database whose form changes.
     Visit,
+    /// The busy server counts writes to the pinned slots.
+    Busy { node: usize },
     /// A server's applications and their operator get a turn.
     Applications { node: usize },
     /// A connection that sends pipelines is woken.

@@ -47,6 +47,8 @@ pub struct Report {
     pub elastic: u64,
     /// How often a database got another form.
     pub form_changes: u64,
+    /// How often a pinned slot got a preferred primary.
+    pub preferences: u64,
     /// Scans of a pinned database that have ended.
     pub scans: u64,
     /// Applications that were removed.
@@ -124,6 +126,7 @@ impl Report {
         self.changes += other.changes;
         self.elastic += other.elastic;
         self.form_changes += other.form_changes;
+        self.preferences += other.preferences;
         self.scans += other.scans;
         self.removals += other.removals;
         self.closings += other.closings;

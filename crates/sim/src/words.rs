@@ -137,6 +137,11 @@ pub fn to_ecs(message: &ToEcs) -> String {
         ToEcs::Counted { version, key_count, .. } => {
             format!("the closed database has {key_count} keys here, in map {version}")
         }
+        ToEcs::Writes { counts, .. } => {
+            let counts =
+                counts.iter().map(|(slot, count)| format!("{count} to slot {}", slot.index()));
+            format!("its clients' writes: {}", counts.collect::<Vec<_>>().join(", "))
+        }
         ToEcs::Copying { slot, epoch, .. } => {
             format!("the copy of slot {} e{epoch} advances", slot.index())
         }

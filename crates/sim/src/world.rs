@@ -277,6 +277,9 @@ impl World {
         if self.plan.has_forms {
             self.queue.push(SECOND, What::Visit);
         }
+        if self.plan.has_busy_servers && self.plan.faulty_for > 0 {
+            self.queue.push(SECOND, What::Busy { node: 0 });
+        }
         if !self.plan.kinds.is_empty() {
             self.queue.push(FAULTS_FROM, What::Fault);
         }
@@ -405,6 +408,7 @@ impl World {
             What::Clear { slot } => self.clear(slot),
             What::Applications { node } => self.run_applications(node),
             What::Visit => self.visit_database(),
+            What::Busy { node } => self.keep_busy(node),
             What::Transactions(_, happening) => self.happen_to_transactions(happening),
             What::Feed(node, happening) => self.happen_to_feed(node, happening),
             What::Recorder(happening) => self.happen_to_recorder(happening),

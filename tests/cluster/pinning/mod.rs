@@ -6,6 +6,7 @@ mod costs;
 mod data;
 mod large;
 mod lines;
+mod primaries;
 mod queues;
 
 use harness::resp::Resp;

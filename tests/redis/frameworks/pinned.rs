@@ -92,15 +92,23 @@ fn primary_of_queues(cluster: &Cluster) -> usize {
     cluster.addresses().iter().position(|address| *address == primary.address).unwrap()
 }
 
+fn server_without_queues(cluster: &Cluster) -> SocketAddr {
+    let status = cluster.status();
+    let outsider = status.servers.iter().find(|it| !status.pinned[0].members.contains(&it.id));
+    outsider.unwrap().address.parse().unwrap()
+}
+
 #[test]
 #[ignore = "heavy: installs applications from their registries"]
 fn queues_work_off_a_backlog_through_a_kill_a_join_and_a_rolling_restart_beside_a_cache() {
     for name in draw(&["bullmq", "sidekiq"], 2) {
         let fixed = |setup: Setup, index| setup.with_launch(index, launch().at(free_address()));
-        let setup = (0..3).fold(with_binaries(Setup::of(3)), fixed);
+        let setup = (0..4).fold(with_binaries(Setup::of(4)), fixed);
         let mut cluster = setup.with_ecs(&["--pin=0"]).start();
+        cluster.wait_until_settled();
         let primary = primary_of_queues(&cluster);
-        let address = cluster.servers[(primary + 1) % 3].address();
+        // At a server with a copy, the worker would draw the primary to itself before the kill (R196).
+        let address = server_without_queues(&cluster);
         let limit = format!("CACHE SET 1 {CACHE_LEN_MAX} allkeys-lru");
         assert_eq!(Resp::connect(address).last_of(&limit), "+OK");
         let mut worker = Worker::behind_backlog(name, address);

@@ -45,7 +45,7 @@ fn change_password(server: &Server, sidekiq: &mut Workload, old: &Address) {
     let new = Address::printed_in(&output);
     sidekiq.run_and_stop();
     sidekiq.queue.login = new.login();
-    sidekiq.start_at(new.server);
+    sidekiq.start_at(old.server);
     kvclient_succeeds(server, &["app", "password", &old.name, "--drop-old", "--yes"]);
     assert!(old.log_in(Resp::connect(old.server)).is_err(), "the old password has ended");
 }
@@ -84,11 +84,12 @@ fn five_programs_lose_and_overhear_nothing_through_a_culprit_a_kill_and_a_new_pa
         return;
     }
     let mut cluster = with_binaries(Setup::of(3)).with_servers(&LIMITS).start();
-    let add = |words: &[&str]| Address::add(&cluster.servers[0], words);
+    // The printed addresses name several primaries. All programs must meet the culprit at one server.
+    let server = cluster.servers[0].address();
+    let add = |words: &[&str]| Address { server, ..Address::add(&cluster.servers[0], words) };
     let addresses = APPLICATIONS.map(|(name, kind, _)| add(&[name, kind]));
     let limit = CULPRIT_LEN_MAX.to_string();
     let culprit = Culprit::new(add(&["culprit", "--store", "--maxmemory", &limit]));
-    let victim = server_without_workers(&cluster, &addresses);
 
     culprit.misbehave_during(|| {
         // The programs connect when the culprit has taken all that it can get.
@@ -106,6 +107,8 @@ fn five_programs_lose_and_overhear_nothing_through_a_culprit_a_kill_and_a_new_pa
 
         // The programs have the next jobs in hand when the server dies.
         workloads.iter_mut().for_each(|it| it.give(it.given_count + JOB_COUNT / 10));
+        // Busy databases have followed their writes (R196), so the victim is chosen only now.
+        let victim = server_without_workers(&cluster, &addresses);
         run_all_during(&mut workloads, 80, || cluster.servers[victim].kill());
         culprit.stay_full();
         wait_until("`app list` shows the culprit", || shows_culprit(&cluster.servers[0]));

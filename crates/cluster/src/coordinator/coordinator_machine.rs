@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::elastic::StepTimer;
 use super::error::Error;
 use super::event::{Action, Answer, ConnectionId, Entry, Event, Settings, Ticket};
-use super::forms::{Closing, Count, FormRefusal};
 use super::free_space::Receiver;
 use super::mark_changes;
 use super::peers::Peers;
+use super::pinning::forms::{Closing, Count, FormRefusal};
+use super::pinning::preferred_primaries::WriteOrigins;
 use super::ring_planner::RingPlanner;
 use super::slot_changes::Life;
 use super::{check, full_disks, journal};
@@ -60,6 +61,7 @@ pub struct Coordinator {
     /// The change of form for which a database is closed.
     pub(super) closing: Option<Closing>,
     pub(super) form_refusal: Option<FormRefusal>,
+    pub(super) write_origins: WriteOrigins,
 }
 
 /// How a slot's learners have failed.
@@ -182,6 +184,7 @@ impl Coordinator {
             level_max: None,
             closing: None,
             form_refusal: None,
+            write_origins: WriteOrigins::default(),
         }
     }
 
@@ -221,6 +224,7 @@ impl Coordinator {
         if is_tick {
             self.reopen_database(now, actions);
             self.forget_replaced(now, actions);
+            self.follow_writes(now, actions);
             self.scale(now, actions);
         }
         self.send_reply(due, actions);
@@ -314,9 +318,15 @@ impl Coordinator {
                 None
             }
             ToEcs::Counted { server, incarnation, version, key_count } => {
-                if self.peers.get(server).is_some_and(|peer| peer.connection == Some(connection)) {
+                if self.is_connection_of(server, connection) {
                     let count = Count { version, key_count };
                     self.note_count(now, (server, incarnation), count, actions);
+                }
+                None
+            }
+            ToEcs::Writes { server, counts } => {
+                if self.is_connection_of(server, connection) {
+                    self.note_writes(server, &counts);
                 }
                 None
             }
@@ -347,6 +357,10 @@ impl Coordinator {
                 self.request(now, connection, &request, actions)
             }
         }
+    }
+
+    fn is_connection_of(&self, server: ServerId, connection: ConnectionId) -> bool {
+        self.peers.get(server).is_some_and(|peer| peer.connection == Some(connection))
     }
 
     /// Applies a decision, if any. Returns whether there was one.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::elastic::{By, Elastic};
 use super::free_space::Space;
+use super::pinning::preferred_primaries::WriteRounds;
 use crate::map::Delta;
 use crate::map::json_ids;
 use crate::map::level::Level;
@@ -55,6 +56,8 @@ pub struct Settings {
     pub level_max: Option<Level>,
     /// The databases that a new cluster pins.
     pub pinned: Pinned,
+    /// When the primary of a pinned slot follows the slot's writes (R196).
+    pub write_rounds: WriteRounds,
 }
 
 impl Default for Settings {
@@ -75,6 +78,7 @@ impl Default for Settings {
             elastic: Elastic::default(),
             level_max: None,
             pinned: Pinned::NONE,
+            write_rounds: WriteRounds::default(),
         }
     }
 }

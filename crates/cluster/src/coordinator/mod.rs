@@ -20,6 +20,7 @@
 //! | `slot_changes` | the changes that one slot's members can go through |
 //! | `mark_changes`, `differences` | the marks of copies that are absent, ahead or different, and what operators see of them |
 //! | `learners`, `copy_quota` | names learners, gives them up, and takes absent servers off the ring |
+//! | `pinning` | the forms of databases, and the primaries of pinned ones |
 //! | `recover` | recovery of slots whose members are all lost |
 //! | `departures` | servers that ask to leave or are replaced, and the copies that a write needs |
 //! | `server_names` | which server an operator means by an address |
@@ -54,7 +55,6 @@ mod draft;
 pub mod elastic;
 mod error;
 mod event;
-mod forms;
 mod founding;
 mod free_space;
 mod full_disks;
@@ -65,6 +65,7 @@ mod mark_changes;
 mod memory;
 mod outgoing;
 mod peers;
+mod pinning;
 mod recover;
 mod register;
 mod request;
@@ -82,10 +83,11 @@ pub use error::Error;
 pub use event::{
     Action, Answer, Command, ConnectionId, Entry, Event, Settings, SurvivingCopies, Ticket,
 };
-pub use forms::FormRefusal;
 pub use free_space::{Shortage, Space};
 pub use journal::snapshot_of;
 pub use memory::Memory;
+pub use pinning::forms::FormRefusal;
+pub use pinning::preferred_primaries::WriteRounds;
 pub use recover::{Holder, Recovery};
 pub use register::Objection;
 pub use scale::{Decided, Next};

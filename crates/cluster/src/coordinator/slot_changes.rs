@@ -114,6 +114,12 @@ pub(super) fn drop_learner(slot: &Slot) -> Option<Slot> {
     slot.learner.is_some().then(|| Slot { learner: None, ..raised(slot) })
 }
 
+/// Names the member that is to be the primary in place of the ring's first, or none (R196).
+pub(super) fn prefer(slot: &Slot, preferred: Option<ServerId>) -> Option<Slot> {
+    let has_epochs = slot.epoch.0 < EPOCH_MAX - EPOCH_RESERVE;
+    (slot.primary.is_some() && has_epochs).then(|| Slot { preferred, ..raised(slot) })
+}
+
 /// An operator accepts a former member's copy as complete.
 pub(super) fn force(slot: &Slot, life: Life) -> Option<Slot> {
     let is_right = slot.primary.is_none() && slot.former.contains(&life.0);

@@ -19,7 +19,7 @@ use super::draft::Draft;
 use super::event::{Action, Answer};
 use crate::map::listed::Server;
 use crate::map::zone::Zone;
-use crate::types::{ServerId, Time};
+use crate::types::{ServerId, SlotId, Time};
 
 impl Coordinator {
     /// Returns the zone that a server is in.
@@ -76,7 +76,10 @@ impl Coordinator {
             return 0;
         }
         let copy_count = self.map.replica_count();
-        ring.slots().filter(|slot| ring.ideal(*slot, copy_count) != self.map.ideal(*slot)).count()
+        let present = self.map.ring();
+        let differs =
+            |slot: &SlotId| ring.ideal(*slot, copy_count) != present.ideal(*slot, copy_count);
+        ring.slots().filter(differs).count()
     }
 
     fn ring_with_present_zones(&self) -> Ring {

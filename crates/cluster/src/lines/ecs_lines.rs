@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::error::{Fault, LineError};
-use super::limits::{ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, LOAD_COUNT_MAX, WAIT_COUNT_MAX};
+use super::limits::{
+    ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, LOAD_COUNT_MAX, PINNED_SLOT_COUNT_MAX, WAIT_COUNT_MAX,
+};
 use super::peer_lines::refusal;
 use super::words::Words;
 use super::{delta, text};
@@ -65,6 +67,15 @@ pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
             text::number(out, incarnation.0);
             text::number(out, version.0);
             text::number(out, *key_count);
+        }
+        ToEcs::Writes { server, counts } => {
+            out.extend_from_slice(b"writes");
+            text::server(out, *server);
+            text::list(out, counts, |out, (slot, count)| {
+                text::digits(out, u64::from(slot.index()));
+                out.push(b':');
+                text::digits(out, u64::from(*count));
+            });
         }
         ToEcs::Copying { server, slot, epoch } => {
             out.extend_from_slice(b"copying");
@@ -208,6 +219,10 @@ pub fn read_to_ecs(line: &[u8]) -> Result<ToEcs, LineError> {
             version: Version(words.number("version")?),
             key_count: words.number("keys")?,
         },
+        b"writes" => ToEcs::Writes {
+            server: words.server("server")?,
+            counts: words.list("writes", PINNED_SLOT_COUNT_MAX, read_write_count)?,
+        },
         b"copying" => {
             let server = words.server("server")?;
             let (slot, epoch) = super::peer_lines::slot(&mut words)?;
@@ -329,6 +344,13 @@ fn read_load(words: &mut Words<'_>) -> Result<(SlotId, SlotLoad), LineError> {
     words.mark(b':', "operations")?;
     let op_rate = words.digits("operations", u64::MAX)?;
     Ok((slot, SlotLoad { stored_len, op_rate }))
+}
+
+fn read_write_count(words: &mut Words<'_>) -> Result<(SlotId, u32), LineError> {
+    let slot = words.slot()?;
+    words.mark(b':', "writes")?;
+    let count = words.digits("writes", u32::MAX.into())?;
+    Ok((slot, u32::try_from(count).unwrap_or(u32::MAX)))
 }
 
 /// Appends the coordinator's message to a server, as a line with its end (LF).

@@ -68,6 +68,7 @@
 //! | `request <server> <incarnation> <number> <version> <marks> <changes> <loads> [<waits>]` | `full` | `Request` |
 //! | `doubts <server> <incarnation> <servers>`, sorted | | `UnanimousSuspects` |
 //! | `counted <server> <incarnation> <version> <keys>` | | `Counted` |
+//! | `writes <server> <slot>:<count>,…` | | `Writes` |
 //! | `copying <server> <slot> <epoch>` | | `Copying` |
 //!
 //! A change is `depose:<slot>:<epoch>`, `remove:<slot>:<epoch>:<server>`, `promote:<slot>:<epoch>:<server>:<incarnation>`,

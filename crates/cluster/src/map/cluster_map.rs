@@ -7,7 +7,7 @@
 //!  ├─ servers   id → address, zone, incarnation, standing
 //!  ├─ ring      token → id, and the zones that count (R59): which members each slot *should* have
 //!  ├─ forms     which databases are pinned (R105)
-//!  └─ slots     epoch, term, primary, backups, learner: which members it *has*
+//!  └─ slots     epoch, term, primary, backups, learner: which members it *has*; its preferred primary (R196)
 //! ```
 //!
 //! Only the ECS changes the map. Each decision is one [`Delta`] and makes one new version, which is durable before any server
@@ -30,6 +30,7 @@ use crate::map::level::Level;
 use crate::map::listed::{Server, Slot, Standing};
 use crate::map::marks::Marks;
 use crate::map::replica_sets::{ReplicaSet, ReplicaSets};
+use crate::map::slot_set::SlotSet;
 use crate::types::{Epoch, ServerId, SlotId, Version};
 
 /// How many servers the map keeps. Above that, it forgets absent and left servers that hold nothing, the longest gone first. A
@@ -49,7 +50,7 @@ pub struct Map {
     forms: Forms,
     forms_changed: Version,
     slots: Vec<Slot>,
-    /// The members that the ring asks for, for each slot.
+    /// The members that the ring asks for, for each slot. A preferred primary comes first.
     ideal: Vec<Vec<ServerId>>,
     pub(super) replica_sets: ReplicaSets,
 }
@@ -282,6 +283,12 @@ impl Map {
         self.ring.slot_of(names::pinned_slot(database).first_token())
     }
 
+    /// Returns the slots of the pinned databases.
+    #[must_use]
+    pub fn pinned_slots(&self) -> SlotSet {
+        self.forms.pinned.iter().map(|database| self.pinned_slot(database)).collect()
+    }
+
     /// Returns a slot. One beyond the end of the map has no members.
     #[must_use]
     pub fn slot(&self, slot: SlotId) -> &Slot {
@@ -294,6 +301,7 @@ impl Map {
             learner: None,
             former: Vec::new(),
             marks: Marks::NONE,
+            preferred: None,
         };
         self.slots.get(usize::from(slot.index())).unwrap_or(&NONE)
     }
@@ -309,13 +317,14 @@ impl Map {
         self.ring.slot_count()
     }
 
-    /// Returns the members that the ring asks for, with the future primary first.
+    /// Returns the members that the ring asks for, with the intended primary first: the preferred one
+    /// if it is among them (R196), and otherwise the slot's owner.
     #[must_use]
     pub fn ideal(&self, slot: SlotId) -> &[ServerId] {
         self.ideal.get(usize::from(slot.index())).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns whether the slot has the primary and the members that the ring asks for.
+    /// Returns whether the slot has its intended primary, and the members that the ring asks for.
     #[must_use]
     pub fn is_ideal(&self, slot: SlotId) -> bool {
         let (actual, ideal) = (self.slot(slot), self.ideal(slot));
@@ -364,7 +373,10 @@ impl Map {
         for (id, slot) in &delta.slots {
             if let Some(held) = self.slots.get_mut(usize::from(id.index())) {
                 // A delta that begins earlier may contain slots that have not changed since. None is older than this map's.
-                *held = slot.clone();
+                let before = std::mem::replace(held, slot.clone());
+                if before.preferred != slot.preferred {
+                    self.find_ideal(*id);
+                }
             }
         }
         if let Some((changed, ring)) = &delta.ring
@@ -434,10 +446,27 @@ impl Map {
     fn set_ring(&mut self, changed: Version, ring: &Ring) {
         self.ring = ring.clone();
         self.ring_changed = changed;
-        self.ideal = (0..self.slot_count())
-            .map_while(SlotId::new)
-            .map(|slot| ring.ideal(slot, self.replica_count))
-            .collect();
+        for slot in (0..self.slot_count()).map_while(SlotId::new) {
+            self.find_ideal(slot);
+        }
+    }
+
+    /// Returns what [`ideal`](Self::ideal) would be with this ring.
+    pub(crate) fn ideal_on(&self, ring: &Ring, slot: SlotId) -> Vec<ServerId> {
+        let mut members = ring.ideal(slot, self.replica_count);
+        if let Some(preferred) = self.slot(slot).preferred {
+            // The sort is stable, so the others keep the ring's order.
+            members.sort_by_key(|id| *id != preferred);
+        }
+        members
+    }
+
+    /// Computes a slot's ideal members anew.
+    fn find_ideal(&mut self, slot: SlotId) {
+        let members = self.ideal_on(&self.ring, slot);
+        if let Some(ideal) = self.ideal.get_mut(usize::from(slot.index())) {
+            *ideal = members;
+        }
     }
 }
 
@@ -685,6 +714,31 @@ mod tests {
         assert!(!with(B, &[], None), "one too few");
         assert!(!with(B, &[], Some(A)), "a learner is no member");
         assert!(!with(B, &[A, ServerId(0xc)], None), "one too many");
+    }
+
+    #[test]
+    fn a_preferred_primary_comes_first_while_the_ring_asks_for_it_r196() {
+        let mut map = maps().pop().unwrap();
+        for (preferred, owners, ideal) in [
+            (Some(B), [A, A, B, B], &[B, A][..]),
+            (Some(B), [A, A, A, A], &[A]),
+            (Some(B), [B, A, A, A], &[B, A]),
+            (None, [B, A, A, A], &[A, B]),
+        ] {
+            let (from, to) = (map.version(), map.version().next());
+            let slots =
+                vec![(slot(1), Slot { preferred, changed: to, ..map.slot(slot(1)).clone() })];
+            let ring = (ring(owners) != *map.ring()).then(|| (to, ring(owners)));
+            map.apply(&Delta { from, to, slots, ring, ..Delta::default() }).unwrap();
+            assert_eq!(map.ideal(slot(1)), ideal);
+
+            // A rebuilt ECS begins with such a text.
+            let text = serde_json::to_string(&map.since(Version(0))).unwrap();
+            assert_eq!(text.contains(r#""preferred":"000"#), preferred.is_some());
+            let mut rebuilt = Map::new(SLOT_COUNT, 2);
+            rebuilt.apply(&serde_json::from_str(&text).unwrap()).unwrap();
+            assert_eq!(rebuilt, map);
+        }
     }
 
     #[test]

@@ -28,6 +28,8 @@ pub enum Feature {
     /// What searches have gained since 0.1.16: JSON's `null` in a hit, a share of memory, new kinds
     /// of fields and queries, cursors, tallies, `FT.ALTER` and aliases (R174, R176, R195).
     SearchAnswers,
+    /// Servers report their clients' writes, and the map names preferred primaries (R196).
+    PreferredPrimaries,
 }
 
 impl Level {
@@ -49,6 +51,7 @@ impl Level {
             | Feature::SpareDatabases
             | Feature::Compaction
             | Feature::StatedVersions
+            | Feature::PreferredPrimaries
             | Feature::SearchAnswers => Self::FENCES,
         }
     }

@@ -43,6 +43,21 @@ pub(crate) mod id {
     }
 }
 
+/// A server, or none.
+pub(crate) mod optional_id {
+    use super::*;
+
+    pub(crate) fn serialize<S: Serializer>(id: &Option<ServerId>, s: S) -> Result<S::Ok, S::Error> {
+        id.map(Id).serialize(s)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        d: D,
+    ) -> Result<Option<ServerId>, D::Error> {
+        Ok(Option::<Id>::deserialize(d)?.map(|id| id.0))
+    }
+}
+
 /// An lsn.
 pub(crate) mod lsn {
     use super::*;

@@ -89,6 +89,10 @@ pub struct Slot {
     /// The copies that are absent, ahead or different.
     #[serde(default, skip_serializing_if = "Marks::is_none")]
     pub marks: Marks,
+    /// The server that is to be the primary in place of the ring's first, because the slot's clients
+    /// are there (R196). It has no effect unless the ring asks for it as a member.
+    #[serde(with = "json_ids::optional_id", default, skip_serializing_if = "Option::is_none")]
+    pub preferred: Option<ServerId>,
 }
 
 impl Slot {

@@ -17,6 +17,7 @@
 //! | `routed` | one command: where its try goes, and what the outcome means |
 //! | `halt` | which writes are refused because an earlier one has failed (R183) |
 //! | `key_order` | which failed commands may be tried again (R30) |
+//! | `write_counts` | how many writes all connections have sent to each slot (R196) |
 //!
 //! **Owns** one connection's open commands, and the numbers of its writes.
 //!
@@ -29,6 +30,7 @@ mod key_order;
 mod machine;
 mod routed;
 mod series;
+pub(crate) mod write_counts;
 
 pub use event::{
     Access, Grouping, Order, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try,

@@ -376,6 +376,7 @@ impl Server {
         self.raise_floors(cx);
         self.drop_surplus(cx);
         self.count_closed_database(cx);
+        self.report_writes(cx);
     }
 
     pub(crate) fn local_slot(&self, slot: SlotId) -> Option<&LocalSlot> {

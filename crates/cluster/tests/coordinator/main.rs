@@ -15,6 +15,7 @@ mod levels;
 mod marks;
 mod outdated;
 mod play;
+mod preferred_primaries;
 mod random;
 mod recovery;
 mod registration;

@@ -49,7 +49,7 @@ fn again(line: &[u8]) -> Option<Vec<u8>> {
 #[test]
 fn every_example_of_the_document_is_read_and_written_as_it_stands() {
     let examples = examples();
-    assert_eq!(examples.len(), 52, "has the document changed its form?");
+    assert_eq!(examples.len(), 53, "has the document changed its form?");
     for example in examples {
         let line = match example.strip_prefix("record ") {
             Some(record) => format!("prepare 0 0 - {record}"),

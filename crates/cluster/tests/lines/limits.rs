@@ -153,6 +153,14 @@ fn a_request_has_changes_loads_and_waits_up_to_their_limits() {
 }
 
 #[test]
+fn a_report_of_writes_has_a_slot_for_each_database_and_no_more() {
+    let line = |count| format!("writes {:032x} {}", 1, vec!["7:1"; count].join(","));
+    assert!(read_to_ecs(line(64).as_bytes()).is_ok());
+    let error = read_to_ecs(line(65).as_bytes()).unwrap_err();
+    assert_eq!(error.fault, Fault::TooMany { count_max: 64 });
+}
+
+#[test]
 fn an_address_is_taken_up_to_its_limit() {
     let line = |len| format!("register {:032x} 1 1 - {}", 1, "a".repeat(len));
     assert!(read_to_ecs(line(ADDRESS_LEN_MAX).as_bytes()).is_ok());
@@ -239,6 +247,7 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
         learner: Some((server(u128::MAX), Incarnation(u64::MAX))),
         former: vec![server(u128::MAX); 3],
         marks: cluster::Marks::NONE,
+        preferred: Some(server(u128::MAX)),
     };
     let tokens = (0..4096).map(|index| (slot(index), server(u128::from(index % 1000))));
     let delta = Delta {

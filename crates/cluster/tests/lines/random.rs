@@ -146,6 +146,7 @@ impl Maker {
             learner: self.is().then(|| (self.server(), self.incarnation())),
             former: self.servers(),
             marks: cluster::Marks::NONE,
+            preferred: self.is().then(|| self.server()),
         }
     }
 

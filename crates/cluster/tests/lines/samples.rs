@@ -312,6 +312,10 @@ pub(crate) fn to_ecs() -> Vec<(ToEcs, &'static str)> {
             },
             "counted 00000000000000000000000000000001 4 8 2\n",
         ),
+        (
+            ToEcs::Writes { server: server(1), counts: vec![(slot, 1), (SlotId::FIRST, u32::MAX)] },
+            "writes 00000000000000000000000000000001 17:1,0:4294967295\n",
+        ),
         (copying, "copying 00000000000000000000000000000001 128 5\n"),
         (
             register("127.0.0.1:5153", true, true),

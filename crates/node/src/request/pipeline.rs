@@ -12,6 +12,7 @@ use cluster::router::{
 use cluster::ways::Way;
 use cluster::ways::batch::GroupId;
 use cluster::{Map, ServerId, Time};
+use names::Pinned;
 use net::SMALL_REPLY_LEN;
 use spare::LargeValue;
 
@@ -164,6 +165,24 @@ impl<H: RequestHost> Pipeline<H> {
 
     /// Executes and answers requests in order (R30). The rest is dropped if the client is gone.
     pub fn run<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+        self.count_writes(requests);
+        self.run_uncounted(requests, client);
+    }
+
+    /// Counts a client's writes, so that the primaries of pinned slots can follow them (R196).
+    fn count_writes(&self, requests: &[impl AnyWay]) {
+        let permits = self.host.permits();
+        if permits.forms().pinned() == Pinned::NONE {
+            return;
+        }
+        for route in requests.iter().map(|request| request.route()) {
+            if route.access == Access::Write {
+                permits.write_counts().add(route.slot, 1);
+            }
+        }
+    }
+
+    fn run_uncounted<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         let mut spare = SPARE.take();
         self.swap_memory(&mut spare);
         self.is_grouped = false;
@@ -187,7 +206,7 @@ impl<H: RequestHost> Pipeline<H> {
     /// own work. Only those of one slot take effect in order.
     pub fn run_parts<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         self.router.order_by_slot();
-        self.run(requests, client);
+        self.run_uncounted(requests, client);
     }
 
     /// Steps the router until all requests are answered, or the client is gone.

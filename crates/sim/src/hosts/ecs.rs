@@ -255,6 +255,7 @@ impl World {
     pub fn log(&mut self, entry: Entry) {
         tell!(self, "ecs logs  {}: {}", entry.why, crate::words::delta(&entry.delta));
         self.tally.elastic += u64::from(entry.why.starts_with("elastic"));
+        self.tally.preferences += u64::from(entry.why.starts_with("the clients of slot"));
         self.strike_at_change(&entry);
         self.ambush(&entry);
         self.ecs.has_recovered |= entry.why.starts_with("operator: recover");

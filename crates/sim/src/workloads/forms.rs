@@ -95,7 +95,7 @@ impl Plan {
 
     /// Returns such a plan in which further databases are pinned from the start: one with half of the
     /// keys of transactions, lists, crowds or caches, and one that is scanned. In three seeds of four,
-    /// some or all of these databases lie above 15.
+    /// some or all of these databases lie above 15. In one of four, their primaries follow a busy server.
     pub fn with_pinned(seed: u64) -> Self {
         let mut plan = match seed % 8 {
             2 => Self::with_crowds(seed),
@@ -112,7 +112,7 @@ impl Plan {
         if seed % 16 == 1 {
             plan.storage = Under::Engine;
         }
-        plan
+        if matches!(seed % 8, 3 | 5) { plan.with_busy_servers() } else { plan }
     }
 }
 

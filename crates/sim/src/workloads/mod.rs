@@ -8,6 +8,7 @@
 //! | `queues/` | block, publish and scan, on a model of the store |
 //! | `pairs`, `clearings` | change two keys together; clear slots |
 //! | `forms`, `scans` | use a database while its form changes; scan a pinned one |
+//! | `busy_servers` | seem to write to the pinned slots through one server |
 //! | `applications/` | use applications while those are added and removed |
 //!
 //! **Owns** what each client has asked and was told.
@@ -17,6 +18,8 @@
 
 #[cfg(feature = "simulator")]
 pub mod applications;
+#[cfg(feature = "simulator")]
+pub mod busy_servers;
 #[cfg(feature = "simulator")]
 pub mod clearings;
 #[cfg(feature = "simulator")]

@@ -68,6 +68,7 @@ fn every_planted_defect_of_pinned_databases_is_found_by_its_seed() {
 #[test]
 fn every_planted_defect_of_changes_of_form_is_found() {
     let by_hand = concat!(
+        include_str!("preferred_primaries.rs"),
         include_str!("../../../cluster/tests/machine/votes.rs"),
         include_str!("../../../cluster/tests/machine/sweeps.rs"),
         include_str!("../../../cluster/tests/machine/large_transactions.rs"),

@@ -27,6 +27,7 @@
 //! * **Pinned databases:** the seeds in `sim/tests/scenarios/forms.rs`; no transaction meets a
 //!   change of form there, so also `cluster/tests/machine/votes.rs`; two that few seeds meet are in
 //!   `sweeps.rs` and `large_transactions.rs` beside it.
+//! * **Preferred primaries:** `sim/tests/scenarios/preferred_primaries.rs`, without faults.
 //! * **Relaxed databases:** the seeds in `sim/tests/scenarios/relaxed.rs`; two that few seeds meet,
 //!   and the limits of R143, are in `cluster/tests/machine/commits/early_replies.rs`.
 //! * **Applications:** the seeds in `sim/tests/scenarios/applications.rs`, which
@@ -77,6 +78,7 @@ mod listings;
 mod memory;
 mod outages;
 mod planted;
+mod preferred_primaries;
 mod promises;
 mod relaxed;
 mod reserve;

@@ -44,14 +44,14 @@ impl Coordinator {
     pub(in crate::coordinator) fn copies(&self, ring: &Ring) -> Vec<Move> {
         let mut moves: BTreeMap<ServerId, Copies> = BTreeMap::new();
         for ((id, slot), load) in self.map.slots().zip(self.ring_planner.loads()) {
-            let ideal = ring.ideal(id, self.map.replica_count());
+            let ideal = self.map.ideal_on(ring, id);
             for server in &ideal {
                 let copies = moves.entry(*server).or_default();
                 if slot.is_member(*server) {
                     copies.done += 1;
-                    let is_owner = ideal.first() == Some(server);
+                    let is_first = ideal.first() == Some(server);
                     copies.hand_overs +=
-                        usize::from(is_owner && slot.primary_id() != Some(*server));
+                        usize::from(is_first && slot.primary_id() != Some(*server));
                 } else if let Some(primary) = slot.primary_id() {
                     let (slots, bytes) = copies.from.entry(primary).or_default();
                     *slots += 1;

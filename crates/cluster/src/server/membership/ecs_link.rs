@@ -29,6 +29,8 @@ pub(super) struct Ecs {
     pub(super) deaf_since: Option<Time>,
     pub(super) loads: Loads,
     pub(super) waits: ReportedWaits,
+    /// When the counts of clients' writes were last taken.
+    pub(super) writes_reported_at: Option<Time>,
     /// The map for which the keys of a closed database were reported on this connection.
     pub(super) key_count_version: Option<Version>,
     /// Whether the last request said that this server is full.

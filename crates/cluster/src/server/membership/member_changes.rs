@@ -5,7 +5,8 @@
 //! each server holds:
 //!
 //! 1. When a learner's copy is complete, the primary asks for it to become a member (R22).
-//! 2. If the ring names another member as primary, the primary hands the slot over to it (R23).
+//! 2. If the map prefers another member as primary (R196), or else the ring names one, the primary
+//!    hands the slot over to it (R23).
 //! 3. If the ring does not ask for a replica, that replica stops reading. Then the primary requests
 //!    its removal (R21).
 //!
@@ -111,8 +112,7 @@ impl Server {
             return self.request_change(slot, Change::ForgetCopies { slot, epoch });
         }
 
-        // Hand the slot to the ring's first server. As the new primary, that server removes the
-        // surplus replicas.
+        // Hand the slot to its intended primary, which then removes the surplus replicas.
         let me = self.me();
         let ideal = self.map.ideal(slot).to_vec();
         match ideal.first() {

@@ -14,6 +14,7 @@
 //! | `stopping` | hands this server's roles to other members before the process ends |
 //! | `loads`, `load_report` | reports each slot's bytes and operations |
 //! | `wait_report` | reports the slots in which this server waits for other copies |
+//! | `write_report` | reports the writes of this server's clients to pinned slots |
 //! | `closed_database` | counts the keys of a database whose form is about to change |
 //! | `fence_waits` | holds a learner back until it has read the settings again |
 //! | `state` | the state, and what other folders may ask of it |
@@ -41,6 +42,7 @@ mod stopping;
 mod surplus_copies;
 mod unfinished_copies;
 mod wait_report;
+mod write_report;
 
 pub(super) use damage::Damage;
 pub use leaving::LeaveObstacle;

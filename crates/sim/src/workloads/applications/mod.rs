@@ -127,7 +127,7 @@ impl Plan {
         if seed.is_multiple_of(2) {
             plan.settings.pinned = [names::STORED_DATABASE_COUNT - 1].into_iter().collect();
         }
-        plan
+        if seed % 8 == 6 { plan.with_busy_servers() } else { plan }
     }
 }
 

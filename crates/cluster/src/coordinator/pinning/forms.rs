@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use names::{Form, Pinned};
 
-use super::coordinator_machine::Coordinator;
-use super::draft::Draft;
-use super::event::{Action, Answer};
-use super::slot_changes::Life;
+use crate::coordinator::coordinator_machine::Coordinator;
+use crate::coordinator::draft::Draft;
+use crate::coordinator::event::{Action, Answer};
+use crate::coordinator::slot_changes::Life;
 use crate::map::forms::Forms;
 use crate::map::listed::Slot;
 use crate::types::{ServerId, Time, Version};
@@ -36,7 +36,7 @@ pub enum FormRefusal {
 
 /// A change of form that waits for the servers' counts.
 #[derive(Clone, Debug)]
-pub(super) struct Closing {
+pub(in crate::coordinator) struct Closing {
     form: Form,
     since: Time,
     counts: BTreeMap<ServerId, Count>,
@@ -44,9 +44,9 @@ pub(super) struct Closing {
 
 /// What a server has counted in the slots that it leads in one version of the map.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Count {
-    pub(super) version: Version,
-    pub(super) key_count: u64,
+pub(in crate::coordinator) struct Count {
+    pub(in crate::coordinator) version: Version,
+    pub(in crate::coordinator) key_count: u64,
 }
 
 impl Coordinator {
@@ -57,7 +57,7 @@ impl Coordinator {
     }
 
     /// Closes a database that is to get another form.
-    pub(super) fn close_database(
+    pub(in crate::coordinator) fn close_database(
         &mut self,
         now: Time,
         database: u8,
@@ -86,7 +86,7 @@ impl Coordinator {
     }
 
     /// Takes a server's count of the closed database.
-    pub(super) fn note_count(
+    pub(in crate::coordinator) fn note_count(
         &mut self,
         now: Time,
         from: Life,
@@ -102,7 +102,7 @@ impl Coordinator {
     }
 
     /// Reopens the closed database, if its form is decided.
-    pub(super) fn reopen_database(&mut self, now: Time, actions: &mut Vec<Action>) {
+    pub(in crate::coordinator) fn reopen_database(&mut self, now: Time, actions: &mut Vec<Action>) {
         let old = self.map.forms();
         let Some(database) = old.closed else { return };
         let decided = match &self.closing {
@@ -157,7 +157,7 @@ impl Coordinator {
     }
 
     /// Pins the databases of `--pin` in the decision that founds the cluster, when no key exists.
-    pub(super) fn draft_first_forms(&self, draft: &mut Draft<'_>) {
+    pub(in crate::coordinator) fn draft_first_forms(&self, draft: &mut Draft<'_>) {
         let pinned = self.settings.pinned;
         if pinned != Pinned::NONE {
             draft.set_forms(Forms { pinned, closed: None, change_count: 1 });
@@ -165,7 +165,7 @@ impl Coordinator {
     }
 
     /// Returns a warning if `--pin` has had no effect, and no operator has chosen forms since.
-    pub(super) fn unused_pin_hint(&self) -> Option<String> {
+    pub(in crate::coordinator) fn unused_pin_hint(&self) -> Option<String> {
         let database = self.settings.pinned.iter().next()?;
         (self.is_founded() && self.map.forms().change_count == 0).then(|| {
             format!(
