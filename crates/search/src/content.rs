@@ -185,7 +185,7 @@ impl<'d> Reader<'d> {
 pub(crate) fn number_text(number: f64) -> Vec<u8> {
     let scientific = format!("{:.*e}", DIGIT_COUNT - 1, number);
     let text = match scientific.split_once('e').map(|(digits, power)| (digits, power.parse())) {
-        _ if number.fract() == 0.0 && number.abs() < i64::MAX as f64 => number.to_string(),
+        _ if number.fract() == 0.0 && number.abs() < i64::MAX as f64 => format!("{number:.0}"),
         Some((digits, Ok(power @ (..-4 | 12_i32..)))) => {
             format!("{}e{power:+03}", digits.trim_end_matches('0').trim_end_matches('.'))
         }

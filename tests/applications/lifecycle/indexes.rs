@@ -137,7 +137,8 @@ fn a_restore_takes_an_alias_from_another_index_only_if_it_may_replace_r174() {
     assert!(ended.code() == 1 && ended.stderr.contains("FT.ALIASDEL shelf"), "{ended:?}");
     site.run("restore --cluster file --keep-existing");
     assert_eq!(["shelf", "later"].map(index_of), ["new", "books"]);
-    site.run("restore --cluster file --replace");
+    let said = site.run("restore --cluster file --replace").stderr;
+    assert!(said.contains("the index books of database 1 loses its alias later"), "{said}");
     assert_eq!(["shelf", "later"].map(index_of), ["books", "Unknown"]);
 }
 

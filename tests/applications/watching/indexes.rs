@@ -9,7 +9,7 @@ use harness::{Setup, eventually};
 use super::{PAGE, open_page, stats_of};
 
 #[test]
-fn each_index_is_named_with_its_documents_and_only_app_show_has_a_key_r124() {
+fn each_index_is_named_with_its_documents_and_no_key_is_shown_r124() {
     let cluster = Setup::steady(3).with_ecs(&PAGE).with_servers(&["--sync=never"]).start();
     let server = &cluster.servers[0];
     let plain = &mut Resp::connect(server.address());
@@ -31,11 +31,12 @@ fn each_index_is_named_with_its_documents_and_only_app_show_has_a_key_r124() {
         let row = shown.lines().find(|line| line.contains("<b>books")).unwrap_or_default();
         row.split_whitespace().nth(2) == Some("20")
             && row.contains(" 1 ")
-            && row.ends_with("in private, year needs a number")
+            && row.ends_with("year needs a number; FT.INFO names a key")
     });
     for error in ["FT.SEARCH (HIGHLIGHT is not supported)", "FT.TAGVALS"] {
         assert!(shown.contains(error), "{error}: {shown}");
     }
+    assert!(!plain.words("APP STATS").to_lowercase().contains("private"));
     assert!(stats_of(server.address(), "shop").indexes[0].memory_bytes > 0);
 
     eventually("the status has the index", || {
@@ -45,6 +46,7 @@ fn each_index_is_named_with_its_documents_and_only_app_show_has_a_key_r124() {
     });
     let public = get(site_of(&cluster.ecs, "browsers"), "/status.json").1;
     assert!(!public.to_lowercase().contains("private"), "{public}");
+    assert!(!public.contains("year"), "{public}");
     if let Some(mut browser) = open_page(&cluster) {
         let rows = "[...document.querySelectorAll('#indexes tr')]\
                     .map((row) => [...row.cells].slice(0, 4).map((it) => it.textContent)).join(';')";

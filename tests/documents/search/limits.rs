@@ -145,6 +145,21 @@ fn forty_large_pages_wait_for_their_memory_r78() {
 }
 
 #[test]
+fn the_answers_of_all_primaries_together_stay_within_the_asking_servers_memory_r78() {
+    let flags = ["--sync=never", "--max-memory=128MiB", "--request-timeout-s=60"];
+    let cluster = Setup::steady(4).with_servers(&flags).start();
+    let server = &cluster.servers[0];
+    let client = &mut Resp::connect(server.address());
+    client.last_of("FT.CREATE all SCHEMA n NUMERIC");
+    let value = "v".repeat(1200);
+    send_all(client, (0..200).map(|number| format!("HSET k{number} x {value}")));
+    let copies = Vec::from_iter((0..1000).map(|number| format!("x AS y{number}"))).join(" ");
+    let reply = client.last_of(&format!("FT.AGGREGATE all * LOAD 3000 {copies} SORTBY 1 @n"));
+    assert!(reply.starts_with("-OOM") || reply.contains("takes too long"), "{reply:.99}");
+    assert!(peak_len(server) < 128 << 20, "{} MiB", peak_len(server) >> 20);
+}
+
+#[test]
 fn a_cache_evicts_for_an_index_beside_it_r175() {
     let server = Server::start(&["--sync=never", "--max-memory=96MiB"]);
     let client = &mut Resp::connect(server.address());

@@ -226,9 +226,9 @@ fn index_lines(indexes: &[IndexStatus]) -> Vec<String> {
         return Vec::new();
     }
     let rows = indexes.iter().map(|index| {
-        let remark = match &index.example {
+        let remark = match &index.cause {
             _ if index.is_unloaded => "unloaded: its searches fail".to_owned(),
-            Some((key, why)) => format!("in {}, {}", show::key(key.as_bytes()), printable(why)),
+            Some(why) => format!("{}; FT.INFO names a key", printable(why)),
             None => String::new(),
         };
         vec![

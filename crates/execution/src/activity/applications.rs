@@ -11,7 +11,7 @@ use redis::{KindCount, LocalApplication};
 
 use super::copy_forecast::shares_with_copy;
 use super::databases::database_activities;
-use super::indexes::{own_indexes, remove_keys};
+use super::indexes::{own_indexes, remove_causes};
 use super::line::write_line;
 use super::text::text_of;
 use crate::cache::holdings;
@@ -125,7 +125,7 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
 /// Appends the answer to `applications`.
 pub(crate) fn write_applications(context: &ServerContext, node: &Node, out: &mut Vec<u8>) {
     let mut parts = own_applications(context, node);
-    parts.iter_mut().for_each(|part| remove_keys(&mut part.indexes));
+    parts.iter_mut().for_each(|part| remove_causes(&mut part.indexes));
     write_line("applications", serde_json::to_vec(&parts), out);
 }
 

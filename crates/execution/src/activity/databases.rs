@@ -7,7 +7,7 @@ use eviction::Databases;
 use node::Node;
 use redis::{Counted, Counts};
 
-use super::indexes::{own_indexes, remove_keys};
+use super::indexes::{own_indexes, remove_causes};
 use super::line::write_line;
 use crate::context::server_context::ServerContext;
 
@@ -92,7 +92,7 @@ pub(crate) fn write_databases(context: &ServerContext, node: &Node, out: &mut Ve
         (share.writes, share.voted_writes) = context.databases.write_counts(database);
         if share.application.is_none() {
             share.indexes = own_indexes(context, node, [(database, database)]);
-            remove_keys(&mut share.indexes);
+            remove_causes(&mut share.indexes);
         }
     }
     shares.retain(|share| {

@@ -9,7 +9,7 @@ use search::View;
 use super::text::text_of;
 use crate::context::server_context::ServerContext;
 
-/// Most bytes of a name or a key that are told.
+/// Most bytes of a name that are told.
 const SHOWN_LEN_MAX: usize = 100;
 
 /// Most indexes of one owner that are told, so that the answer to the ECS stays short.
@@ -46,7 +46,7 @@ pub(super) fn own_indexes(
             documents: summary.document_count,
             memory_bytes: summary.memory_len,
             left_out: summary.failure_count,
-            example: summary.failure.map(|(key, why)| (start_of(&key), why)),
+            cause: summary.failure.map(|(_, why)| why),
             is_unloaded: summary.is_freed,
         }));
     }
@@ -54,7 +54,7 @@ pub(super) fn own_indexes(
     all
 }
 
-/// Removes what the ECS must not get: its page has no login, so it shows no keys (R124).
-pub(super) fn remove_keys(indexes: &mut [IndexStatus]) {
-    indexes.iter_mut().for_each(|index| index.example = None);
+/// Removes what the ECS must not get: its page has no login, so it shows no names of fields (R124).
+pub(super) fn remove_causes(indexes: &mut [IndexStatus]) {
+    indexes.iter_mut().for_each(|index| index.cause = None);
 }

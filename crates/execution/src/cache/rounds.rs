@@ -172,6 +172,7 @@ impl Rounds {
     fn end_rounds(&mut self, settings: &Settings) {
         if self.context.rounds.replace_measured_settings(None).is_some() {
             self.context.store.stop_measuring();
+            self.context.indexes.forget_caches();
             self.planner = Planner::default();
             self.apply(&Plan::default(), Tightness::Roomy);
         }

@@ -4,7 +4,7 @@
 //! their memory only later, and an index may borrow against that meanwhile. A new index grows
 //! faster than a cache evicts, so its build pauses before it would be freed.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
 use eviction::{Amount, Holdings, Report, Rules};
@@ -35,12 +35,14 @@ pub(super) struct IndexSize {
 pub(super) struct IndexMemory {
     /// The memory of the keys that eviction must keep, by the last report.
     kept_len: AtomicU64,
+    /// Whether a pool without a pause had keys to evict then.
+    can_evict: AtomicBool,
     parse_turn: Mutex<()>,
 }
 
 impl Default for IndexMemory {
     fn default() -> Self {
-        Self { kept_len: u64::MAX.into(), parse_turn: Mutex::default() }
+        Self { kept_len: u64::MAX.into(), can_evict: false.into(), parse_turn: Mutex::default() }
     }
 }
 
@@ -61,7 +63,13 @@ impl IndexMemory {
     pub(super) fn has_room(&self, len: u64, keys_len: u64, keys_len_max: u64) -> bool {
         let kept_len = self.kept_len.load(Relaxed).min(keys_len);
         let reserve_len = keys_len_max.saturating_sub(kept_len) / RESERVE_PART;
-        len + reserve_len <= keys_len_max.saturating_sub(keys_len)
+        len + reserve_len <= keys_len_max.saturating_sub(keys_len) || !self.can_evict.load(Relaxed)
+    }
+
+    /// Notes that no policy evicts.
+    pub(super) fn forget_caches(&self) {
+        self.kept_len.store(u64::MAX, Relaxed);
+        self.can_evict.store(false, Relaxed);
     }
 
     /// Returns a server's report for eviction, in which its indexes count. `sizes` are needed only
@@ -74,12 +82,15 @@ impl IndexMemory {
         sizes: impl Iterator<Item = IndexSize>,
     ) -> Report {
         if !rules.evicts() {
-            self.kept_len.store(u64::MAX, Relaxed);
+            self.forget_caches();
             return Report::new(server, rules, &holdings);
         }
         let live: Amount = holdings.held.0.into_iter().sum();
         let evictable: Amount = rules.pools.iter().map(|pool| holdings.held.evictable(*pool)).sum();
         self.kept_len.store(live.memory_len.saturating_sub(evictable.memory_len), Relaxed);
+        let mut running = rules.pools.iter().filter(|pool| pool.databases.0 & rules.paused.0 == 0);
+        let can_evict = running.any(|pool| holdings.held.evictable(*pool).memory_len > 0);
+        self.can_evict.store(can_evict, Relaxed);
 
         let mut used_len = 0;
         let mut idle_len = 0;
@@ -125,13 +136,22 @@ mod tests {
 
     /// Returns the surplus of a cache in database 1 that has `cache_len` bytes.
     fn surplus_ppm(memory: &IndexMemory, cache_len: u64, size: IndexSize) -> u64 {
+        surplus_with_pause(memory, cache_len, size, Databases::default())
+    }
+
+    fn surplus_with_pause(
+        memory: &IndexMemory,
+        cache_len: u64,
+        size: IndexSize,
+        paused: Databases,
+    ) -> u64 {
         let rule = Rule { len_max: 0, policy: Policy::AllkeysLru };
         let pools = vec![eviction::Pool { databases: Databases::from_iter([1]), rule }];
         let space = Space { len_max: LEN_MAX, used_len: cache_len };
         let mut holdings = Holdings { memory: Some(space), ..Holdings::default() };
         holdings.held.0[1] = Amount { key_count: 10, memory_len: cache_len, ..Amount::default() };
         memory
-            .report(0, &Rules { pools, ..Rules::default() }, holdings, [size].into_iter())
+            .report(0, &Rules { pools, paused, ..Rules::default() }, holdings, [size].into_iter())
             .surplus_ppm
     }
 
@@ -158,6 +178,19 @@ mod tests {
                 assert!(!has_room || len <= memory.len_max(cache_len, LEN_MAX));
             }
         }
+    }
+
+    #[test]
+    fn no_build_waits_for_a_cache_that_is_paused_or_has_lost_its_policy_r175() {
+        let memory = IndexMemory::default();
+        let size = IndexSize { database: 0, memory_len: 200_000, used_len: 200_000 };
+        let has_room = || memory.has_room(size.memory_len, 700_000, LEN_MAX);
+        surplus_with_pause(&memory, 700_000, size, Databases::from_iter([1]));
+        assert!(has_room());
+        surplus_ppm(&memory, 700_000, size);
+        assert!(!has_room());
+        memory.forget_caches();
+        assert!(has_room());
     }
 
     #[test]

@@ -166,7 +166,7 @@ impl LocalIndexes {
         let is_wanted = |kept: &&Kept| kept.definition.database == database;
         let wanted: Vec<_> = self.table().by_id.values().filter(is_wanted).cloned().collect();
         let describe = |Kept { definition, state }| match state {
-            IndexState::Live(index) => (definition, index.count(view)),
+            IndexState::Live(index) => (definition, index.glance(view)),
             _ => (definition, Summary { is_freed: true, ..Summary::default() }),
         };
         wanted.into_iter().map(describe).collect()
@@ -185,6 +185,11 @@ impl LocalIndexes {
             used_len: index.used_len() as u64,
         });
         self.memory.report(server, rules, holdings, sizes)
+    }
+
+    /// Notes that no reports follow, because no policy evicts.
+    pub(crate) fn forget_caches(&self) {
+        self.memory.forget_caches();
     }
 
     /// Tells the indexes of the keys whose pages were published, until `is_late` returns `true`.

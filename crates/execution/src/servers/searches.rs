@@ -5,6 +5,8 @@ use std::time::Instant;
 use cluster::router::Router;
 use cluster::{Epoch, Feature, SlotSet};
 use redis::host::{IndexQuestion, Indexes};
+use redis::indexes::failure_of;
+use redis::memory_limits::lone_request_len_max;
 use resp::Arg;
 use search::{Part, Scope, Summary};
 
@@ -17,6 +19,9 @@ use crate::wire::errors::CHANGING;
 
 /// Each primary may use so much memory, however many share a search's. That is a usual page.
 const SHARE_LEN_MIN: usize = 64 << 10;
+
+/// An answer is in memory twice: as its bytes, and as hits.
+const ANSWER_FACTOR: usize = 2;
 
 impl Indexes for ServerHandle {
     fn announce(&self) {
@@ -66,11 +71,20 @@ fn share_of(server: &ServerHandle, len: usize, slots: &SlotSet) -> Option<usize>
     map.allows(Feature::SearchAnswers).then_some(share_len.max(SHARE_LEN_MIN))
 }
 
+/// How the primaries of a round are asked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turns {
+    Together,
+    /// Each answer may have a request's memory, so the round ends when those so far have too much.
+    OneByOne,
+}
+
 /// Asks the primaries of a question's slots.
 fn ask_round(
     server: &ServerHandle,
     head: &QuestionHead<'_>,
     args: &[&[u8]],
+    turns: Turns,
 ) -> redis::Outcome<Vec<IndexAnswer>> {
     let mut words: Vec<Arg<'_>> = vec![SEARCH.into(), head.to_bytes().into()];
     words.extend(args.iter().map(|arg| Arg::from(*arg)));
@@ -79,7 +93,22 @@ fn ask_round(
         let bytes = read_string(&reply?).ok_or(UNREADABLE)?;
         Ok(IndexAnswer::from_bytes(&bytes).ok_or(UNREADABLE)?)
     };
-    ask(server, primaries.into_values(), &words).into_iter().map(read).collect()
+    if turns == Turns::Together || primaries.len() == 1 {
+        return ask(server, primaries.into_values(), &words).into_iter().map(read).collect();
+    }
+    let mut answers = Vec::new();
+    let mut len = 0;
+    for reply in primaries.into_values().flat_map(|slot| ask(server, [slot], &words)) {
+        len += reply.as_ref().map_or(0, Vec::len);
+        if len > lone_request_len_max() / ANSWER_FACTOR {
+            return Err(failure_of(&search::Error::TooLarge));
+        }
+        answers.push(read(reply)?);
+        if matches!(answers.last(), Some(IndexAnswer::Failed(_))) {
+            break;
+        }
+    }
+    Ok(answers)
 }
 
 /// Returns answers that have each slot of the index's database once. `take` parses one.
@@ -95,7 +124,9 @@ fn gather<T>(
     definition.check()?;
     let name = definition.name.escape_ascii();
     let placement = || placement_of(server, definition.database);
+    let is_search = task != IndexTask::Summary;
     let mut rounds = SearchRounds::new(task, placement());
+    let turns = if len_max.is_none() && is_search { Turns::OneByOne } else { Turns::Together };
     let len_max = len_max.and_then(|len| share_of(server, len, &rounds.unanswered().slots));
     let begun_at = Instant::now();
     loop {
@@ -110,10 +141,10 @@ fn gather<T>(
             task: rounds.task(),
             len_max,
         };
-        let answers = ask_round(server, &head, args)?;
+        let answers = ask_round(server, &head, args, turns)?;
         match rounds.step(begun_at.elapsed(), answers, placement) {
             Next::Finish(answers) => {
-                let parsed = answers.iter().map(|bytes| take(&mut bytes.as_slice()));
+                let parsed = answers.into_iter().map(|bytes| take(&mut bytes.as_slice()));
                 return Ok(parsed.collect::<Option<_>>().ok_or(UNREADABLE)?);
             }
             Next::Ask => {}

@@ -32,8 +32,8 @@ pub const NO_MEMORY: &str =
 const NO_CLIENT_MEMORY: &str = "OOM transactions, watched keys and subscriptions hold all the memory \
                                 that --buffer-bytes and --max-memory allow";
 
-const NO_SHARE: &str = "OOM this application's transactions, watched keys and subscriptions hold its \
-                        share of the memory that --buffer-bytes and --max-memory allow";
+const NO_SHARE: &str = "OOM this application's transactions, watched keys, subscriptions and \
+                        cursors hold its share of the memory that --buffer-bytes and --max-memory allow";
 
 /// A claim of this size is not counted, so ordinary transactions pass whatever others hold.
 const UNCOUNTED_LEN_MAX: usize = 16 << 10;

@@ -34,7 +34,9 @@ pub(crate) struct CursorId(pub(crate) i64);
 pub(crate) struct Owner {
     /// The stored number of the database.
     pub(crate) database: u8,
-    pub(crate) index_id: u64,
+    /// A cursor has one. A reader that names an alias has all of the database, because that may
+    /// have moved.
+    pub(crate) index_ids: Vec<u64>,
     /// `None` if the user may read all keys.
     pub(crate) rights: Option<String>,
 }
@@ -99,7 +101,9 @@ impl Cursor {
     }
 
     fn is_named(&self, owner: &Owner, id: CursorId) -> bool {
-        (self.id == id || self.previous_id == Some(id)) && self.owner == *owner
+        (self.id == id || self.previous_id == Some(id))
+            && (self.owner.database, &self.owner.rights) == (owner.database, &owner.rights)
+            && self.owner.index_ids.iter().all(|index_id| owner.index_ids.contains(index_id))
     }
 
     fn row_len(&self, row: &Row) -> usize {
@@ -177,7 +181,7 @@ impl Cursors {
         cursor.table.rows.shrink_to_fit();
         let len = cursor.table.rows.iter().map(|row| cursor.row_len(row)).sum();
         cursor.claim.grow(len, budget).or(Err(
-            "OOM the rows of this cursor need more memory than connections may hold; LOAD less",
+            "OOM the rows of this cursor need more memory than connections may hold; LOAD less, or end other cursors",
         ))?;
         let mut cursors = self.lock();
         if cursors.iter().filter(|it| it.owner.database == cursor.owner.database).count()
@@ -227,8 +231,11 @@ mod tests {
 
     use super::*;
 
-    const OWNER: Owner = Owner { database: 0, index_id: 1, rights: None };
     const IDLE_MS: u64 = 50;
+
+    fn owner() -> Owner {
+        Owner { database: 0, index_ids: vec![1], rights: None }
+    }
 
     /// Opens a cursor with one key in each page, and returns its id.
     fn open(cursors: &Cursors, keys: &[&str], budget: usize, now: Instant) -> Outcome<CursorId> {
@@ -247,13 +254,13 @@ mod tests {
             Aggregation::parse(&args, schema).unwrap().run(vec![answer], schema, 0, resources);
         let options = CursorOptions { count: 1, idle_ms: IDLE_MS };
         let budget = &Arc::new(ClientBudget::new(budget));
-        cursors.open(OWNER, table.unwrap(), options, Protocol::Resp2, budget, now)?;
+        cursors.open(owner(), table.unwrap(), options, Protocol::Resp2, budget, now)?;
         Ok(cursors.lock().last().unwrap().id)
     }
 
     fn read_of(id: CursorId, nonce: Option<u64>) -> Read {
         Read {
-            owner: OWNER,
+            owner: owner(),
             id,
             count: None,
             protocol: Protocol::Resp2,
@@ -290,7 +297,7 @@ mod tests {
         assert_eq!(page_in(cursors.read(&read_of(id, Some(7)), now)).reply, page.reply);
         assert!(cursors.read(&read_of(id, Some(8)), now).is_none());
         assert!(cursors.read(&read_of(id, None), now).is_none());
-        assert!(cursors.delete(&OWNER, id));
+        assert!(cursors.delete(&owner(), id));
         assert!(cursors.lock().is_empty());
     }
 

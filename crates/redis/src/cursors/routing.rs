@@ -1,8 +1,8 @@
 //! Reads and deletes a cursor at whichever server has it, and answers the others' requests.
 //!
 //! ```text
-//! cursor-read   <database> <index> <rights> <id> <nonce> <count> <protocol> <length>
-//! cursor-delete <database> <index> <rights> <id>
+//! cursor-read   <database> <index,…> <rights> <id> <nonce> <count> <protocol> <length>
+//! cursor-delete <database> <index,…> <rights> <id>
 //! ```
 //!
 //! The rights are `*` for all keys, and otherwise `=` and their text. The count 0 means the cursor's
@@ -43,12 +43,14 @@ fn parse<T: FromStr>(word: &[u8]) -> Option<T> {
 
 fn words_of(owner: &Owner, id: CursorId) -> Vec<Arg<'static>> {
     let rights = owner.rights.as_ref().map_or("*".to_owned(), |text| format!("={text}"));
-    vec![word(owner.database), word(owner.index_id), word(rights), word(id.0)]
+    let index_ids = Vec::from_iter(owner.index_ids.iter().map(u64::to_string)).join(",");
+    vec![word(owner.database), word(index_ids), word(rights), word(id.0)]
 }
 
-fn cursor_in([database, index_id, rights, id]: &[Arg<'_>; 4]) -> Option<(Owner, CursorId)> {
+fn cursor_in([database, index_ids, rights, id]: &[Arg<'_>; 4]) -> Option<(Owner, CursorId)> {
     let rights = str::from_utf8(rights).ok()?.strip_prefix('=').map(str::to_owned);
-    let owner = Owner { database: parse(database)?, index_id: parse(index_id)?, rights };
+    let index_ids = index_ids.split(|byte| *byte == b',').map(parse).collect::<Option<_>>()?;
+    let owner = Owner { database: parse(database)?, index_ids, rights };
     Some((owner, CursorId(parse(id)?)))
 }
 

@@ -41,6 +41,8 @@ struct Stored<'a> {
     /// The field of a hash that has it.
     member: Cow<'a, [u8]>,
     form: Form,
+    /// Whether JSON's `null` counts as missing, as in a `SORTABLE` field that was not loaded.
+    lacks_null: bool,
 }
 
 /// How a returned text becomes a value.
@@ -80,7 +82,12 @@ pub(super) struct Loader<'a> {
 impl Stored<'_> {
     fn of_field(field: &Field, text_form: Form) -> Self {
         let form = if matches!(field.kind, Kind::Numeric) { Form::Number } else { text_form };
-        Self { name: field.name.clone().into(), member: field.identifier.clone().into(), form }
+        Self {
+            name: field.name.clone().into(),
+            member: field.identifier.clone().into(),
+            form,
+            lacks_null: false,
+        }
     }
 }
 
@@ -106,7 +113,12 @@ impl<'a> Loader<'a> {
     /// Adds what `LOAD` names.
     pub(super) fn add(&mut self, column: Column, identifier: &'a [u8], schema: &Schema) {
         let stored = |form| {
-            Source::Stored(Stored { name: identifier.into(), member: identifier.into(), form })
+            Source::Stored(Stored {
+                name: identifier.into(),
+                member: identifier.into(),
+                form,
+                lacks_null: false,
+            })
         };
         let is_number =
             |field: &Field| field.identifier == identifier && matches!(field.kind, Kind::Numeric);
@@ -126,7 +138,8 @@ impl<'a> Loader<'a> {
     pub(super) fn add_implied(&mut self, column: Column, field: &Field, schema: &Schema) {
         let is_lowercase = schema.sorts_without_case(field) && !self.has_whole_document;
         let form = if is_lowercase { Form::Lowercase } else { Form::Text };
-        self.sources.push((column, Source::Stored(Stored::of_field(field, form))));
+        let stored = Stored { lacks_null: field.is_sortable, ..Stored::of_field(field, form) };
+        self.sources.push((column, Source::Stored(stored)));
     }
 
     /// Notes that a step reads a column.
@@ -155,8 +168,10 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    pub(super) fn is_lowercase(&self, column: Column) -> bool {
-        self.stored_in(column).is_some_and(|stored| matches!(stored.form, Form::Lowercase))
+    /// Returns whether a column has a `SORTABLE` field in the form that Redis keeps for sorting.
+    pub(super) fn is_normalized(&self, column: Column) -> bool {
+        self.stored_in(column)
+            .is_some_and(|it| matches!(it.form, Form::Lowercase) || (it.lacks_null && self.is_json))
     }
 
     fn stored(&self) -> impl Iterator<Item = (Column, &Stored<'a>)> {
@@ -292,7 +307,10 @@ impl<'a> Loader<'a> {
                 self.sources.get(index.ok()?)
             });
             let Some((column, Source::Stored(stored))) = source else { continue };
-            let value = text.as_ref().map_or(Some(Value::Null), |it| stored.form.value_of(it));
+            let value = match text {
+                Some(text) => stored.form.value_of(text),
+                None => (!stored.lacks_null).then_some(Value::Null),
+            };
             value.into_iter().for_each(|value| row.set(*column, value));
         }
         if let Some((_, Some(document))) = hit.content.iter().find(|(name, _)| name == ROOT) {

@@ -33,6 +33,8 @@ pub(super) struct Planner<'a, 's> {
     /// The columns of the present rows.
     column_count: usize,
     is_grouped: bool,
+    /// The columns whose lists a reducer has made.
+    lists: Vec<Column>,
 }
 
 impl Plan<'_> {
@@ -46,7 +48,7 @@ impl Plan<'_> {
 impl<'a, 's> Planner<'a, 's> {
     pub(super) fn new(schema: &'s Schema) -> Self {
         let plan = Plan { loader: Loader::new(schema), steps: Vec::new(), shown: Vec::new() };
-        Self { plan, schema, column_count: 0, is_grouped: false }
+        Self { plan, schema, column_count: 0, is_grouped: false, lists: Vec::new() }
     }
 
     pub(super) fn add_distance(&mut self, name: &[u8]) {
@@ -119,8 +121,8 @@ impl<'a, 's> Planner<'a, 's> {
     }
 
     fn load(&mut self, identifier: &'a [u8], name: &[u8]) {
-        // As in Redis, `LOAD` replaces no property, except one in small letters by the stored one.
-        if self.find(name).is_none_or(|column| self.plan.loader.is_lowercase(column)) {
+        // As in Redis, `LOAD` replaces no property, except a normalized one by the stored one.
+        if self.find(name).is_none_or(|column| self.plan.loader.is_normalized(column)) {
             let column = self.define(name);
             self.plan.loader.add(column, identifier, self.schema);
         }
@@ -168,7 +170,10 @@ impl<'a, 's> Planner<'a, 's> {
     fn group(&mut self, names: &[&[u8]], clauses: &[ReduceClause<'_>]) -> Result<Grouping> {
         let keys = names.iter().map(|name| self.read(name)).collect::<Result<_>>()?;
         let reducers = clauses.iter().map(|it| Reducer::parse(it, &mut |name| self.read(name)));
-        let reducers = reducers.collect::<Result<_>>()?;
+        let reducers: Vec<_> = reducers.collect::<Result<_>>()?;
+        let reducers = Vec::from_iter(reducers.into_iter().map(|it| it.with_items_of(&self.lists)));
+        let results = (names.len()..).map(Column).zip(&reducers);
+        self.lists = results.filter(|(_, it)| it.makes_list(&self.lists)).map(|it| it.0).collect();
 
         self.plan.shown.clear();
         self.column_count = 0;

@@ -26,6 +26,8 @@ pub(super) enum Reducer {
     FirstValue(Column, Option<SortKey>),
     /// A function of all values in a column.
     Of(Column, Summary),
+    /// A function of the items of all lists in a column.
+    OfItems(Column, Summary),
 }
 
 /// A function of some values.
@@ -83,6 +85,28 @@ impl Reducer {
         Ok(reducer)
     }
 
+    /// Lets it take the items of `lists`, the columns whose lists a reducer has made. As in Redis, a
+    /// list from `APPLY` stays one value.
+    pub(super) fn with_items_of(self, lists: &[Column]) -> Self {
+        match self {
+            Self::Of(column, summary) if summary.takes_items() && lists.contains(&column) => {
+                Self::OfItems(column, summary)
+            }
+            _ => self,
+        }
+    }
+
+    /// Returns whether its result belongs to the `lists` of the next step.
+    pub(super) fn makes_list(&self, lists: &[Column]) -> bool {
+        match self {
+            Self::Count => false,
+            Self::FirstValue(column, _) => lists.contains(column),
+            Self::Of(_, summary) | Self::OfItems(_, summary) => {
+                matches!(summary, Summary::ToList | Summary::RandomSample(_))
+            }
+        }
+    }
+
     /// Returns the name of a clause's result. Without `AS` it is the one that Redis makes up.
     pub(super) fn name(clause: &ReduceClause<'_>) -> Vec<u8> {
         if let Some(name) = clause.name {
@@ -106,11 +130,11 @@ impl Reducer {
                 Ok(rows.first().and_then(|row| row.get(column)).cloned().unwrap_or(Value::Null))
             }
             Self::FirstValue(column, Some(key)) => first_by(rows, column, key, meter),
-            Self::Of(column, summary) => {
+            Self::Of(column, summary) | Self::OfItems(column, summary) => {
                 let mut values = Vec::new();
                 for value in rows.iter().filter_map(|row| row.get(column)) {
                     meter.work(value.memory_len())?;
-                    let items = if summary.takes_items() {
+                    let items = if matches!(self, Self::OfItems(..)) {
                         value.items()
                     } else {
                         std::slice::from_ref(value)
@@ -138,7 +162,7 @@ fn first_by(rows: &[&Row], column: Column, key: SortKey, meter: &mut Meter<'_>) 
 }
 
 impl Summary {
-    /// Returns whether each item of a list counts as a value, as in Redis.
+    /// Returns whether each item of a reducer's list counts as a value, as in Redis.
     fn takes_items(self) -> bool {
         matches!(self, Self::StandardDeviation | Self::Quantile(_) | Self::ToList)
     }

@@ -67,7 +67,7 @@ impl TalliedGrouping {
                 let position = measures.iter().position(|it| *it == column)?;
                 Some(Reading::Of(position, function_of(summary)?))
             }
-            Reducer::FirstValue(..) => None,
+            Reducer::FirstValue(..) | Reducer::OfItems(..) => None,
         };
         let readings = grouping.reducers.iter().map(reading_of).collect::<Option<_>>()?;
 

@@ -51,6 +51,10 @@ use shared::SharedIndex;
 /// The records of one step, which takes about a millisecond.
 const STEP_COUNT_MAX: usize = 128;
 
+/// A step for added fields makes up to so many listings to find a document. Each may have
+/// thousands of other keys.
+const EMPTY_LISTING_COUNT_MAX: usize = 16;
+
 /// A server's records of the index's database.
 pub trait Source {
     /// Returns some names of a slot's keys from a cursor on, and the next cursor unless they are
@@ -120,6 +124,7 @@ pub struct LiveIndex {
     backlog: Mutex<Backlog>,
     index: SharedIndex,
     occupancy: Mutex<Occupancy>,
+    last_glance: Mutex<Summary>,
     /// The searches that wait for the backlog's lock.
     waiting_count: AtomicUsize,
     /// The memory of index and backlog after the last step.
@@ -145,6 +150,7 @@ impl LiveIndex {
             backlog: Mutex::new(backlog),
             index: SharedIndex::new(schema),
             occupancy: Mutex::default(),
+            last_glance: Mutex::default(),
             waiting_count: AtomicUsize::new(0),
             memory_len: AtomicUsize::new(0),
         }
@@ -305,18 +311,22 @@ impl LiveIndex {
         Progress::Done
     }
 
-    /// Counts a view's documents, and those that are left out. Unlike [`summary`](Self::summary) it
-    /// does not wait for a build.
+    /// Counts a view's documents, and those that are left out. It never waits: while a change has
+    /// the index's lock or waits for it, the counts are those of the last call.
     #[must_use]
-    pub fn count(&self, view: &View<'_>) -> Summary {
-        Summary { memory_len: self.memory_len() as u64, ..self.index.summary(view) }
+    pub fn glance(&self, view: &View<'_>) -> Summary {
+        if let Some(summary) = self.index.try_summary(view) {
+            *lock(&self.last_glance) = summary;
+        }
+        Summary { memory_len: self.memory_len() as u64, ..lock(&self.last_glance).clone() }
     }
 
     /// Describes a view's part of the index, as far as it is built.
     #[must_use]
     pub fn summary(&self, view: &View<'_>) -> Summary {
         let unfinished_count = self.await_backlog().unfinished_count(view.has_slot) as u64;
-        Summary { unfinished_count, ..self.count(view) }
+        let memory_len = self.memory_len() as u64;
+        Summary { unfinished_count, memory_len, ..self.index.summary(view) }
     }
 
     /// Moves the notes into the backlog, with the hashes that have lost a field.
@@ -351,8 +361,19 @@ impl LiveIndex {
         has_slot: HasSlot<'_>,
         source: &dyn Source,
     ) -> bool {
-        let places = self.list_from(&mut backlog.unextended, has_slot, source);
-        places.map(|places| backlog.extend(places)).is_some()
+        // `FT.ALTER` waits for this, and most slots of a small index are empty.
+        let mut has_listed = false;
+        for _ in 0..EMPTY_LISTING_COUNT_MAX {
+            let Some(places) = self.list_from(&mut backlog.unextended, has_slot, source) else {
+                break;
+            };
+            has_listed = true;
+            if !places.is_empty() {
+                backlog.extend(places);
+                break;
+            }
+        }
+        has_listed
     }
 
     /// Advances the cursor of a wanted slot, if there is one, and returns the documents passed.

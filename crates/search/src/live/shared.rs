@@ -58,8 +58,13 @@ impl SharedIndex {
     /// Returns how many documents the index has, unless that needs a wait.
     pub(super) fn try_document_count(&self) -> Option<u64> {
         let all = View { has_slot: &|_| true, has_key: None, now_ms: 0 };
-        let summary = self.index.try_read().ok()?.summary(&all);
+        let summary = self.try_summary(&all)?;
         Some(summary.document_count + summary.failure_count)
+    }
+
+    /// Describes the index without the deferred changes, unless that needs a wait.
+    pub(super) fn try_summary(&self, view: &View<'_>) -> Option<Summary> {
+        Some(self.index.try_read().ok()?.summary(view))
     }
 
     pub(super) fn has_slow_search(&self) -> bool {

@@ -36,6 +36,8 @@ pub(super) struct Parser<'a> {
     pub(super) distance: Option<Distance>,
     /// A part of the query that servers of 0.1.16 cannot parse, or read in another way.
     pub(super) novelty: Option<&'static str>,
+    /// The offset of the last word that begins an operand, where 0.1.16 continues a row of words.
+    pub(super) row_break: Option<usize>,
     named_field_count: usize,
     depth: usize,
     /// The operands so far that stand at `depth`.
@@ -72,6 +74,7 @@ pub(crate) fn parse(
         settings,
         distance: None,
         novelty: None,
+        row_break: None,
         named_field_count: 0,
         depth: 0,
         operand_count: 0,
@@ -144,10 +147,19 @@ impl<'a> Parser<'a> {
         }
     }
 
+    fn is_at_row_break(&mut self) -> bool {
+        self.scanner.peek_token();
+        self.row_break == Some(self.scanner.offset)
+    }
+
     fn any_of(&mut self, part: impl Fn(&mut Self) -> Result<Option<Node>>) -> Result<Option<Node>> {
+        let begins_in_row = self.is_at_row_break();
         let mut nodes = Vec::from_iter(part(self)?);
         while self.scanner.take_sign(b'|') {
             nodes.extend(part(self)?);
+            if begins_in_row || self.is_at_row_break() {
+                self.novelty = Some("a | beside several terms without parentheses");
+            }
         }
         Ok(if nodes.len() < 2 { nodes.pop() } else { Some(Node::Or(nodes)) })
     }
@@ -221,7 +233,7 @@ impl<'a> Parser<'a> {
             Dialect::One => self.all_of(texts, reach),
             Dialect::Two => self.all_of(texts, binds_tightly),
         };
-        if self.operand_count > 1 {
+        if self.operand_count > 1 || self.is_at_row_break() {
             self.novelty.get_or_insert("a - or @field: before several terms without parentheses");
         }
         node

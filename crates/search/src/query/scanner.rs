@@ -34,7 +34,11 @@ impl<'a> Scanner<'a> {
         loop {
             match Token::at(self.rest(), self.dialect) {
                 Some(found) => return found,
-                None => self.has_skipped_quote |= self.take_len(1) == b"'",
+                None => {
+                    let before = self.offset.checked_sub(1).and_then(|at| self.text.get(at));
+                    let is_apostrophe = before.is_some_and(|byte| is_in_word(*byte));
+                    self.has_skipped_quote |= self.take_len(1) == b"'" && !is_apostrophe;
+                }
             }
         }
     }

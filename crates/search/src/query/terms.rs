@@ -27,6 +27,19 @@ impl<'a> Parser<'a> {
 
     /// Parses a term or a star. In dialect 1 plain words in a row are one operand.
     pub(super) fn terms(&mut self, texts: &Texts) -> Result<Option<Node>> {
+        let is_phrase = self.scanner.peek_token().plain_form() == Some(Form::Quoted);
+        let node = self.first_terms(texts)?;
+        if self.settings.dialect == Dialect::One
+            && !is_phrase
+            && matches!(self.scanner.peek_token(), Token::Term(_))
+            && self.scanner.rest().first().is_some_and(|byte| words::is_in_word(*byte))
+        {
+            self.row_break = Some(self.scanner.offset);
+        }
+        Ok(node)
+    }
+
+    fn first_terms(&mut self, texts: &Texts) -> Result<Option<Node>> {
         let next = self.scanner.peek_token();
         self.check_supported()?;
         match next {
@@ -81,9 +94,16 @@ impl<'a> Parser<'a> {
     }
 
     /// Returns the bytes that a term stands for. A parameter's backslashes count too.
-    pub(super) fn text_of(&self, term: Term<'_>) -> Result<Vec<u8>> {
-        let is_parameter = term.form == Form::Parameter;
-        Ok(unescape(if is_parameter { self.scanner.value_of(term.text)? } else { term.text }))
+    pub(super) fn text_of(&mut self, term: Term<'_>) -> Result<Vec<u8>> {
+        if term.form != Form::Parameter {
+            return Ok(unescape(term.text));
+        }
+        let value = self.scanner.value_of(term.text)?;
+        let text = unescape(value);
+        if text != value {
+            self.novelty = Some("a parameter with a backslash");
+        }
+        Ok(text)
     }
 
     fn term(&mut self, term: Term<'_>, texts: &Texts) -> Result<Option<Node>> {

@@ -411,3 +411,22 @@ fn a_new_index_waits_for_room_and_a_built_one_follows_its_records_without_any_r1
     let request = records.request(&words_of("*")).unwrap();
     assert_eq!(records.search(&records.whole(&request)).unwrap().total, 2);
 }
+
+#[test]
+fn a_glance_does_not_wait_behind_a_change_that_waits_for_a_slow_search_r124() {
+    let records = Records::new(&words_of("SCHEMA n NUMERIC"));
+    (0..1000).for_each(|number| records.put(&format!("doc:{number}"), numbered(number), None));
+    let view = &records.view();
+    records.catch_up(view).unwrap();
+    let index = &records.index;
+    assert_eq!(index.glance(view).document_count, 1000);
+    let schema = &Arc::new(Schema::parse(&slices(&words_of("SCHEMA n NUMERIC t TAG"))).unwrap());
+    std::thread::scope(|scope| {
+        during_slow_search(&records, || {
+            scope.spawn(|| index.extend(schema));
+            // Once the change waits, two views get the same counts.
+            let none = &View { has_slot: &|_| false, ..*view };
+            while index.glance(view).document_count != index.glance(none).document_count {}
+        });
+    });
+}

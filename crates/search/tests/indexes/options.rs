@@ -209,14 +209,28 @@ fn what_the_last_release_cannot_parse_is_named_r48() {
         assert_eq!(schema.unwrap().novelty(), expected);
     }
     let records = texts();
-    for query in ["(-red) cu* @n>1", "-(red cu*)", "@t:(red|cup) @n>1", "@t:red cup 19", "cup -red"]
-    {
+    for query in [
+        "(-red) cu* @n>1",
+        "-(red cu*)",
+        "@t:(red|cup) @n>1",
+        "@t:red cup 19",
+        "cup -red",
+        "@t:(red of cu*)",
+        "red of cu*",
+        "ann's cup",
+        "red cup|tea",
+    ] {
         assert_eq!(request(&records, query, "SCORER BM25STD SORTBY g").novelty(), None, "{query}");
     }
     for (query, options) in [
         ("-red cu* @n>1", ""),
         ("@t:red|cup", ""),
         ("@t:red cu*", "DIALECT 2"),
+        ("@t:red of cup", ""),
+        ("@t:red cu*", ""),
+        ("red the cup|tea", ""),
+        ("tea|red cu*", ""),
+        ("@g:{$p}", "PARAMS 2 p a\\@b"),
         ("covid-19", ""),
         ("'red cup'", ""),
         ("~red", ""),

@@ -108,8 +108,11 @@ pub(crate) fn index_clash(present: &[SavedIndex], index: &SavedIndex) -> Option<
     }
     // An interrupted copy leaves an index that lacks some of its aliases.
     let namesake = present.iter().find(|other| other.name == index.name)?;
-    if namesake.args == index.args && namesake.aliases.is_subset(&index.aliases) {
-        return None;
+    if namesake.args == index.args {
+        let alias = namesake.aliases.difference(&index.aliases).next()?.escape_ascii();
+        return Some(format!(
+            "in Ringcask it has the further alias {alias}, which may be another program's. If it is not, send FT.ALIASDEL {alias} to Ringcask"
+        ));
     }
     Some(format!(
         "Ringcask has another definition under this name, which may be another program's. If it is not, send FT.DROPINDEX {} to Ringcask. Otherwise give each program an application",

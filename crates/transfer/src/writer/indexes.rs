@@ -78,6 +78,8 @@ fn set_aliases(
         && let Some(created) = owner_of(&index.name)
     {
         for alias in created.aliases.difference(&index.aliases) {
+            let name = IndexName::of(index);
+            complain(&format!("note: {name} loses its alias {}", alias.escape_ascii()));
             connection.call(&[b"FT.ALIASDEL", alias], |_| Some(()))?;
         }
     }

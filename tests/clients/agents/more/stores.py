@@ -5,6 +5,7 @@ import zlib
 from unittest import TestCase
 from urllib.parse import urlsplit
 
+import valkey
 from haystack import Document
 from haystack.utils import Secret
 from haystack_integrations.components.retrievers.valkey import ValkeyEmbeddingRetriever
@@ -82,7 +83,7 @@ def haystack_store():
     # The next call only drops the index, and the index of the next store covers all keys.
     store.delete_documents([documents[1].id])
     store.delete_all_documents()
-    expect.assertEqual(store.count_documents(), 0)
+    expect.assertEqual(valkey.from_url(url).execute_command("FT._LIST"), [])
     store.close()
 
 

@@ -268,7 +268,9 @@ impl ApplicationStatus {
             "connections" => "look for a leak, or raise the server's limit",
             "loaded scripts" => "pass values to scripts as arguments, not in their text",
             "disk" | "memory for keys" => "delete keys, or give the servers more",
-            _ => "look for transactions that stay open, and for many subscriptions",
+            _ => {
+                "look for transactions that stay open, for unread cursors, and for many subscriptions"
+            }
         };
         format!(
             "application {} has {} % of its share of the {} at {}: {advice}",

@@ -18,8 +18,8 @@ pub struct IndexStatus {
     pub memory_bytes: u64,
     /// The documents that it leaves out, because a value does not fit its field.
     pub left_out: u64,
-    /// The key of one of those, and what is wrong with it. The ECS gets no keys, and so has `None`.
-    pub example: Option<(String, String)>,
+    /// What is wrong with one of those. That names a field, so the ECS does not get it.
+    pub cause: Option<String>,
     /// Whether a server lacks the memory for it, or cannot read its definition.
     pub is_unloaded: bool,
 }
@@ -35,7 +35,7 @@ impl IndexStatus {
             sum.documents = sum.documents.saturating_add(part.documents);
             sum.memory_bytes = sum.memory_bytes.saturating_add(part.memory_bytes);
             sum.left_out = sum.left_out.saturating_add(part.left_out);
-            sum.example = sum.example.take().or_else(|| part.example.clone());
+            sum.cause = sum.cause.take().or_else(|| part.cause.clone());
             sum.is_unloaded |= part.is_unloaded;
         }
         sums.sort_by(|one, other| (one.database, &one.name).cmp(&(other.database, &other.name)));

@@ -9,7 +9,7 @@ use resp::Writer;
 use search::aggregate::{Aggregation, Resources, Table};
 use search::{Part, Schema};
 
-use super::{args_of, check_level, existing, find, writer_for};
+use super::{args_of, check_level, existing, writer_for};
 use crate::base::failure::{Failure, Outcome};
 use crate::base::memory_limits::check_request;
 use crate::call::Call;
@@ -172,14 +172,20 @@ pub(super) fn hybrid_in_run(
 
 fn owner_of(definition: &Definition, cx: &Context<'_>) -> Owner {
     let rights = cx.inquiry().limited_rights().map(str::to_owned);
-    Owner { database: definition.database, index_id: definition.id, rights }
+    Owner { database: definition.database, index_ids: vec![definition.id], rights }
 }
 
 /// Returns what arguments 1 and 2 name, unless the index is gone.
 fn cursor_of(call: &Call<'_>, cx: &Context<'_>) -> Outcome<Option<(Owner, CursorId)>> {
     check_level(Some("FT.CURSOR"), &cx.inquiry())?;
     let id = CursorId(call.integer(2)?);
-    Ok(find(call, &cx.inquiry())?.map(|definition| (owner_of(&definition, cx), id)))
+    let catalog = cx.session.shared.indexes.read(cx.servers(), call.cx)?;
+    let Some(definition) = catalog.find(call.cx.database, call.arg(1)) else { return Ok(None) };
+    let mut owner = owner_of(&definition, cx);
+    if definition.name != call.arg(1) {
+        owner.index_ids = catalog.of_database(call.cx.database).map(|it| it.id).collect();
+    }
+    Ok(Some((owner, id)))
 }
 
 /// `FT.CURSOR READ index id [COUNT count]`.

@@ -23,8 +23,8 @@ use crate::waiters::clients::Alarm;
 /// `FT.ALTER` waits so long for its fields, which is less than the usual timeouts of clients.
 const BUILD_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The pause between two looks at the index meanwhile.
-const BUILD_PAUSE: Duration = Duration::from_millis(10);
+/// The pause between two looks at the index meanwhile. A server checks its memory every 10 ms.
+const BUILD_PAUSE: Duration = Duration::from_millis(25);
 
 const UNKNOWN_INDEX: &str = "Unknown index name";
 const ALIAS_EXISTS: &str = "Alias already exists";
@@ -65,22 +65,57 @@ pub(super) fn alter(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>)
         }
         Ok(())
     })?;
-    await_fields(&new, cx);
+    if is_unloaded_soon(&new, cx) {
+        take_back(&old, &new, call, cx)?;
+        let name = new.name.escape_ascii();
+        let problem = "needs more memory than --max-memory leaves, so no field was added";
+        return Err(format!("OOM the index {name} {problem}; it is built again").into());
+    }
     conclude(Act::new("FT.ALTER").quoting(&new.name), call, cx, out);
     Ok(())
 }
 
-/// Waits a while until the primaries have indexed the fields. The change is stored in any case.
-fn await_fields(definition: &Definition, cx: &mut Context<'_>) {
+/// Waits a while until the primaries have indexed the fields. Returns whether one of them has
+/// unloaded the index instead.
+fn is_unloaded_soon(definition: &Definition, cx: &mut Context<'_>) -> bool {
     let begun_at = Instant::now();
     let question = IndexQuestion { definition, rights: None, hidden_keys: &[] };
+    let mut was_built = false;
     while begun_at.elapsed() < BUILD_WAIT_MAX
         && let Ok(summary) = cx.servers().caches().indexes().summary(question)
-        && summary.unfinished_count > 0
-        && !summary.is_freed
     {
+        // A server checks its memory a moment after the build.
+        if summary.is_freed || (was_built && summary.unfinished_count == 0) {
+            return summary.is_freed;
+        }
+        was_built = summary.unfinished_count == 0;
         cx.connection.await_alarm(&Alarm::default(), BUILD_PAUSE);
     }
+    false
+}
+
+/// Replaces an index by one with the `old` fields, which would otherwise stay unloaded for good. That
+/// has another id, because the revision of an id never falls.
+fn take_back(
+    old: &Definition,
+    new: &Definition,
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+) -> Outcome<()> {
+    let id = fastrand::u64(..);
+    changes::change(call.cx.database, call.cx, cx, |definitions| {
+        match definitions.iter_mut().find(|it| it.id == new.id) {
+            Some(present) if present.args == new.args => {
+                *present =
+                    Arc::new(Definition { id, aliases: present.aliases.clone(), ..old.clone() });
+                Ok(())
+            }
+            Some(_) => {
+                Err("OOM the fields are added, but the index no longer fits into memory".into())
+            }
+            None => Ok(()),
+        }
+    })
 }
 
 /// What a command does with an alias that another index has.
