@@ -12,7 +12,7 @@ use node::Node;
 use redis::indexes::{Definition, failure_of};
 use redis::memory_limits::request_len_max;
 use search::schema::KeyType;
-use search::{LiveIndex, Progress, Request, Scope, Search, Source as _, Summary, View};
+use search::{Hit, LiveIndex, Progress, Request, Scope, Search, Source as _, Summary, View};
 
 use super::copies::{IndexedCopies, timer};
 use super::question::{IndexAnswer, IndexTask, QuestionHead};
@@ -148,6 +148,10 @@ impl Asked<'_> {
         let len_max = len_max.min(self.head.len_max.unwrap_or(usize::MAX));
         let search = Search { request, view, scope, is_late: &timer(SEARCH_MAX), len_max };
         let mut part = index.search(&search, &records.for_search(len_max))?;
+        // Their bytes need as much again. `RETURN` can make hits far larger than their documents.
+        if part.hits.iter().map(Hit::memory_len).sum::<usize>() > len_max / 2 {
+            return Err(search::Error::TooLarge);
+        }
         if !self.may_send_nulls {
             part.drop_nulls();
         }

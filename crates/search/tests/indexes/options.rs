@@ -213,7 +213,7 @@ fn what_the_last_release_cannot_parse_is_named_r48() {
         "(-red) cu* @n>1",
         "-(red cu*)",
         "@t:(red|cup) @n>1",
-        "@t:red cup 19",
+        "@t:red cup",
         "cup -red",
         "@t:(red of cu*)",
         "red of cu*",
