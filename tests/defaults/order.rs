@@ -91,13 +91,14 @@ fn a_spread_pipeline_shares_one_commit_and_a_pinned_or_relaxed_one_needs_no_vote
     let cluster = cluster_of(3);
     let costs = |database| {
         let mut connection = connect(&cluster.servers[0], database);
-        rises(&cluster, ["groups", "group_members", "votes_cast"], || {
+        rises(&cluster, ["groups", "group_members", "votes_cast", "transactions_committed"], || {
             set_keys(&mut connection, 100)
         })
     };
-    assert_eq!(costs(PINNED), [0, 0, 0]);
-    assert_eq!(costs(RELAXED), [0, 0, 0]);
-    let [group_count, member_count, _] = costs(SPREAD);
+    // Their writes share batches at the primaries, which count as groups.
+    assert_eq!(costs(PINNED)[2..], [0, 0]);
+    assert_eq!(costs(RELAXED)[2..], [0, 0]);
+    let [group_count, member_count, ..] = costs(SPREAD);
     assert_eq!([group_count, member_count], [1, 100]);
 }
 

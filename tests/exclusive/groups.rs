@@ -34,6 +34,33 @@ fn a_burst_of_300_enqueues_shares_commits_and_each_is_done_once_r66() {
 }
 
 #[test]
+fn a_thousand_pushes_of_50_clients_share_commits_and_records_at_any_server_r197() {
+    let shim = Shim::new();
+    let cluster = slow_cluster(&shim, Setup::steady(3).with_ecs(&["--pin=0"]));
+    let primary = &cluster.servers[cluster.primary("any")];
+    let replica = &cluster.servers[(cluster.primary("any") + 1) % 3];
+    let push = ["LPUSH", "queue", &"x".repeat(400)];
+    for (round, server) in [primary, replica].into_iter().enumerate() {
+        let counts = || ["groups", "group_members", "disk_bytes"].map(|it| count(primary, it));
+        let before = counts();
+        let mut clients: Vec<_> = (0..50).map(|_| Resp::connect(server.address())).collect();
+        let mut lengths = BTreeSet::new();
+        for _ in 0..20 {
+            clients.iter_mut().for_each(|client| client.send(&push));
+            lengths.extend(clients.iter_mut().map(|it| it.gist()[1..].parse::<usize>().unwrap()));
+        }
+        assert_eq!(lengths, (round * 1000 + 1..=round * 1000 + 1000).collect());
+        let after = counts();
+        let [groups, members, len] = [0, 1, 2].map(|index| after[index] - before[index]);
+        let commit_count = 1000 - members + groups;
+        assert!(commit_count <= 200, "{commit_count} commits in round {round}");
+        // Alone, a push writes its list's head and half of its buffer again, or a path of pages.
+        assert!(len <= 1000 * 900, "{len} bytes in round {round}");
+    }
+    assert_eq!(count(primary, "transactions_committed"), 0);
+}
+
+#[test]
 fn a_pipeline_of_1000_transactions_or_mixed_writes_takes_few_commits_r68() {
     let cluster = Cluster::steady(3);
     let server = &cluster.servers[0];
@@ -53,7 +80,7 @@ fn a_pipeline_of_1000_transactions_or_mixed_writes_takes_few_commits_r68() {
 
 /// It is exclusive because an open vote counts as stuck after two seconds.
 #[test]
-fn a_blocked_client_that_goes_while_its_group_waits_takes_no_element_r67() {
+fn a_blocked_client_that_goes_while_its_pop_waits_takes_no_element_r57() {
     let shim = Shim::new();
     let cluster = slow_cluster(&shim, Setup::steady(3));
     // The first server is only a replica here. With its syncs held it may not answer `info`.
@@ -68,7 +95,7 @@ fn a_blocked_client_that_goes_while_its_group_waits_takes_no_element_r67() {
 
     let mut worker = Resp::connect(server.address());
     worker.send(&["BRPOP", &keys[0], "0"]);
-    eventually("the worker's group waits", || count(server, "group_members_waiting") == 1);
+    eventually("the pop waits for the lock", || count(server, "writes_throttled") == 1);
     drop(worker);
     shim.hold_syncs(false);
     assert!(producer.reply().starts_with(b"*2"));

@@ -94,6 +94,15 @@ pub enum Condition {
     Version(Lsn),
 }
 
+/// When the value of a put expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deadline {
+    /// At this many milliseconds since 1970-01-01 UTC.
+    At(u64),
+    /// This many milliseconds after the put is executed, however long it waits.
+    After(u64),
+}
+
 /// A client's operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask {
@@ -118,6 +127,16 @@ pub enum Ask {
         ttl_ms: u64,
         /// The condition, if any.
         condition: Option<Condition>,
+        /// The client's id and number, for retries (R24).
+        request: Option<(u64, u64)>,
+    },
+    /// Stores a value for a client that learns neither the key's former state nor its new version.
+    /// So the put may share its lsn with other writes (R197).
+    BlindPut {
+        /// The value.
+        value: Bytes,
+        /// When the value expires.
+        deadline: Option<Deadline>,
         /// The client's id and number, for retries (R24).
         request: Option<(u64, u64)>,
     },
@@ -351,6 +370,9 @@ pub enum Event {
     },
     /// A waiting script may run now: the answer to [`Action::WantTurn`].
     Turn,
+    /// Seal the open batches that are due. The host sends this when the server
+    /// [has one](crate::Server::has_due_batch).
+    SealDue,
     /// The value that [`Action::Read`] asked for.
     ReadDone {
         /// The ticket of the read.
@@ -447,6 +469,9 @@ pub enum Action {
     WantTurn,
     /// Send the steps of a settlement in the background, and those of the rounds that follow.
     Settle(Settlement),
+    /// These operations have run in this order, and share an atomic batch. Only builds for tests
+    /// report that, for the simulator's checks.
+    Sealed(Vec<(OpId, Reply)>),
     /// Answer a client.
     Reply(OpId, Reply),
     /// Read the newest published value of a key, and then report [`Event::ReadDone`].

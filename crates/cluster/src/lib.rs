@@ -80,8 +80,8 @@ mod write;
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
 pub use config::{Config, ConfigError};
 pub use event::{
-    Action, Ask, Cause, Condition, Event, Link, OpId, PageTicket, ReadTicket, Refusal, Reply,
-    StopReason, WriteOutcome,
+    Action, Ask, Cause, Condition, Deadline, Event, Link, OpId, PageTicket, ReadTicket, Refusal,
+    Reply, StopReason, WriteOutcome,
 };
 pub use heartbeats::Heartbeats;
 pub use history::backup_label::BackupLabel;
@@ -104,14 +104,14 @@ pub use mutant::is_planted;
 pub use mutants::{
     APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, ELASTIC_MUTANTS, EXPIRY_MUTANTS,
     FEED_MUTANTS, FORM_MUTANTS, GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS,
-    HISTORY_MUTANTS, LINEAGE_MUTANTS, LISTING_MUTANTS, MEMORY_MUTANTS, MUTANTS, Planted,
-    RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    HISTORY_MUTANTS, LINEAGE_MUTANTS, LISTING_MUTANTS, MEMORY_MUTANTS, MUTANTS, OPEN_BATCH_MUTANTS,
+    Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
 pub use router::write_counts::WriteCounts;
 pub use server::{
-    Identity, ListMark, ListState, Notice, Role, Server, SlotStatus, TransactionCounts,
-    Verification, Waits,
+    BatchCounts, Identity, ListMark, ListState, Notice, Role, Server, SlotStatus,
+    TransactionCounts, Verification, Waits,
 };
 pub use server::{LeaveObstacle, UnfinishedCopy};
 pub use slot_copies::SlotCopy;

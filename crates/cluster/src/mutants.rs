@@ -469,6 +469,18 @@ pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
     ("a lost write in a group", "R68"),
 ];
 
+/// Defects of the batches that writes share at their primary.
+pub const OPEN_BATCH_MUTANTS: &[(&str, &str)] = &[
+    ("a write that misses its open batch", "R197"),
+    ("a watch that misses its open batch", "R197"),
+    ("a read of an open batch answered at once", "R197"),
+    ("a client left without an entry", "R197"),
+    ("a request executed again in its open batch", "R197"),
+    ("a synced write in a relaxed batch", "R197"),
+    ("a lock granted beside an open batch", "R198"),
+    ("keys listed before an open renewal", "R198"),
+];
+
 /// Defects of the ways of execution. Tests of single state machines and simulated queues find them.
 const EXECUTION_MUTANTS: &[(&str, &str)] = &[
     ("a read of several keys that is not validated", "R87"),
@@ -616,6 +628,7 @@ impl Planted {
             GROUP_MUTANTS,
             LOST_FOLDER_MUTANTS,
             GROUP_COMMIT_MUTANTS,
+            OPEN_BATCH_MUTANTS,
             ELASTIC_MUTANTS,
             EXPIRY_MUTANTS,
             EXECUTION_MUTANTS,

@@ -1,8 +1,8 @@
 //! Updates: functions from records to changes and a reply, such as adding to a counter, a
 //! transaction or a script.
 //!
-//! The slot's primary runs an update in the same step in which it appends the changes, on the newest
-//! records, even pending ones. So nothing comes between reading and writing, and nobody has to try
+//! The slot's primary runs an update under its lock, on the newest records, even those that are not
+//! committed or not appended yet. So nothing comes between reading and writing, and nobody has to try
 //! again, however many clients change a key.
 
 use std::fmt;
@@ -41,6 +41,17 @@ pub trait Compute: fmt::Debug + Send + Sync {
 
     /// Returns whether the update may hold its primary's lock for long.
     fn may_run_long(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the update may run on an open batch, and join it (R197). It must then only
+    /// read and write values, and show no version.
+    fn may_share_batch(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the update is the try of a blocked client that has gone (R57).
+    fn is_abandoned(&self) -> bool {
         false
     }
 

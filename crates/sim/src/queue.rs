@@ -22,6 +22,8 @@ pub enum What {
     Hear { node: usize, boot: u32 },
     /// The server's machine may run a script that waits.
     Turn { node: usize, boot: u32 },
+    /// The server's machine seals the open batches that are due.
+    SealDue { node: usize, boot: u32 },
     /// A writer of the load sends its next write.
     Bulk { writer: usize },
     /// The server's gossip is told that time has passed.

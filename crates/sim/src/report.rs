@@ -77,6 +77,8 @@ pub struct Report {
     pub transactions: u64,
     /// Requests that were executed in a group of two or more.
     pub members: u64,
+    /// Writes that have shared a batch at their primary.
+    pub shared_writes: u64,
     /// Events that subscribers have heard.
     pub events: u64,
     /// Keys that were evicted.
@@ -141,6 +143,7 @@ impl Report {
         self.routed += other.routed;
         self.transactions += other.transactions;
         self.members += other.members;
+        self.shared_writes += other.shared_writes;
         self.events += other.events;
         self.evictions += other.evictions;
         self.moments += other.moments;

@@ -298,6 +298,7 @@ impl World {
             | What::Stopping { node, .. }
             | What::Hear { node, .. }
             | What::Turn { node, .. }
+            | What::SealDue { node, .. }
             | What::GossipTick { node, .. }
             | What::WriteDone { node, .. }
             | What::SyncDone { node, .. }
@@ -365,6 +366,7 @@ impl World {
                 self.step(node, cluster::Event::Turn)
             }
             What::Turn { .. } => {}
+            What::SealDue { node, boot } => self.seal_due(node, boot),
             What::Bulk { writer } => self.write_bulk(writer),
             What::GossipTick { node, boot } => self.tick_gossip(node, boot),
             What::Letter { index } => self.letter(index),

@@ -185,6 +185,13 @@ impl Engine {
         file: &DataFile,
     ) -> Option<Entry> {
         let RecordInfo { content, entry, expires_at_ms, request, .. } = *info;
+        // The requests of an atomic batch share its lsn. They are stored without their records only
+        // when the batch is committed, so one whose name is taken need not wait.
+        if content != Content::Key
+            && slot.pending.find(entry.lsn, info.key).is_some_and(|twin| twin.request != request)
+        {
+            return self.publish_in(slot, info, file);
+        }
         let pending = Pending { entry, content, expires_at_ms, request, copy_count: 0 };
         let is_new = slot.pending.insert(info.key, pending);
         if let Some(request) = pending_records::remembered_early(request) {

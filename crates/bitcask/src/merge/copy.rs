@@ -294,7 +294,10 @@ fn relocate_one(engine: &Engine, output: &DataFile, inputs: &[FileId], info: &Re
     let RecordInfo { entry, key, .. } = info;
     let Some(mut slot) = engine.keydir.lock_current(info.generation) else { return };
     let (mut was_pending, mut was_newest) = (None, None);
-    if pending_records::must_relocate(info.content != Content::Remembered) {
+    // The requests of one atomic batch have one name, and only one of them can be pending.
+    let is_other_request = info.content != Content::Key
+        && slot.pending.find(entry.lsn, key).is_some_and(|twin| twin.request != info.request);
+    if pending_records::must_relocate(info.content != Content::Remembered) && !is_other_request {
         was_pending = slot.pending.relocate(key, inputs, entry);
     }
     if info.content == Content::Key && was_pending.is_none() {

@@ -151,3 +151,17 @@ fn no_client_s_request_is_pushed_out_by_those_of_others_r24() {
     // The last one's record is still that of the key.
     assert_eq!(store.stats().request_len, 1_099 * 45);
 }
+
+#[test]
+fn the_requests_of_one_atomic_batch_are_all_kept_without_their_records_r197() {
+    let world = SimWorld::new(1);
+    let store = open_copy(&world);
+    // A learner publishes them at once, and its commit point is lower when it restarts.
+    for client in [7, 8, 9] {
+        store.append_pending(&[Write::request(slot(), Lsn(5), request(client, 1))]).unwrap();
+        assert!(store.publish_pending(slot(), Lsn(5), b""));
+    }
+    let (store, _) = close_and_open(store, &world);
+    assert!(store.publish_pending(slot(), Lsn(5), b""));
+    assert_eq!([7, 8, 9].map(|client| known(&store, client)), [Some((1, 5)); 3]);
+}

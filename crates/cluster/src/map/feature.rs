@@ -25,6 +25,8 @@ pub enum Feature {
     Compaction,
     /// Programs state their versions, and those that are too old for a store are refused (R191).
     StatedVersions,
+    /// An atomic batch may carry the request ids of several clients (R197).
+    SharedBatches,
     /// What searches have gained since 0.1.16: JSON's `null` in a hit, a share of memory, new kinds
     /// of fields and queries, cursors, tallies, `FT.ALTER` and aliases (R174, R176, R195).
     SearchAnswers,
@@ -52,6 +54,7 @@ impl Level {
             | Feature::Compaction
             | Feature::StatedVersions
             | Feature::PreferredPrimaries
+            | Feature::SharedBatches
             | Feature::SearchAnswers => Self::FENCES,
         }
     }

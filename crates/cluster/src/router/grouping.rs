@@ -45,8 +45,6 @@ pub struct Candidates {
     pub is_group: bool,
     /// Whether they are reads that run as one snapshot. That takes no locks, and nobody joins it.
     pub is_snapshot: bool,
-    /// Whether a primary of the cluster would execute the first without a transaction.
-    pub is_for_primary: bool,
     /// Whether they are the try of a blocked client (R57).
     pub is_blocked: bool,
     /// The id of the group's commit, if this connection leads it (R24).
@@ -96,7 +94,7 @@ pub(super) fn candidates(
     let has_left = waiting.first()?.has_left;
     let snapshot = if has_left { None } else { snapshot_of(candidates, map, settings) };
     let group = if has_left || snapshot.is_some() { None } else { group_of(candidates, map) };
-    let count = snapshot.or(group).or_else(|| shareable_series(waiting, map, settings))?.len();
+    let count = snapshot.or(group).or_else(|| shareable_series(waiting, settings))?.len();
     // Only its own primary can tell whether a lost write was done, and only until the connection
     // commits a higher number there (R24).
     let has_lost =
@@ -108,7 +106,6 @@ pub(super) fn candidates(
         indexes: first..first + count,
         is_group: group.is_some(),
         is_snapshot: snapshot.is_some(),
-        is_for_primary: !settings.is_standalone && !waiting.first()?.is_batch(),
         is_blocked: false,
         request: None,
     })
@@ -197,11 +194,7 @@ fn sync_count_of(series: &[Routed]) -> usize {
 }
 
 /// Returns the first series, if it gains by sharing a commit with other connections.
-fn shareable_series<'r>(
-    waiting: &'r [Routed],
-    map: &Map,
-    settings: Settings,
-) -> Option<&'r [Routed]> {
+fn shareable_series(waiting: &[Routed], settings: Settings) -> Option<&[Routed]> {
     let first = waiting.first()?;
     if !gains_by_sharing(first) {
         return None;
@@ -209,13 +202,13 @@ fn shareable_series<'r>(
     if first.is_batch() {
         return waiting.get(..1);
     }
-    let slot = first.route.slot;
+    // In a cluster, short writes share their commit at the primary (R197).
+    if !settings.is_standalone {
+        return None;
+    }
     let series = series_of(waiting).next()?;
-    // Commands of several slots would need votes. Without a copy here, each page would need a
-    // round trip. Both cost more than the primary's own work.
-    let has_one_slot = series.iter().all(|routed| routed.route.slot == slot);
-    let has_copy = settings.is_standalone || map.slot(slot).is_member(settings.own);
-    if has_one_slot && has_copy { Some(series) } else { None }
+    let has_one_slot = series.iter().all(|routed| routed.route.slot == first.route.slot);
+    if has_one_slot { Some(series) } else { None }
 }
 
 /// Writes of one string share their syncs anyway, and have no pages to share.

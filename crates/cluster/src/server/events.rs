@@ -18,7 +18,7 @@ use super::server_machine::Server;
 use crate::feed::{Announcement, Classes, Collected, Event, Events, Setting, Source};
 use crate::map::slot_set::SlotSet;
 use crate::storage::Storage;
-use crate::types::{Epoch, Lsn, SlotId, Version};
+use crate::types::{Bytes, Epoch, Lsn, SlotId, Version};
 use crate::write::Write;
 
 /// The events that this server has not sent yet.
@@ -95,24 +95,34 @@ impl EventLog {
     }
 }
 
+/// Returns the events that tell clients' caches of changes of these records.
+fn invalidations_of<'n>(names: impl Iterator<Item = &'n Bytes>, classes: Classes) -> Events {
+    let mut events = Events::default();
+    for name in names.filter(|name| names::key_in(name).is_some() || is_clearing(name)) {
+        events.push(Event::changed(name, b""), classes);
+    }
+    events
+}
+
 impl Server {
-    /// Holds invalidations of clients' caches for a slot's pending records, to be sent once all of
-    /// these records are committed. Records from before this primary's term, or from before
+    /// Holds invalidations of clients' caches for a slot's open and pending writes, to be sent once
+    /// these are committed. Records from before this primary's term, or from before
     /// tracking began, have no events. Yet a client may just have cached the value that they
     /// replace (R95).
     pub(super) fn announce_pending_records(&mut self, slot: SlotId) {
         let classes = self.events.classes;
-        let Some(local) = self.local_slot(slot).filter(|it| it.primary().is_some()) else { return };
-        let Some(last) = local.pending.last() else { return };
         if !classes.has(Classes::CHANGED) || mutant!("caches miss the records that were pending") {
             return;
         }
-        let mut events = Events::default();
-        for name in local.pending.iter().map(|item| &*item.info.key) {
-            if names::key_in(name).is_some() || is_clearing(name) {
-                events.push(Event::changed(name, b""), classes);
-            }
-        }
+        self.change_open_batch(slot, |batch| {
+            let mut names: Vec<_> = batch.keys().collect();
+            names.sort_unstable();
+            let events = invalidations_of(names.into_iter(), classes);
+            batch.events.merge(&events);
+        });
+        let Some(local) = self.local_slot(slot).filter(|it| it.primary().is_some()) else { return };
+        let Some(last) = local.pending.last() else { return };
+        let events = invalidations_of(local.pending.iter().map(|item| &item.info.key), classes);
         self.events.hold(slot, last, events);
     }
 
@@ -268,6 +278,7 @@ impl Server {
         storage: &dyn Storage,
     ) -> bool {
         self.local_slot(slot).is_some_and(|local| !local.pending.is_dirty(key))
+            && self.open_batch(slot).is_none_or(|batch| batch.change_of(key).is_none())
             && storage.expires_at_ms(slot, key).is_some_and(|at_ms| at_ms <= now_ms)
     }
 }

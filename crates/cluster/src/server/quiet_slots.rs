@@ -74,8 +74,8 @@ impl Server {
     }
 
     /// Notes whether a slot is *at rest*: this server is a replica that may serve reads, or a
-    /// serving primary without pending records. Call this after the slot's role, phase or pending
-    /// records have changed.
+    /// serving primary without uncommitted writes. Call this after the slot's role, phase or such
+    /// writes have changed.
     pub(super) fn note_rest(&mut self, slot: SlotId) {
         if self.is_at_rest(slot) {
             self.at_rest.insert(slot);
@@ -89,7 +89,7 @@ impl Server {
             RoleState::None => false,
             RoleState::Secondary(role) => role.has_reads,
             RoleState::Primary(primary) => {
-                primary.phase() == Phase::Serving && local.pending.is_empty()
+                primary.phase() == Phase::Serving && self.last_uncommitted(slot).is_none()
             }
         })
     }

@@ -17,7 +17,7 @@ use super::membership::Membership;
 use super::peer::Peer;
 use super::repair::Repairs;
 use super::replication::{LocalSlot, Phase, Primary, Replication};
-use super::requests::{ClientOperation, Requests};
+use super::requests::{ClientOperation, Requests, leaves_batches_open};
 use super::txn::Transactions;
 use crate::config::Config;
 use crate::event::{Action, Event, OpId, Refusal, Reply};
@@ -214,8 +214,10 @@ impl Server {
             }
             if self.has_stopped() {
                 Self::refuse_after_stop(&event, cx);
-            } else {
+            } else if leaves_batches_open(&event) {
                 self.handle_event(event, cx);
+            } else {
+                self.without_open_batches(cx, |server, cx| server.handle_event(event, cx));
             }
         }
         if !self.has_stopped() {
@@ -270,6 +272,7 @@ impl Server {
                 self.take_operation(slot, ClientOperation { op, key, ask, durability }, cx);
             }
             Event::Turn => self.requests.note_turn_granted(),
+            Event::SealDue => self.seal_due(cx),
             Event::ReadDone { ticket, value } => self.finish_read(ticket, value, cx),
             Event::ReadFailed(ticket) => self.handle_read_failure(ticket, cx),
             Event::PermitWanted(slot) => self.permit_and_renew(slot, cx.now),

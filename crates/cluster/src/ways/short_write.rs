@@ -1,5 +1,5 @@
 //! The way of a short write: the primary runs an update under its state machine's lock, on the
-//! newest records, pending ones included (R87).
+//! newest records, pending ones and those of the slot's open batch included (R87).
 //!
 //! This file only collects the changes, and `server/requests/execute.rs` commits them. A run that
 //! does not fit has one exit, which sends the request back to its router for a batch (R46).
@@ -13,7 +13,9 @@ use smallvec::SmallVec;
 use crate::event::{Refusal, WriteOutcome};
 use crate::feed::{Announcement, Events};
 use crate::rules::expiry;
-use crate::server::{Awaited, ChangeSize, Intent, LocalSlot, Newest, Server};
+use crate::server::{
+    Awaited, ChangeSize, Intent, LocalSlot, Newest, OpenBatch, Server, UNCOMMITTED,
+};
 use crate::storage::Storage;
 use crate::storage_types::Entry;
 use crate::txn::steps::{CHANGES_LEN_MAX, Edit, READ_LEN_MAX};
@@ -40,19 +42,19 @@ pub(crate) struct KeyChange {
     pub(crate) state: NewState,
 }
 
-/// Most updates change one key.
-pub(crate) type Changes = SmallVec<KeyChange, 1>;
-
 /// What a run of an update has brought.
 #[derive(Debug, Default)]
 pub(crate) struct RunResult {
-    pub(crate) changes: Changes,
+    /// Most updates change one key.
+    pub(crate) changes: SmallVec<KeyChange, 1>,
     pub(crate) purpose: Purpose,
     pub(crate) reply: Vec<u8>,
     /// The events of its changes, by slot.
     pub(crate) events: Vec<(SlotId, Events)>,
     /// The newest pending record that it has read.
     pub(crate) pending: Option<Lsn>,
+    /// Whether it has read a change of its slot's open batch.
+    pub(crate) has_read_open_batch: bool,
     /// Whether its caller goes on with the published records, as a sweep does. An early reply would
     /// not do then (R140).
     pub(crate) needs_commit: bool,
@@ -69,6 +71,7 @@ struct ShortWriteRun<'a> {
     /// The slot and the key of the operation.
     own_slot: SlotId,
     own_key: &'a [u8],
+    open_batch: Option<&'a OpenBatch>,
     ran: RunResult,
     announcements: BTreeMap<SlotId, Announcement>,
     refusal: Option<Refusal>,
@@ -119,7 +122,7 @@ impl RunResult {
     }
 }
 
-impl ShortWriteRun<'_> {
+impl<'a> ShortWriteRun<'a> {
     /// Fails the run. Its first refusal counts, even if the update goes on.
     fn refuse<T>(&mut self, refusal: Refusal) -> Result<T, Refusal> {
         Err(*self.refusal.get_or_insert(refusal))
@@ -149,6 +152,22 @@ impl ShortWriteRun<'_> {
     #[inline]
     fn check_form(&mut self, key: &[u8]) -> Result<(), Refusal> {
         self.server.check_form(key).or_else(|refusal| self.refuse(refusal))
+    }
+
+    /// Returns the key's state if the open batch has changed it: its value, or `Some(None)`.
+    #[inline]
+    fn uncommitted(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+    ) -> Result<Option<Option<Current<'a>>>, Refusal> {
+        let change = self.open_batch.and_then(|batch| batch.change_of(key));
+        let Some(change) = change.filter(|_| !mutant!("a write that misses its open batch")) else {
+            return Ok(None);
+        };
+        self.check(slot, key, Intent::Read)?;
+        self.ran.has_read_open_batch = true;
+        Ok(Some(change.current()))
     }
 
     /// Returns the key's newest record if that is pending, or why the key cannot be used.
@@ -242,7 +261,8 @@ impl ShortWriteRun<'_> {
 
     /// Checks that one step can commit the changes.
     fn check_changes(&mut self, compute: &dyn Compute) {
-        if self.ran.changes.len() <= 1 {
+        let open_len = self.open_batch.map_or(0, OpenBatch::byte_len);
+        if self.ran.changes.len() <= 1 && open_len == 0 {
             return;
         }
         if self.server.is_standalone() {
@@ -250,7 +270,7 @@ impl ShortWriteRun<'_> {
             if compute.budget().is_large_commit(0, lens) {
                 self.exit(Exit::Size);
             }
-        } else if self.ran.changes_len(self.own_key) > CHANGES_LEN_MAX {
+        } else if open_len + self.ran.changes_len(self.own_key) > CHANGES_LEN_MAX {
             // An atomic batch must fit into one message to the replicas.
             self.end_too_large();
         }
@@ -290,7 +310,9 @@ impl ShortWriteRun<'_> {
             len = current.map_or(0, |current| current.value.len());
             look(current);
         };
-        if let Some(newest) = self.pending(slot, key)? {
+        if let Some(current) = self.uncommitted(slot, key)? {
+            look(current);
+        } else if let Some(newest) = self.pending(slot, key)? {
             let record = self.value_of(key, newest, extent)?;
             look(record.as_ref().and_then(Record::current));
         } else {
@@ -326,6 +348,12 @@ impl Records for ShortWriteRun<'_> {
 
     fn newest(&mut self, slot: SlotId, key: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {
         self.check_form(key)?;
+        if let Some(current) = self.uncommitted(slot, key)?
+            && !mutant!("a watch that misses its open batch")
+        {
+            let is_live = current.is_some_and(|it| !expiry::has_expired(it.expires_at_ms, now_ms));
+            return Ok(Some(Entry { lsn: UNCOMMITTED, is_live }));
+        }
         if let Some(newest) = self.pending(slot, key)? {
             let is_live = self.value_of(key, newest, Extent::Outline)?.is_some_and(|record| {
                 record.expires_at_ms.is_none_or(|expires_at_ms| expires_at_ms > now_ms)
@@ -394,6 +422,11 @@ impl Records for ShortWriteRun<'_> {
     }
 
     fn deadlines(&mut self, slot: SlotId, key: &[u8]) -> Result<Deadlines, Refusal> {
+        if let Some(current) = self.uncommitted(slot, key)? {
+            let of =
+                |it: Current<'_>| Deadlines::new(it.expires_at_ms, FieldExpiry::in_head(it.value));
+            return Ok(current.map(of).unwrap_or_default());
+        }
         let Some(newest) = self.pending(slot, key)? else {
             let fields = self.storage.field_expiry(slot, key);
             return Ok(Deadlines::new(self.storage.expires_at_ms(slot, key), fields));
@@ -448,6 +481,7 @@ impl Server {
             storage,
             own_slot: slot,
             own_key: key,
+            open_batch: self.open_batch(slot),
             ran: RunResult::default(),
             announcements: BTreeMap::new(),
             refusal: None,

@@ -33,7 +33,6 @@ const TRANSACTION: Candidates = Candidates {
     indexes: 0..1,
     is_group: false,
     is_snapshot: false,
-    is_for_primary: false,
     is_blocked: false,
     request: None,
 };
@@ -107,9 +106,9 @@ fn party(keys: &'static str, member: Writer) -> ConnectionMembers<&'static str> 
 #[test]
 fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
     let mut registry = Registry::default();
-    let first = registry.try_ungrouped(Time(0), &TRANSACTION, &[b"a", b"q"]).unwrap();
-    assert!(registry.try_ungrouped(Time(0), &TRANSACTION, &[b"x", b"y"]).is_some());
-    assert_eq!(registry.try_ungrouped(Time(0), &TRANSACTION, &[b"q"]), None);
+    let first = registry.try_ungrouped(&TRANSACTION, &[b"a", b"q"]).unwrap();
+    assert!(registry.try_ungrouped(&TRANSACTION, &[b"x", b"y"]).is_some());
+    assert_eq!(registry.try_ungrouped(&TRANSACTION, &[b"q"]), None);
     let lead = registry.join(party("aq", SMALL)).unwrap();
     assert!(lead.must_wait);
     assert_eq!(registry.join(party("qr", SMALL)), None);
@@ -117,62 +116,23 @@ fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
     registry.end(first, |leader| woken.push(*leader));
     assert_eq!(woken, ["aq"]);
     assert_eq!(registry.join(party("q", SMALL)), None, "it takes members until it has its lock");
-    assert_eq!(registry.close(Time(0), lead.id).len(), 3);
+    assert_eq!(registry.close(lead.id).len(), 3);
     registry.end(lead.id, |_| unreachable!());
 
     // The key that all have shared is hot, until a group has it to itself.
-    assert_eq!(registry.try_ungrouped(Time(0), &TRANSACTION, &[b"a", b"q"]), None);
+    assert_eq!(registry.try_ungrouped(&TRANSACTION, &[b"a", b"q"]), None);
     let lead = registry.join(party("aq", SMALL)).unwrap();
     assert_eq!((lead.hot_key.as_deref(), lead.must_wait), (Some(&b"q"[..]), false));
-    registry.close(Time(0), lead.id);
+    registry.close(lead.id);
     registry.end(lead.id, |_| unreachable!());
-    assert!(registry.try_ungrouped(Time(0), &TRANSACTION, &[b"a", b"q"]).is_some());
-}
-
-#[test]
-fn a_write_of_one_key_passes_the_groups_that_need_other_keys_too_r66() {
-    let pop = Candidates { is_for_primary: true, ..TRANSACTION };
-    let second = 1_000_000_000;
-    for (keys, at, passes) in [("aq", second - 1, true), ("aq", second, false), ("q", 0, false)] {
-        let mut registry = Registry::default();
-        let lead = registry.join(party(keys, SMALL)).unwrap();
-        registry.join(party(keys, SMALL));
-        registry.close(Time(0), lead.id);
-        assert_eq!(registry.try_ungrouped(Time(at), &pop, &[b"q"]).is_some(), passes);
-        assert_eq!(registry.try_ungrouped(Time(at), &TRANSACTION, &[b"q"]), None);
-    }
-}
-
-#[test]
-fn a_write_of_one_key_joins_the_groups_whose_keys_lie_in_one_slot_r66() {
-    let pop = Candidates { is_for_primary: true, ..TRANSACTION };
-    let pinned = names::Pinned::NONE.with(1, names::Form::Pinned);
-    for keys in [
-        [b"a", b"q"].map(|it| pinned.name(1, it)),
-        [b"{t}a", b"{t}q"].map(|it| names::of_key(1, it)),
-    ] {
-        let enqueue = || {
-            let plan =
-                Plan { keys: keys.iter().map(|key| key[..].into()).collect(), ..Plan::default() };
-            let footprint =
-                Footprint::new(CallKind::of(0, &plan.keys), plan, &CallHistory::default());
-            let mut joined = ConnectionMembers::new(());
-            joined.push(Box::new(SMALL), footprint);
-            joined
-        };
-        let mut registry = Registry::default();
-        let lead = registry.join(enqueue()).unwrap();
-        registry.join(enqueue());
-        registry.close(Time(0), lead.id);
-        assert_eq!(registry.try_ungrouped(Time(0), &pop, &[&keys[1]]), None);
-    }
+    assert!(registry.try_ungrouped(&TRANSACTION, &[b"a", b"q"]).is_some());
 }
 
 #[test]
 fn a_leader_with_eight_requests_of_one_slot_does_not_wait_for_its_predecessor_r148() {
     for (keys, count, must_wait) in [("q", 7, true), ("q", 8, false), ("aq", 8, true)] {
         let mut registry = Registry::default();
-        registry.try_ungrouped(Time(0), &TRANSACTION, &[b"q"]).unwrap();
+        registry.try_ungrouped(&TRANSACTION, &[b"q"]).unwrap();
         let mut joined = ConnectionMembers::new(keys);
         for _ in 0..count {
             joined.push(Box::new(SMALL), footprint(keys));
@@ -367,9 +327,9 @@ fn commands_are_offered_where_a_group_saves_syncs_or_pages_r68() {
         (&(runs_of(64) + "INCR c"), None),
         ("MULTI a", Some((1, false))),
         ("MULTI a, MULTI a", Some((2, true))),
-        ("PUSH b, PUSH b", Some((2, false))),
+        ("PUSH b, PUSH b", None),
         ("PUSH a", None),
-        ("PUSH b, PUSH a", Some((1, false))),
+        ("PUSH b, PUSH a", None),
         ("SET a, SET b", None),
         ("SET a, SET b, SET c", Some((3, true))),
         ("SET a, SET c, SET e", None),
@@ -429,7 +389,8 @@ fn reads_are_a_snapshot_if_that_saves_round_trips_r151() {
 #[test]
 fn a_lost_write_goes_back_to_its_primary_r68() {
     assert_caught(&["a lost write in a group"], || {
-        let mut it = Offering::new("PUSH b");
+        // These two writes are worth a group, also after the first is lost.
+        let mut it = Offering::new("SET a, DEL c");
         it.step(RouterEvent::Tick);
         let alone = RouterEvent::Grouped(Grouped { replies: Vec::new(), rest: Rest::Ungrouped });
         let Some(RouterAction::Try(first)) = it.step(alone) else { panic!("it is not tried") };

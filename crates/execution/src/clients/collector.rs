@@ -33,10 +33,10 @@ pub(super) fn collect<'r>(
         if jobs.is_empty() {
             return;
         }
-        for job in jobs.iter_mut().filter(|job| job.request.may_block()) {
-            job.blocked_client = Some(EndWatch(Arc::new(collector.replies.end_watch())));
-        }
         if retries == Retries::Brief {
+            for job in jobs.iter_mut().filter(|job| job.request.may_block()) {
+                job.blocked_client = Some(EndWatch(Arc::new(collector.replies.end_watch())));
+            }
             connection.pipeline.shorten_time_limit();
         }
         connection.pipeline.run_parts(&mut jobs, &mut collector);

@@ -607,6 +607,15 @@ impl Compute for Job<'_> {
         self.route.may_run_long
     }
 
+    /// `WATCH` shows a version, and a clearing changes keys that it does not name.
+    fn may_share_batch(&self) -> bool {
+        !self.request.is_for_primary()
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.blocked_client.as_ref().is_some_and(|EndWatch(has_ended)| has_ended())
+    }
+
     fn is_retry(&self) -> bool {
         self.is_retry
     }
@@ -653,7 +662,7 @@ impl BatchMember for GroupedJob {
     }
 
     fn is_abandoned(&self) -> bool {
-        self.job.blocked_client.as_ref().is_some_and(|EndWatch(has_ended)| has_ended())
+        self.job.is_abandoned()
     }
 
     fn fix_time(&mut self, time: BatchTime) {

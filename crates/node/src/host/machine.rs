@@ -240,6 +240,7 @@ impl Core {
     /// Ends a thread's turn under the lock: writes the appended records, and returns what is left
     /// to do.
     pub(super) fn end(&mut self) -> Effects {
+        self.seal_due_batches();
         // Write the staged records. If any were lost, all replies of this turn become *unknown*, or
         // refusals where they report no write.
         self.storage.flush();
@@ -276,6 +277,7 @@ impl Core {
             && self.durable_position < self.durable_without_sync()
         {
             self.mark_durable(self.durable_without_sync());
+            self.seal_due_batches();
             // If this flush fails, the loop ends, and the next turn reports the failure.
             self.storage.flush();
         }
@@ -294,12 +296,22 @@ impl Core {
         std::mem::take(&mut self.effects)
     }
 
+    /// Has the state machine append the open batches that gain nothing by waiting (R197).
+    #[inline]
+    fn seal_due_batches(&mut self) {
+        // Sealing can let waiting writes begin, which open further batches.
+        while self.machine.has_due_batch() {
+            self.step(Event::SealDue);
+        }
+    }
+
     /// Reports to the state machine how far records are written. Relaxed writes wait for that
     /// instead of a sync (R139).
     #[inline]
     fn report_written(&mut self) {
         while self.machine.awaits_write(self.storage.written()) && !self.storage.has_failed() {
             self.step(Event::Written(self.storage.written()));
+            self.seal_due_batches();
             self.storage.flush();
         }
     }
@@ -442,6 +454,7 @@ impl Core {
                 self.map_changes.send(delta).unwrap_or_default();
             }
             Action::Settle(settlement) => self.effects.settlements.push(settlement),
+            Action::Sealed(_) => {}
             Action::Reply(op, reply) => self.reply(op, reply),
             Action::Read { ticket, key } => self.read(ticket, key),
             Action::ReadPage(ticket) => self.effects.rare().pages.push(ticket),

@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use cluster::{Ask, Bytes, Durability, OpId, Refusal, Reply, SlotId, Write};
+use cluster::{Ask, Bytes, Deadline, Durability, OpId, Refusal, Reply, SlotId, Write};
 use smallvec::SmallVec;
 
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Task};
@@ -80,7 +80,17 @@ impl<'a> Task<'a> {
         match self {
             Self::Get(key) => (key, 0, Ask::Get),
             Self::Step(step) => (&[][..], step.byte_len(), Ask::Step(Box::new(step.clone()))),
-            Self::Write(write) | Self::Put(write) => {
+            Self::Put(Write { key, value, expires_at_ms, request, .. }) => {
+                let value = value.unwrap_or_default();
+                let deadline = expires_at_ms.map(Deadline::At);
+                (key, value.len(), Ask::BlindPut { value: value.into(), deadline, request })
+            }
+            Self::Timed { write: Write { key, value, request, .. }, ttl_ms, is_blind: true } => {
+                let value = value.unwrap_or_default();
+                let deadline = Some(Deadline::After(ttl_ms));
+                (key, value.len(), Ask::BlindPut { value: value.into(), deadline, request })
+            }
+            Self::Write(write) => {
                 let Write { key, value, expires_at_ms, condition, request } = write;
                 let put = |value: &[u8]| Ask::Put {
                     value: value.into(),

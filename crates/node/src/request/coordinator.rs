@@ -229,8 +229,8 @@ impl<H: RequestHost, R: BatchRequest> RunHost for Coordinator<'_, H, R> {
 }
 
 impl Shared<Address> for &RequestState {
-    fn close(&mut self, now: Time, id: GroupId) -> Vec<ConnectionMembers<Address>> {
-        self.groups.registry().close(now, id)
+    fn close(&mut self, id: GroupId) -> Vec<ConnectionMembers<Address>> {
+        self.groups.registry().close(id)
     }
 
     fn with_history<T>(&mut self, work: impl FnOnce(&mut CallHistory) -> T) -> T {

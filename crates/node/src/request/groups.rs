@@ -171,7 +171,7 @@ fn try_ungrouped(
     for key in &predicted {
         keys.push(key);
     }
-    shared.groups.registry().try_ungrouped(clock::now(), candidates, &keys)
+    shared.groups.registry().try_ungrouped(candidates, &keys)
 }
 
 /// Coordinates a group's transactions, and sends each of its connections the outcome. A snapshot has
@@ -207,13 +207,16 @@ fn lead_group<H: RequestHost, R: AnyWay>(
 }
 
 impl Node {
-    /// Returns the counts of groups, forwarded requests and runs, with their names in `info`.
+    /// Returns the counts of groups, forwarded requests and runs, with their names in `info`. A
+    /// batch that short writes have shared at this primary counts as a group.
     pub(crate) fn group_counts(&self) -> [(&'static str, u64); 5] {
         let groups = &self.requests.groups;
+        let batches = self.inspect(|core| core.machine().batch_counts());
+        let waiting_count = groups.registry().waiting_count() as u64;
         [
-            ("groups", groups.group_count.load(Ordering::Relaxed)),
-            ("group_members", groups.member_count.load(Ordering::Relaxed)),
-            ("group_members_waiting", groups.registry().waiting_count() as u64),
+            ("groups", groups.group_count.load(Ordering::Relaxed) + batches.shared_count),
+            ("group_members", groups.member_count.load(Ordering::Relaxed) + batches.member_count),
+            ("group_members_waiting", waiting_count + batches.waiting_count),
             ("requests_forwarded", self.requests.forwarded_count.load(Ordering::Relaxed)),
             ("repeated_runs", self.requests.repeated_run_count.load(Ordering::Relaxed)),
         ]

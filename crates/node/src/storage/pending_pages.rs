@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 
 use cluster::{Bytes, Lsn, Record, SlotId};
+use foldhash::fast::RandomState;
 
 /// Most bytes that are kept. At the limit all records are dropped, because those that a learner
 /// receives are never read, and would stay for ever.
@@ -15,7 +16,7 @@ const LEN_MAX: usize = 32 << 20;
 /// Pending records by key.
 #[derive(Debug, Default)]
 pub(crate) struct PendingPages {
-    records: HashMap<Bytes, (SlotId, Record)>,
+    records: HashMap<Bytes, (SlotId, Record), RandomState>,
     len: usize,
 }
 

@@ -297,12 +297,16 @@ fn try_once<'r>(request: impl Fn() -> Request<'r>, connection: &mut dyn Connecti
     let ends_at = connection.now() + OCCUPIED_MAX;
     loop {
         let reply = connection.execute(vec![request()], Retries::Brief).pop().unwrap_or_default();
+        // A primary refuses the try of a client that has gone, which must pass its turn on.
+        if is_error(&reply, AFTER_FAILURE) && connection.has_client_ended() {
+            return Tried::Gone;
+        }
         if !reply.strip_prefix(b"-").is_some_and(is_transient) {
             return Tried::of(reply, Leaving::Served);
         }
         // Nothing was done, and the client is willing to wait. Its other keys may be served.
         connection.wait(&mut || {});
-        // A group refuses the try of a client that has gone (R67), which must pass its turn on.
+        // So does a group (R67).
         if connection.has_client_ended() {
             return Tried::Gone;
         }

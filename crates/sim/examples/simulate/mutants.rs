@@ -8,8 +8,8 @@ use std::time::Duration;
 use cluster::{
     APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
     FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS,
-    LISTING_MUTANTS, MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS,
-    TRANSACTION_MUTANTS,
+    LISTING_MUTANTS, MUTANTS, OPEN_BATCH_MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS,
+    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 
 use crate::args::Args;
@@ -47,6 +47,7 @@ pub fn run(args: &Args, words: &[String], seeds_max: u64) -> Outcome {
         _ if args.has_applications => APPLICATION_MUTANTS,
         _ if args.has_images => LINEAGE_MUTANTS,
         _ if args.has_rot => REPAIR_MUTANTS,
+        _ if args.has_crowds && args.has_lists => OPEN_BATCH_MUTANTS,
         _ if args.has_crowds => GROUP_COMMIT_MUTANTS,
         _ if args.is_standalone => STANDALONE_MUTANTS,
         _ if args.has_lists => COLLECTION_MUTANTS,

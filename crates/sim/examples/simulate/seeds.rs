@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use cluster::{
     APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
     FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS,
-    LISTING_MUTANTS, MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS,
-    TRANSACTION_MUTANTS,
+    LISTING_MUTANTS, MUTANTS, OPEN_BATCH_MUTANTS, Planted, RELAXED_MUTANTS, REPAIR_MUTANTS,
+    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -145,6 +145,7 @@ fn known_mutant(name: &str) -> Result<&'static str, String> {
         COLLECTION_MUTANTS,
         STANDALONE_MUTANTS,
         GROUP_COMMIT_MUTANTS,
+        OPEN_BATCH_MUTANTS,
         FEED_MUTANTS,
         CACHE_MUTANTS,
         REPAIR_MUTANTS,
@@ -293,6 +294,7 @@ impl Sum {
             ("events heard", all.events.to_string()),
             ("keys evicted", all.evictions.to_string()),
             ("requests that shared a group", all.members.to_string()),
+            ("writes that shared a batch", all.shared_writes.to_string()),
             ("writes answered before their syncs", all.promises.to_string()),
             ("… and lost in a power cut", all.lost_promises.to_string()),
             ("reads by permits", all.permitted.to_string()),

@@ -32,6 +32,7 @@ use crate::hosts::node::{Host, State};
 use crate::plan::Policy;
 use crate::queue::MS;
 use crate::words;
+use crate::workloads::applications::is_of_applications;
 use crate::workloads::clearings::is_cleared;
 use crate::workloads::client::{Client, slot_of};
 use crate::workloads::pairs::is_of_pair;
@@ -183,7 +184,10 @@ impl Seen {
 }
 
 fn may_be_batched(key: &[u8]) -> bool {
-    is_of_pair(key) || is_of_transactions(key) || bitcask::reserved::is_reserved(key)
+    is_of_pair(key)
+        || is_of_transactions(key)
+        || is_of_applications(key)
+        || bitcask::reserved::is_reserved(key)
 }
 
 fn at(slot: SlotId) -> usize {
@@ -573,9 +577,10 @@ impl World {
                 !since.into_iter().any(|lsn| truth.record(*lsn, key).is_over(self.now / MS))
                     && !promises.has_end(key, floor, self.now / MS)
             }),
-            (Reply::Stored(lsn) | Reply::Replaced(lsn), Ask::Put { .. } | Ask::TimedPut { .. }) => {
-                !is_known(lsn)
-            }
+            (
+                Reply::Stored(lsn) | Reply::Replaced(lsn),
+                Ask::Put { .. } | Ask::TimedPut { .. } | Ask::BlindPut { .. },
+            ) => !is_known(lsn),
             (Reply::Deleted | Reply::Missing, Ask::Delete { .. }) => false,
             (Reply::Deleted, Ask::Update { .. }) => {
                 let is_of_applications = matches!(attempt.owner, Owner::Applications(_));

@@ -156,7 +156,9 @@ impl World {
             }
             Ask::Put { value, condition, request, .. } => (Some(value), *condition, *request),
             Ask::Delete { request } | Ask::Update { request, .. } => (None, None, *request),
-            Ask::TimedPut { .. } | Ask::Step(_) => unreachable!("no client asks for {ask:?}"),
+            Ask::TimedPut { .. } | Ask::BlindPut { .. } | Ask::Step(_) => {
+                unreachable!("no client asks for {ask:?}")
+            }
         };
         let ends = match ask {
             Ask::Put { expires_at_ms, .. } => expires_at_ms.map(|end_ms| end_ms * MS),

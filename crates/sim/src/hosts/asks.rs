@@ -79,6 +79,7 @@ impl Attempt {
         match &self.ask {
             Ask::Put { request, .. }
             | Ask::TimedPut { request, .. }
+            | Ask::BlindPut { request, .. }
             | Ask::Delete { request }
             | Ask::Update { request, .. } => *request,
             Ask::Step(step) => match bare(step) {

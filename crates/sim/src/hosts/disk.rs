@@ -23,8 +23,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bitcask::{MemoryPressure, ScanHash, Store};
 use cluster::history::{Kept, MomentId};
 use cluster::{
-    Bytes, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, RequestEntry,
-    SlotId, Storage, Write,
+    Bytes, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, Request,
+    RequestEntry, SlotId, Storage, Write,
 };
 use fastrand::Rng;
 
@@ -188,6 +188,9 @@ struct Slot {
     pending: BTreeSet<Name>,
     newest: BTreeMap<Bytes, Lsn>,
     requests: BTreeMap<u64, RequestEntry>,
+    /// Requests without their records, whose names are taken by other requests of their atomic
+    /// batch. They are never pending.
+    further_requests: Vec<Held>,
     commit: Lsn,
     kept: Lsn,
     /// Commit points not surely kept yet, each with the position that must be synced first.
@@ -310,7 +313,9 @@ impl SimStorage {
     fn holds_request(&self, s: &Slot, record: &Record, good: impl Fn(&Held) -> bool) -> bool {
         let client = record.request.map(|r| r.client);
         let of_client = |h: &Held| h.record.request.map(|r| r.client) == client;
-        s.held.range(first(record.lsn)..).any(|(_, h)| of_client(h) && good(h))
+        let further = s.further_requests.iter().filter(|h| h.record.lsn >= record.lsn);
+        let held = s.held.range(first(record.lsn)..).map(|(_, h)| h);
+        held.chain(further).any(|h| of_client(h) && good(h))
     }
 }
 
@@ -478,17 +483,33 @@ impl Slot {
         self.held.get(&(*lsn, key.clone()))
     }
 
-    fn publish(&mut self, name: &Name, rng: &mut Rng, synced: u64) {
-        self.pending.remove(name);
-        let (lsn, key) = name;
-        let held = &self.held[name];
-        if let Some(request) = held.record.request.filter(|_| *lsn >= self.request_floor) {
-            let entry = RequestEntry { request, lsn: *lsn };
+    fn remember(&mut self, request: Option<Request>, lsn: Lsn) {
+        if let Some(request) = request.filter(|_| lsn >= self.request_floor) {
+            let entry = RequestEntry { request, lsn };
             let known = self.requests.entry(request.client).or_insert(entry);
-            if known.lsn < *lsn {
+            if known.lsn < lsn {
                 *known = entry;
             }
         }
+    }
+
+    /// Keeps a record that only carries a request, if another request has its name. Returns whether
+    /// it has done so.
+    fn keep_further_request(&mut self, position: u64, record: &Record) -> bool {
+        let is_other = |twin: &Held| twin.record.request != record.request;
+        let is_further =
+            record.is_request_only() && self.held.get(&name(record)).is_some_and(is_other);
+        if is_further {
+            self.remember(record.request, record.lsn);
+            self.further_requests.push(Held { position, record: record.clone() });
+        }
+        is_further
+    }
+
+    fn publish(&mut self, name: &Name, rng: &mut Rng, synced: u64) {
+        self.pending.remove(name);
+        let (lsn, key) = name;
+        self.remember(self.held[name].record.request, *lsn);
         if key.is_empty() {
             return;
         }
@@ -542,7 +563,9 @@ impl Slot {
                 // The engine keeps the request without the key.
                 record.key = first(record.lsn).1;
                 record.value = None;
-                self.held.insert(first(record.lsn), Held { position, record });
+                if !self.keep_further_request(position, &record) {
+                    self.held.insert(first(record.lsn), Held { position, record });
+                }
             }
         }
     }
@@ -580,6 +603,8 @@ impl Slot {
         self.forced.clear();
         self.held.retain(|_, held| held.position <= cut);
         self.held.values_mut().for_each(|held| held.position = 0);
+        self.further_requests.retain(|held| held.position <= cut);
+        self.further_requests.iter_mut().for_each(|held| held.position = 0);
         let gone = std::mem::take(&mut self.gone).into_values();
         self.held.extend(gone.map(|record| (name(&record), Held { position: 0, record })));
         self.damage.restart();
@@ -596,6 +621,9 @@ impl Slot {
         let published: Vec<Name> = published.map(|(name, _)| name.clone()).collect();
         for name in published {
             self.publish(&name, rng, 0);
+        }
+        for Held { record, .. } in self.further_requests.clone() {
+            self.remember(record.request, record.lsn);
         }
     }
 }
@@ -707,6 +735,10 @@ impl Storage for SimStorage {
         let position = self.appended + 1;
         for record in records {
             assert!(record.lsn.counter() > 0, "slot {} a record without a number", slot.index());
+            if self.at_mut(slot).keep_further_request(position, record) {
+                self.appended = position;
+                continue;
+            }
             let name = name(record);
             let is_here = self.at(slot).held.contains_key(&name);
             assert!(!is_here, "slot {} appends {} twice", slot.index(), record.lsn);

@@ -427,6 +427,7 @@ impl World {
             self.fail(format!("slot {slot}: s{server} {what} while it permits reads"));
         }
         self.watch_doubtful_keys(node, &actions);
+        self.log_shared_batches(&actions);
         self.watch_floors(node, had_many_tombstones);
         self.check_step(node);
         self.check_promises_at(node);
@@ -499,6 +500,7 @@ impl World {
                 let boot = host.boot;
                 self.queue.push(host.persisted_at, What::Persisted { node, boot });
             }
+            Action::Sealed(_) => {}
             Action::Reply(op, reply) => self.reply(node, op, reply),
             Action::Read { ticket, key } => self.begin_read(node, ticket, key),
             Action::ReadPage(ticket) => {

@@ -10,15 +10,21 @@
 //! written when it is appended. The engine writes at the end of each step, so with it only the
 //! state machine learns of that later.
 
-use cluster::{Event, Position};
+use cluster::{Event, Position, Server};
 
 use crate::queue::{MS, What};
 use crate::world::World;
 
 impl World {
-    /// Begins a write call if records are staged, and a sync of those that are written.
+    /// Has due batches sealed, begins a write call if records are staged, and a sync of those that
+    /// are written.
     pub(super) fn write_and_sync(&mut self, node: usize) {
         let host = &mut self.servers[node];
+        if host.machine.as_ref().is_some_and(Server::has_due_batch) {
+            // A real host may give its state machine further operations first.
+            let at = self.now + if host.rng.bool() { 0 } else { host.rng.u64(..MS / 2) };
+            self.queue.push(at, What::SealDue { node, boot: host.boot });
+        }
         let appended = host.disk.appended().0;
         let is_awaited =
             host.machine.as_ref().is_some_and(|it| it.awaits_write(Position(appended)));
@@ -35,6 +41,15 @@ impl World {
             self.queue.push(self.now + host.rng.u64(..takes_max), done);
         }
         self.sync(node);
+    }
+
+    /// Has a server seal its due batches, if it still has any.
+    pub fn seal_due(&mut self, node: usize, boot: u32) {
+        let host = &self.servers[node];
+        let is_due = host.machine.as_ref().is_some_and(Server::has_due_batch);
+        if is_due && self.is_alive(node, boot) {
+            self.step(node, Event::SealDue);
+        }
     }
 
     /// A write call returns.

@@ -441,7 +441,7 @@ fn describe(client: u32, key: Bytes, ask: &Ask, now: u64) -> Operation {
             (Kind::Cas, Some(value.clone()), Some(condition), *request)
         }
         Ask::Delete { request } => (Kind::Delete, None, None, *request),
-        Ask::TimedPut { .. } | Ask::Update { .. } | Ask::Step(_) => {
+        Ask::TimedPut { .. } | Ask::BlindPut { .. } | Ask::Update { .. } | Ask::Step(_) => {
             unreachable!("no client asks for {ask:?}")
         }
     };

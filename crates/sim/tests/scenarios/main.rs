@@ -22,6 +22,8 @@
 //! * **Moves from a Redis:** `tests/operations/moving/mutants.rs`, which plants them in `kvclient`
 //!   by the variable `RINGCASK_MUTANT`.
 //! * **Transactions and lists:** the seeds in `sim/tests/scenarios/transactions.rs`.
+//! * **Open batches:** `cluster/tests/machine/commits/open_batches.rs`; `simulate --crowds --lists
+//!   mutants` searches whole clusters for them.
 //! * **Listings:** the seeds in `sim/tests/scenarios/listings.rs`, and
 //!   `cluster/tests/machine/commits/listings.rs`.
 //! * **Pinned databases:** the seeds in `sim/tests/scenarios/forms.rs`; no transaction meets a

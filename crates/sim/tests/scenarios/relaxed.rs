@@ -14,7 +14,7 @@ const FOUND: &[(&str, u64, &str)] = &[
     ("an early reply before the primary's own write", 1, "has written it"),
     ("an early reply without a joiner", 1, "has written it"),
     ("a reply point that passes a synced record", 2, "is answered early"),
-    ("a sweep answered early", 49, "a sweep is answered early"),
+    ("a sweep answered early", 600, "a sweep is answered early"),
     ("a permit that reads an answered key", 1, "a permit hides"),
     ("a get that ignores the reply point", 4, "R13/R14"),
     ("a count that ignores the reply point", 1, "a count misses"),

@@ -184,13 +184,15 @@ fn every_planted_defect_of_transactions_is_found() {
 fn each_member_of_a_group_is_strictly_serializable_and_happens_once_whatever_fails_r67() {
     let of_clusters = (1..=40).map(Plan::with_crowds);
     let standalone = (1..=5).map(|seed| Plan { has_crowds: true, ..Plan::standalone(seed) });
-    let mut count = 0;
+    let (mut count, mut shared_count) = (0, 0);
     for plan in of_clusters.chain(standalone) {
         let report = run::run_told(&plan);
         assert!(report.violation.is_none(), "seed {}: {:?}", plan.seed, report.violation);
         count += report.members;
+        shared_count += report.shared_writes;
     }
     assert!(count > 400, "{count} members");
+    assert!(shared_count > 100, "{shared_count} writes in shared batches");
 }
 
 #[test]

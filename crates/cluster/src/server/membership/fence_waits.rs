@@ -19,7 +19,7 @@ pub(super) struct FenceWaits {
     current_at: Option<Time>,
     /// When each slot's primary first asked this learner for a report, and in which epoch.
     asked_at: BTreeMap<SlotId, (Epoch, Time)>,
-    /// The last record of each led slot that was pending when the fence rose.
+    /// The last write of each led slot that was not committed when the fence rose.
     earlier_writes: Vec<(SlotId, Lsn)>,
 }
 
@@ -29,9 +29,9 @@ impl Server {
         let waits = &mut self.membership.fence_waits;
         waits.current_at = fence.current_at();
         if std::mem::replace(&mut waits.fence, fence.stamp().fence) != waits.fence {
-            let led = self.local_slots.iter().filter(|local| local.primary().is_some());
-            let last_pending = led.filter_map(|local| Some((local.slot(), local.pending.last()?)));
-            waits.earlier_writes = last_pending.collect();
+            let led = self.all_slots().filter(|slot| self.primary(*slot).is_some());
+            let last_writes = led.filter_map(|slot| Some((slot, self.last_uncommitted(slot)?)));
+            self.membership.fence_waits.earlier_writes = last_writes.collect();
         }
     }
 
@@ -40,7 +40,8 @@ impl Server {
     #[must_use]
     pub fn has_write_from_before_fence(&self) -> bool {
         let mut writes = self.membership.fence_waits.earlier_writes.iter();
-        writes.any(|(slot, lsn)| self.primary(*slot).is_some() && !self.has_committed(*slot, *lsn))
+        writes
+            .any(|(slot, lsn)| self.primary(*slot).is_some() && self.awaits_commit_of(*slot, *lsn))
     }
 
     /// Returns whether this server must read the settings again before it learns a slot.

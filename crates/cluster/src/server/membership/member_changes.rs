@@ -166,6 +166,7 @@ impl Server {
         if self.membership.handing_over.len() >= HAND_OVER_COUNT_MAX {
             return;
         }
+        self.seal(slot, cx);
         withdrawals::before_hand_over(&self.permits, slot);
         let Some(primary) = self.primary_mut(slot) else { return };
         if primary.secondaries.get(&to).is_some_and(Secondary::can_take_over) {

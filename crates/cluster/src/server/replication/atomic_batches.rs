@@ -35,6 +35,7 @@ impl Server {
         }
 
         // Append all records in one piece, with the next lsn.
+        assert!(self.open_batch(slot).is_none(), "an open batch is sealed before any other write");
         let Some(local) = self.local_slot_mut(slot) else { return Err(Refusal::NotResponsible) };
         let epoch = local.epoch;
         local.keep_first_commit_point(cx.storage);

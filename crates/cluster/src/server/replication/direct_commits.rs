@@ -47,7 +47,7 @@ impl LocalSlot {
         outcome: WriteOutcome,
         storage: &mut dyn Storage,
     ) -> Option<Lsn> {
-        let lsn = self.epoch.lsn(self.primary()?.next_counter);
+        let lsn = self.next_lsn()?;
         let request = write.request.map(|request| outcome.request(request));
         storage.commit(self.slot, lsn, write, request).ok()?;
         self.note_direct_commit(lsn);
@@ -57,7 +57,7 @@ impl LocalSlot {
 
     /// Allocates the primary's next lsn.
     pub(crate) fn take_lsn(&mut self) -> Option<Lsn> {
-        let lsn = self.epoch.lsn(self.primary()?.next_counter);
+        let lsn = self.next_lsn()?;
         self.primary_mut()?.next_counter += 1;
         Some(lsn)
     }

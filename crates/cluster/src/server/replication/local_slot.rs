@@ -121,6 +121,8 @@ pub(crate) struct Primary {
     pub(super) phase: Phase,
     /// The counter of the next lsn.
     pub(super) next_counter: u64,
+    /// The lsn of the last batch of short writes that was sealed (R197).
+    pub(super) last_batch: Lsn,
     /// The other servers that hold the slot.
     pub(crate) secondaries: Secondaries,
     /// Operations that wait until a record is committed, or the reply point has reached it.
@@ -245,6 +247,16 @@ impl LocalSlot {
 
     pub(crate) fn commit_point(&self) -> Lsn {
         self.commit
+    }
+
+    /// Returns the lsn that this primary's next record gets.
+    pub(crate) fn next_lsn(&self) -> Option<Lsn> {
+        Some(self.epoch.lsn(self.primary()?.next_counter))
+    }
+
+    /// Returns whether this primary has sealed a batch whose requests are not answered yet.
+    pub(crate) fn has_batch_in_flight(&self) -> bool {
+        self.primary().is_some_and(|primary| primary.last_batch > self.reply_point())
     }
 
     pub(super) fn slot_epoch(&self) -> SlotEpoch {

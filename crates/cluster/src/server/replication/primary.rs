@@ -64,6 +64,7 @@ impl Server {
         proposal: Proposal,
         cx: &mut Context<'_>,
     ) -> Result<Lsn, Refused> {
+        assert!(self.open_batch(slot).is_none(), "an open batch is sealed before any other write");
         let Some(local) = self.local_slot_mut(slot) else { return Err(Refused::Failed) };
         let epoch = local.epoch;
         local.keep_first_commit_point(cx.storage);
@@ -207,6 +208,23 @@ impl Server {
         self.add_waiter(slot, lsn, Awaiting::ReplyPoint, op, reply);
         if self.local_slot(slot).is_some_and(|local| local.reply_point() >= lsn) {
             self.touched.insert(slot);
+        }
+    }
+
+    /// Does the same for the requests of a batch that was just appended with this lsn.
+    pub(crate) fn reply_after_batch(
+        &mut self,
+        slot: SlotId,
+        lsn: Lsn,
+        replies: Vec<(OpId, Reply)>,
+    ) {
+        let Some(primary) = self.primary_mut(slot) else { return };
+        primary.last_batch = lsn;
+        // The batch was appended after its replies were made. So its commit proves that this server
+        // was the primary then, and a reply that only reads needs no leases (R13).
+        let newest = Lsn(lsn.0 - 1);
+        for (op, reply) in replies {
+            primary.waiters.push(lsn, Waiter { op, reply, newest });
         }
     }
 

@@ -161,9 +161,16 @@ impl Server {
     ) -> bool {
         let Some(local) = self.local_slot_mut(slot) else { return true };
         for record in records {
-            if local.pending.contains(record.lsn, &record.key)
-                || is_published(cx.storage, slot, record)
-            {
+            if is_published(cx.storage, slot, record) {
+                continue;
+            }
+            if local.pending.contains(record.lsn, &record.key) {
+                // The requests of one batch share their lsn, so only the client tells them apart.
+                let is_other_request = record.is_request_only()
+                    && !local.pending.iter().any(|item| item.info.request == record.request);
+                if is_other_request && cx.storage.repair(slot, record).is_err() {
+                    return false;
+                }
                 continue;
             }
             let has_space = record.value.is_none() || cx.storage.takes_copies();

@@ -19,6 +19,7 @@
 use std::time::Duration;
 
 use super::credit_queue::Waiting;
+use super::open_batch::OpenBatch;
 use super::operation::ClientOperation;
 use super::state::{Blocked, Requests};
 use crate::event::{Action, Ask, OpId, Refusal, Reply};
@@ -35,6 +36,10 @@ pub(crate) const WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a write may wait on a standalone server while a long transaction makes progress. There
 /// a waiting write holds up no link between servers. A router stops waiting for a try after 30 s.
 const LONG_WAIT_MAX: Duration = Duration::from_secs(25);
+
+/// After this wait, a blocked client's try asks whether its client is still there. The question
+/// costs a system call, so a try that only waits for its turn is spared it.
+const WAIT_UNCHECKED_MAX: Duration = Duration::from_millis(5);
 
 /// The most writes that a step checks and leaves waiting.
 const PASSED_COUNT_MAX: usize = 256;
@@ -105,6 +110,13 @@ impl Server {
     fn begin_admitted(&mut self, waiting: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
         let Waiting { slot, operation, since, sender, may_run_long, awaited } = waiting;
         let op = operation.op;
+        // Nobody would get the element of a pop whose client has gone while it waited (R57). The
+        // refusal is final, so that the router does not try again.
+        let has_waited = awaited.is_some() || cx.now.since(since) > WAIT_UNCHECKED_MAX;
+        if has_waited && operation.is_abandoned() {
+            self.refuse_waiting(&operation, Refusal::AfterFailure, cx);
+            return false;
+        }
         // Only the short path (`unreplicated`) can change keys of several slots. This flag opens
         // that path although other operations still wait in the queue.
         self.requests.is_admitted = self.config.is_standalone;
@@ -133,7 +145,7 @@ impl Server {
             return false;
         };
         if let Some(refusal) = self.refusal_for(&awaited, cx.now) {
-            self.refuse_locked(&operation, refusal, cx);
+            self.refuse_waiting(&operation, refusal, cx);
             return false;
         }
         let waiting =
@@ -158,8 +170,8 @@ impl Server {
         }
     }
 
-    /// Refuses an operation whose key stays locked. Its router will try it again.
-    fn refuse_locked(
+    /// Refuses an operation that has waited, so that no later one of its client overtakes it.
+    fn refuse_waiting(
         &mut self,
         operation: &ClientOperation,
         refusal: Refusal,
@@ -220,9 +232,9 @@ impl Server {
             } else if key == KeyState::Free {
                 cx.refuse(waiting.operation.op, Refusal::Busy);
             } else if let KeyState::StaysLocked(refusal) = key {
-                self.refuse_locked(&waiting.operation, refusal, cx);
+                self.refuse_waiting(&waiting.operation, refusal, cx);
             } else {
-                self.refuse_locked(&waiting.operation, Refusal::Locked, cx);
+                self.refuse_waiting(&waiting.operation, Refusal::Locked, cx);
             }
         }
     }
@@ -269,13 +281,15 @@ impl Server {
     }
 
     /// Returns whether a write fits the credit for small writes. An update may rewrite the key's
-    /// whole value, so the stored length is added to its own.
+    /// whole value, so the stored length is added to its own. So is the slot's open batch, because
+    /// that is charged as one write.
     fn is_small_write(&self, write: &Waiting, cx: &Context<'_>) -> bool {
         let Waiting { slot, operation, .. } = write;
         let is_update = matches!(operation.ask, Ask::Update { .. });
         let stored_len =
             if is_update { self.stored_len(*slot, &operation.key, cx.storage) } else { 0 };
-        is_small(operation.byte_len() + stored_len, self.config.window_len_min)
+        let open_len = self.open_batch(*slot).map_or(0, OpenBatch::byte_len);
+        is_small(operation.byte_len() + stored_len + open_len, self.config.window_len_min)
     }
 
     /// Returns the bytes of a key's newest record, which may be pending.

@@ -62,9 +62,11 @@ impl Waiting {
         match &self.operation.ask {
             Ask::Get => false,
             Ask::Step(step) => step.is_write(),
-            Ask::Put { .. } | Ask::TimedPut { .. } | Ask::Delete { .. } | Ask::Update { .. } => {
-                true
-            }
+            Ask::Put { .. }
+            | Ask::TimedPut { .. }
+            | Ask::BlindPut { .. }
+            | Ask::Delete { .. }
+            | Ask::Update { .. } => true,
         }
     }
 

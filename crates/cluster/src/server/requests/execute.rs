@@ -4,8 +4,8 @@
 //! | it changes | no other server has the slot | the slot has replicas |
 //! |---|---|---|
 //! | nothing | replied at once | replied when what it read is committed, and with leases (R13) |
-//! | one key | one record, committed when written | one record, replicated |
-//! | several keys | one atomic batch, committed when written | one atomic batch, replicated (R25) |
+//! | one key | one record, committed when written | joins the slot's open batch, which is replicated (R197) |
+//! | several keys | one atomic batch, committed when written | the same |
 //!
 //! Only a standalone server lets an update use keys of other slots. In a cluster such an update is
 //! refused, as is one that takes too long, and its router then runs it as a transaction. An update
@@ -14,8 +14,10 @@
 use budget::Exit;
 use names::SinglePage;
 
+use super::open_batch::{OpenBatch, OpenChange};
 use super::operation::{Begun, ClientOperation};
 use super::packed_reply;
+use super::sealing::Sharing;
 use crate::event::{OpId, Refusal, Reply};
 use crate::request_id::RequestId;
 use crate::rules::old_messages;
@@ -28,7 +30,7 @@ use crate::txn::ledger::REPLY_LEN_MAX;
 use crate::txn::steps::{CHANGES_LEN_MAX, Edit};
 use crate::types::{Bytes, Request, SlotId};
 use crate::update::Compute;
-use crate::ways::short_write::{Changes, KeyChange, PerChange, RunResult, outcome_of};
+use crate::ways::short_write::{KeyChange, PerChange, RunResult, outcome_of};
 use crate::write::Write;
 
 /// What a slot keeps to answer a repetition of an update (R24, R47).
@@ -133,14 +135,15 @@ impl Server {
         Some(Reply::Updated { reply: ran.reply.into(), has_written: !ran.changes.is_empty() })
     }
 
-    /// Executes an update, and appends its changes in the same step. `writable` is the refusal, if
-    /// any, that applies should the update need a record.
+    /// Executes an update, and adds its changes to the slot's open batch. `writable` is the
+    /// refusal, if any, that applies should the update need a record.
     pub(super) fn update(
         &mut self,
         slot: SlotId,
         operation: ClientOperation,
         compute: &dyn Compute,
         writable: Result<(), Refusal>,
+        sharing: Sharing,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
         // A retry that changes nothing still appends a *fence*: a record after which all tries with
@@ -175,11 +178,16 @@ impl Server {
         }
         if !ran.changes.is_empty() {
             writable?;
-            return self.propose_changes(slot, &operation, compute, ran, cx);
+            return self.add_changes(slot, &operation, compute, ran, sharing, cx);
         }
 
         // The update has changed nothing, so its reply is a kind of read.
         let reply = Reply::Updated { reply: ran.reply.into(), has_written: false };
+        if ran.has_read_open_batch && !mutant!("a read of an open batch answered at once") {
+            self.change_open_batch(slot, |batch| batch.add_reply(operation.op, reply));
+            self.seal_unless_shared(slot, sharing, compute.budget(), cx);
+            return Ok(Begun::Waits);
+        }
         let Some(request) = fenced else {
             // A failed disk never commits the record that the reply would wait for.
             if ran.pending.is_some() && self.disk.has_failed() {
@@ -217,13 +225,14 @@ impl Server {
         Ok(Begun::Waits)
     }
 
-    /// Appends an update's changes as one atomic batch, and replies when that is committed.
-    fn propose_changes(
+    /// Adds an update's changes to the slot's open batch. The reply waits for that batch's commit.
+    fn add_changes(
         &mut self,
         slot: SlotId,
         operation: &ClientOperation,
         compute: &dyn Compute,
         ran: RunResult,
+        sharing: Sharing,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
         // Only the short path (`unreplicated`) can change keys of several slots.
@@ -232,14 +241,27 @@ impl Server {
         }
         self.claim_for_update(slot, &operation.key, operation.request(), &ran, cx.storage)?;
         let records = self.request_records(slot, operation, compute, &ran, cx.storage);
-        let lsn =
-            self.propose_batch(slot, proposals_of(&operation.key, ran.changes, records), cx)?;
-        self.relax(slot, lsn, operation.durability);
-        for (slot, events) in ran.events {
-            self.events.hold(slot, lsn, events);
-        }
-        let reply = Reply::Updated { reply: ran.reply.into(), has_written: true };
-        self.reply_after_commit(slot, lsn, operation.op, reply);
+        self.add_to_batch(slot, operation.durability, |batch| {
+            for KeyChange { key, state, .. } in ran.changes {
+                let change = OpenChange::Computed(state);
+                match key {
+                    Some(key) => batch.set(&key, || Bytes::from(&*key), change),
+                    None => batch.set(&operation.key, || operation.key.clone(), change),
+                }
+            }
+            if let Some((request, entry)) = operation.request().zip(records.entry) {
+                batch.remember(request, entry);
+            }
+            if let Some(record) = records.reply {
+                batch.keep_reply(record);
+            }
+            for (_, events) in &ran.events {
+                batch.events.merge(events);
+            }
+            let reply = Reply::Updated { reply: ran.reply.into(), has_written: true };
+            batch.add_reply(operation.op, reply);
+        });
+        self.seal_unless_shared(slot, sharing, compute.budget(), cx);
         Ok(Begun::Waits)
     }
 
@@ -283,12 +305,13 @@ impl Server {
         }
         let Some(until_ms) = compute.reply_until_ms() else { return records };
         let kept = head_for_reply(compute, &ran.changes).unwrap_or(&ran.reply);
+        let open_len = self.open_batch(slot).map_or(0, OpenBatch::byte_len);
         if let Some(code) = compute.code_of(&ran.reply)
             && let Some(packed) = packed_reply::pack(request, code)
         {
             records.entry = Some(packed);
         } else if kept.len() <= REPLY_LEN_MAX
-            && kept.len() + ran.changes_len(&operation.key) <= CHANGES_LEN_MAX
+            && open_len + kept.len() + ran.changes_len(&operation.key) <= CHANGES_LEN_MAX
             // If the update has a put, the reply's space was claimed with the changes.
             && (ran.has_put() || self.claim_spare_space(slot, Edit::HEAD_LEN + kept.len(), storage))
         {
@@ -305,23 +328,4 @@ fn head_for_reply<'c>(compute: &dyn Compute, changes: &'c [KeyChange]) -> Option
     }
     let (head, _) = changes.iter().find(|change| change.key.is_none())?.state.parts();
     head.filter(|head| SinglePage::in_head(head).is_some())
-}
-
-/// Returns the records of an update's changes and of its reply. The first has its request id.
-fn proposals_of(own_key: &Bytes, changes: Changes, records: RequestRecords) -> Vec<Proposal> {
-    let RequestRecords { mut entry, reply } = records;
-    let mut proposals = Vec::with_capacity(changes.len() + usize::from(reply.is_some()));
-    for KeyChange { key, state, .. } in changes {
-        let (value, expires_at_ms) = state.parts();
-        proposals.push(Proposal {
-            key: key.map_or_else(|| Bytes::clone(own_key), |key| Bytes::from(&*key)),
-            value: value.map(Bytes::from),
-            expires_at_ms,
-            request: entry.take(),
-        });
-    }
-    if let Some(reply) = reply {
-        proposals.push(reply.into());
-    }
-    proposals
 }

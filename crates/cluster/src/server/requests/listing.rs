@@ -32,7 +32,7 @@ pub struct ListMark {
     pub now_ms: u64,
     at: Time,
     role_number: RoleNumber,
-    /// The last pending record that may renew an expired value.
+    /// The last open or pending write that may renew an expired value.
     renewal: Option<Lsn>,
     /// The last pending record of a key whose listing is locked.
     listed: Option<Lsn>,
@@ -62,6 +62,10 @@ impl Server {
         let listed = pending.clone().find(|info| self.is_listed(slot, &info.key)).map(|it| it.lsn);
         let has_expired_record =
             pending.clone().any(|info| expiry::has_expired(info.expires_at_ms, now_ms));
+        let open_renewal = self.open_batch(slot).filter(|batch| {
+            (has_expired_record || batch.keys().any(|key| has_just_expired(slot, key, storage)))
+                && !mutant!("keys listed before an open renewal")
+        });
         let renewal = if has_expired_record {
             // The expired record may be published during the list, before the record that renews
             // it.
@@ -69,7 +73,7 @@ impl Server {
         } else {
             pending.find(|info| info.is_live && has_just_expired(slot, &info.key, storage))
         };
-        let renewal = renewal.map(|info| info.lsn);
+        let renewal = open_renewal.map(|batch| batch.lsn).or(renewal.map(|info| info.lsn));
         let role_number = local.role_number();
         let reply_point = local.reply_point();
         Some(ListMark { slot, now_ms, at: now, role_number, renewal, listed, reply_point })
@@ -85,7 +89,7 @@ impl Server {
             return ListState::Refused;
         }
         let vote = self.votes_from_before(mark.slot, mark.at).min();
-        let is_renewing = mark.renewal > Some(local.commit_point());
+        let is_renewing = mark.renewal.is_some_and(|lsn| self.awaits_commit_of(mark.slot, lsn));
         let lacks_listed = mark.listed > Some(local.commit_point());
         let lacks_answered = mark.reply_point > local.commit_point();
         let waits_since = match vote {

@@ -17,13 +17,14 @@
 //! | `listing` | when the keys of a slot may be listed or counted |
 //! | `writes` | puts and deletes |
 //! | `execute` | updates: commands, transactions and scripts |
+//! | `open_batch`, `sealing` | the writes of a slot that share one append, and when that happens |
 //! | `repeats`, `packed_reply` | answers a repeated request with its first result |
 //! | `full_disks` | which changes a full disk accepts |
 //! | `overtaking` | keeps writes behind one that was refused |
 //! | `state` | the queues, and how other folders wake them |
 //!
-//! **Owns** `Requests`: the operations that wait, and the turn for scripts. Only this folder gives
-//! permits.
+//! **Owns** `Requests`: the operations that wait, the open batches, and the turn for scripts. Only
+//! this folder gives permits.
 //!
 //! **May call** `replication/` to append records; `liveness/` for leases; `txn/` for locks and
 //! steps; `membership/` for damage and whether a slot may be served.
@@ -36,11 +37,13 @@ mod full_disks;
 mod lease_waits;
 mod listing;
 mod misses;
+mod open_batch;
 mod operation;
 mod overtaking;
 mod packed_reply;
 mod reads;
 mod repeats;
+mod sealing;
 mod state;
 mod unreplicated;
 mod wait_queue;
@@ -50,6 +53,9 @@ pub(super) use credit::WAIT_MAX;
 pub(crate) use full_disks::ChangeSize;
 pub use listing::{ListMark, ListState};
 pub(super) use misses::has_just_expired;
+pub(crate) use open_batch::{OpenBatch, UNCOMMITTED};
 pub(super) use operation::{Begun, ClientOperation};
+pub use sealing::BatchCounts;
+pub(super) use sealing::leaves_batches_open;
 pub(super) use state::Requests;
 pub use wait_queue::Waits;

@@ -1,7 +1,7 @@
 //! A client's operation, and how it begins once nothing holds it back. Reads, writes and steps of
 //! transactions part ways here.
 
-use crate::event::{Ask, OpId, Reply};
+use crate::event::{Ask, Deadline, OpId, Reply};
 use crate::request_id::RequestId;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
@@ -35,17 +35,28 @@ impl ClientOperation {
 
     /// Returns a put or a delete as a write, whose time to live starts now. `None` for any other
     /// operation.
-    pub(super) fn write(&self, storage: &dyn Storage) -> Option<Write<'_>> {
+    pub(super) fn write<'o>(&'o self, storage: &dyn Storage) -> Option<Write<'o>> {
         let key = &*self.key;
+        let put = |value: &'o [u8], expires_at_ms, condition, request| Write {
+            key,
+            value: Some(value),
+            expires_at_ms,
+            condition,
+            request,
+        };
+        // A time to live becomes a deadline by the primary's clock.
         match self.ask {
             Ask::Put { ref value, expires_at_ms, condition, request } => {
-                Some(Write { key, value: Some(value), expires_at_ms, condition, request })
+                Some(put(value, expires_at_ms, condition, request))
             }
             Ask::TimedPut { ref value, ttl_ms, condition, request } => {
-                let put =
-                    Write { key, value: Some(value), expires_at_ms: None, condition, request };
-                Some(put.with_ttl(ttl_ms, storage))
+                Some(put(value, None, condition, request).with_ttl(ttl_ms, storage))
             }
+            Ask::BlindPut { ref value, deadline, request } => Some(match deadline {
+                None => put(value, None, None, request),
+                Some(Deadline::At(at_ms)) => put(value, Some(at_ms), None, request),
+                Some(Deadline::After(ms)) => put(value, None, None, request).with_ttl(ms, storage),
+            }),
             Ask::Delete { request } => {
                 Some(Write { key, value: None, expires_at_ms: None, condition: None, request })
             }
@@ -59,6 +70,7 @@ impl ClientOperation {
             Ask::Get | Ask::Step(_) => None,
             Ask::Put { request, .. }
             | Ask::TimedPut { request, .. }
+            | Ask::BlindPut { request, .. }
             | Ask::Delete { request }
             | Ask::Update { request, .. } => request.map(RequestId::from),
         }
@@ -71,10 +83,19 @@ impl ClientOperation {
         matches!(&self.ask, Ask::Update { update, .. } if update.0.may_run_long())
     }
 
+    /// Returns whether this is the try of a blocked client that has gone. A retry is never
+    /// abandoned, because it must find its outcome.
+    pub(super) fn is_abandoned(&self) -> bool {
+        let Ask::Update { update, .. } = &self.ask else { return false };
+        !update.0.is_retry() && update.0.is_abandoned()
+    }
+
     /// Returns the bytes of the operation's key and value.
     pub(super) fn byte_len(&self) -> usize {
         let value_len = match &self.ask {
-            Ask::Put { value, .. } | Ask::TimedPut { value, .. } => value.len(),
+            Ask::Put { value, .. } | Ask::TimedPut { value, .. } | Ask::BlindPut { value, .. } => {
+                value.len()
+            }
             Ask::Update { update, .. } => update.0.byte_len(),
             Ask::Step(step) => step.byte_len(),
             Ask::Get | Ask::Delete { .. } => 0,
@@ -92,11 +113,14 @@ impl Server {
         cx: &mut Context<'_>,
     ) {
         let op = operation.op;
+        let sharing = self.prepare_batch(slot, &operation, cx);
         let begun = match operation.ask {
             Ask::Get => self.begin_read(op, slot, operation.key, cx),
-            Ask::Put { .. } | Ask::TimedPut { .. } | Ask::Delete { .. } | Ask::Update { .. } => {
-                self.begin_write(slot, operation, cx)
-            }
+            Ask::Put { .. }
+            | Ask::TimedPut { .. }
+            | Ask::BlindPut { .. }
+            | Ask::Delete { .. }
+            | Ask::Update { .. } => self.begin_write(slot, operation, sharing, cx),
             Ask::Step(step) => self.take_step(slot, op, *step, cx),
         };
 

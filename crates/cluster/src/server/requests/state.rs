@@ -7,8 +7,10 @@ use budget::Exit;
 
 use super::credit_queue::CreditQueue;
 use super::full_disks::Shortage;
+use super::open_batch::OpenBatches;
 use super::operation::ClientOperation;
 use super::overtaking::Diverted;
+use super::sealing::BatchCounts;
 use super::wait_queue::{UnservedSlots, WaitQueue};
 use crate::permit::UsedPermits;
 use crate::server::txn::Awaited;
@@ -40,6 +42,10 @@ pub(crate) struct Requests {
     pub(super) has_turn: bool,
     /// Whether the host was asked for a turn, and has not given it yet.
     pub(super) wants_turn: bool,
+
+    /// The writes that are executed, and not appended yet (R197).
+    pub(super) open_batches: OpenBatches,
+    pub(super) batch_counts: BatchCounts,
 
     /// The last write of each client that was sent back to its router.
     pub(super) diverted: BTreeMap<u64, Diverted>,

@@ -135,6 +135,7 @@ impl Server {
             && !self.disk.has_failed()
             && !self.has_stopped()
             && !self.membership.has_resignations()
+            && self.open_batch(slot).is_none()
             && self.requests.deferred_writes.is_empty()
             && (self.requests.credit_queue.count() == 0 || self.requests.is_admitted)
             && !self.is_behind_diverted(request)

@@ -6,8 +6,12 @@
 //! is committed. If it depends on a committed record, the reply is a kind of read and needs the
 //! same leases.
 
+use budget::Budget;
+
+use super::open_batch::OpenChange;
 use super::operation::{Begun, ClientOperation};
-use crate::event::{Ask, OpId, Refusal, Reply};
+use super::sealing::Sharing;
+use crate::event::{Ask, OpId, Refusal, Reply, WriteOutcome};
 use crate::rules::{reconciliation, safe_reads};
 use crate::server::replication::{Phase, Proposal};
 use crate::server::server_machine::{Context, Server};
@@ -21,6 +25,7 @@ impl Server {
         &mut self,
         slot: SlotId,
         operation: ClientOperation,
+        sharing: Sharing,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
         let writable = self.may_write(slot);
@@ -49,10 +54,10 @@ impl Server {
         let request = operation.request();
         let Ask::Update { update, .. } = &operation.ask else {
             self.check_form(&operation.key).inspect_err(|_| self.divert_request(request))?;
-            return self.put_or_delete(slot, operation, cx);
+            return self.put_or_delete(slot, operation, sharing, cx);
         };
         let update = update.clone();
-        let begun = self.update(slot, operation, &*update.0, writable, cx);
+        let begun = self.update(slot, operation, &*update.0, writable, sharing, cx);
         if begun.as_ref().is_err_and(|refusal| !refusal.is_transient()) {
             // The router decides which later writes of this round may still be executed (R183).
             self.divert_request(request);
@@ -72,12 +77,17 @@ impl Server {
         &mut self,
         slot: SlotId,
         operation: ClientOperation,
+        sharing: Sharing,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
         // A transaction that has locked the key goes first.
         if self.is_locked(slot, &operation.key, Intent::Write) {
             let awaited = Awaited::new(slot, operation.key.clone(), Intent::Write);
             self.requests.block(operation, awaited);
+            return Ok(Begun::Waits);
+        }
+        if sharing == Sharing::Shared {
+            self.add_blind_put(slot, &operation, cx);
             return Ok(Begun::Waits);
         }
 
@@ -108,7 +118,9 @@ impl Server {
         let expires_at_ms = write.expires_at_ms;
         let events = self.events_of_write(slot, &write, cx.storage);
         let value = match operation.ask {
-            Ask::Put { value, .. } | Ask::TimedPut { value, .. } => Some(value),
+            Ask::Put { value, .. } | Ask::TimedPut { value, .. } | Ask::BlindPut { value, .. } => {
+                Some(value)
+            }
             Ask::Get | Ask::Delete { .. } | Ask::Update { .. } | Ask::Step(_) => None,
         };
         let lsn =
@@ -118,6 +130,22 @@ impl Server {
         let reply = outcome.reply(lsn).unwrap_or(Reply::Unknown);
         self.reply_after_commit(slot, lsn, operation.op, reply);
         Ok(Begun::Waits)
+    }
+
+    /// Adds a blind put to its slot's open batch.
+    fn add_blind_put(&mut self, slot: SlotId, operation: &ClientOperation, cx: &mut Context<'_>) {
+        let ClientOperation { op, key, ask: Ask::BlindPut { value, .. }, .. } = operation else {
+            unreachable!("no other put shares a batch")
+        };
+        let expires_at_ms = operation.write(cx.storage).and_then(|write| write.expires_at_ms);
+        self.add_to_batch(slot, operation.durability, |batch| {
+            batch.set(key, || key.clone(), OpenChange::Put { value: value.clone(), expires_at_ms });
+            if let Some(request) = operation.request() {
+                batch.remember(request, request.entry(WriteOutcome::Replaced));
+            }
+            batch.add_reply(*op, Reply::Replaced(batch.lsn));
+        });
+        self.seal_unless_shared(slot, Sharing::Shared, &Budget::USUAL, cx);
     }
 
     /// Checks that the database of a record's name is open, and has the form (pinned or spread) for

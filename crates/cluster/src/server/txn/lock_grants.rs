@@ -153,6 +153,12 @@ impl Server {
         candidate: &mut Candidate,
         cx: &mut Context<'_>,
     ) -> Result<Option<Answer>, Refusal> {
+        // The attempt must see the changes of open batches (R198). A listing covers all slots.
+        if candidate.listing.is_some() {
+            self.seal_all(cx);
+        } else if !mutant!("a lock granted beside an open batch") {
+            self.seal(slot, cx);
+        }
         self.may_take_steps(slot)?;
         let Some(table) = self.transactions.tables.get(&slot) else { return Ok(None) };
 

@@ -22,7 +22,7 @@ use crate::ways::{CallHistory, CallKind};
 pub trait Shared<C> {
     /// Closes a group to new requests, and returns those that have joined it. See
     /// [`Registry::close`](super::Registry::close).
-    fn close(&mut self, now: Time, id: GroupId) -> Vec<ConnectionMembers<C>>;
+    fn close(&mut self, id: GroupId) -> Vec<ConnectionMembers<C>>;
 
     /// Calls `work` with the server's history of script calls.
     fn with_history<T>(&mut self, work: impl FnOnce(&mut CallHistory) -> T) -> T;
@@ -159,7 +159,7 @@ impl<'r, C> Batch<'r, C> {
             self.transaction.step(now, event, view, actions);
             // `Gather` and `End` are always the last action of a step.
             next = match actions.get(old_count..).and_then(<[_]>::last) {
-                Some(TxnAction::Gather) => Some(self.gather(now, shared)),
+                Some(TxnAction::Gather) => Some(self.gather(shared)),
                 Some(TxnAction::End(outcome)) => {
                     match self.take_outcome(now, outcome, view.map.ring(), shared) {
                         Progress::TryAgain => Some(TxnEvent::Tick),
@@ -174,12 +174,12 @@ impl<'r, C> Batch<'r, C> {
         }
     }
 
-    fn gather(&mut self, now: Time, shared: &mut impl Shared<C>) -> TxnEvent {
+    fn gather(&mut self, shared: &mut impl Shared<C>) -> TxnEvent {
         let Some(BatchRequests::Group { group, id, .. }) = &mut self.requests else {
             unreachable!("only a group gathers, and before it runs")
         };
         if let Some(id) = *id {
-            group.admit(shared.close(now, id));
+            group.admit(shared.close(id));
         }
         self.connection_count = group.connection_count();
         TxnEvent::Gathered(group.gather())
@@ -206,7 +206,7 @@ impl<'r, C> Batch<'r, C> {
             Some(BatchRequests::Group { group, id, plan }) => {
                 // The group is still open if its first lock was refused.
                 if let Some(id) = *id {
-                    group.admit(shared.close(now, id));
+                    group.admit(shared.close(id));
                 }
                 let failed = transaction.failed_slots();
                 let progress = shared.with_history(|history| {

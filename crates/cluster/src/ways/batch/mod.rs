@@ -28,7 +28,7 @@
 //! **Owns** a server's groups, and the members' changes until they are given to the transaction.
 //!
 //! **May call** `txn/` and `router/` for their events; `rules/` to tell keys from pages;
-//! `feed/` for announcements.
+//! `feed/` for announcements; `server/` for the version of an uncommitted change.
 
 mod group;
 mod machine;

@@ -14,13 +14,10 @@ use super::member::{BatchMember, MemberRun, MemberState};
 use crate::event::Refusal;
 use crate::feed::Announcement;
 use crate::rules::pages::stands_for_itself;
+use crate::server::UNCOMMITTED;
 use crate::storage_types::Entry;
-use crate::types::{Bytes, Lsn, SlotId};
+use crate::types::{Bytes, SlotId};
 use crate::update::{Current, Extent, Look, NewState, Records};
-
-/// The version of a key that an earlier member has changed. It is above all that a client has seen,
-/// so `WATCH` fails also if the old value was restored.
-const UNCOMMITTED: Lsn = Lsn(u64::MAX);
 
 #[derive(Debug)]
 struct MemberChange {

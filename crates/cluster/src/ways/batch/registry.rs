@@ -4,12 +4,10 @@
 //! only costs time, so keys are known by their hashes.
 //!
 //! A leader waits for the requests before it, for 100 ms at most, and then locks the hot key first.
-//! Otherwise the groups of several servers would wound each other (R44) instead of taking turns. A
-//! write of one key joins only groups of one slot, such as those of a pinned database, where each
-//! pop would otherwise write a head and a reply of its own.
+//! Otherwise the groups of several servers would wound each other (R44) instead of taking turns.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::hash::BuildHasher as _;
 use std::time::Duration;
 
@@ -20,7 +18,7 @@ use smallvec::SmallVec;
 
 use super::member::ConnectionMembers;
 use crate::router::Candidates;
-use crate::types::{Bytes, Time};
+use crate::types::Bytes;
 
 /// Most members of a group, and most bytes of them. So it usually fits into one wave (R62).
 pub const MEMBER_COUNT_MAX: usize = 512;
@@ -31,9 +29,6 @@ const AMPLE_MEMBER_COUNT: usize = 8;
 
 /// Most hot keys that are remembered. The busy ones are back after one group.
 const HOT_COUNT_MAX: usize = 1024;
-
-/// How long a key counts as one whose groups need votes: many turns of a slow disk.
-const SPANNED_FOR: Duration = Duration::from_secs(1);
 
 /// Names a group, or the requests of a connection that run without a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -87,8 +82,6 @@ pub struct Registry<C> {
     /// The keys for which connections have met. Their requests begin a group even if they find
     /// nothing under way, or the first of many clients would have a commit to itself.
     hot: BTreeSet<KeyHash>,
-    /// When each key was last shared in a group that had keys of several slots.
-    spanned_at: BTreeMap<KeyHash, Time>,
 }
 
 impl<C> Default for Registry<C> {
@@ -99,7 +92,6 @@ impl<C> Default for Registry<C> {
             entries: HashMap::default(),
             newest: HashMap::default(),
             hot: BTreeSet::new(),
-            spanned_at: BTreeMap::new(),
         }
     }
 }
@@ -115,25 +107,11 @@ impl<C> Registry<C> {
 
     /// Lets candidates go without a group, if that is quicker. `keys` are those of their
     /// [footprints](super::Footprint). [`end`](Self::end) must follow.
-    pub fn try_ungrouped(
-        &mut self,
-        now: Time,
-        candidates: &Candidates,
-        keys: &[&[u8]],
-    ) -> Option<GroupId> {
+    pub fn try_ungrouped(&mut self, candidates: &Candidates, keys: &[&[u8]]) -> Option<GroupId> {
         if candidates.is_group {
             return None;
         }
         let keys: KeyHashes = keys.iter().map(|key| self.hash(key)).collect();
-        if candidates.is_for_primary
-            && let [first, others @ ..] = &keys[..]
-            && others.iter().all(|key| key == first)
-            && self.spanned_at.get(first).is_some_and(|at| now.since(*at) < SPANNED_FOR)
-        {
-            // At its primary a write goes between any two holders of the lock (R44). In a group it
-            // would wait for the votes and commits of all other servers. No group waits for it.
-            return Some(self.add_entry(SmallVec::new(), None));
-        }
         if keys.iter().any(|key| self.newest.contains_key(key) || self.hot.contains(key)) {
             return None;
         }
@@ -188,12 +166,12 @@ impl<C> Registry<C> {
     }
 
     /// Makes a group take no more members, and returns its members. A second call returns none.
-    pub fn close(&mut self, now: Time, id: GroupId) -> Vec<ConnectionMembers<C>> {
+    pub fn close(&mut self, id: GroupId) -> Vec<ConnectionMembers<C>> {
         let Some(entry) = self.entries.get_mut(&id) else { return Vec::new() };
         let connections = std::mem::take(&mut entry.connections);
         if connections.len() > 1 {
             let old = entry.hot_key.take();
-            let hot_key = self.note_shared_keys(now, &connections, old.as_ref());
+            let hot_key = self.note_shared_keys(&connections, old.as_ref());
             self.entry(id).hot_key = hot_key;
         }
         connections
@@ -202,7 +180,6 @@ impl<C> Registry<C> {
     /// Notes the keys for which these connections have met, and returns the new hot key of their group.
     fn note_shared_keys(
         &mut self,
-        now: Time,
         connections: &[ConnectionMembers<C>],
         old: Option<&Bytes>,
     ) -> Option<Bytes> {
@@ -214,14 +191,6 @@ impl<C> Registry<C> {
         }
         if self.hot.len() >= HOT_COUNT_MAX {
             self.hot.clear();
-        }
-        if self.spanned_at.len() >= HOT_COUNT_MAX {
-            self.spanned_at.clear();
-        }
-        if spans_slots(keys.chunk_by(|a, b| a == b).filter_map(|uses| uses.first().copied())) {
-            for shared in keys.chunk_by(|a, b| a == b).filter_map(|uses| uses.get(1)) {
-                self.spanned_at.insert(self.hash(shared), now);
-            }
         }
         let hot_key = most_shared(&keys, old)?;
         self.hot.insert(self.hash(hot_key));

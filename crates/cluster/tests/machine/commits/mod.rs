@@ -5,6 +5,7 @@ mod early_replies;
 mod hurried_floors;
 mod listings;
 mod moments;
+mod open_batches;
 
 use std::time::Duration;
 

@@ -215,6 +215,9 @@ impl SimStorage {
         if self.full && record.value.is_some() {
             return Err(Refused::Full);
         }
+        if self.at_mut(slot).keep_further_request(0, record) {
+            return Ok(());
+        }
         let mut rng = self.rng.fork();
         let name = name(record);
         let twin = self.at(slot).held.get(&name);

@@ -55,6 +55,11 @@ const FIRST_FREE_DATABASE: u8 = 59;
 /// The keys of every database. Without a tag, a key has the same slot in all spread databases.
 const KEYS: [&str; 2] = ["app-a", "app-b"];
 
+/// Returns whether a stored key is one of this workload's, in any database.
+pub fn is_of_applications(key: &[u8]) -> bool {
+    KEYS.iter().any(|name| key.ends_with(name.as_bytes()))
+}
+
 const CONNECTION_COUNT: usize = 3;
 const OPERATOR_COUNT: usize = 2;
 

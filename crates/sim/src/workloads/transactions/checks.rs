@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use bitcask::reserved::PREFIX;
 use cluster::{Lsn, Record, Reply, SlotId};
 
+use super::group_checks::settle_reads_of_batches;
 use super::workload::{Kind, Run, Seen, run_in};
 use super::{Sent, Transactions};
 use crate::check::invariants::SlotTruth;
@@ -329,7 +330,8 @@ impl Evidence<'_> {
             .map(|(slot, key)| versions_of(self.truth[usize::from(slot.index())].records_of(key)));
         let mut sent = vec![Vec::new(); self.transactions.requests.len()];
         self.transactions.sent.iter().for_each(|it| sent[it.request].push(it));
-        let runs = workload.runs.lock().unwrap();
+        let mut runs = workload.runs.lock().unwrap().clone();
+        settle_reads_of_batches(&mut runs, &self.transactions.sent);
         Facts { evidence: self, runs: &runs, versions: versions.collect(), sent }.check()
     }
 }

@@ -6,15 +6,19 @@
 //! | time rises, and each connection keeps its order | it writes the last change of each key |
 //! | no member is abandoned, or refused after it wrote | it lies between the last call and the first reply |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cluster::router::Rest;
+use cluster::{Action, Ask, OpId, Reply};
 use node::simulation::GroupEnd;
 
+use super::Sent;
 use super::checks::Facts;
-use super::workload::{Run, Seen};
+use super::watcher::run_of_reply;
+use super::workload::{Run, Seen, run_in};
 use crate::check::serial::{self, Transaction};
+use crate::hosts::asks::Owner;
 use crate::queue::Nanos;
 use crate::world::World;
 
@@ -24,6 +28,48 @@ type Changes = BTreeMap<usize, Option<usize>>;
 fn add_changes(changes: &mut Changes, number: usize, run: &Run) {
     changes.extend(run.puts.iter().map(|key| (*key, Some(number))));
     changes.extend(run.delete.map(|key| (key, None)));
+}
+
+/// Decides which runs that have changed nothing belong to the batch that was open when they ran.
+///
+/// One whose reply no client has does not, because its request may run again: as a repetition, or
+/// behind an earlier command of its pipeline that was sent back. One between two members of its own
+/// pipeline does, although it has read none of the batch's changes.
+pub(super) fn settle_reads_of_batches(runs: &mut [Run], sent: &[Sent]) {
+    let replied_run = |id: usize| match &sent[id].reply {
+        Some((_, Reply::Updated { reply, .. })) => Some(run_in(reply)),
+        _ => None,
+    };
+    let is_read = |run: &Run| !run.is_apart && run.puts.is_empty() && run.delete.is_none();
+    let replied: BTreeSet<_> = (0..sent.len()).filter_map(replied_run).collect();
+    let earlier: BTreeMap<_, _> = sent.iter().rev().map(|it| (it.request, &it.follows)).collect();
+
+    let batches = runs.iter().filter(|run| !run.is_apart).map(|run| run.group.clone());
+    for old in batches.collect::<BTreeSet<_>>() {
+        let mut new = old.clone();
+        new.retain(|run| !is_read(&runs[*run]) || replied.contains(run));
+        for member in new.clone() {
+            // Each read goes right behind the command before it in the pipeline.
+            let mut place = None;
+            for &id in earlier[&runs[member].request] {
+                if let Some(at) = new.iter().position(|it| runs[*it].request == sent[id].request) {
+                    place = Some(at + 1);
+                } else if let Some((at, run)) = place.zip(replied_run(id))
+                    && is_read(&runs[run])
+                    && runs[run].group.is_empty()
+                {
+                    new.insert(at, run);
+                    place = Some(at + 1);
+                }
+            }
+        }
+        for run in old {
+            runs[run].group.clear();
+        }
+        for run in &new {
+            runs[*run].group.clone_from(&new);
+        }
+    }
 }
 
 impl Facts<'_> {
@@ -80,7 +126,8 @@ impl Facts<'_> {
         let mut changes = Changes::new();
         for &number in group {
             let run = &self.runs[number];
-            if self.evidence.transactions.requests[run.request].is_abandoned {
+            // Each simulated short write is forwarded, and a primary cannot know that a client has gone.
+            if run.is_apart && self.evidence.transactions.requests[run.request].is_abandoned {
                 return Err(format!("R57: run {number} counts although its client has gone"));
             }
             let has_written = !run.puts.is_empty() || run.delete.is_some();
@@ -134,6 +181,26 @@ impl Facts<'_> {
 }
 
 impl World {
+    /// Notes which runs have shared a batch at a primary (R197). They are checked like a group.
+    pub fn log_shared_batches(&mut self, actions: &[Action]) {
+        for action in actions {
+            let Action::Sealed(replies) = action else { continue };
+            let run_of = |(op, reply): &(OpId, Reply)| {
+                let attempt = &self.attempts[op.0 as usize];
+                match (attempt.owner, &attempt.ask, reply) {
+                    (Owner::Transactions(_), Ask::BlindPut { value, .. }, _) => Some(run_in(value)),
+                    (Owner::Transactions(_), _, Reply::Updated { reply, .. }) => {
+                        run_of_reply(reply)
+                    }
+                    _ => None,
+                }
+            };
+            let runs: Vec<_> = replies.iter().filter_map(run_of).collect();
+            self.tally.shared_writes += replies.len() as u64;
+            self.transactions.workload.log_runs_as_group(&runs);
+        }
+    }
+
     /// Checks that no connection is sent away for a slot that only others need (R67). It looks at
     /// commands for lists, which name all their keys. A group that is late gives up as a whole.
     pub(super) fn check_blame(&mut self, node: usize, end: &GroupEnd) {

@@ -181,7 +181,10 @@ impl World {
                 }
             };
             // Each try of a put has a value of its own, so that a second execution shows.
-            if let Ask::Put { value, .. } | Ask::TimedPut { value, .. } = &mut ask {
+            if let Ask::Put { value, .. }
+            | Ask::TimedPut { value, .. }
+            | Ask::BlindPut { value, .. } = &mut ask
+            {
                 let all = &self.transactions;
                 let number = all.sent[id].request;
                 *value =

@@ -37,7 +37,7 @@ struct Watched<'a> {
 }
 
 /// Returns the run that a reply names.
-fn run_of_reply(reply: &[u8]) -> Option<usize> {
+pub(super) fn run_of_reply(reply: &[u8]) -> Option<usize> {
     let [b':' | b'+', digits @ .., b'\r', b'\n'] = reply else { return None };
     str::from_utf8(digits).ok()?.parse::<usize>().ok()?.checked_sub(REPLY_FIRST)
 }
@@ -107,13 +107,18 @@ impl Workload {
     /// Notes that the runs with these replies belong together, and returns how many they are. If the
     /// group's run has failed half way, the last replies are missing or those of an earlier one.
     pub fn log_group(&self, replies: Vec<&[u8]>) -> usize {
-        let mut runs = self.runs.lock().unwrap();
-        let logged = replies.into_iter().filter_map(run_of_reply);
-        let numbers: Vec<_> = logged.filter(|number| runs[*number].group.is_empty()).collect();
-        for number in &numbers {
-            runs[*number].group.clone_from(&numbers);
-        }
+        let is_new = |number: &usize| self.runs.lock().unwrap()[*number].group.is_empty();
+        let numbers: Vec<_> = replies.into_iter().filter_map(run_of_reply).filter(is_new).collect();
+        self.log_runs_as_group(&numbers);
         numbers.len()
+    }
+
+    /// Notes that these runs take effect together, in this order.
+    pub fn log_runs_as_group(&self, numbers: &[usize]) {
+        let mut runs = self.runs.lock().unwrap();
+        for number in numbers {
+            runs[*number].group = numbers.to_vec();
+        }
     }
 }
 
