@@ -2,7 +2,7 @@
 //! differential test has the events of each command.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -144,6 +144,30 @@ fn classes_come_and_go_under_load_and_no_subscriber_is_disconnected_r70() {
     // Classes that are off reach nobody.
     assert_eq!(ask(&cluster.servers[2], "DEL list,LPUSH list x,SET list v"), "+OK");
     assert_hears(&mut listener, &[("0:list", "set")]);
+}
+
+#[test]
+fn each_expiry_of_a_counter_that_is_always_being_written_is_announced_r71() {
+    let cluster = settled(Setup::steady(3));
+    switch(&cluster.servers[0], "Kx");
+    let mut listener = subscriber(&cluster.servers[1], "SUBSCRIBE __keyspace@0__:n");
+    let life_count = AtomicUsize::new(0);
+    thread::scope(|scope| {
+        for server in cluster.servers.iter().cycle().take(9) {
+            scope.spawn(|| {
+                let mut client = Resp::connect(server.address());
+                while life_count.load(Relaxed) < 10 {
+                    if client.last_of("INCR n") == ":1" {
+                        assert_eq!(client.last_of("PEXPIRE n 30"), ":1");
+                        life_count.fetch_add(1, Relaxed);
+                    }
+                }
+            });
+        }
+    });
+    let expected = vec!["expired"; life_count.into_inner()].join(" ");
+    assert_hears(&mut listener, &[("0:n", &expected)]);
+    assert_eq!(listener.last_of("PING"), "pong ");
 }
 
 #[test]

@@ -217,6 +217,16 @@ const TIDE_MAX: u64 = 1 << 30;
 /// How long the cluster may take to be whole again after the faults.
 const HEAL_MAX: Nanos = 60 * SECOND;
 
+/// Draws the number of slots, and whether their moves are slow.
+fn slots_and_pace(rng: &mut Rng) -> (u16, bool) {
+    let few = [4, 8, 8, 16][rng.usize(0..4)];
+    match rng.u8(0..32) {
+        0..2 => (SLOT_COUNT_MAX, false),
+        2..6 => (few, true),
+        _ => (few, false),
+    }
+}
+
 impl Plan {
     /// Returns the plan of a seed.
     pub fn new(seed: u64) -> Self {
@@ -226,10 +236,7 @@ impl Plan {
         let replica_count = [3, 3, 3, 3, 3, 3, 3, 2, 2, 1][rng.usize(0..10)];
         let policy = policy(&mut rng);
         let kinds = kinds(&mut rng);
-        let slots = [4, 8, 8, 16][rng.usize(0..4)];
-        let kind = rng.u8(0..32);
-        let is_slow = (2..6).contains(&kind);
-        let slots = if kind < 2 { SLOT_COUNT_MAX } else { slots };
+        let (slots, is_slow) = slots_and_pace(&mut rng);
         let config = if is_slow { slow_moves(&mut rng) } else { config(&mut rng) };
         let window_len_min = [100, 2_000, 1 << 20][stream(seed, 12).usize(0..3)];
         let rejoin = [1_500, 3_000, 3_000, 10_000][rng.usize(0..4)];

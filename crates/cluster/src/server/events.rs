@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bitcask::reserved::is_clearing;
+use names::FieldExpiry;
 
 use super::replication::Phase;
 use super::server_machine::Server;
@@ -95,6 +96,24 @@ impl EventLog {
     }
 }
 
+/// Whose deadline has ended a value.
+enum Expired {
+    Key,
+    /// That of a hash's last field.
+    LastField,
+}
+
+impl Expired {
+    fn of(value: &[u8]) -> Self {
+        let fields = FieldExpiry::in_head(value);
+        if fields.is_some_and(FieldExpiry::ends_with_last_field) {
+            Self::LastField
+        } else {
+            Self::Key
+        }
+    }
+}
+
 /// Returns the events that tell clients' caches of changes of these records.
 fn invalidations_of<'n>(names: impl Iterator<Item = &'n Bytes>, classes: Classes) -> Events {
     let mut events = Events::default();
@@ -175,8 +194,8 @@ impl Server {
         }
         let newest = self.local_slot(slot).and_then(|local| local.newest(write.key, storage));
         if newest.is_none_or(|newest| !newest.is_live) {
-            if newest.is_some() && self.has_expired(slot, write.key, u64::MAX, storage) {
-                self.push_expiry(slot, write.key, storage, &mut events);
+            if newest.is_some() {
+                self.push_expiry(slot, write.key, u64::MAX, storage, &mut events);
             }
             events.push(Event::created(write.key), classes);
         }
@@ -242,10 +261,8 @@ impl Server {
         let Some(announcement) = announcement else { return events };
         let of_expiry = [Classes::EXPIRED, Classes::HASH, Classes::GENERIC, Classes::CHANGED];
         if of_expiry.iter().any(|it| classes.has(*it)) {
-            let keys = keys.into_iter();
-            for key in keys.filter(|key| self.has_expired(slot, key, announcement.now_ms, storage))
-            {
-                self.push_expiry(slot, key, storage, &mut events);
+            for key in keys {
+                self.push_expiry(slot, key, announcement.now_ms, storage, &mut events);
             }
         }
         if announcement.events.has_gap() {
@@ -257,16 +274,55 @@ impl Server {
         events
     }
 
-    /// Adds the events of a key whose value has expired.
-    fn push_expiry(&self, slot: SlotId, key: &[u8], storage: &dyn Storage, events: &mut Events) {
-        if storage.ends_with_last_field(slot, key) {
-            for event in Event::of_last_field(key) {
-                events.push(event, self.events.classes);
+    /// Adds the events of a key's expiry, if its newest value has expired by `now_ms`.
+    fn push_expiry(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        now_ms: u64,
+        storage: &dyn Storage,
+        events: &mut Events,
+    ) {
+        match self.expiry_of(slot, key, now_ms, storage) {
+            None => return,
+            Some(Expired::Key) => events.push(Event::expired(key), self.events.classes),
+            Some(Expired::LastField) => {
+                for event in Event::of_last_field(key) {
+                    events.push(event, self.events.classes);
+                }
             }
-        } else {
-            events.push(Event::expired(key), self.events.classes);
         }
         events.push(Event::changed(key, b""), self.events.classes);
+    }
+
+    /// Returns what has ended a key's newest value by `now_ms`, if anything has. That value may be
+    /// open or pending, as that of a busy counter always is.
+    fn expiry_of(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        now_ms: u64,
+        storage: &dyn Storage,
+    ) -> Option<Expired> {
+        let has_passed = |at_ms: Option<u64>| at_ms.is_some_and(|at_ms| at_ms <= now_ms);
+        if let Some(change) = self.open_batch(slot).and_then(|batch| batch.change_of(key)) {
+            let current = change.current().filter(|current| has_passed(current.expires_at_ms))?;
+            return Some(Expired::of(current.value));
+        }
+        if let Some(info) = self.local_slot(slot)?.pending.newest(key).map(|item| &item.info) {
+            if !has_passed(info.expires_at_ms) {
+                return None;
+            }
+            return Some(Expired::of(&storage.read_pending_outline(slot, info.lsn, key)?.value?));
+        }
+        if !has_passed(storage.expires_at_ms(slot, key)) {
+            return None;
+        }
+        Some(if storage.ends_with_last_field(slot, key) {
+            Expired::LastField
+        } else {
+            Expired::Key
+        })
     }
 
     /// Returns whether a key's newest record is a committed value that has expired by `now_ms`.
