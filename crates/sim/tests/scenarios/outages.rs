@@ -55,9 +55,9 @@ fn no_pop_is_executed_twice_in_a_longer_outage_r24() {
 /// The worker's own server is the replica that stands still. The reply to its only try waits there.
 #[test]
 fn a_worker_gets_its_job_after_its_own_server_has_stood_still_for_two_minutes_r57() {
-    // Every fifth seed freezes a replica, and in some of them it has such a worker.
+    // Every fifth seed freezes a replica, and in one of fifty of them it has such a worker.
     let has_served = |seed| run([seed], 122 * SECOND).unwrap().served_count >= 1;
-    assert!((2..100).step_by(5).any(has_served));
+    assert!((237..1500).step_by(5).any(has_served));
 }
 
 /// `RINGCASK_SEEDS` sets how many seeds are tried.

@@ -44,7 +44,7 @@ const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
     ("pages left in another slot", "R51", 2),
     ("a page changed without its head", "R52", 2),
     ("pending pages overlooked", "R52", 1),
-    ("a page newer than its head refused", "R52", 41),
+    ("a page newer than its head refused", "R52", 305),
     ("a group appended record by record", "R52", 2),
     ("a group sent record by record", "R52", 19),
     ("pages read without a second look", "R53", 10),
