@@ -87,6 +87,8 @@ fn a_blocked_client_that_goes_while_its_pop_waits_takes_no_element_r57() {
     let server = &cluster.servers[1];
     let keys = cluster.keys().split_off(1);
     let mut producer = Resp::connect(server.address());
+    // A pop that finds nothing would need no lock.
+    assert_eq!(producer.number(&format!("LPUSH {} first", keys[0])), Some(1));
     let pushes = keys.iter().map(|key| format!("LPUSH {key} job"));
     together(&mut producer, &Vec::from_iter(["MULTI".to_owned()].into_iter().chain(pushes)));
     shim.hold_syncs(true);
@@ -100,7 +102,7 @@ fn a_blocked_client_that_goes_while_its_pop_waits_takes_no_element_r57() {
     shim.hold_syncs(false);
     assert!(producer.reply().starts_with(b"*2"));
     eventually("the worker has left", || producer.words("INFO").contains("blocked_clients:0"));
-    assert_eq!(producer.number(&format!("LLEN {}", keys[0])), Some(1));
+    assert_eq!(producer.number(&format!("LLEN {}", keys[0])), Some(2));
 }
 
 #[test]

@@ -54,13 +54,14 @@ impl Site<'_> {
         let form = if self.servers.len() > 1 { "pinned, " } else { "" };
         let scheme = if self.secrets.is_some() { "rediss" } else { "redis" };
         let lines: Vec<_> = added.stdout.lines().collect();
-        let expected = [
-            format!(
-                "shop is ready: {form}noeviction, at most 1 GiB, 1 database. Its password is shown only now:"
-            ),
-            format!("  {scheme}://shop:{password}@{}", self.servers[0]),
-        ];
-        assert_eq!(lines[..2], expected);
+        let ready = format!(
+            "shop is ready: {form}noeviction, at most 1 GiB, 1 database. Its password is shown only now:"
+        );
+        assert_eq!(lines[0], ready);
+        // Any server may be the primary.
+        let mut addresses =
+            self.servers.iter().map(|at| format!("  {scheme}://shop:{password}@{at}"));
+        assert!(addresses.any(|it| it == lines[1]), "{lines:?}");
         assert!(lines[2].starts_with("  by Sentinel: the name shop, at "), "{lines:?}");
         assert!(self.servers.iter().all(|it| lines[2].contains(&it.to_string())), "{lines:?}");
         assert_eq!(added.stderr.contains("safe only from accidents"), self.secrets.is_none());
