@@ -8,6 +8,7 @@ mod convergence;
 mod copies;
 mod days;
 mod elastic;
+mod forms;
 mod free_space;
 mod golden;
 mod journal;

@@ -43,8 +43,7 @@ fn databases_above_15_are_pinned_scanned_and_change_their_form_like_the_others_r
 }
 
 /// Defects of pinned databases and of the groups that they use, with a seed of `--pinned` for each.
-const PINNED_SEEDS: [(&str, u64); 9] = [
-    ("a form changed before a replica has the map", 1632),
+const PINNED_SEEDS: [(&str, u64); 8] = [
     ("a blocked client that keeps its old name", 12),
     ("a member that leaves without the later ones of its connection", 2),
     ("the reply of another member", 2),
@@ -69,6 +68,7 @@ fn every_planted_defect_of_pinned_databases_is_found_by_its_seed() {
 fn every_planted_defect_of_changes_of_form_is_found() {
     let by_hand = concat!(
         include_str!("preferred_primaries.rs"),
+        include_str!("../../../cluster/tests/coordinator/forms.rs"),
         include_str!("../../../cluster/tests/machine/votes.rs"),
         include_str!("../../../cluster/tests/machine/sweeps.rs"),
         include_str!("../../../cluster/tests/machine/large_transactions.rs"),

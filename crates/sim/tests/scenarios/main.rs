@@ -28,7 +28,7 @@
 //!   `cluster/tests/machine/commits/listings.rs`.
 //! * **Pinned databases:** the seeds in `sim/tests/scenarios/forms.rs`; no transaction meets a
 //!   change of form there, so also `cluster/tests/machine/votes.rs`; two that few seeds meet are in
-//!   `sweeps.rs` and `large_transactions.rs` beside it.
+//!   `sweeps.rs` and `large_transactions.rs` beside it, and one in `cluster/tests/coordinator/forms.rs`.
 //! * **Preferred primaries:** `sim/tests/scenarios/preferred_primaries.rs`, without faults.
 //! * **Relaxed databases:** the seeds in `sim/tests/scenarios/relaxed.rs`; two that few seeds meet,
 //!   and the limits of R143, are in `cluster/tests/machine/commits/early_replies.rs`.
