@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use bitcask::SlotId;
 use bitcask::reserved::PREFIX;
 use harness::binaries::top;
-use harness::copies::assert_equal;
+use harness::copies::{assert_equal, wait_until_tidy};
 use harness::resp::Resp;
 use harness::{Cluster, Launch, Server, eventually, figure, kvclient, records};
 
@@ -107,6 +107,7 @@ fn a_cluster_that_was_killed_under_transactions_and_a_join_opens_whole_r155() {
         cluster.wait_until_level();
         wait_until_votes_end(&cluster);
         assert_transfers(&folder, &cluster.servers[3]);
+        cluster.running().for_each(wait_until_tidy);
         assert_equal(&mut cluster);
     }
 }

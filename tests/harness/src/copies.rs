@@ -48,12 +48,17 @@ fn has_garbage(server: &Server) -> bool {
     })
 }
 
+/// Waits until a server has deleted what it deletes by itself, such as the records of transactions.
+pub fn wait_until_tidy(server: &Server) {
+    eventually("the garbage of Redis clients is deleted", || !has_garbage(server));
+}
+
 /// Asserts that all servers of a quiet cluster of as many servers as there are copies hold the same, and ends them for that.
 pub fn assert_equal(cluster: &mut Cluster) {
     cluster.wait_until_settled();
     // The servers stop one after the other, so the first would miss what the others still delete.
     for server in cluster.running().filter(|server| figure(&server.ask("info"), "pages") > 0) {
-        eventually("the garbage of Redis clients is deleted", || !has_garbage(server));
+        wait_until_tidy(server);
     }
     let running = cluster.servers.iter_mut().filter(|server| server.is_running());
     let ended = running.map(|server| {

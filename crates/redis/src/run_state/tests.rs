@@ -21,6 +21,7 @@ use crate::command::{Command, Run, command};
 use crate::run_state::dispatch::execute;
 use crate::run_state::request::Request;
 use crate::run_state::testing::Store;
+use crate::script::owner::Owner;
 use crate::table::Table;
 
 const VALUE_LEN: usize = 1 << 20;
@@ -217,8 +218,11 @@ fn a_script_whose_reply_would_pass_the_limit_is_undone() {
 
 fn reply_of(source: &str) -> String {
     let mut reply = Vec::new();
-    Store::default().on_keyspace(usize::MAX, |overlay| {
-        execute(&call_of(["eval", source, "0"]), overlay, &mut reply);
+    // The deepest scripts need about as long as the usual limit.
+    crate::script::with_time(Owner::PLAIN, Duration::from_secs(60), || {
+        Store::default().on_keyspace(usize::MAX, |overlay| {
+            execute(&call_of(["eval", source, "0"]), overlay, &mut reply);
+        });
     });
     String::from_utf8(reply).unwrap()
 }
