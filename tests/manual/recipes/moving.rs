@@ -1,5 +1,5 @@
 //! A queue under load moves from a Redis: into an application and back, as
-//! docs/guide/move-from-redis.md says, and into a plain database.
+//! docs/guide/connect-and-migrate.md says, and into a plain database.
 
 use std::collections::VecDeque;
 
@@ -50,7 +50,7 @@ fn move_queue(
 pub(super) fn move_into_an_application_and_back(site: &mut Site) {
     let keys = ColdKeys { home: Home::Application("orders"), count: 300 };
     let mut shell = site.production.shell();
-    let commands = &mut Page::of_guide("move-from-redis").commands();
+    let commands = &mut Page::of_guide("connect-and-migrate").commands();
     let address = Address::printed_in(&shell.run_through(commands, "app add"));
     let connect = || site.production.connect_by(&address).unwrap();
     let queue = move_queue(site, &mut shell, commands, &keys, connect);
@@ -66,7 +66,7 @@ pub(super) fn move_into_an_application_and_back(site: &mut Site) {
 pub(super) fn move_into_database_0(site: &mut Site) {
     let keys = ColdKeys { home: Home::Database(0), count: 300 };
     let mut shell = site.production.shell();
-    let section = Page::of_reference("plain-databases").section("Move a Redis into a database");
+    let section = Page::of_reference("shared-databases").section("Move a Redis into a database");
     move_queue(site, &mut shell, &mut section.commands(), &keys, || site.client(0));
     drop(shell);
     site.protect(keys);

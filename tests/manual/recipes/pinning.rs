@@ -1,4 +1,4 @@
-//! docs/reference/plain-databases.md: a new program gets its database, and those with keys are pinned.
+//! docs/reference/shared-databases.md: a new program gets its database, and those with keys are pinned.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ use super::shell::{Shell, password_of};
 use super::site::Site;
 
 fn page() -> Page {
-    Page::of_reference("plain-databases")
+    Page::of_reference("shared-databases")
 }
 
 fn assert_pinned(shell: &mut Shell<'_>, database: u8) {

@@ -214,7 +214,7 @@ fn every_command_of_the_page_about_moving_works_as_it_is_typed() {
     let server = standalone();
     let back = free_address();
     let home = folder();
-    let page = include_str!("../../../docs/guide/move-from-redis.md");
+    let page = include_str!("../../../docs/guide/connect-and-migrate.md");
     let mut running = Vec::new();
     for line in page.lines().filter_map(|line| line.strip_prefix("$ ")) {
         let typed = line
