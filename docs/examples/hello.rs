@@ -4,9 +4,9 @@ use std::{env, error::Error, time::Duration};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut config = Config { timeout: Duration::from_secs(30), ..Config::default() };
-    if let Ok(authority) = env::var("RINGCASK_TLS_CA") {
+    if let Ok(ca_file) = env::var("RINGCASK_TLS_CA") {
         let (user, password) = (env::var("RINGCASK_USER")?, env::var("RINGCASK_PASSWORD")?);
-        config.tls = Some(Tls::new(authority, None)?);
+        config.tls = Some(Tls::new(ca_file, None)?);
         config.credentials = Some(Credentials::new(user, password));
     }
     let servers = env::var("RINGCASK_SERVERS")?.split(',').map(str::to_owned).collect();

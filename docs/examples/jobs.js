@@ -2,8 +2,8 @@
 const fs = require('node:fs');
 const { Queue, Worker } = require('bullmq');
 
-const { REDIS_URL: url, RINGCASK_TLS_CA: authority } = process.env;
-const options = { connection: authority ? { url, tls: { ca: fs.readFileSync(authority) } } : { url } };
+const { REDIS_URL: url, RINGCASK_TLS_CA: caFile } = process.env;
+const options = { connection: caFile ? { url, tls: { ca: fs.readFileSync(caFile) } } : { url } };
 
 if (process.argv[2] === 'work') {
     const worker = new Worker('greetings', async (job) => console.log(`Hello, ${job.data.name}!`), options);

@@ -2,7 +2,7 @@
 //!
 //! | file | checks |
 //! |---|---|
-//! | `sessions` | the commands of the README and the tutorial, with their output |
+//! | `sessions` | the commands of the README and the quick start, with their output |
 //! | `recipes` | the recipes of the guide, on a busy cluster with TLS and users |
 //! | `examples` | the programs of `docs/examples` |
 //! | `generated` | the lists of commands, flags and metrics |

@@ -145,7 +145,7 @@ fn the_commands_of_the_readme_print_what_it_shows() {
 }
 
 #[test]
-fn the_commands_of_the_tutorial_print_what_it_shows() {
+fn the_commands_of_the_quick_start_print_what_it_shows() {
     assert_runs_as_shown("docs/guide/quick-start.md");
 }
 

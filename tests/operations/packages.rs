@@ -40,7 +40,7 @@ const PAGES_FOR_OPERATORS: [&str; 11] = [
 
 const OPERATIONS: &str = include_str!("../packages/operations.sh");
 
-/// Settings of a cluster on one machine, where docs/guide/install.md has a machine for each.
+/// Starts a cluster of the package's services on one machine, with a secret and a user.
 const CLUSTER: &str = r#"
 run 'sudo systemctl stop ringcask-server@main'
 rm -r /var/lib/ringcask/main
@@ -54,6 +54,11 @@ for name in main b c; do
     echo "FLAGS='--port $port --bootstrap 127.0.0.1:5152 $secret'" >/etc/ringcask/server-$name.conf
     port=$((port + 1))
 done
+run 'head -c 32 /dev/urandom | base64 | sudo install -m 640 -g ringcask /dev/stdin /etc/ringcask/secret'
+run 'sudo kvclient passwd /etc/ringcask/users alice read write admin'
+run 'sudo chown ringcask /etc/ringcask/users'
+run 'sudo systemctl enable --now ringcask-ecs'
+run 'sudo systemctl enable --now ringcask-server@main'
 "#;
 
 /// Two more nodes, with the flags of the example in `ecs.conf`, join the service and leave again.
@@ -225,7 +230,6 @@ fn the_debian_package_serves_alone_and_in_a_cluster_and_keeps_data_when_it_is_up
         &documented("Debian and Ubuntu"),
         INSTALLED,
         CLUSTER,
-        &documented("A cluster"),
         "run 'sudo systemctl start ringcask-server@b ringcask-server@c'\n",
         NODES,
         &documented("A recorder"),

@@ -66,7 +66,7 @@ pub(super) fn move_into_an_application_and_back(site: &mut Site) {
 pub(super) fn move_into_database_0(site: &mut Site) {
     let keys = ColdKeys { home: Home::Database(0), count: 300 };
     let mut shell = site.production.shell();
-    let section = Page::of_reference("shared-databases").section("Move a Redis into a database");
+    let section = Page::of_reference("shared-databases").section("Migrate a Redis into a database");
     move_queue(site, &mut shell, &mut section.commands(), &keys, || site.client(0));
     drop(shell);
     site.protect(keys);

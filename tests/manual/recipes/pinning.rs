@@ -26,7 +26,7 @@ fn assert_pinned(shell: &mut Shell<'_>, database: u8) {
 pub(super) fn give_and_pin_databases(site: &mut Site) {
     let mut shell = site.production.shell();
     let commands = &mut page().commands();
-    commands.drain(..page().section("Move a Redis into a database").commands().len());
+    commands.drain(..page().section("Migrate a Redis into a database").commands().len());
     shell.run_until(commands, "--adopt 2");
     let added = use_new_database(site, &mut shell);
     pin_queue(site, &mut shell, commands);
