@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 
 use crate::cost::{Cost, Meter};
 use crate::error::Error;
+use crate::unparsed::Detail;
 use crate::value::{MEMBER_LEN, Value};
 
 /// The place of a value in a document: the index of each child on the way from the root.
@@ -120,6 +121,7 @@ impl<'t> Value<'t> {
             *self = patch.copy(meter)?;
             return Ok(());
         };
+        self.parse_to(Detail::Children, meter)?;
         if self.as_object().is_none() {
             *self = Self::Object(Box::default());
         }

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `value` | a document in memory, which borrows its strings from the text |
 //! | `parse`, `write` | convert between that and text, by `serde_json` |
+//! | `unparsed` | parses only the parts of a stored text that some paths reach |
 //! | `path/` | JSONPath, and Redis's older paths |
 //! | `edit` | changes the values at some locations |
 //! | `arithmetic` | compares and combines numbers without rounding an integer |
@@ -27,6 +28,7 @@ mod edit;
 mod error;
 mod parse;
 mod path;
+mod unparsed;
 mod value;
 mod write;
 
@@ -39,6 +41,7 @@ pub use self::{
     error::Error,
     parse::parsed_len,
     path::{FILTER_DEPTH_MAX, PATH_LEN_MAX, Path, Target, Tilde},
+    unparsed::Detail,
     value::{DEPTH_MAX, Members, Value},
     write::{Layout, TextWriter},
 };

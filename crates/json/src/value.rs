@@ -42,10 +42,16 @@ pub enum Value<'t> {
     Array(Vec<Value<'t>>),
     /// An object.
     Object(Box<Members<'t>>),
+    /// The compact text of a value that [`parse_for`](Self::parse_for) has left out. It can be
+    /// written, copied, merged into, replaced and removed. To all else it looks like a scalar.
+    Unparsed(&'t [u8]),
 }
 
 impl<'t> Value<'t> {
     /// Returns the name that Redis gives its type.
+    ///
+    /// # Panics
+    /// If the value is unparsed.
     #[must_use]
     pub fn type_name(&self) -> &'static str {
         match self {
@@ -56,6 +62,7 @@ impl<'t> Value<'t> {
             Self::String(_) => "string",
             Self::Array(_) => "array",
             Self::Object(_) => "object",
+            Self::Unparsed(_) => unreachable!("a caller that needs the type asks for it"),
         }
     }
 
@@ -153,6 +160,7 @@ impl<'t> Value<'t> {
                 }
                 Value::Object(Box::new(copies))
             }
+            Self::Unparsed(text) => Value::parse(text, meter)?.copy(meter)?,
         })
     }
 

@@ -55,6 +55,7 @@ impl<'w> TextWriter<'w> {
             Value::Bool(is_true) => self.scalar(is_true),
             Value::Number(number) => self.scalar(number),
             Value::String(text) => self.scalar(text),
+            Value::Unparsed(text) => self.unparsed(text),
             _ if self.depth - self.outer_depth == DEPTH_MAX => Err(Error::TooDeep),
             Value::Array(elements) => self.container(*b"[]", elements, Self::value),
             Value::Object(members) => self.container(*b"{}", &**members, |this, (name, value)| {
@@ -91,6 +92,16 @@ impl<'w> TextWriter<'w> {
         })?;
         self.outer_depth -= 1;
         Ok(())
+    }
+
+    /// Writes a stored text. No edit moves a value to another level, so its depth needs no check.
+    fn unparsed(&mut self, text: &[u8]) -> Result<(), Error> {
+        if self.layout != Layout::default() {
+            let value = Value::parse(text, self.meter)?;
+            return self.value(&value);
+        }
+        self.out.extend_from_slice(text);
+        self.count()
     }
 
     fn container<T>(

@@ -68,16 +68,30 @@ impl<'v> Test<'v, '_> {
         if comparison == Comparison::NotEqual {
             return Ok(!self.compare(left, Comparison::Equal, right)?);
         }
+        // The usual comparison, such as `@.id == 1`, needs no lists.
+        if left.is_singular() && right.is_singular() {
+            let pair = self.only_value(left)?.zip(self.only_value(right)?);
+            return pair.map_or(Ok(false), |(one, other)| self.holds(one, comparison, other));
+        }
         let right_values = self.values(right)?;
         for one in self.values(left)? {
             for other in &right_values {
-                self.meter.spend(Cost::steps(one.step_count()))?;
-                if comparison.holds(one, other) {
+                if self.holds(one, comparison, other)? {
                     return Ok(true);
                 }
             }
         }
         Ok(false)
+    }
+
+    fn holds(
+        &mut self,
+        left: &Value<'_>,
+        comparison: Comparison,
+        right: &Value<'_>,
+    ) -> Result<bool, Error> {
+        self.meter.spend(Cost::steps(left.step_count()))?;
+        Ok(comparison.holds(left, right))
     }
 
     /// Returns whether a pattern is in any of the values that are strings.
@@ -92,8 +106,26 @@ impl<'v> Test<'v, '_> {
     }
 
     fn matches(&mut self, query: &Query) -> Result<Matches<'v, 'v>, Error> {
-        let start = if query.is_from_root { self.root } else { self.current };
-        select::matches(&query.segments, start, self.root, self.meter)
+        select::matches(&query.segments, self.start_of(query), self.root, self.meter)
+    }
+
+    fn start_of(&self, query: &Query) -> &'v Value<'v> {
+        if query.is_from_root { self.root } else { self.current }
+    }
+
+    /// Returns the value of a singular operand, if it has one.
+    fn only_value(&mut self, operand: &'v Operand) -> Result<Option<&'v Value<'v>>, Error> {
+        let query = match operand {
+            Operand::Literal(value) => return Ok(Some(value)),
+            Operand::Query(query) => query,
+        };
+        let mut value = self.start_of(query);
+        for segment in &query.segments {
+            let index = segment.child_index(value, self.meter)?;
+            let Some(child) = index.and_then(|index| value.child(index)) else { return Ok(None) };
+            value = child;
+        }
+        Ok(Some(value))
     }
 
     fn values(&mut self, operand: &'v Operand) -> Result<Vec<&'v Value<'v>>, Error> {

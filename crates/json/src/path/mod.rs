@@ -31,6 +31,7 @@ use self::syntax::{Segment, Selector};
 use crate::cost::{Cost, Meter};
 use crate::edit::Location;
 use crate::error::Error;
+use crate::unparsed::Detail;
 use crate::value::{ELEMENT_LEN, Members, Value};
 
 /// Most bytes of a path. A union of a thousand names fits.
@@ -38,6 +39,9 @@ pub const PATH_LEN_MAX: usize = 64 << 10;
 
 /// Most filters, parentheses and negations around each other. It bounds the recursion.
 pub const FILTER_DEPTH_MAX: usize = 32;
+
+/// Each level that is parsed on its own scans its text again. Below so many, all is parsed at once.
+const SCANNED_DEPTH_MAX: usize = 8;
 
 /// A parsed path.
 #[derive(Clone, Debug)]
@@ -120,10 +124,39 @@ impl Path {
         self.segments.is_empty() && !self.has_names
     }
 
+    /// Returns whether it matches at most one value.
+    #[must_use]
+    pub fn is_singular(&self) -> bool {
+        self.segments.iter().all(Segment::is_singular)
+    }
+
+    /// Parses the unparsed values that the path looks at, and its matches to some detail.
+    pub(crate) fn parse_along(
+        &self,
+        root: &mut Value<'_>,
+        detail: Detail,
+        meter: &mut dyn Meter,
+    ) -> Result<(), Error> {
+        if self.segments.iter().any(Segment::uses_root) {
+            return root.parse_to(Detail::Whole, meter);
+        }
+        let mut value = root;
+        for (depth, segment) in self.segments.iter().enumerate() {
+            if !segment.is_singular() || depth == SCANNED_DEPTH_MAX {
+                return value.parse_to(Detail::Whole, meter);
+            }
+            value.parse_to(Detail::Children, meter)?;
+            let Some(index) = segment.child_index(value, meter)? else { return Ok(()) };
+            let Some(child) = value.child_mut(index) else { return Ok(()) };
+            value = child;
+        }
+        value.parse_to(if self.has_names { detail.max(Detail::Children) } else { detail }, meter)
+    }
+
     /// Returns the place that it names, unless it can match several values.
     #[must_use]
     pub fn target(&self) -> Option<Target<'_>> {
-        if !self.segments.iter().all(Segment::is_singular) {
+        if !self.is_singular() {
             return None;
         }
         let Some((last, parent)) = self.segments.split_last() else { return Some(Target::Root) };

@@ -120,12 +120,8 @@ impl<'v, 't> Matches<'v, 't> {
             meter.spend(Cost { step_count: 1, memory_len: VISIT_LEN })
         };
         match (selector, parent) {
-            (Selector::Name(name), Value::Object(members)) => {
-                meter.spend(Cost::steps(name.len() / STEP_LEN))?;
-                members.get_index_of(name.as_str()).map_or(Ok(()), |index| add(index, meter))
-            }
-            (Selector::Index(index), Value::Array(_)) => {
-                usize::try_from(from_start(*index, count)).map_or(Ok(()), |it| add(it, meter))
+            (Selector::Name(_) | Selector::Index(_), _) => {
+                selector.child_index(parent, meter)?.map_or(Ok(()), |index| add(index, meter))
             }
             (Selector::Slice(slice), Value::Array(_)) => {
                 slice.indexes(count).try_for_each(|index| add(index, meter))
@@ -139,8 +135,41 @@ impl<'v, 't> Matches<'v, 't> {
                 }
                 Ok(())
             }
-            (Selector::Name(_) | Selector::Index(_) | Selector::Slice(_), _) => Ok(()),
+            (Selector::Slice(_), _) => Ok(()),
         }
+    }
+}
+
+impl Selector {
+    /// Returns the index of the child that a name or an index chooses. It may lie outside an array.
+    fn child_index(
+        &self,
+        parent: &Value<'_>,
+        meter: &mut dyn Meter,
+    ) -> Result<Option<usize>, Error> {
+        Ok(match (self, parent) {
+            (Self::Name(name), Value::Object(members)) => {
+                meter.spend(Cost::steps(name.len() / STEP_LEN))?;
+                members.get_index_of(name.as_str())
+            }
+            (Self::Index(index), Value::Array(elements)) => {
+                from_start(*index, elements.len()).try_into().ok()
+            }
+            _ => None,
+        })
+    }
+}
+
+impl Segment {
+    /// Returns the index of the child that a [singular](Self::is_singular) segment chooses.
+    pub(super) fn child_index(
+        &self,
+        parent: &Value<'_>,
+        meter: &mut dyn Meter,
+    ) -> Result<Option<usize>, Error> {
+        let [selector] = &*self.selectors else { unreachable!("the segment is singular") };
+        meter.spend(Cost::steps(1))?;
+        selector.child_index(parent, meter)
     }
 }
 

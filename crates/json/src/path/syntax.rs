@@ -16,6 +16,11 @@ impl Segment {
     pub(super) fn is_singular(&self) -> bool {
         !self.is_descendant && matches!(*self.selectors, [Selector::Name(_) | Selector::Index(_)])
     }
+
+    /// Returns whether a filter in it has a query that begins with `$`.
+    pub(super) fn uses_root(&self) -> bool {
+        self.selectors.iter().any(|it| matches!(it, Selector::Filter(filter) if filter.uses_root()))
+    }
 }
 
 /// Chooses some children of a value.
@@ -52,6 +57,19 @@ pub(super) enum Filter {
     MatchesQuery(Operand, Query),
 }
 
+impl Filter {
+    fn uses_root(&self) -> bool {
+        match self {
+            Self::Any(filters) | Self::All(filters) => filters.iter().any(Self::uses_root),
+            Self::Not(filter) => filter.uses_root(),
+            Self::Exists(query) => query.uses_root(),
+            Self::Compare(left, _, right) => left.uses_root() || right.uses_root(),
+            Self::Matches(text, _) => text.uses_root(),
+            Self::MatchesQuery(text, query) => text.uses_root() || query.uses_root(),
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Comparison {
     Equal,
@@ -69,10 +87,30 @@ pub(super) enum Operand {
     Query(Query),
 }
 
+impl Operand {
+    /// Returns whether it stands for at most one value.
+    pub(super) fn is_singular(&self) -> bool {
+        match self {
+            Self::Literal(_) => true,
+            Self::Query(query) => query.segments.iter().all(Segment::is_singular),
+        }
+    }
+
+    fn uses_root(&self) -> bool {
+        matches!(self, Self::Query(query) if query.uses_root())
+    }
+}
+
 /// A path inside a filter.
 #[derive(Clone, Debug)]
 pub(super) struct Query {
     /// Whether it begins with `$`. Otherwise it begins with `@`, the child that is tested.
     pub(super) is_from_root: bool,
     pub(super) segments: Vec<Segment>,
+}
+
+impl Query {
+    fn uses_root(&self) -> bool {
+        self.is_from_root || self.segments.iter().any(Segment::uses_root)
+    }
 }

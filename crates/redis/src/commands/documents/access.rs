@@ -5,7 +5,7 @@
 //! as it grows (R78).
 
 use collections::{Keys as _, PresentValue};
-use json::{Cost, Layout, Meter, Path, TextWriter, Value};
+use json::{Cost, Detail, Layout, Meter, Path, TextWriter, Value};
 use names::document;
 
 use crate::base::failure::{Failure, Outcome};
@@ -41,6 +41,16 @@ pub(super) struct Document {
 impl Document {
     pub(super) fn text(&self) -> &[u8] {
         document::text_in(&self.stored).unwrap_or_default()
+    }
+
+    /// Returns the root, parsed as far as a path and its matches need.
+    pub(super) fn parse_for(
+        &self,
+        path: &Path,
+        detail: Detail,
+        meter: &mut dyn Meter,
+    ) -> Outcome<Value<'_>> {
+        Ok(Value::parse_for(self.text(), &[path], detail, meter)?)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Each changes all matches of its type, also with an older path. That gets the last result.
 
-use json::{Cost, Layout, Meter, Operator, Value};
+use json::{Cost, Detail, Layout, Meter, Operator, Value};
 use resp::{Protocol, Writer};
 
 use super::access::{Documents, NO_KEY, check_arg_count, from_start, nearest, no_match};
@@ -29,7 +29,7 @@ fn edit<T>(
 ) -> Outcome<Edited<T>> {
     let path = documents.path(path_index)?;
     let old = documents.load(call.key())?.ok_or(NO_KEY)?;
-    let mut root = Value::parse(old.text(), documents)?;
+    let mut root = old.parse_for(&path, Detail::Children, documents)?;
     let locations = path.locate(&root, documents)?;
     let results = root.edit_each(&locations, |value| edit(value, documents))?;
     documents.update(&old, &root)?;

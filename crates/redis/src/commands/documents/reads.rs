@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use json::{Cost, Layout, Meter, Path, TextWriter, Tilde, Value};
+use json::{Cost, Detail, Layout, Meter, Path, TextWriter, Tilde, Value};
 use names::document;
 use resp::{Protocol, Writer};
 
@@ -35,7 +35,8 @@ pub(super) fn get(
         out.null();
         return Ok(());
     };
-    let root = Value::parse(document.text(), documents)?;
+    let all_paths: Vec<_> = paths.iter().map(|(_, path)| path).collect();
+    let root = Value::parse_for(document.text(), &all_paths, Detail::Text, documents)?;
 
     // One path with `$` makes all of them reply with arrays.
     let is_legacy = paths.iter().all(|(_, path)| path.is_legacy());
@@ -163,7 +164,7 @@ fn write_part(
     documents: &mut Documents<'_, '_>,
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
-    let root = Value::parse(text, documents)?;
+    let root = Value::parse_for(text, &[path], Detail::Text, documents)?;
     let values = path.read(&root, documents)?;
     if path.is_legacy() && values.is_empty() {
         out.null();
@@ -192,6 +193,8 @@ struct Description {
     without_key: (Missing, Missing),
     /// The reply for an older path without a match.
     without_match: Missing,
+    /// How much of a match the reply needs.
+    detail: Detail,
 }
 
 impl Description {
@@ -199,6 +202,7 @@ impl Description {
         wanted: None,
         without_key: (Missing::Null, Missing::Null),
         without_match: Missing::Error,
+        detail: Detail::Children,
     };
 
     const fn of(wanted: &'static str) -> Self {
@@ -220,7 +224,7 @@ impl Description {
             let missing = if path.is_legacy() { self.without_key.0 } else { self.without_key.1 };
             return missing.reply(&path, NO_KEY.into(), out);
         };
-        let root = Value::parse(document.text(), documents)?;
+        let root = document.parse_for(&path, self.detail, documents)?;
         let values = path.select(&root, documents)?;
         let other_type = |value: &Value<'_>| self.wanted.filter(|it| *it != value.type_name());
         if path.is_legacy() {
@@ -338,7 +342,8 @@ pub(super) fn resp(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     check_arg_count(call, 3)?;
-    Description::ANY.reply(call, &mut Documents::new(call, keyspace), out, write_value)
+    let description = Description { detail: Detail::Whole, ..Description::ANY };
+    description.reply(call, &mut Documents::new(call, keyspace), out, write_value)
 }
 
 /// `JSON.ARRINDEX key path value [start [stop]]`. A stop of 0 is the end.
@@ -354,7 +359,8 @@ pub(super) fn arrindex(
     let start = bound(4)?;
     let stop = bound(5)?;
     let without_key = (Missing::Error, Missing::Error);
-    let description = Description { without_key, ..Description::of("array") };
+    let description =
+        Description { without_key, detail: Detail::Whole, ..Description::of("array") };
     description.reply(call, documents, out, |array, meter, out| {
         meter.spend(Cost::steps(array.step_count()))?;
         let len = array.child_count();
@@ -375,7 +381,7 @@ pub(super) fn debug_memory(
 ) -> Outcome<()> {
     check_arg_count(call, 3)?;
     let without_key = (Missing::Empty, Missing::Empty);
-    let description = Description { without_key, ..Description::ANY };
+    let description = Description { without_key, detail: Detail::Text, ..Description::ANY };
     description.reply(call, &mut Documents::new(call, keyspace), out, |value, meter, out| {
         out.integer(count(value.to_text(meter)?.len()));
         Ok(())

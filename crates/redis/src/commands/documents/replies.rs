@@ -65,6 +65,7 @@ pub(super) fn write_value(
                 write_value(value, meter, out)?;
             }
         }
+        Value::Unparsed(_) => unreachable!("the command parses its matches whole"),
     }
     Ok(())
 }

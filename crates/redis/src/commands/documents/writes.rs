@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use json::{DEPTH_MAX, Location, Meter, Path, Target, Value};
+use json::{DEPTH_MAX, Detail, Location, Meter, Path, Target, Value};
 use resp::Writer;
 
 use super::access::{Document, Documents, NO_KEY, check_arg_count};
@@ -15,6 +15,10 @@ use crate::run_state::keyspace::Keyspace;
 /// `JSON.MSET` edits one parsed document until it has counted so many times that
 /// document's memory. It then writes the text and frees the rest, which keeps the work linear.
 const EDITS_MEMORY_FACTOR: usize = 2;
+
+/// Up to so many singular paths of `JSON.MSET` into one document are applied one by one. Each then
+/// scans and copies the text, which together is quicker than to parse it once.
+const SEPARATE_COUNT_MAX: usize = 8;
 
 /// What a write does.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,7 +69,7 @@ impl<'a> Write<'a> {
                 documents.encode(&self.value, self.text_len, expires_at_ms)?
             }
             (Some(old), ..) => {
-                let mut root = Value::parse(old.text(), documents)?;
+                let mut root = old.parse_for(&self.path, Detail::Text, documents)?;
                 if !self.edit(&mut root, documents)? {
                     return Ok(None);
                 }
@@ -198,8 +202,9 @@ pub(super) fn mset(
                 }
                 None => documents.load(key)?,
             };
+            let is_separate = write.path.is_singular() && rest.len() < SEPARATE_COUNT_MAX;
             let new = match old {
-                Some(old) if !write.path.is_root() => {
+                Some(old) if !write.path.is_root() && !is_separate => {
                     set_many(&old, (first, write), &mut rest, call, documents)?
                 }
                 old => {
@@ -274,7 +279,7 @@ pub(super) fn del(
             1
         }
         Some(old) => {
-            let mut root = Value::parse(old.text(), documents)?;
+            let mut root = old.parse_for(&path, Detail::Text, documents)?;
             let removed_count = root.remove_each(path.locate(&root, documents)?);
             if removed_count > 0 && root.child_count() == 0 {
                 documents.store(call.key(), None)?;
@@ -298,7 +303,7 @@ pub(super) fn clear(
     let documents = &mut Documents::new(call, keyspace);
     let path = documents.path(2)?;
     let old = documents.load(call.key())?.ok_or(NO_KEY)?;
-    let mut root = Value::parse(old.text(), documents)?;
+    let mut root = old.parse_for(&path, Detail::Children, documents)?;
     let mut locations = path.locate(&root, documents)?;
     Location::keep_outermost(&mut locations);
     let cleared = root.edit_each(&locations, |value| Outcome::Ok(clear_value(value)))?;
