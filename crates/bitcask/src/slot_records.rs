@@ -99,7 +99,7 @@ impl Records {
                 && self.database.is_none_or(|it| entry.space == Space::Database(it))
         };
         while self.chunk.is_empty()
-            && let Some((slot, at)) = self.walk.step(&self.engine.keydir)
+            && let Some((mut slot, at)) = self.walk.step(&self.engine.keydir)
         {
             let keep = |key: &[u8], _: &Entry| self.chunk.push_back(key.to_vec());
             self.walk.next = slot.table.page(at, CHUNK_COUNT, is_wanted, keep);

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`layout`], [`part`], [`editor`] | the entries of up to 16,384 keys, and their changes |
 //! | [`parts`] | divides a larger table |
-//! | [`listing`], [`counts`], [`order`] | list and count keys, and find them by lsn |
+//! | [`listing`], [`scan_order`], [`counts`], [`order`] | list and count keys, and find them by lsn |
 //! | [`changes`] | finds what has changed since a recorder's position |
 //! | [`removals`] | removes cleared entries and old tombstones |
 //! | [`ledger`], [`usage`], [`uses`] | what eviction needs |
@@ -29,6 +29,7 @@ mod order;
 mod part;
 mod parts;
 mod removals;
+mod scan_order;
 mod usage;
 mod uses;
 
@@ -193,6 +194,7 @@ impl Table {
         let part = self.parts.at_mut(at);
         let len = part.cache.memory_len();
         part.orders.drop_unused();
+        part.scan_order.drop_unused();
         if newest_wins::must_forget_cached() {
             part.cache.trim(now_ms);
         }

@@ -65,7 +65,7 @@ impl Store {
         let mut walk = Walk::from(slot, from);
         while visited_count < count
             && part_count < PAGE_PART_COUNT_MAX
-            && let Some((locked, at)) = walk.step(&self.engine.keydir)
+            && let Some((mut locked, at)) = walk.step(&self.engine.keydir)
         {
             if locked.table.has_values(at, database) {
                 walk.next = locked.table.page(at, count - visited_count, is_live, |key, _| {

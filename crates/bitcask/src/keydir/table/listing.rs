@@ -1,6 +1,7 @@
 //! Lists a table's entries in the order of their scan hashes, at most one part at a time.
 
 use super::layout::{Placed, read_entry};
+use super::scan_order::ScanOrder;
 use super::{ScanHash, Table};
 use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
@@ -55,46 +56,62 @@ impl Table {
     /// `from` on. `is_wanted` also gets the time at which an entry's value expires. Returns where the
     /// next page begins, unless the table ends.
     pub(crate) fn page(
-        &self,
+        &mut self,
         from: ScanHash,
         count: usize,
         is_wanted: impl Fn(&[u8], &Entry, Option<u64>) -> bool,
         mut visit: impl FnMut(&[u8], &Entry),
     ) -> Option<ScanHash> {
-        let part = self.parts.at(from);
-        let entries = part.entries(&self.clearings);
-        let wanted = entries.filter(|(_, it)| is_wanted(it.key, &it.entry, it.lives_until_ms()));
-        if part.index.len() <= count && self.parts.is_start(from) {
-            wanted.for_each(|(_, placed)| visit(placed.key, &placed.entry));
+        let is_wanted = |it: &Placed<'_>| is_wanted(it.key, &it.entry, it.lives_until_ms());
+        let is_small = self.parts.at(from).index.len() <= count;
+        if is_small && self.parts.is_start(from) {
+            let entries = self.placed_from(from).map(|(_, placed)| placed);
+            entries.filter(is_wanted).for_each(|placed| visit(placed.key, &placed.entry));
             return self.after(from);
         }
 
         // Only a cursor from before a split or from another copy points into so small a part.
-        if part.index.len() <= count && mutant!("a scan that skips the rest of a part") {
+        if is_small && mutant!("a scan that skips the rest of a part") {
             return self.after(from);
         }
-        let hashed = wanted.map(|(at, placed)| (ScanHash::of(placed.key), at));
-        let mut page: Vec<(ScanHash, usize)> = hashed.filter(|(hash, _)| *hash >= from).collect();
-        let next = keep_lowest(&mut page, count.max(1));
-        page.sort_unstable_by_key(|(_, at)| *at);
-        for placed in page.iter().filter_map(|(_, at)| read_entry(&part.arena, *at)) {
+        let part = self.parts.at_mut(from);
+        part.scan_order.update(&part.arena);
+        let is_listed = |placed: Placed<'_>| {
+            !placed.is_vacant
+                && !part.is_cleared(&placed.entry, &self.clearings)
+                && is_wanted(&placed)
+        };
+        let places = part.scan_order.places_from(from);
+        let wanted = places.filter(|(_, at)| read_entry(&part.arena, *at).is_some_and(is_listed));
+        let (mut page, next) = take_page(wanted, count);
+        page.sort_unstable();
+        for placed in page.iter().filter_map(|at| read_entry(&part.arena, *at)) {
             visit(placed.key, &placed.entry);
+        }
+        if next.is_none() {
+            part.scan_order = ScanOrder::default();
         }
         next.or_else(|| self.after(from))
     }
 }
 
-/// Keeps the `count` lowest scan hashes, and all that equal the last. Returns a cursor before the
-/// others, if there are any.
-fn keep_lowest(page: &mut Vec<(ScanHash, usize)>, count: usize) -> Option<ScanHash> {
-    if page.len() <= count {
-        return None;
+/// Returns the first `count` of some places with rising scan hashes, and all whose hashes equal the
+/// last. A cursor before the others comes with them, if there are any.
+fn take_page(
+    places: impl Iterator<Item = (ScanHash, usize)>,
+    count: usize,
+) -> (Vec<usize>, Option<ScanHash>) {
+    let mut page = Vec::new();
+    let mut last = ScanHash::FIRST;
+    for (hash, at) in places {
+        if page.len() >= count.max(1) && hash > last {
+            // A cursor must not show the hash of a key that its user may not read, so it is as
+            // round as possible.
+            let spare_bits = (last.0 ^ hash.0).ilog2();
+            return (page, Some(ScanHash(hash.0 >> spare_bits << spare_bits)));
+        }
+        page.push(at);
+        last = hash;
     }
-    let (_, &mut (last, _), later) = page.select_nth_unstable(count - 1);
-    let end = later.iter().map(|(hash, _)| *hash).filter(|hash| *hash > last).min()?;
-    page.retain(|(hash, _)| *hash <= last);
-    // A cursor must not show the hash of a key that its user may not read, so it is as round as
-    // possible.
-    let spare_bits = (last.0 ^ end.0).ilog2();
-    Some(ScanHash(end.0 >> spare_bits << spare_bits))
+    (page, None)
 }

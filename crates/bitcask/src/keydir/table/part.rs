@@ -17,6 +17,7 @@ use super::changes::Changes;
 use super::counts::DatabaseCounts;
 use super::layout::{Placed, key_at, read_entry};
 use super::order::Orders;
+use super::scan_order::ScanOrder;
 use crate::format::codec::{to_u32, to_usize};
 use crate::keydir::entry::Entry;
 use crate::keydir::record_cache::RecordCache;
@@ -36,6 +37,7 @@ pub(super) struct Part {
     pub(super) highest: Lsn,
     pub(super) databases: DatabaseCounts,
     pub(super) orders: Orders,
+    pub(super) scan_order: ScanOrder,
     /// The newest records, while a recorder follows the table.
     pub(super) changes: Option<Box<Changes>>,
     pub(super) cache: RecordCache,
@@ -189,6 +191,7 @@ impl Part {
         self.arena.shrink_to_fit();
         self.vacant_len = 0;
         self.orders = Orders::default();
+        self.scan_order = ScanOrder::default();
         self.changes = None;
         true
     }
