@@ -49,6 +49,10 @@ const DOUBTED_COUNT: usize = 4096;
 /// So may a run that has listed keys so often, such as one that deletes until none is left.
 const DOUBTED_LISTING_COUNT: usize = 256;
 
+/// Most bytes of announced pages that are read from this server's copy together, with one look at
+/// their head. They fit into the cache beside those of a few other trees.
+const AHEAD_LEN_MAX: u64 = 48 << 10;
+
 /// A reply and the changes are each copied once on their way.
 const COPY_COUNT: usize = 2;
 
@@ -147,6 +151,8 @@ struct TxnRun<'a> {
     /// The pages that the update will probably read next.
     ahead_id: Option<PagesId>,
     ahead: Vec<u64>,
+    /// Whether those pages have not been tried at this server's own copy yet.
+    may_read_own_ahead: bool,
     /// The reads of pages, in the order in which they are tried. The last that worked is first.
     page_checks: [CopyCheck; 2],
     used_count: usize,
@@ -174,6 +180,7 @@ impl Runner {
             pages: PageCache::default(),
             ahead_id: None,
             ahead: Vec::new(),
+            may_read_own_ahead: false,
             page_checks: [CopyCheck::Permit, CopyCheck::Busy(head)],
             used_count: 0,
             listing_count: 0,
@@ -185,6 +192,11 @@ impl Runner {
         run.results.keys = run.runner.keys;
         Ran(run.results)
     }
+}
+
+/// Returns whether a copy with `own_head` has the pages of `head` (R53).
+fn leads_to_same_pages(own_head: &Found, head: &Found) -> bool {
+    own_head.is_same(head) || mutant!("a page from a copy with another head")
 }
 
 impl TxnRun<'_> {
@@ -361,12 +373,14 @@ impl TxnRun<'_> {
         };
         let name = Bytes::from(name);
         let head = self.runner.keys.at(index).clone();
+        if let Some(page) = self.read_own_ahead(&head, &name) {
+            return Ok(page);
+        }
         for check in self.page_checks {
             let keys = vec![head.name.clone(), name.clone()];
             let own = self.read_own(slot, keys, KeyNeed::Value, check)?;
             if let Ok([own_head, page]) = <[Found; 2]>::try_from(own)
-                && (own_head.is_same(&head.found)
-                    || mutant!("a page from a copy with another head"))
+                && leads_to_same_pages(&own_head, &head.found)
             {
                 self.pages.add([(name, page.clone())]);
                 return Ok(page);
@@ -375,6 +389,30 @@ impl TxnRun<'_> {
         }
         self.fetch(index, self.with_pages_ahead(&name))?;
         self.pages.get(&name).ok_or(Refusal::Stopped)
+    }
+
+    /// Reads a page from this server's own copy, and keeps those that were announced to follow it.
+    /// Gives up unless they are short, and the claimed memory has room for them.
+    fn read_own_ahead(&mut self, head: &Key, name: &Bytes) -> Option<Found> {
+        if self.ahead_id != PagesId::in_name(name) || !self.may_read_own_ahead {
+            return None;
+        }
+        // If this fails, the announcement's other pages do not try it again.
+        self.may_read_own_ahead = false;
+        let mut keys = self.with_pages_ahead(name);
+        keys.insert(0, head.name.clone());
+        let free_len = self.runner.claimed_len.saturating_sub(self.memory_len()).max(1) as u64;
+        let len_max = Some(free_len.min(AHEAD_LEN_MAX));
+        let read = Read { keys, len_max, now_ms: self.runner.now_ms };
+        let [check, _] = self.page_checks;
+        let Answer::Found(found, _) = self.host.read_copy(head.slot, &read, check)? else {
+            return None;
+        };
+        if !leads_to_same_pages(found.first()?, &head.found) {
+            return None;
+        }
+        self.pages.add(read.keys.into_iter().zip(found).skip(1));
+        self.pages.get(name)
     }
 
     /// Returns the name of a page, and of those that were announced to follow it.
@@ -464,6 +502,7 @@ impl Records for TxnRun<'_> {
     fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
         self.ahead_id = Some(id);
         numbers.clone_into(&mut self.ahead);
+        self.may_read_own_ahead = true;
     }
 
     fn reserve(&mut self, len: usize) -> Result<(), Refusal> {

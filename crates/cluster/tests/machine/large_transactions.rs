@@ -312,6 +312,67 @@ impl RunHost for BusyCopy<'_> {
     }
 }
 
+/// A run's host whose copy has a head of some version, and pages of one length.
+struct CountedCopy {
+    head_version: Lsn,
+    page_len: usize,
+    read_count: usize,
+}
+
+impl RunHost for CountedCopy {
+    fn read_copy(&mut self, _: SlotId, read: &Read, _: CopyCheck) -> Option<Answer> {
+        self.read_count += 1;
+        if let Some(len) = read.len_above_limit(|_| self.page_len) {
+            return Some(Answer::Large(len));
+        }
+        let find = |name: &Bytes| {
+            let value = id().number_in(name).map_or_else(head, |it| vec![it.to_le_bytes()[0]]);
+            let value = Some(value.into());
+            Found { version: self.head_version, is_live: true, value, expires_at_ms: None }
+        };
+        Some(Answer::Found(read.keys.iter().map(find).collect(), 0))
+    }
+
+    fn wait(&mut self, _: Need) -> Option<Supply> {
+        None
+    }
+}
+
+#[test]
+fn short_pages_that_are_announced_are_read_together_from_a_copy_with_the_same_head_r53() {
+    let numbers: Vec<u64> = (1..=23).collect();
+    // With the head, pages of 2 KiB just reach the limit.
+    for (page_len, is_same_head, read_count) in
+        [(2048, true, 1), (2049, true, 1 + 23), (100, false, 3)]
+    {
+        let map = Rounds::new().host.machine.shared_map();
+        let names = Names::new(2);
+        let view = TxnView { map: &map, well_at: Time(0), now_ms: 0, names: &names };
+        let mut read = Transaction::new(Plan { keys: vec![key_of(0)], ..Plan::default() });
+        let mut actions = Vec::new();
+        read.step(Time(0), TxnEvent::Tick, view, &mut actions);
+        let Some(TxnAction::Send(step_id, _, look)) = actions.first().cloned() else { panic!() };
+        let mut rounds = Rounds::new();
+        rounds.store_collection(0, 0);
+        let reply = rounds.host.ask("", Ask::Step(Box::new(look))).unwrap();
+        read.step(Time(0), TxnEvent::Replied(step_id, reply), view, &mut actions);
+
+        let stored = rounds.host.storage.read(slot_of(&key_of(0), 4), &key_of(0)).unwrap();
+        let head_version = if is_same_head { stored.lsn } else { Lsn(0) };
+        let mut copy = CountedCopy { head_version, page_len, read_count: 0 };
+        read.begin_run().run_with(map.ring(), &mut copy, &mut |records| {
+            assert_eq!(get(records, &key_of(0)), Some(head()));
+            records.read_ahead(id(), &numbers);
+            for number in &numbers {
+                let expected = is_same_head.then(|| vec![number.to_le_bytes()[0]]);
+                assert_eq!(get(records, &id().page(*number)), expected);
+            }
+            Vec::new()
+        });
+        assert_eq!(copy.read_count, read_count, "pages of {page_len} bytes");
+    }
+}
+
 #[test]
 fn a_read_with_the_old_head_gets_no_page_of_a_vote_that_is_half_resolved_r53() {
     assert_caught(&["a page read between the parts of a vote"], || {
