@@ -124,9 +124,16 @@ fn the_length_type_and_expiry_of_a_long_record_are_told_without_reading_it() {
         Resp::connect(servers[0].address()).ask(&["SET", "k", &text_of(LEN), "EXAT", "5000000000"]);
         for server in servers {
             let mut client = Resp::connect(server.address());
-            for (request, reply) in
-                [("STRLEN k", ":1200000"), ("TYPE k", "+string"), ("EXPIRETIME k", ":5000000000")]
-            {
+            for (request, reply) in [
+                ("STRLEN k", ":1200000"),
+                ("TYPE k", "+string"),
+                ("EXPIRETIME k", ":5000000000"),
+                ("MEMORY USAGE k", ":1200001"),
+                ("OBJECT ENCODING k", "raw"),
+                ("OBJECT REFCOUNT k", ":1"),
+                ("TOUCH k", ":1"),
+                ("TOUCH k missing", ":1"),
+            ] {
                 let before = read_len(servers);
                 assert_eq!(client.last_of(request), reply);
                 assert!(read_len(servers) - before < TOUCHED_LEN_MAX, "{request}");

@@ -487,7 +487,9 @@ impl<'a> Call<'a> {
     ) -> Outcome<Change> {
         let outlined_len = names::outlined_len(head.value);
         if self.command.is(Flag::AnyType) {
-            let value = if outlined_len.is_some() { &[] } else { head.value };
+            // A command that has not asked for an outline would take it for a collection.
+            let is_hidden = outlined_len.is_some() && !self.command.is(Flag::NoValue);
+            let value = if is_hidden { &[] } else { head.value };
             return run(self, Some(PresentValue { value, ..head }), out);
         }
         match outlined_len.or_else(|| Some(PagedString::parse(head.value)?.layout.len)) {

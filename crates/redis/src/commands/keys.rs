@@ -18,11 +18,11 @@ use crate::run_state::keyspace::Keyspace;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("memory|usage", -3, &[ReadOnly], (2, 2, 1), One(memory_usage), Group::Server.since("4.0.0"), "Returns how many bytes a key and its value have").with_all(&[Flag::AnyType, Flag::NoTouch]),
-    command("object|encoding", 3, &[ReadOnly], (2, 2, 1), One(encoding), Group::Generic.since("2.2.3"), "Returns how Redis would store the value").with(Flag::NoTouch),
+    command("memory|usage", -3, &[ReadOnly], (2, 2, 1), One(memory_usage), Group::Server.since("4.0.0"), "Returns how many bytes a key and its value have").with_all(&[Flag::AnyType, Flag::NoValue, Flag::NoTouch]),
+    command("object|encoding", 3, &[ReadOnly], (2, 2, 1), One(encoding), Group::Generic.since("2.2.3"), "Returns how Redis would store the value").with_all(&[Flag::NoValue, Flag::NoTouch]),
     command("object|freq", 3, &[ReadOnly], (2, 2, 1), Keys(freq), Group::Generic.since("4.0.0"), "Returns how often a key is used, under an LFU policy").with_all(&[Flag::Blind, Flag::NoTouch]),
     command("object|idletime", 3, &[ReadOnly], (2, 2, 1), Keys(idletime), Group::Generic.since("2.2.3"), "Returns the seconds since a key was used").with_all(&[Flag::Blind, Flag::NoTouch]),
-    command("object|refcount", 3, &[ReadOnly], (2, 2, 1), One(refcount), Group::Generic.since("2.2.3"), "Returns how often Redis would share the value").with(Flag::NoTouch),
+    command("object|refcount", 3, &[ReadOnly], (2, 2, 1), One(refcount), Group::Generic.since("2.2.3"), "Returns how often Redis would share the value").with_all(&[Flag::NoValue, Flag::NoTouch]),
     command("type", 2, &[ReadOnly, Fast], (1, 1, 1), One(kind), Group::Generic.since("1.0.0"), "Returns the type of a value").with_all(&[Flag::NoValue, Flag::NoTouch]),
 ];
 
@@ -42,9 +42,9 @@ pub(super) static UNLINK: Command = command("unlink", -2, &[Write, Fast], (1, -1
 #[rustfmt::skip]
 pub(crate) static EXISTS: Command = command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with_all(&[Flag::Blind, Flag::NoTouch]);
 
-/// `TOUCH` of one key. It reads the value, which is what counts as a use (R94).
+/// `TOUCH` of one key. It reads the value or its outline, which counts as a use (R94).
 #[rustfmt::skip]
-pub(super) static TOUCH: Command = command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("3.2.1"), "Counts the given keys that have a value, and uses them");
+pub(super) static TOUCH: Command = command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("3.2.1"), "Counts the given keys that have a value, and uses them").with(Flag::NoValue);
 
 /// Longest value that Redis keeps together with its object. `OBJECT ENCODING` shows it.
 const EMBEDDED_LEN_MAX: usize = 44;
@@ -193,7 +193,9 @@ fn memory_usage(
         out.null();
         return Ok(Change::Same);
     };
-    let len = if let Some(string) = PagedString::parse(value) {
+    let len = if let Some(len) = names::outlined_len(value) {
+        len
+    } else if let Some(string) = PagedString::parse(value) {
         string.layout.len
     } else {
         let page_count = Head::parse(value).map_or(0, |head| head.page_count);

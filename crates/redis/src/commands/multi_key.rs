@@ -31,7 +31,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("mset", -3, &[Write, DenyOom], (1, -1, 2), Keys(mset), Group::String.since("1.0.1"), "Stores several values").only_writes().with(Flag::Blind).confirms_its_change().events(|it| it.replaced("set")),
     command("msetex", -4, &[Write, DenyOom, MovableKeys], (0, 0, 0), Keys(msetex), Group::String.since("8.4.0"), "Stores several values with one time to live").only_writes().with(Flag::KeysWithValues).more_keys(|call| counted_pairs(call).unwrap_or(0..0)).counts_its_change().events(msetex_events),
     command("msetnx", -3, &[Write, DenyOom], (1, -1, 2), Keys(msetnx), Group::String.since("1.0.1"), "Stores several values if none of the keys has one").only_writes().with(Flag::Blind).counts_its_change().events(|it| it.replaced("set")),
-    command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(touch), Group::Generic.since("3.2.1"), "Counts the given keys that have a value, and uses them").per_key(&keys::TOUCH, Merge::Sum),
+    command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(touch), Group::Generic.since("3.2.1"), "Counts the given keys that have a value, and uses them").with(Flag::NoValue).per_key(&keys::TOUCH, Merge::Sum),
     command("unlink", -2, &[Write, Fast], (1, -1, 1), Keys(del), Group::Generic.since("4.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).per_key(&keys::UNLINK, Merge::Sum),
 ];
 
@@ -70,10 +70,10 @@ fn msetnx(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) ->
     Ok(())
 }
 
-/// `TOUCH` reads the values, which is what counts as a use (R94).
+/// `TOUCH` reads the values or their outlines, which counts as a use (R94).
 fn touch(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     for key in call.args_from(1) {
-        keyspace.look_at(&call.cx.name(key), &mut |_| Change::Same)?;
+        keyspace.read_outline(&call.cx.name(key), &mut |_| ())?;
     }
     exists(call, keyspace, out)
 }
