@@ -3,9 +3,11 @@
 //! Arity, flags and positions of keys are those of Redis. A subcommand has a row of its own:
 //! `object|encoding`.
 
+use std::sync::OnceLock;
 use std::{fmt, ptr};
 
 use foldhash::HashMap;
+use resp::{Protocol, Writer};
 
 use crate::command::Command;
 
@@ -21,6 +23,30 @@ pub(crate) struct Table {
     positions: HashMap<&'static [u8], usize>,
     /// The positions by the addresses of the rows, which are quicker to find than names.
     row_positions: HashMap<usize, usize>,
+    /// The reply to `COMMAND`. Some libraries ask for it with each new connection.
+    pub(crate) info_reply: KeptReply,
+    /// The reply to `COMMAND DOCS`, which `redis-cli` asks for.
+    pub(crate) docs_reply: KeptReply,
+}
+
+/// A long reply that never changes, and so is made once for each protocol.
+#[derive(Default)]
+pub(crate) struct KeptReply {
+    resp2: OnceLock<Vec<u8>>,
+    resp3: OnceLock<Vec<u8>>,
+}
+
+impl KeptReply {
+    /// Writes the reply, which `make` writes the first time.
+    pub(crate) fn write(&self, out: &mut Writer<'_>, make: impl FnOnce(&mut Writer<'_>)) {
+        let protocol = out.protocol();
+        let kept = if protocol == Protocol::Resp2 { &self.resp2 } else { &self.resp3 };
+        out.raw(kept.get_or_init(|| {
+            let mut reply = Vec::new();
+            make(&mut Writer::new(&mut reply, protocol));
+            reply
+        }));
+    }
 }
 
 impl fmt::Debug for Table {
@@ -35,7 +61,9 @@ impl Table {
         rows.sort_by_key(|command| command.name);
         let positions = rows.iter().map(|command| command.name.as_bytes()).zip(0..).collect();
         let row_positions = rows.iter().map(|row| ptr::from_ref(*row).addr()).zip(0..).collect();
-        Self { rows, positions, row_positions }
+        let info_reply = KeptReply::default();
+        let docs_reply = KeptReply::default();
+        Self { rows, positions, row_positions, info_reply, docs_reply }
     }
 
     /// Returns all commands, ordered by name.
@@ -78,5 +106,24 @@ impl Table {
     /// Returns whether commands of this name, in letters of any case, have subcommands.
     pub(crate) fn has_subcommands(&self, name: &[u8]) -> bool {
         name.len() <= NAME_LEN_MAX && !self.subcommands(&name.to_ascii_lowercase()).is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kept_reply_is_made_once_for_each_protocol() {
+        let kept = KeptReply::default();
+        let mut made_count = 0;
+        let mut replies = Vec::new();
+        for protocol in [Protocol::Resp2, Protocol::Resp3, Protocol::Resp2, Protocol::Resp3] {
+            kept.write(&mut Writer::new(&mut replies, protocol), |out| {
+                made_count += 1;
+                out.set(0);
+            });
+        }
+        assert_eq!((made_count, &replies[..]), (2, &b"*0\r\n~0\r\n*0\r\n~0\r\n"[..]));
     }
 }

@@ -87,15 +87,17 @@ fn subcommands(table: &'static Table, name: &str) -> impl Iterator<Item = &'stat
 /// Describes the given commands, or all.
 fn info(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let table = call.cx.table;
-    let found: Vec<_> = match call.args_from(1) {
-        [] => names(table).map(Some).collect(),
-        given => given.iter().map(|name| known_name(table, name)).collect(),
+    let write = |found: Vec<Option<&'static str>>, out: &mut Writer<'_>| {
+        out.array(found.len());
+        found.into_iter().for_each(|name| match name {
+            Some(name) => write_command(table, name, out),
+            None => out.null(),
+        });
     };
-    out.array(found.len());
-    found.into_iter().for_each(|name| match name {
-        Some(name) => write_command(table, name, out),
-        None => out.null(),
-    });
+    match call.args_from(1) {
+        [] => table.info_reply.write(out, |out| write(names(table).map(Some).collect(), out)),
+        given => write(given.iter().map(|name| known_name(table, name)).collect(), out),
+    }
     Ok(())
 }
 
@@ -130,12 +132,14 @@ fn write_command(table: &'static Table, name: &'static str, writer: &mut Writer<
 /// Writes help for these commands, or for all.
 fn docs(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let table = call.cx.table;
-    let found: Vec<&str> = match call.args_from(1) {
-        [] => names(table).collect(),
-        given => given.iter().filter_map(|name| known_name(table, name)).collect(),
+    let write = |found: Vec<&'static str>, out: &mut Writer<'_>| {
+        out.map(found.len());
+        found.iter().for_each(|name| write_help_of(table, name, out));
     };
-    out.map(found.len());
-    found.iter().for_each(|name| write_help_of(table, name, out));
+    match call.args_from(1) {
+        [] => table.docs_reply.write(out, |out| write(names(table).collect(), out)),
+        given => write(given.iter().filter_map(|name| known_name(table, name)).collect(), out),
+    }
     Ok(())
 }
 
