@@ -425,7 +425,7 @@ impl<'k> Database<'k> {
         for tree in [&collection.main, &collection.second] {
             tree.each_page(&mut |number, node| {
                 let written = Some((node.to_bytes(), None));
-                self.access.note(keyspace.borrow_mut().put(&id.page(number), written));
+                self.access.note(keyspace.borrow_mut().put(&id.page_name(number), written));
             });
         }
         self.access.check().map(|()| id)

@@ -18,6 +18,13 @@ pub const BAD_FORMAT: &str = "ERR Bad data format";
 /// So many bytes of a list's elements wait, to be added a leaf at a time.
 const WAITING_LEN_MAX: usize = 8 << 10;
 
+/// The first members of a set or a sorted set wait until they take so much memory. They are then
+/// sorted and added a leaf at a time. Any later ones are added one by one.
+const MEMBERS_LEN_MAX: usize = 16 << 20;
+
+/// About the memory of a waiting member besides its bytes.
+const MEMBER_HEAD_LEN: usize = 64;
+
 const KINDS: [(Kind, rdb::Kind); 5] = [
     (Kind::List, rdb::Kind::List),
     (Kind::Hash, rdb::Kind::Hash),
@@ -144,10 +151,19 @@ fn dump_stream(stream: &Stream<'_>, add: &mut dyn FnMut(Element)) {
 pub enum Restored<'d> {
     /// A list, and its next elements behind their lengths.
     List(Collection<'d>, Vec<u8>),
-    /// A hash, a set or a sorted set.
-    Plain(Collection<'d>),
+    /// A set or a sorted set, and its first members while it is empty.
+    Members(Collection<'d>, WaitingMembers),
+    /// A hash.
+    Hash(Collection<'d>),
     /// A stream.
     Stream(Stream<'d>),
+}
+
+/// Members with their scores, and about the bytes of their memory.
+#[derive(Default)]
+pub struct WaitingMembers {
+    scored: Vec<(Vec<u8>, f64)>,
+    len: usize,
 }
 
 impl<'d> Restored<'d> {
@@ -156,8 +172,11 @@ impl<'d> Restored<'d> {
         if empty.kind == Kind::List {
             return Self::List(empty, Vec::new());
         }
+        if matches!(empty.kind, Kind::Set | Kind::SortedSet) {
+            return Self::Members(empty, WaitingMembers::default());
+        }
         if empty.kind != Kind::Stream {
-            return Self::Plain(empty);
+            return Self::Hash(empty);
         }
         Self::Stream(Stream {
             trees: empty,
@@ -176,19 +195,35 @@ impl<'d> Restored<'d> {
     pub fn add(&mut self, element: Element, len_max: usize) -> Outcome<()> {
         match self {
             Self::List(list, waiting) => add_to_list(list, waiting, element, len_max),
-            Self::Plain(collection) => add_to_collection(collection, element, len_max),
+            Self::Members(set, waiting) if set.len() == 0 => {
+                add_to_waiting(set, waiting, element, len_max)
+            }
+            Self::Members(collection, _) | Self::Hash(collection) => {
+                add_to_collection(collection, element, len_max)
+            }
             Self::Stream(stream) => add_to_stream(stream, element, len_max),
         }
     }
 
-    /// Stores it with this expiry.
+    /// Adds the elements that wait. Call it after the last one.
+    ///
+    /// # Errors
+    /// A member has come twice.
+    pub fn finish(&mut self) -> Outcome<()> {
+        match self {
+            Self::List(list, waiting) => push_waiting(list, waiting),
+            Self::Members(set, waiting) if set.len() == 0 => fill_with_waiting(set, waiting)?,
+            Self::Members(..) | Self::Hash(_) | Self::Stream(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Stores it with this expiry, once it is [finished](Self::finish).
     pub fn save(self, db: &Database<'_>, expires_at_ms: Option<u64>) -> Outcome<()> {
         match self {
-            Self::List(mut list, mut waiting) => {
-                push_waiting(&mut list, &mut waiting);
-                Self::Plain(list).save(db, expires_at_ms)
-            }
-            Self::Plain(mut collection) => {
+            Self::List(mut collection, _)
+            | Self::Members(mut collection, _)
+            | Self::Hash(mut collection) => {
                 collection.expires_at_ms = expires_at_ms;
                 db.save(collection)
             }
@@ -221,6 +256,30 @@ fn push_waiting(list: &mut Collection<'_>, waiting: &mut Vec<u8>) {
     let mut rest = &waiting[..];
     list.push_to_tree(End::Right, std::iter::from_fn(|| take_bytes(&mut rest)));
     waiting.clear();
+}
+
+fn add_to_waiting(
+    set: &mut Collection<'_>,
+    waiting: &mut WaitingMembers,
+    element: Element,
+    len_max: usize,
+) -> Outcome<()> {
+    let (member, score) = match element {
+        Element::Bytes(member) => (member, 1.0),
+        Element::Scored { member, score } => (member, score),
+        _ => return Err(BAD_FORMAT.into()),
+    };
+    check_len(&member, len_max)?;
+    set.hold_item(member.len());
+    waiting.len += MEMBER_HEAD_LEN + member.len();
+    waiting.scored.push((member, score));
+    if waiting.len < MEMBERS_LEN_MAX { Ok(()) } else { fill_with_waiting(set, waiting) }
+}
+
+fn fill_with_waiting(set: &mut Collection<'_>, waiting: &mut WaitingMembers) -> Outcome<()> {
+    let members = std::mem::take(waiting).scored;
+    set.fill(&members);
+    if set.len() == members.len() { Ok(()) } else { Err(BAD_FORMAT.into()) }
 }
 
 fn add_to_collection(

@@ -340,6 +340,13 @@ impl<'s> Pages<'s> {
         }
     }
 
+    /// Drops a page that will not be needed again, unless it has changed.
+    pub(super) fn drop_if_kept(&self, number: u64) {
+        if self.in_memory.borrow().get(number).is_some_and(Page::is_kept) {
+            self.release(number);
+        }
+    }
+
     /// Drops the cache's reference to the node of a page or a root.
     #[inline]
     pub(super) fn release_cached(&self, number: u64, node: &Node) {

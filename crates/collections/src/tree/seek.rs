@@ -1,25 +1,34 @@
 //! Finds keys in ascending order. It descends once for each leaf, and steps through its entries.
+//! Like a scan, it drops the leaves behind it.
 
-use super::{Place, SharedNode, Tree};
+use super::{Path, Place, SharedNode, Tree};
 
 /// A position in a tree that only moves forward.
 pub(crate) struct Seeker<'t, 's> {
     tree: &'t Tree<'s>,
     leaf: SharedNode,
+    /// The leaf's page, unless it is the root.
+    page: Option<u64>,
     /// The first entry of the leaf that is not before the last key.
     index: usize,
 }
 
 impl<'t, 's> Seeker<'t, 's> {
     pub(crate) fn new(tree: &'t Tree<'s>) -> Self {
-        Self { tree, leaf: SharedNode::default(), index: 0 }
+        Self { tree, leaf: SharedNode::default(), page: None, index: 0 }
     }
 
     /// Returns a key's value, if it has one. The key must not be before an earlier one.
     pub(crate) fn seek(&mut self, key: &[u8]) -> Option<&[u8]> {
         let mut found = self.leaf.search_forward(self.index, key);
         if found == Err(self.leaf.entry_count()) {
-            let step = self.tree.path_to(Place::Key(key))?.leaf;
+            let Path { inner, leaf: step, .. } = self.tree.path_to(Place::Key(key))?;
+            let page = inner.last().map(|parent| parent.node.child(parent.index).page);
+            if let Some(passed) = std::mem::replace(&mut self.page, page)
+                && page != Some(passed)
+            {
+                self.tree.pages.drop_if_kept(passed);
+            }
             self.leaf = step.node;
             found = self.leaf.search_forward(step.index, key);
         }

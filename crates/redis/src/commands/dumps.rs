@@ -151,5 +151,6 @@ fn read_collection<'d>(
             check_time()?;
         }
     }
+    restored.finish()?;
     if count == 0 { Err(BAD_FORMAT.into()) } else { Ok(restored) }
 }

@@ -82,3 +82,32 @@ fn a_long_list_of_redis_is_restored_in_its_order() {
     assert_eq!(local.say(&[b"LRANGE", b"k", b"0", b"-1"]).texts(), push[2..]);
     assert_eq!(local.check_pages(), Ok(()));
 }
+
+#[test]
+fn a_large_set_of_redis_is_restored_in_full_leaves() {
+    let Some(mut reference) = Reference::start() else { return };
+    let mut random = Rng::with_seed(1);
+    for _ in 0..12 {
+        let mut local = Local::new(1024);
+        for step in fill('a', &mut random) {
+            reference.remote.say(&Vec::from_iter(step.args.iter().map(Vec::as_slice)));
+        }
+        for (key, copy) in [("sa", "SUNIONSTORE copy sa"), ("za", "ZUNIONSTORE copy 1 za")] {
+            let payload = reference.remote.say(&[b"DUMP", key.as_bytes()]).text;
+            local.costs.write_count = 0;
+            assert_eq!(local.say(&[b"RESTORE", key.as_bytes(), b"0", &payload]).text, b"OK");
+            let write_count = local.costs.write_count;
+            let count: usize = local.ask(copy)[1..].parse().unwrap();
+            assert!(count <= 512 || write_count == local.costs.write_count, "{key} of {count}");
+            local.ask("DEL copy");
+        }
+        for line in
+            ["SADD sa 7 new", "ZINCRBY za 3 7", "SORT sa ALPHA", "ZRANGE za 0 -1 WITHSCORES"]
+        {
+            let args = Vec::from_iter(line.split(' ').map(str::as_bytes));
+            assert_eq!(local.say(&args), reference.remote.say(&args), "{line}");
+        }
+        assert_eq!(local.check_pages(), Ok(()));
+        reference.remote.say(&[b"FLUSHALL"]);
+    }
+}

@@ -73,3 +73,23 @@ fn a_changed_payload_is_refused_or_gives_a_value_that_can_be_dumped() {
         }
     }
 }
+
+#[test]
+fn a_large_set_is_restored_whole_and_refused_with_a_member_twice() {
+    // The members of the second set are more than those that wait to be sorted.
+    for (count, len) in [(600_u32, 4_u32), (600, 30_000)] {
+        for last in [count, 0, count - 1] {
+            let mut body = [&[2, 0x80][..], &(count + 1).to_be_bytes()].concat();
+            for number in (0..count).chain([last]) {
+                body.extend([&[0x80][..], &len.to_be_bytes(), &number.to_be_bytes()].concat());
+                body.resize(body.len() + len as usize - 4, b'.');
+            }
+            let mut local = Local::new(1024);
+            let is_valid = last == count;
+            let reply = restore(&mut local, &body);
+            assert_eq!(reply, if is_valid { "OK" } else { "ERR Bad data format" });
+            assert_eq!(local.ask("scard k"), if is_valid { ":601" } else { ":0" });
+            assert_eq!(local.check_pages(), Ok(()));
+        }
+    }
+}

@@ -200,6 +200,27 @@ fn a_command_for_a_whole_collection_announces_most_of_its_pages() {
     }
 }
 
+#[test]
+fn a_rename_within_a_slot_and_a_delete_write_a_few_records_whatever_the_size_r51() {
+    for count in [120, 1200] {
+        let mut local = filled(count);
+        for key in ["l", "h", "s", "z", "x"] {
+            // In database 1 the tag decides the slot, which is that of the key in database 0.
+            for (line, write_count) in [
+                (format!("move {key} 1"), 3),
+                (format!("rename {key} {{{key}}}new"), 3),
+                (format!("del {{{key}}}new"), 1),
+            ] {
+                assert!(!local.ask(&line).starts_with('-'), "{line}");
+                assert_eq!(local.costs.write_count, write_count, "{line}");
+                assert!(local.costs.read_count < 5, "{line}: {}", local.costs.read_count);
+                local.cx.database = 1;
+            }
+            local.cx.database = 0;
+        }
+    }
+}
+
 /// Returns a list of elements that have 1 MiB.
 fn large_list(count: usize) -> Local {
     let mut local = Local::new(1024);
@@ -239,6 +260,14 @@ fn a_request_reserves_its_memory_as_it_grows_and_ends_when_that_is_refused() {
         assert_eq!(local.eval(&source), format!("-{NO_MEMORY}\r\n"), "{step}");
     }
     assert_eq!(local.ask("lpos l none"), "$null");
+}
+
+#[test]
+fn an_intersection_keeps_no_leaves_that_it_has_passed() {
+    let mut local = filled(1200);
+    // Each set has about 700 KiB.
+    local.memory_len_max = MIB / 8;
+    assert_eq!(local.ask("zintercard 2 z s"), ":1200");
 }
 
 #[test]

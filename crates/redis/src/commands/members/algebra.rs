@@ -49,8 +49,8 @@ const AGGREGATES: [(&str, Aggregate); 3] = [
 /// Members with their scores.
 type Scored = Vec<(Vec<u8>, f64)>;
 
-/// A union of up to so many members is sorted, and so is a reply of so many integers, as Redis sorts
-/// a small set of them. Larger ones keep the order of their operands.
+/// A union or a difference of up to so many members is sorted, and so is a reply of so many integers,
+/// as Redis sorts a small set of them. Larger ones may keep the order of their operands.
 const SORTED_COUNT_MAX: usize = 512;
 
 /// The arguments of a command.
@@ -197,6 +197,9 @@ impl<'d> Query<'d> {
             }
             ControlFlow::Continue(())
         });
+        if small.is_empty() && left.len() > SORTED_COUNT_MAX {
+            return left;
+        }
         let mut left = BTreeMap::from_iter(left);
         for other in small {
             other.pass_members(|member, _| _ = left.remove(member));
