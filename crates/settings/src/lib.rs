@@ -10,6 +10,7 @@
 //! | `pools` | the limit and the policy that hold for each database |
 //! | `plain` | the settings of databases 0 to 15, as a backup has them |
 //! | `durability` | when a write is answered |
+//! | `site` | whether the whole site is closed to its clients |
 
 #[macro_use]
 extern crate mutant;
@@ -18,6 +19,7 @@ mod application;
 mod durability;
 mod plain;
 mod pools;
+mod site;
 mod stored;
 mod work;
 
@@ -25,5 +27,6 @@ pub use application::{Application, Kind, Stage};
 pub use durability::Durability;
 pub use plain::PlainSettings;
 pub use pools::LEASE;
+pub use site::Site;
 pub use stored::Settings;
 pub use work::{Milestone, Moment, Task, Work};

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::application::Application;
 use crate::durability::Durability;
+use crate::site::Site;
 use crate::work::Work;
 
 /// The settings of a cluster's databases: all that decides about eviction, their channels, and the
@@ -50,6 +51,9 @@ pub struct Settings {
     /// The stored database at which the search for a new application's databases begins.
     #[serde(skip_serializing_if = "is_zero")]
     pub next_database: u8,
+    /// Whether all clients are kept out, for a switch to another site.
+    #[serde(skip_serializing_if = "Site::is_open")]
+    pub site: Site,
 }
 
 fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
