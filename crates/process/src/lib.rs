@@ -1,4 +1,4 @@
-//! What the programs have in common as processes: their start, the identity of their folders, their log, the signals that end them, and their man pages.
+//! What the programs have in common as processes: their start, the identity of their folders, their memory limit, their log, the signals that end them, and their man pages.
 //!
 //! | signal | effect |
 //! |---|---|
@@ -13,6 +13,7 @@ pub mod flags;
 pub mod folder_identity;
 mod log_file;
 mod manual;
+pub mod memory;
 mod readiness;
 mod signals;
 mod start;

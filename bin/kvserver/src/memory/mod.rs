@@ -2,7 +2,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `system`, `cgroups` | find the limits that the system sets, and measure the process against them |
+//! | `system` | finds the limits that the system sets, and measures the process against them |
 //! | `sizes` | sizes caches and buffers from the limit |
 //! | `allocator` | sets up glibc for a small limit |
 //! | `watch` | the thread that takes readings, and applies what follows from them |
@@ -13,7 +13,6 @@
 //! **May call** no other folder.
 
 mod allocator;
-mod cgroups;
 mod recent_maximum;
 mod sizes;
 mod system;

@@ -15,10 +15,9 @@ use std::fs;
 use std::sync::LazyLock;
 
 use cluster::memory_limit::Reading;
+use process::memory::{cgroup_limit, figure, just_below, machine_len};
 use rustix::process::{Resource, getrlimit};
 use spare::ProcessGauge;
-
-use super::cgroups;
 
 /// Stack of a thread. Only what is used takes memory, but rlimits count all of it.
 pub(crate) const THREAD_STACK_LEN: usize = 2 << 20;
@@ -32,15 +31,11 @@ pub(super) const CONNECTION_LEN: u64 = 96 << 10;
 /// [`PROGRAM_LEN`] has the allowances of so many connections.
 pub(super) const OWN_CONNECTION_COUNT: u64 = 128;
 
-/// This part of a limit is left to the kernel, which counts sockets and page tables too.
-const KERNEL_PART: u64 = 16;
-
 /// The limit on a system that tells of none.
 const NO_LIMIT: u64 = 1 << 50;
 
 /// The machine's memory in bytes, if the system tells it.
-pub(crate) static MACHINE_LEN: LazyLock<Option<u64>> =
-    LazyLock::new(|| figure(fs::read_to_string("/proc/meminfo").ok()?.lines(), "MemTotal:"));
+pub(crate) static MACHINE_LEN: LazyLock<Option<u64>> = LazyLock::new(machine_len);
 
 /// The limit of the process's memory.
 #[derive(Clone, Copy, Debug)]
@@ -54,17 +49,6 @@ pub(super) struct Limit {
     address_space_len: Option<u64>,
 }
 
-/// Returns the bytes in a line such as `VmRSS: 1024 kB`, or its number if it has no unit.
-fn figure<'t>(mut lines: impl Iterator<Item = &'t str>, name: &str) -> Option<u64> {
-    let mut words = lines.find_map(|line| line.strip_prefix(name))?.split_whitespace();
-    let number: u64 = words.next()?.parse().ok()?;
-    Some(if words.next() == Some("kB") { number << 10 } else { number })
-}
-
-fn just_below(len: u64) -> u64 {
-    len - len / KERNEL_PART
-}
-
 impl Limit {
     /// Returns the limit of `--max-memory`, or else one just below the lowest of the system.
     pub(super) fn find(given_len: Option<u64>) -> Self {
@@ -72,7 +56,7 @@ impl Limit {
         let address_space_len = getrlimit(Resource::As).current;
         let limits = [
             (*MACHINE_LEN, "the machine's memory"),
-            (cgroups::own_limit(), "the cgroup"),
+            (cgroup_limit(), "the cgroup"),
             (data_len, "RLIMIT_DATA"),
             (address_space_len, "RLIMIT_AS"),
         ];

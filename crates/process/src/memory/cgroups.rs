@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 const LIMIT_FILES: [&str; 3] = ["memory.limit_in_bytes", "memory.max", "memory.high"];
 
 /// Returns the lowest limit of this process's groups, in bytes.
-pub(super) fn own_limit() -> Option<u64> {
+#[must_use]
+pub fn own_limit() -> Option<u64> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
     let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
     lowest_limit(&groups, &mounts)
