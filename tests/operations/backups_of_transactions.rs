@@ -75,6 +75,11 @@ pub(crate) fn addresses(cluster: &Cluster) -> Vec<SocketAddr> {
 pub(crate) fn balances(backup: &Path) -> Vec<i64> {
     let server = Server::start(&["--sync", "never"]);
     kvclient(&server, &["restore", "--cluster", backup.to_str().unwrap()]).succeeded();
+    balances_at(&server)
+}
+
+/// Returns the balances at a server, and writes each of them.
+pub(crate) fn balances_at(server: &Server) -> Vec<i64> {
     let mut client = Resp::connect(server.address());
     (0..ACCOUNT_COUNT).map(|n| client.number(&format!("INCRBY account{n} 0")).unwrap()).collect()
 }

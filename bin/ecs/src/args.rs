@@ -88,6 +88,10 @@ pub struct Serve {
     #[arg(long, value_name = "DATABASES", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..i64::from(names::DATABASE_COUNT)))]
     pub pin: Vec<u8>,
 
+    /// For a standby site: found the cluster only with the folder that `kvclient restore --finish` has promoted. Empty servers wait for it
+    #[arg(long, conflicts_with = "pin")]
+    pub await_data: bool,
+
     /// Use a node's folder that was moved or copied: it is the newest and only copy
     #[arg(long)]
     pub moved: bool,
@@ -266,6 +270,7 @@ impl Serve {
             // Nodes up to 0.1.15 state 1 if they have no such flag, so a given 1 has its own name.
             ("--min-copies", Some(self.min_copies.unwrap_or(1).to_string())),
             ("--min-copies 1", (self.min_copies == Some(1)).then(String::new)),
+            ("--await-data", self.await_data.then(String::new)),
             ("--tokens", Some(self.tokens.to_string())),
             ("--grace-ms", Some(self.grace_ms.as_millis().to_string())),
             ("--rejoin-grace-ms", Some(self.rejoin_grace_ms.as_millis().to_string())),

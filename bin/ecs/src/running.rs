@@ -191,6 +191,7 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
         slot_count: args.slots.unwrap_or(hashring::SLOT_COUNT),
         replica_count: args.replicas.unwrap_or(REPLICAS),
         gather_max: GATHER_MAX,
+        awaits_data: args.await_data,
         space_wait: Some(server_survey::SPACE_WAIT),
         token_count: usize::from(args.tokens),
         grace: args.grace_ms,

@@ -19,6 +19,7 @@ pub(crate) fn register(name: u128, life: u64) -> ToEcs {
         is_standby: false,
         version: Version(0),
         brings: cluster::Epoch(0),
+        pinned: cluster::Pinned::NONE,
     }
 }
 

@@ -20,6 +20,7 @@ use crate::data::selection::Selection;
 use crate::deploy::DeployArgs;
 use crate::inside::entry::is_address;
 use crate::keys::parse_database;
+use crate::standby::StandbyArgs;
 use terminal::server_address::{join, parse_server};
 use transfer::connections::redis_address::RedisOptions;
 use units::{Bare, DurationError, parse_duration_within};
@@ -218,12 +219,15 @@ pub(crate) enum OneShot {
         from_part: u64,
         #[command(flatten)]
         selection: Selection,
+        #[command(flatten)]
+        standby: StandbyArgs,
         /// Read the backup or the history from a remote, with the secret key in this file from age-keygen.
-        #[arg(long, value_name = "KEY_FILE", conflicts_with = "folder")]
+        #[arg(long, value_name = "KEY_FILE")]
         identity: Option<PathBuf>,
         /// The backup: a folder, a file, - for standard input, or a remote such as s3:bucket/history.
         backup: PathBuf,
-        /// The folder to create from one server's copy, which needs no server. It must be empty or not exist.
+        /// The data folder to create from a history or from one server's copy, which needs no server. It must be empty or not exist.
+        #[arg(conflicts_with_all = ["database", "map_db", "prefix", "keep_existing", "replace", "new_name", "accept_risks", "rewind"])]
         folder: Option<PathBuf>,
     },
     /// Check all checksums and collections of a server's folder, its backup, the backup of a cluster, or a history, whose times it lists. No server may be using it.

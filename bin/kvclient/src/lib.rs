@@ -41,6 +41,8 @@ mod options;
 mod passwd;
 mod session;
 mod shell;
+mod standby;
+mod timed_log;
 
 use std::io::{self, BufReader, IsTerminal as _, Write as _};
 use std::process::ExitCode;

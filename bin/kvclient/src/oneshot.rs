@@ -41,6 +41,7 @@ use crate::offline;
 use crate::passwd;
 use crate::session::Session;
 use crate::shell::contents;
+use crate::standby;
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
 use transfer::connections::scope::Scope;
@@ -122,7 +123,7 @@ fn run_with_files(
     match command {
         OneShot::Backup { .. } => back_up(command, session, application, interrupt),
         OneShot::Verify { .. } | OneShot::Restore { .. } => {
-            read_backup(command, session, application)
+            read_backup(command, session, application, interrupt)
         }
         OneShot::Fetch(args) => fetch::run(&args, interrupt),
         OneShot::Import(args) if args.dry_run => {
@@ -216,23 +217,34 @@ fn read_backup(
     command: OneShot,
     session: &mut Session,
     application: Option<&str>,
+    interrupt: Interrupt,
 ) -> io::Result<Status> {
     match command {
         OneShot::Verify { folder, identity, newest } => {
             let extent = if newest { Extent::Newest } else { Extent::All };
             verify_cluster::run(&folder, identity.as_deref(), extent, &mut io::stdout().lock())
         }
-        OneShot::Restore { backup, folder: Some(_), .. } if is_remote(&backup, None) => {
-            complain(&"a remote is restored into running servers: `kvclient restore REMOTE`");
-            Ok(Status::Refused)
+        OneShot::Restore { backup, folder: Some(dir), selection, standby, identity, .. }
+            if standby.is_standby()
+                || is_remote(&backup, identity.as_deref())
+                || is_history(&backup) =>
+        {
+            let request = standby::Request {
+                history: &backup,
+                identity: identity.as_deref(),
+                dir: &dir,
+                at: selection.at.as_deref(),
+                args: &standby,
+            };
+            Ok(standby::run(&request, interrupt))
         }
         OneShot::Restore { backup, folder: Some(_), .. } if verify_file::is_file(&backup) => {
             complain(&"a file is restored into running servers: `kvclient restore FILE`");
             Ok(Status::Refused)
         }
-        OneShot::Restore { backup, folder: Some(_), .. } if is_history(&backup) => {
-            complain(&"a history is restored into running servers: `kvclient restore FOLDER`");
-            Ok(Status::Refused)
+        OneShot::Restore { folder: Some(_), selection, .. } if selection.at.is_some() => {
+            complain(&"--at needs a history: the folder of `backup --follow`, or its remote");
+            Ok(Status::Usage)
         }
         OneShot::Restore { backup, folder: Some(folder), .. } => {
             offline::restore(&backup, &folder, &mut io::stdout().lock())

@@ -73,15 +73,34 @@ pub enum Error {
         /// Number of slots of the cluster.
         slot_count: u16,
     },
-    /// The folder has data for a new cluster, and a pinned database.
+    /// The folder has data for a new cluster, and a database with keys in both forms.
     #[error(
-        "database {database} is pinned in the folder {dir}, so a new cluster cannot begin with it; start a server on it without -b, move its data with `kvclient backup --to` and `kvclient restore`, and choose another folder with --dir"
+        "database {database} has both pinned and spread keys in the folder {dir}, so a new cluster cannot begin with it; start a server on it without -b, move its data with `kvclient backup --to` and `kvclient restore`, and choose another folder with --dir"
     )]
-    Pinned {
+    Mixed {
         /// The folder of `--dir`.
         dir: PathBuf,
         /// The first such database.
         database: u8,
+    },
+    /// The folder follows a history (R209).
+    #[error(
+        "the folder {dir} follows a history, and is not promoted; run `kvclient restore HISTORY {dir} --finish` first, or choose another folder with --dir"
+    )]
+    Standby {
+        /// The folder of `--dir`.
+        dir: PathBuf,
+    },
+    /// The note of the folder's promotion cannot be read.
+    #[error(
+        "cannot read the file `promoted` in {dir}: {cause}; without that file, empty databases are not pinned"
+    )]
+    Promotion {
+        /// The folder of `--dir`.
+        dir: PathBuf,
+        /// What is wrong.
+        #[source]
+        cause: io::Error,
     },
     /// Certificates or users cannot be used.
     #[error(transparent)]

@@ -19,6 +19,7 @@ use execution::{
 };
 use net::{HttpServer, Listener, Server};
 use node::descriptors::{connection_count_max, refusal_count};
+use node::promotion::{Promotion, is_standby};
 use node::standalone::Layout;
 use node::{DiskWatch, End, Metadata, Node, Start, Threads, highest_epoch, sync_times, wall_clock};
 use process::read_secret;
@@ -405,7 +406,7 @@ fn start_node(
         }
         None => {
             check_loss(args, store)?;
-            layout = Layout::of(store, &args.unpin);
+            layout = layout_of(args, store)?;
             layout.log();
             None
         }
@@ -414,9 +415,12 @@ fn start_node(
             let metadata = metadata.ok_or(Error::Interrupted)?;
             if !metadata.has_map() {
                 check_loss(args, store)?;
+                check_whole(args, store, &metadata)?;
+                layout = layout_of(args, store)?;
+                if let Some(database) = layout.mixed.iter().next() {
+                    return Err(Error::Mixed { dir: args.dir.clone(), database });
+                }
             }
-            check_whole(args, store, &metadata)?;
-            check_spread(args, store, &metadata)?;
             Some(metadata)
         }
     };
@@ -452,21 +456,18 @@ fn check_whole(args: &Args, store: &Store, metadata: &Metadata) -> Result<(), Er
     let missing = SlotId::all().filter(|slot| !store.has_slot(*slot)).count();
     let slot_count = usize::from(bitcask::SLOT_COUNT);
     let is_whole = missing == 0 && metadata.slot_count() == bitcask::SLOT_COUNT;
-    if metadata.has_map() || missing == slot_count || is_whole {
+    if missing == slot_count || is_whole {
         return Ok(());
     }
     Err(Error::Partial { dir: args.dir.clone(), missing, slot_count: metadata.slot_count() })
 }
 
-/// Checks that a server brings no pinned keys to a new cluster, which would look for them elsewhere.
-fn check_spread(args: &Args, store: &Store, metadata: &Metadata) -> Result<(), Error> {
-    if metadata.has_map() {
-        return Ok(());
-    }
-    match Layout::of(store, &[]).pinned.iter().next() {
-        Some(database) => Err(Error::Pinned { dir: args.dir.clone(), database }),
-        None => Ok(()),
-    }
+/// Returns how the keys are placed in a folder without a map.
+fn layout_of(args: &Args, store: &Store) -> Result<Layout, Error> {
+    let promotion = Promotion::read(&args.dir);
+    let promotion = promotion.map_err(|cause| Error::Promotion { dir: args.dir.clone(), cause })?;
+    let noted = promotion.map(|it| it.forms.pinned).unwrap_or_default();
+    Ok(Layout::of(store, noted, &args.unpin))
 }
 
 fn serve_redis_port(
@@ -560,6 +561,9 @@ fn sentinel_port_config(config: net::Config, security: &Security) -> net::Config
 }
 
 fn open_store(args: &Args, sizes: &Sizes) -> Result<(Store, Recovery), Error> {
+    if is_standby(&args.dir) {
+        return Err(Error::Standby { dir: args.dir.clone() });
+    }
     let failed = |cause| Error::Store { dir: args.dir.clone(), cause };
     // A server in a cluster must be able to store everything that clients of any other server were allowed to store.
     let (key_len_max, value_len_max) = match args.bootstrap {

@@ -582,6 +582,19 @@ pub const HISTORY_MUTANTS: &[(&str, &str)] = &[
     ("a reader that skips a gap", "R135"),
 ];
 
+/// Every defect of a standby site that can be planted, with the rule that it breaks.
+pub const STANDBY_MUTANTS: &[(&str, &str)] = &[
+    ("a follower that skips a gap", "R205"),
+    ("a promotion in the middle of a step", "R205"),
+    ("a former cache followed without its keys", "R207"),
+    ("a follower that turns to another store", "R207"),
+    ("a follower that ignores its delay", "R208"),
+    ("an empty cluster founded at a standby site", "R210"),
+    ("brought data taken for spread", "R210"),
+    ("writes on a promoted folder alone", "R211"),
+    ("queues copied in the order of their slots", "R211"),
+];
+
 /// Every defect of relaxed databases that can be planted, with the rule that it breaks.
 pub const RELAXED_MUTANTS: &[(&str, &str)] = &[
     ("a relaxed change of another database", "R138"),
@@ -637,6 +650,7 @@ impl Planted {
             LIMIT_MUTANTS,
             MEMORY_MUTANTS,
             HISTORY_MUTANTS,
+            STANDBY_MUTANTS,
             RELAXED_MUTANTS,
             STANDALONE_MUTANTS,
         ];

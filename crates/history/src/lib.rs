@@ -13,6 +13,7 @@
 //! | folder | what it has |
 //! |---|---|
 //! | `recorder/` | the state machine that takes moments, writes increments and bases, and deletes old files |
+//! | `follower/` | the state machine that keeps a standby site's folder at the newest moment (R205 to R208) |
 //! | `reading/` | which moments a folder has, and their records |
 //! | `files/` | the files' names and bytes; a backup in one file has the same [`frames`] |
 
@@ -20,11 +21,12 @@
 extern crate mutant;
 
 mod files;
+pub mod follower;
 mod reading;
 mod recorder;
 
 pub use files::{
-    Draft, End, FileName, Flaw, Folder, Head, Kind, Link, MemoryFolder, frames, store_of,
+    Draft, End, FileName, Flaw, Folder, Head, Kind, Link, MemoryFolder, News, frames, store_of,
 };
 pub use reading::{Audit, Catalog, Fault, Moment, Plan, Replay, Search, Span, Store, live_records};
 pub use recorder::{Action, Config, Event, Notice, Recorder, Ticket, Trouble};

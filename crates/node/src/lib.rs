@@ -85,7 +85,7 @@ pub use storage::metadata_updates::StoppedNode;
 pub use storage::sweeper::sweep_pause;
 
 pub use self::{
-    ecs::standalone, history::jobs::Prepared as PreparedHistory, peer::audience,
+    ecs::promotion, ecs::standalone, history::jobs::Prepared as PreparedHistory, peer::audience,
     request::front_end, request::listing::Listed, request::multi_key::MultiKeyJob,
     request::optimistic_reads, request::read_runs, request::server, storage::copies,
 };

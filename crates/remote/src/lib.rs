@@ -19,12 +19,14 @@
 //! | `shipper` | the state machine that decides which files of a history are sent and deleted |
 //! | `shipping` | its host, on threads of its own |
 //! | `remote_folder` | reads a history at a remote |
+//! | `followed` | reads it for a standby site, without listings |
 //! | `backups` | the names of backups, and their retention |
 //! | `owners` | whose backup a file is, and who may replace it |
 
 pub mod backups;
 mod call;
 mod encryption;
+mod followed;
 mod key_change;
 mod markers;
 pub mod owners;
@@ -34,6 +36,7 @@ mod shipping;
 mod transport;
 
 pub use encryption::{ENDING, Identities, Recipient};
+pub use followed::FollowedRemote;
 pub use key_change::last_chain_of_other_key;
 pub use remote_folder::RemoteFolder;
 pub use shipper::Report;

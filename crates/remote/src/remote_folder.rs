@@ -85,7 +85,7 @@ impl RemoteFolder {
             }
             let copy = self.copy_in(work.path(), name);
             let copy = copy.ok_or_else(|| io::Error::other(absence.clone()));
-            match copy.and_then(|copy| self.decrypt_in(work.path(), name, copy)) {
+            match copy.and_then(|_| self.keys.decrypt_in(work.path(), name)) {
                 Ok(()) => decrypted.push(name),
                 Err(error) => {
                     failures.push(format!("{} was not fetched: {error}", remote_name(name)))
@@ -101,12 +101,6 @@ impl RemoteFolder {
         }
         opened.sync_all()?;
         Ok((decrypted.len(), failures))
-    }
-
-    fn decrypt_in(&self, work: &Path, name: FileName, copy: File) -> io::Result<()> {
-        let mut plain = self.keys.decrypt(copy)?;
-        io::copy(&mut plain, &mut File::create(work.join(name.to_string()))?)?;
-        fs::remove_file(work.join(remote_name(name)))
     }
 }
 

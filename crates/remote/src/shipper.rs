@@ -26,7 +26,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use history::{Catalog, FileName};
+use history::{Catalog, FileName, News};
 
 use crate::markers::{Marker, Markers};
 use crate::remote_folder::{file_of, remote_name};
@@ -170,6 +170,14 @@ impl Shipper {
         let forked_end = last_chain.filter(|chain| self.forked.contains(chain));
         let unsent = self.local.iter().rev().take_while(|name| Some(name.chain) == forked_end);
         self.waiting.len() + unsent.filter(is_lacking).count()
+    }
+
+    /// Returns the remote's news as they will be after a job, if that sends increments (R206).
+    pub(crate) fn news_after(&self, job: &Job) -> Option<News> {
+        let (Job::Send(files), Lane::Increments) = (job, job.lane()) else { return None };
+        let mut news = self.remote.as_ref()?.news();
+        news.0.extend(files);
+        Some(news)
     }
 
     /// Returns whether a job runs.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use client::Interrupt;
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use history::{FileName, Folder, Notice};
+use history::{FileName, Folder, News, Notice};
 
 use crate::encryption::Recipient;
 use crate::markers::Marker;
@@ -186,7 +186,11 @@ impl Host {
         let worker = Arc::clone(&self.worker);
         let sender = self.sender.clone();
         let own_job = job.clone();
-        let work = move || drop(sender.send(Message::Event(worker.execute(own_job))));
+        let news = self.shipper.news_after(&job);
+        let work = move || {
+            let event = worker.announce_during(news, || worker.execute(own_job));
+            drop(sender.send(Message::Event(event)));
+        };
         if let Err(error) = thread::Builder::new().spawn_scoped(scope, work) {
             drop(self.sender.send(Message::Event(Event::Failed(job, error.to_string()))));
         }
@@ -233,6 +237,17 @@ struct Worker {
 }
 
 impl Worker {
+    /// Replaces the remote's news while `send` runs, so that they cost no time, and are there when
+    /// a moment is reported (R206). A bucket may refuse that, and followers then list it.
+    fn announce_during(&self, news: Option<News>, send: impl FnOnce() -> Event) -> Event {
+        let Some(news) = news else { return send() };
+        thread::scope(|scope| {
+            let announce = || drop(self.remote.store_hint(News::NAME, news.to_text()));
+            drop(thread::Builder::new().spawn_scoped(scope, announce));
+            send()
+        })
+    }
+
     fn execute(&self, job: Job) -> Event {
         let outcome = match &job {
             Job::List => match self.remote.list_or_create() {

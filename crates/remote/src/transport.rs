@@ -255,6 +255,25 @@ impl Remote {
         self.call(&["touch"], &[&self.path_of(name)]).map(drop)
     }
 
+    /// Replaces a small file whose readers can tell half of it from the whole.
+    pub(crate) fn store_hint(&self, name: &str, text: String) -> io::Result<()> {
+        let words = ["rcat", "--no-check-dest", "--s3-no-head", "--s3-storage-class=STANDARD"];
+        self.run(Self::command(&words, &[&self.path_of(name)]), &[text]).map(drop)
+    }
+
+    /// Returns the text of a small file, which is empty if the file is missing. It lists nothing.
+    pub(crate) fn read_hint(&self, name: &str) -> io::Result<String> {
+        let command = Self::command(&["cat", NAMED_FILES, "--no-traverse"], &[&self.folder]);
+        self.run(command, &[name.to_owned()])
+    }
+
+    /// Returns the bytes of a file, or 0 if it is missing. It lists nothing.
+    pub(crate) fn len_of(&self, name: &str) -> io::Result<u64> {
+        let words = ["lsf", "--format=s", NAMED_FILES, "--no-traverse"];
+        let text = self.run(Self::command(&words, &[&self.folder]), &[name.to_owned()])?;
+        Ok(text.trim().parse().unwrap_or_default())
+    }
+
     /// Begins to read a file.
     pub fn download(&self, name: &str) -> io::Result<Download> {
         let mut command = Self::command(&["cat"], &[&self.path_of(name)]);

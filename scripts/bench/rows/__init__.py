@@ -34,6 +34,7 @@ from rows import (
     relaxed,
     search,
     standalone,
+    standby,
     wide,
     writes,
 )
@@ -43,5 +44,5 @@ from settings import Settings
 def all_rows(settings: Settings) -> list[Row]:
     """Returns the rows in the order in which they run. Those that write the most come last."""
     light = (counts, standalone, documents, writes, cluster, relaxed, failover, features, cache)
-    heavy = (moving, history, wide, search, large, data, large_slot)
+    heavy = (moving, history, standby, wide, search, large, data, large_slot)
     return [row for question in light + heavy for row in question.rows(settings)]

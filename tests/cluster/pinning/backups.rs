@@ -129,7 +129,7 @@ fn a_standalone_server_on_a_copy_reads_and_exports_all_keys_whatever_the_ring_r1
 }
 
 #[test]
-fn a_new_cluster_refuses_a_folder_with_a_pinned_database_r105() {
+fn a_new_cluster_begins_with_a_folder_that_has_a_pinned_database_r210() {
     let setup = || Setup::steady(1).with_whole_ring().with_servers(&FLAGS);
     let old = setup().with_ecs(&["--replicas=1", "--pin=3"]).start();
     assert_eq!(client_of(&old.servers[0], 3).last_of("SET k v"), "+OK");
@@ -137,11 +137,10 @@ fn a_new_cluster_refuses_a_folder_with_a_pinned_database_r105() {
     let copy = path_in(home.path(), "copy");
     kvclient_succeeds(&old.servers[0], &["backup", &copy]);
 
-    let new = Setup::steady(0).with_whole_ring().start_only();
-    let mut refused = new.launch().on(Path::new(&copy)).start_refused();
-    assert!(!refused.ended().success());
-    assert!(refused.log().contains("database 3 is pinned in the folder"), "{}", refused.log());
-    assert_eq!(client_of(&standalone_on(&copy, &[]), 3).last_of("GET k"), "v");
+    let new =
+        setup().with_ecs(&["--replicas=1"]).with_launch(0, Launch::new(&[]).on(Path::new(&copy)));
+    let new = new.start();
+    assert_eq!(client_of(&new.servers[0], 3).last_of("GET k"), "v");
 }
 
 /// Sets the keys `k0` to `k19` of databases 0 and 1.

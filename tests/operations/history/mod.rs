@@ -13,5 +13,6 @@ mod recorder;
 mod renewals;
 pub(super) mod site;
 mod source;
+mod standby;
 mod stores;
 pub(crate) mod watching;

@@ -221,7 +221,6 @@ fn a_time_is_typed_in_many_ways_and_a_database_comes_back_beside_the_live_one_r1
         ("--cluster past", 1, &["the cluster has data"]),
         ("--cluster file --at 1m", 1, &["has no history"]),
         ("--cluster file --map-db 20:1", 2, &["databases 0 to 15"]),
-        ("past new", 1, &["restored into running servers"]),
     ] {
         site.fails(server, &format!("restore {words}"), code, texts);
     }

@@ -20,6 +20,7 @@ const RECORD: &str =
 const RESTORE: &str = "restore --cluster s3:bucket/history --identity backup.key";
 const VERIFY: &str = "verify s3:bucket/history --identity backup.key";
 const STORED: &str = "s3/bucket/history";
+const NEWS: &str = "/.newest";
 
 impl Machine {
     fn record(&self, server: &Server, words: &str) -> Group {
@@ -228,7 +229,8 @@ fn a_bucket_that_refuses_deletes_and_its_creation_gets_each_file_once_r166() {
     machine.record_until(&server, || machine.log().contains("warning: old files stay"));
     // The marker and the base's part come on top of the history's files.
     let put_count = machine.names_in("past").len() + 2;
-    let puts = machine.requests("PUT");
+    let mut puts = machine.requests("PUT");
+    puts.retain(|request| !request.contains(NEWS));
     assert_eq!((puts.len(), BTreeSet::from_iter(&puts).len()), (put_count, put_count), "{puts:?}");
     for name in machine.names_in("past") {
         let open = format!("age -d -i backup.key {STORED}/{name}.zst.age | zstd -d");
@@ -268,9 +270,49 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
         machine.record_until(&server, || true);
         let file_count = machine.names_in("past").len();
         assert_eq!(machine.names_in(STORED).len(), file_count);
-        let requests = machine.requests("");
+        let (news, requests): (Vec<_>, Vec<_>) =
+            machine.requests("").into_iter().partition(|request| request.contains(NEWS));
+        assert!(news.len() <= file_count - sent_count, "{news:?}");
         assert!(requests.len() <= 2 * (file_count - sent_count) + other_count, "{requests:?}");
     }
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn a_follower_lists_a_bucket_only_at_its_start_or_if_that_refuses_the_news_r206() {
+    let Some(machine) = Machine::new() else { return };
+    let server = start_server();
+    let standby = "restore s3:bucket/history next --identity backup.key";
+    let has_applied_all = || {
+        let since_ms = now_ms() + 100;
+        eventually("the follower has a new moment", || {
+            tick(&server);
+            let state = fs::read_to_string(machine.path("next/standby/state")).unwrap_or_default();
+            let names = machine.names_in("past");
+            let is_new = |name: &&String| name[28..41].parse::<u64>().unwrap() > since_ms;
+            names.iter().filter(is_new).any(|name| state.contains(&format!(r#""last":"{name}""#)))
+        });
+    };
+    let listing_count = || machine.requests("GET /bucket?").len();
+    let recorder = machine.record(&server, RECORD);
+    wait_for_report(&server);
+    let mut follower = Group::spawn(&mut machine.command(&server, &format!("{standby} --follow")));
+    has_applied_all();
+    assert!(listing_count() > 0, "{:?}", machine.requests("GET"));
+    machine.forget_requests();
+    (0..3).for_each(|_| has_applied_all());
+    assert_eq!(listing_count(), 0, "{:?}", machine.requests("GET"));
+
+    machine.refuse(|request| request.starts_with("PUT") && request.contains(NEWS));
+    fs::remove_file(machine.path(&format!("{STORED}{NEWS}"))).unwrap();
+    set(&server, "last");
+    has_applied_all();
+    assert_eq!(stop(recorder), Some(0), "{}", machine.log());
+    machine.refuse(|_| true);
+    machine.ends(&server, &format!("{standby} --finish"), 0, "warning: cannot fetch the history");
+    assert!(eventually_some("the follower ends", || follower.ended()).success());
+    let promoted = Launch::new(&[]).on(&machine.path("next")).start();
+    assert_eq!(Resp::connect(promoted.address()).last_of("GET word"), "last");
 }
 
 #[test]

@@ -79,6 +79,7 @@ impl Played {
             is_standby: self.is_standby,
             version: self.map.version(),
             brings: cluster::Epoch(0),
+            pinned: cluster::Pinned::NONE,
         }
     }
 

@@ -5,7 +5,6 @@
 //! servers are too old. Its log has a line for each chain, base and failure, and otherwise one an
 //! hour.
 
-use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -21,11 +20,11 @@ use terminal::signals::Signals;
 use transfer::histories::disk_folder::DiskFolder;
 use transfer::histories::ending::end_history;
 use transfer::histories::recording::{FindCaches, Recording};
-use transfer::histories::times::Now;
 use units::{Bare, DurationError, YEAR, parse_duration_within};
 
 use super::remote_backup::RemoteArgs;
 use crate::cluster::history_note::databases_of_caches;
+use crate::timed_log::TimedLog;
 
 /// The range of `--every`. Beyond it, servers could not keep a moment's records (R130) or its
 /// age would raise the alert.
@@ -36,9 +35,6 @@ const KEEP_USUAL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The longest `--keep`. A longer one is a mistake.
 const KEEP_MAX: Duration = YEAR.saturating_mul(100);
-
-/// How often a trouble that lasts is repeated in the log.
-const REPEAT_EVERY: Duration = Duration::from_secs(60);
 
 /// How often the log sums up the increments.
 const SUMMARY_EVERY: Duration = Duration::from_secs(60 * 60);
@@ -136,7 +132,7 @@ pub(crate) fn run(
         complain(&format!("cannot keep a history in {}: {why}", path.display()));
         return Ok(Status::Refused);
     }
-    let newest = log.newest_ms.map(|it| format!("; the newest moment is {}", log.zone.show(it)));
+    let newest = log.newest_ms.map(|it| format!("; the newest moment is {}", log.lines.show(it)));
     log.write(&format!("stopped{}", newest.unwrap_or_default()));
     if waiting_count > 0 {
         let files = show::count(waiting_count, "file");
@@ -183,12 +179,10 @@ pub(crate) fn end(client: &mut Client) -> Status {
 
 /// Turns notices into lines. While all is well, it writes one an hour.
 struct Log {
-    zone: Now,
+    lines: TimedLog,
     /// The newest moment of this run, and whether a trouble has been written since.
     newest_ms: Option<u64>,
     has_trouble: bool,
-    /// When each recent trouble was written.
-    troubles: BTreeMap<String, Instant>,
     /// The increments since the last summary, their bytes, and its time.
     increment_count: u64,
     increments_len: u64,
@@ -198,19 +192,17 @@ struct Log {
 impl Log {
     fn new() -> Self {
         Self {
-            zone: Now::local(),
+            lines: TimedLog::new(),
             newest_ms: None,
             has_trouble: false,
-            troubles: BTreeMap::new(),
             increment_count: 0,
             increments_len: 0,
             summed_at: Instant::now(),
         }
     }
 
-    /// A log that cannot be written must not end the history.
     fn write(&self, line: &str) {
-        drop(writeln!(io::stderr(), "{} {line}", self.zone.show(Now::local().ms())));
+        self.lines.write(line);
     }
 
     fn tell(&mut self, notice: Notice) {
@@ -239,7 +231,7 @@ impl Log {
     }
 
     fn tell_moment(&mut self, time_ms: u64) {
-        let time = self.zone.show(time_ms);
+        let time = self.lines.show(time_ms);
         if self.newest_ms.replace(time_ms).is_none() || self.has_trouble {
             self.has_trouble = false;
             self.write(&format!("the moment {time} can be restored"));
@@ -258,7 +250,7 @@ impl Log {
                 let time_ms = increment.time_ms();
                 if self.newest_ms.replace(time_ms).is_none() || self.has_trouble {
                     self.has_trouble = false;
-                    self.write(&format!("the remote has the moment {}", self.zone.show(time_ms)));
+                    self.write(&format!("the remote has the moment {}", self.lines.show(time_ms)));
                 }
             }
             Report::LaterChain(chain) => self.warn(format!(
@@ -283,11 +275,6 @@ impl Log {
     }
 
     fn warn(&mut self, text: String) {
-        self.troubles.retain(|_, written_at| written_at.elapsed() < REPEAT_EVERY);
-        if !self.troubles.contains_key(&text) {
-            self.write(&format!("warning: {text}"));
-            self.troubles.insert(text, Instant::now());
-            self.has_trouble = true;
-        }
+        self.has_trouble |= self.lines.warn(text);
     }
 }

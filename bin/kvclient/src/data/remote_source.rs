@@ -14,13 +14,13 @@ use transfer::histories::times::Now;
 const SHOWN_COUNT_MAX: usize = 5;
 
 /// What a remote's name leads to.
-pub(super) enum RemoteSource {
+pub(crate) enum RemoteSource {
     History(RemoteFolder),
     Backup(RemoteBackup),
 }
 
 /// A backup in one file at a remote.
-pub(super) struct RemoteBackup {
+pub(crate) struct RemoteBackup {
     remote: Remote,
     keys: Identities,
     pub(super) name: String,
@@ -40,7 +40,7 @@ pub(crate) fn is_remote(path: &Path, identity: Option<&Path>) -> bool {
 impl RemoteSource {
     /// Opens the backup that `path` names. Of a folder it opens the history, or else the newest backup.
     /// A backup of one application counts only if that `application` is wanted.
-    pub(super) fn open(
+    pub(crate) fn open(
         path: &Path,
         identity: Option<&Path>,
         application: Option<&str>,

@@ -89,7 +89,7 @@ pub(super) fn open(
 }
 
 /// Returns the moment, and notes on the bad files that it does not need.
-fn find(
+pub(crate) fn find(
     folder: &dyn Folder,
     now: &Now,
     at: Option<&str>,
@@ -226,7 +226,7 @@ pub(super) fn left_out_caches(
 ///
 /// The recorder makes such moments void. But version 0.1.16 did not, an older base may stand in for
 /// a damaged one, and the recorder learns of the caches only after each moment.
-pub(super) fn lacking(
+pub(crate) fn lacking(
     contents: &Contents,
     left_out: Databases,
     is_selected: impl Fn(u8) -> bool,

@@ -29,7 +29,6 @@ use transfer::writer::pieces::Existing;
 
 /// The options of a restore into a cluster that has data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
-#[group(multiple = true, conflicts_with = "folder")]
 pub(crate) struct Selection {
     /// Restore only this database; with --app, by the application's own number. The cluster may have data.
     #[arg(long, value_name = "NUMBER", value_parser = parse_database)]
@@ -39,7 +38,7 @@ pub(crate) struct Selection {
     map_db: Option<DatabaseMap>,
     /// Of a history, restore the last moment until this time: 14:02, '2027-01-04 14:02:50', 2027-01-04T14:02:50Z, or 10m for ten minutes ago [default: the newest].
     #[arg(long, value_name = "TIME")]
-    pub(super) at: Option<String>,
+    pub(crate) at: Option<String>,
     /// Restore only keys that begin with this, of the plain databases or of --app. The cluster may have data.
     #[arg(long, value_name = "PREFIX")]
     pub(super) prefix: Option<OsString>,

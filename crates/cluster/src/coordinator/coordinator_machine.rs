@@ -117,6 +117,8 @@ pub(super) struct Registration {
     pub(super) version: Version,
     /// The highest epoch in data that the server brings from elsewhere.
     pub(super) brings: Epoch,
+    /// The databases that are pinned in that data.
+    pub(super) pinned: names::Pinned,
 }
 
 /// A server's request for changes.
@@ -300,8 +302,28 @@ impl Coordinator {
             self.close(connection, actions);
             return None;
         }
+        self.take_message(now, connection, message, actions)
+    }
+
+    /// Handles the message of a server that is admitted.
+    fn take_message(
+        &mut self,
+        now: Time,
+        connection: ConnectionId,
+        message: ToEcs,
+        actions: &mut Vec<Action>,
+    ) -> Option<PendingReply> {
         match message {
-            ToEcs::Register { server, address, life, is_complete, is_standby, version, brings } => {
+            ToEcs::Register {
+                server,
+                address,
+                life,
+                is_complete,
+                is_standby,
+                version,
+                brings,
+                pinned,
+            } => {
                 let said = Registration {
                     server,
                     address,
@@ -310,6 +332,7 @@ impl Coordinator {
                     is_standby,
                     version,
                     brings,
+                    pinned,
                 };
                 self.register(now, connection, &said, actions)
             }

@@ -83,6 +83,10 @@ impl<'a> Draft<'a> {
         self.forms = Some(forms);
     }
 
+    pub(super) fn require_two_copies(&mut self) {
+        self.needs_two_copies = true;
+    }
+
     pub(super) fn allow_one_copy(&mut self) {
         self.needs_two_copies = false;
     }

@@ -33,6 +33,8 @@ pub struct Settings {
     pub min_copies: Option<usize>,
     /// How long the first server of a new cluster waits for others, so that each slot begins with all its members.
     pub gather_max: Duration,
+    /// Whether only a server that brings data may found the cluster (R210).
+    pub awaits_data: bool,
     /// The most arcs that a joining server takes.
     pub token_count: usize,
     /// The servers' grace. For this long after its own start the ECS regards no server as absent.
@@ -67,6 +69,7 @@ impl Default for Settings {
             replica_count: 3,
             min_copies: None,
             gather_max: Duration::ZERO,
+            awaits_data: false,
             token_count: 8,
             grace: Duration::from_millis(1000),
             unseen_after: Duration::from_millis(3000),

@@ -8,13 +8,19 @@
 //!
 //! Only slots that never had an epoch begin like this. Servers that are not seen are left out. The time runs from when the first
 //! server is seen, and starts again if the ECS restarts.
+//!
+//! A server that brings data founds the cluster at once, and the others get copies. An ECS that
+//! *awaits data* founds a cluster in no other way (R210).
 
 use hashring::Ring;
+use names::Pinned;
 
-use super::coordinator_machine::Coordinator;
+use super::coordinator_machine::{Coordinator, Registration};
+use super::departures::two_copies;
 use super::draft::Draft;
 use super::event::Action;
-use super::slot_changes;
+use super::slot_changes::{self, Life};
+use crate::map::forms::Forms;
 use crate::map::listed::Slot;
 use crate::types::{Epoch, ServerId, SlotId, Time};
 
@@ -37,6 +43,9 @@ impl Coordinator {
 
     /// Gives first members to the slots that never had any.
     pub(in crate::coordinator) fn begin_slots(&self, now: Time, draft: &mut Draft<'_>) {
+        if self.settings.awaits_data && !mutant!("an empty cluster founded at a standby site") {
+            return;
+        }
         let founders = self.founders(now, draft);
         let since = self.peers.gathering_since.unwrap_or(now);
         let is_over = now.since(since) >= self.settings.gather_max;
@@ -48,6 +57,34 @@ impl Coordinator {
         for (id, slot) in self.map.slots() {
             draft.set_slot(id, "begun", self.begun((id, slot), &ring, draft));
         }
+    }
+
+    /// Makes a server that brings data the only member of all slots, unless they have begun. Its
+    /// new writes get higher lsns than all its data (R1), and its databases keep their forms.
+    pub(super) fn begin_with_data(&self, life: Life, said: &Registration, draft: &mut Draft<'_>) {
+        if self.is_founded() {
+            return;
+        }
+        for (id, slot) in self.map.slots() {
+            draft.set_slot(id, "begun with data", slot_changes::begin(slot, life, said.brings));
+        }
+        if said.pinned != Pinned::NONE && !mutant!("brought data taken for spread") {
+            draft.set_forms(Forms { pinned: said.pinned, closed: None, change_count: 1 });
+        }
+        if self.settings.awaits_data {
+            two_copies::begin_early(&self.map, draft);
+        }
+    }
+
+    /// Returns the slots that a promoted site copies first, because queues and changes of the
+    /// settings wait for their second copies (R211).
+    pub(super) fn urgent_slots(&self) -> Vec<SlotId> {
+        if !self.settings.awaits_data || mutant!("queues copied in the order of their slots") {
+            return Vec::new();
+        }
+        let settings = names::token_of(&names::of_key(names::SYSTEM_DATABASE, names::SETTINGS_KEY));
+        let pinned = self.map.forms().pinned.iter().map(|it| names::pinned_slot(it).first_token());
+        pinned.chain([settings]).map(|token| self.map.ring().slot_of(token)).collect()
     }
 
     /// Returns whether every slot has had members.

@@ -12,7 +12,8 @@
 //!
 //! **Order.** Slots with the fewest members come first, so that lost copies are replaced before data moves for balance. Each
 //! learner that took too long counts like a member, or a slot that cannot be copied would keep a place for ever longer times. Among
-//! equals, the slots whose learners were given up the fewest times come first. If a slot lacks several members, its future primary
+//! equals, the slots whose learners were given up the fewest times come first, and then the
+//! [urgent](Coordinator::urgent_slots) ones. If a slot lacks several members, its future primary
 //! comes last, so that the slot is handed to it when all backups are in place.
 //!
 //! **Limits.** Each primary has `learner_count_max` places for learners, and small slots take only part of a place (see
@@ -287,9 +288,11 @@ impl Coordinator {
             .filter(|(id, slot)| self.map.ideal(*id).iter().any(|ideal| !slot.is_member(*ideal)))
             .filter(|(id, _)| learner_backoff(id).until <= now)
             .collect();
+        let urgent = self.urgent_slots();
         queue.sort_by_key(|(id, slot)| {
             let backoff = learner_backoff(id);
-            (slot.members().count() + backoff.overdue_count as usize, backoff.count, *id)
+            let copy_count = slot.members().count() + backoff.overdue_count as usize;
+            (copy_count, backoff.count, !urgent.contains(id), *id)
         });
         queue
     }

@@ -184,13 +184,7 @@ impl Coordinator {
         }
         match said.brings {
             Epoch(0) => self.begin_slots(now, &mut draft),
-            // Only this server has the data, and the others get copies. Its new writes must have higher lsns than all its data
-            // (R1).
-            above => {
-                for (id, slot) in self.map.slots() {
-                    draft.set_slot(id, "begun with data", slot_changes::begin(slot, life, above));
-                }
-            }
+            _ => self.begin_with_data(life, said, &mut draft),
         }
         let completeness = if said.is_complete { "complete" } else { "incomplete" };
         draft.finish(&format!("{} registered, {completeness}, as life {}", life.0, life.1))

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use names::Pinned;
+
 use super::error::{Fault, LineError};
 use super::limits::{
     ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, LOAD_COUNT_MAX, PINNED_SLOT_COUNT_MAX, WAIT_COUNT_MAX,
@@ -44,16 +46,23 @@ impl Wait {
 /// Appends a server's message to the coordinator, as a line with its end (LF).
 pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
     match message {
-        ToEcs::Register { server, address, life, is_complete, is_standby, version, brings } => {
+        ToEcs::Register {
+            server,
+            address,
+            life,
+            is_complete,
+            is_standby,
+            version,
+            brings,
+            pinned,
+        } => {
             out.extend_from_slice(b"register");
             text::server(out, *server);
             text::number(out, *life);
             text::number(out, version.0);
             text::flags(out, [("complete", *is_complete), ("standby", *is_standby)]);
             text::token(out, address.as_bytes());
-            if *brings > Epoch(0) {
-                text::number(out, u64::from(brings.0));
-            }
+            write_brought(out, *brings, *pinned);
         }
         ToEcs::UnanimousSuspects { server, incarnation, suspects } => {
             out.extend_from_slice(b"doubts");
@@ -104,6 +113,16 @@ pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
         }
     }
     out.push(b'\n');
+}
+
+/// Appends what a registration says of the data that its server brings, if that is anything.
+fn write_brought(out: &mut Vec<u8>, brings: Epoch, pinned: Pinned) {
+    if brings > Epoch(0) || pinned != Pinned::NONE {
+        text::number(out, u64::from(brings.0));
+    }
+    if pinned != Pinned::NONE {
+        text::number(out, pinned.0);
+    }
 }
 
 fn write_wait(out: &mut Vec<u8>, report: &WaitReport) {
@@ -174,6 +193,24 @@ fn write_change(out: &mut Vec<u8>, change: Change) {
     }
 }
 
+fn read_register(words: &mut Words<'_>) -> Result<ToEcs, LineError> {
+    let server = words.server("server")?;
+    let life = words.number("life")?;
+    let version = words.version()?;
+    let [is_complete, is_standby] = words.flags("mark", ["complete", "standby"])?;
+    let address = read_address(words)?;
+    let brings = match words.is_at_end() {
+        true => Epoch(0),
+        false => {
+            let epoch = words.epoch()?;
+            words.close("epoch")?;
+            epoch
+        }
+    };
+    let pinned = if words.is_at_end() { Pinned::NONE } else { Pinned(words.number("pinned")?) };
+    Ok(ToEcs::Register { server, address, life, is_complete, is_standby, version, brings, pinned })
+}
+
 /// Parses a server's message to the coordinator, from a line without its end.
 ///
 /// # Errors
@@ -182,22 +219,7 @@ pub fn read_to_ecs(line: &[u8]) -> Result<ToEcs, LineError> {
     let mut words = Words::new(line);
     let before = words;
     let message = match words.word("message")? {
-        b"register" => {
-            let server = words.server("server")?;
-            let life = words.number("life")?;
-            let version = words.version()?;
-            let [is_complete, is_standby] = words.flags("mark", ["complete", "standby"])?;
-            let address = read_address(&mut words)?;
-            let brings = match words.is_at_end() {
-                true => Epoch(0),
-                false => {
-                    let epoch = words.epoch()?;
-                    words.close("epoch")?;
-                    epoch
-                }
-            };
-            ToEcs::Register { server, address, life, is_complete, is_standby, version, brings }
-        }
+        b"register" => read_register(&mut words)?,
         b"doubts" => {
             let server = words.server("server")?;
             let incarnation = Incarnation(words.number("incarnation")?);

@@ -64,7 +64,7 @@
 //! | `level <level>`, first, if the announcement names a level | | [`write_level`] |
 //! | `zone <name>`, next, if that level is 3 or more | | [`write_zone`] |
 //! | `names <JSON>`, next, if that level is 6 or more | | [`write_names`] |
-//! | `register <server> <life> <version> <marks> <address> [<epoch>]` | `complete`, `standby` | `Register` |
+//! | `register <server> <life> <version> <marks> <address> [<epoch> [<pinned>]]` | `complete`, `standby` | `Register` |
 //! | `request <server> <incarnation> <number> <version> <marks> <changes> <loads> [<waits>]` | `full` | `Request` |
 //! | `doubts <server> <incarnation> <servers>`, sorted | | `UnanimousSuspects` |
 //! | `counted <server> <incarnation> <version> <keys>` | | `Counted` |

@@ -49,6 +49,8 @@ pub struct Identity {
     /// The highest epoch in data that the server had before it joined this cluster; 0 if it had
     /// none.
     pub brings: Epoch,
+    /// The databases that are pinned in that data.
+    pub pinned: names::Pinned,
 }
 
 impl Identity {

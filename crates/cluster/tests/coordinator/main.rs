@@ -25,6 +25,7 @@ mod replaced;
 mod requests;
 mod scaling;
 mod spawning;
+mod standby_site;
 mod status;
 mod waits;
 mod zones;

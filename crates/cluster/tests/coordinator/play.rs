@@ -23,6 +23,7 @@ pub struct Actor {
     pub is_standby: bool,
     /// The highest epoch of data from elsewhere.
     pub brings: Epoch,
+    pub pinned: cluster::Pinned,
     pub connection: Option<ConnectionId>,
     pub map: Map,
     pub is_superseded: bool,
@@ -258,10 +259,20 @@ impl Play {
 
     /// Begins a life of a server that has kept no map, and has records up to this epoch from before.
     pub fn start_with_data(&mut self, server: ServerId, brings: Epoch) {
+        self.start_with_pinned_data(server, brings, cluster::Pinned::NONE);
+    }
+
+    /// Does the same with records of pinned databases.
+    pub fn start_with_pinned_data(
+        &mut self,
+        server: ServerId,
+        brings: Epoch,
+        pinned: cluster::Pinned,
+    ) {
         self.cut(server);
         self.next_life += 1;
         self.actors.remove(&server);
-        let actor = Actor { brings, ..self.actor_of(server, self.next_life, true, false) };
+        let actor = Actor { brings, pinned, ..self.actor_of(server, self.next_life, true, false) };
         self.actors.insert(server, actor);
         self.register(server);
         self.deliver_all();
@@ -278,6 +289,7 @@ impl Play {
             is_complete,
             is_standby,
             brings: Epoch(0),
+            pinned: cluster::Pinned::NONE,
             connection: None,
             map: map.unwrap_or_else(|| Map::new(slot_count, replica_count)),
             is_superseded: false,
@@ -358,6 +370,7 @@ impl Play {
             is_standby: actor.is_standby,
             version: actor.map.version(),
             brings: actor.brings,
+            pinned: actor.pinned,
         }
     }
 

@@ -155,6 +155,7 @@ fn nonsense_closes_the_connection_and_decides_nothing() {
             is_standby,
             version,
             brings: cluster::Epoch(0),
+            pinned: cluster::Pinned::NONE,
         };
         play.step(Event::Received(connection, said));
         assert_eq!(play.map().known_servers().len(), usize::from(is_taken));
@@ -177,6 +178,7 @@ fn as_many_servers_as_the_limit_are_registered_and_not_one_more() {
             is_standby: true,
             version: machine.map().version(),
             brings: cluster::Epoch(0),
+            pinned: cluster::Pinned::NONE,
         };
         actions.clear();
         let now = cluster::Time(1);

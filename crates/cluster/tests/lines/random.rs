@@ -244,6 +244,7 @@ impl Maker {
                 is_standby: self.is(),
                 version,
                 brings: Epoch(u32::from(self.0.u16(..3))),
+                pinned: cluster::Pinned(if self.is() { self.number() } else { 0 }),
             };
         }
         if self.0.u8(..4) == 0 {

@@ -282,6 +282,7 @@ pub(crate) fn to_ecs() -> Vec<(ToEcs, &'static str)> {
         is_standby,
         version: Version(8),
         brings: Epoch(0),
+        pinned: cluster::Pinned::NONE,
     };
     let (slot, changes) = (slot(17), changes());
     let load = SlotLoad { stored_len: 4096, op_rate: 60 };

@@ -169,6 +169,7 @@ impl Bench {
             is_standby: false,
             version: Version(0),
             brings: Epoch(0),
+            pinned: cluster::Pinned::NONE,
         };
         self.step(at, Event::Received(connection, message));
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Read};
 
 use super::name::FileName;
+use super::news::News;
 
 /// A file that is being written, and has no name yet. There is at most one of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +31,9 @@ pub trait Folder {
 
     /// Syncs a draft, and then gives it its name for good. After an error no file has that name.
     fn finish(&mut self, draft: Draft, name: FileName) -> io::Result<()>;
+
+    /// Replaces the folder's news. They are only a hint, so a failure is ignored.
+    fn announce(&mut self, _news: &News) {}
 
     /// Deletes a draft, if there is one.
     fn discard(&mut self, draft: Draft);

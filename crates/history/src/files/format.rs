@@ -246,6 +246,11 @@ impl<'f> FileReader<'f> {
         Ok(End { link: Link { name, checksum: self.frames.checksum() }, positions })
     }
 
+    /// Returns how many bytes have been read.
+    pub(crate) fn offset(&self) -> u64 {
+        self.frames.offset()
+    }
+
     /// Checks the rest of the file, and returns its head and its end.
     pub(crate) fn check(mut self) -> Result<(Head, End), Flaw> {
         loop {

@@ -9,9 +9,11 @@ mod folder;
 mod format;
 pub mod frames;
 mod name;
+mod news;
 
 pub use flaw::Flaw;
 pub use folder::{Draft, Folder, MemoryFolder};
 pub(crate) use format::{Body, FileReader, FileWriter, source_name};
 pub use format::{End, Head, Link, store_of};
 pub use name::{FileName, Kind};
+pub use news::News;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::timeline::{recorded_ms, runs_on};
-use crate::files::{FileName, Folder, Kind};
+use crate::files::{FileName, Folder, Kind, News};
 
 /// The longest time between two moments that is no gap. An idle source gets a moment each minute.
 pub(super) const GAP_MS: u64 = 90_000;
@@ -79,6 +79,14 @@ impl Catalog {
             before = Some(name);
         }
         catalog
+    }
+
+    /// Returns the news of a history that has these files (R206).
+    #[must_use]
+    pub fn news(&self) -> News {
+        let newest_first = || self.files.keys().rev().copied();
+        let base = newest_first().find(|name| name.is_base());
+        News(newest_first().take(News::FILE_COUNT).chain(base).collect())
     }
 
     /// Returns the increments in the order in which they were taken.

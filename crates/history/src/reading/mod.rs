@@ -19,3 +19,4 @@ mod timeline;
 pub use audit::{Audit, Fault, Search, Store};
 pub use catalog::{Catalog, Moment, Span};
 pub use replay::{Plan, Replay, live_records};
+pub(crate) use timeline::{Place, place_of};

@@ -33,7 +33,7 @@ pub(super) fn runs_on(earlier: FileName, later: FileName) -> bool {
 
 /// Where a time lies among the increments.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(crate) enum Place {
     /// Right after this increment, or in the gap that follows it.
     After(FileName),
     /// Before all of them.
@@ -44,7 +44,7 @@ pub(super) enum Place {
 }
 
 /// Finds a time among increments, which are in the order of their files.
-pub(super) fn place_of(increments: &[FileName], time_ms: u64) -> Place {
+pub(crate) fn place_of(increments: &[FileName], time_ms: u64) -> Place {
     // So each moment can be named, whatever its clock has shown.
     if let Some(exact) = increments.iter().find(|it| it.time_ms() == time_ms) {
         return Place::After(*exact);

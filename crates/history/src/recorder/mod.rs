@@ -410,6 +410,7 @@ impl Recorder {
             Err(error) => return self.drop_increment(&error, folder),
         };
         self.catalog.files.insert(name, increment.writer.len);
+        folder.announce(&self.catalog.news());
         self.requests.tell(Notice::Written(name, increment.writer.len));
         // A base may have been finished while this increment was read.
         if let Some(chain) = &self.chain {

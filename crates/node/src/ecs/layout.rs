@@ -5,8 +5,8 @@
 //! and read them as missing. The keys' names and slots reveal both the number of slots and the
 //! pinned databases.
 //!
-//! A standalone server pins nothing itself, because it has one log already. A new cluster refuses a
-//! folder with pinned names.
+//! A standalone server pins nothing itself, because it has one log already. A new cluster that
+//! begins with the folder pins the same databases (R210).
 
 use bitcask::{ScanHash, SlotId, Store};
 use cluster::lines::Welcome;
@@ -31,7 +31,7 @@ pub struct Layout {
     /// The databases whose pinned keys the server serves.
     pub pinned: Pinned,
     /// The databases that have keys in both forms.
-    mixed: Pinned,
+    pub mixed: Pinned,
 }
 
 impl Default for Layout {
@@ -43,25 +43,26 @@ impl Default for Layout {
 
 impl Layout {
     /// Returns the layout of a store. A database with keys in both forms is treated as pinned,
-    /// unless it is among `unpinned`.
+    /// unless it is among `unpinned`. An empty one is pinned if it is among `noted`.
     #[must_use]
-    pub fn of(store: &Store, unpinned: &[u8]) -> Self {
+    pub fn of(store: &Store, noted: Pinned, unpinned: &[u8]) -> Self {
         let mut layout = Self { slot_count: slot_count_of(store), ..Self::default() };
         let ring = Ring::new(layout.slot_count);
         for database in 0..STORED_DATABASE_COUNT {
             let own_slot = engine_slot(ring.slot_of(pinned_slot(database).first_token()));
-            if !has_key(store, own_slot, database, Form::Pinned) {
+            let has_pinned_key = has_key(store, own_slot, database, Form::Pinned);
+            if !has_pinned_key && !noted.has(database) {
                 continue;
             }
             // Look for a spread key. The pinned keys' slot comes last, because it may take a scan
             // of all those keys.
             let others = SlotId::all().filter(|slot| *slot != own_slot);
-            let is_mixed =
+            let has_spread_key =
                 others.chain([own_slot]).any(|slot| has_key(store, slot, database, Form::Spread));
-            if is_mixed {
+            if has_pinned_key && has_spread_key {
                 layout.mixed = layout.mixed.with(database, Form::Pinned);
             }
-            if !(is_mixed && unpinned.contains(&database)) {
+            if !has_spread_key || (has_pinned_key && !unpinned.contains(&database)) {
                 layout.pinned = layout.pinned.with(database, Form::Pinned);
             }
         }

@@ -8,6 +8,7 @@
 //! | `address`, `outage` | where the ECS is, and why it cannot be reached |
 //! | `standalone` | the ECS inside a standalone server |
 //! | `layout` | finds the number of slots and the pinned databases in such a server's folder |
+//! | `promotion` | tells a standby folder from a promoted one, and reads the forms of that |
 //!
 //! **Owns** the connections to the ECS, and the search for its leader.
 //!
@@ -19,5 +20,6 @@ pub(crate) mod connection;
 mod layout;
 pub(crate) mod old_programs;
 pub(crate) mod outage;
+pub mod promotion;
 pub mod standalone;
 pub(crate) mod welcome;

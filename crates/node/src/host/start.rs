@@ -122,7 +122,7 @@ impl Start {
         self.run_with_layout(metadata, Layout::default(), recovery, ends)
     }
 
-    /// Like [`run`](Self::run). A standalone server expects its keys to be placed as `layout` says.
+    /// Like [`run`](Self::run). A server without a map expects its keys to be placed as `layout` says.
     ///
     /// # Errors
     /// As [`run`](Self::run).
@@ -136,7 +136,7 @@ impl Start {
         // Read what the folder knows, and record this start in it.
         let is_standalone = metadata.is_none();
         let setting = feed::setting::load(&self.dir)?;
-        let identity = self.begin(metadata.as_mut(), recovery)?;
+        let identity = self.begin(metadata.as_mut(), layout, recovery)?;
         let id = identity.server;
         let welcome = metadata.as_ref().map_or_else(|| layout.welcome(), Metadata::welcome);
         let map = metadata.as_ref().map(|metadata| metadata.map().clone());
@@ -212,10 +212,12 @@ impl Start {
     fn begin(
         &self,
         metadata: Option<&mut Metadata>,
+        layout: Layout,
         recovery: &Recovery,
     ) -> Result<Identity, MetadataError> {
         let is_synced = self.store.config().sync == SyncPolicy::Always;
         let has_map = metadata.as_ref().is_some_and(|metadata| metadata.has_map());
+        let is_founder = metadata.is_some() && !has_map;
         let mut is_complete = true;
         if let Some(metadata) = metadata {
             // Damaged records are fetched from other members (R80). If it is unknown which records
@@ -238,6 +240,7 @@ impl Start {
             is_complete,
             is_standby: self.is_standby,
             brings: if has_map { Epoch(0) } else { standalone::highest_epoch(&self.store) },
+            pinned: if is_founder { layout.pinned } else { names::Pinned::NONE },
         })
     }
 }

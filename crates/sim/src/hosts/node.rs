@@ -234,6 +234,7 @@ impl Host {
             is_complete: self.is_complete,
             is_standby: self.is_standby,
             brings: cluster::Epoch(0),
+            pinned: cluster::Pinned::NONE,
         }
     }
 }

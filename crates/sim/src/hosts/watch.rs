@@ -324,6 +324,7 @@ mod tests {
             is_complete: true,
             is_standby: false,
             brings: Epoch(0),
+            pinned: cluster::Pinned::NONE,
         };
         let machine = Server::new(Config::default(), identity, Map::new(1, 1), &disk);
         disk.create(&[slot]);

@@ -87,6 +87,7 @@ fn identity() -> Identity {
         is_complete: true,
         is_standby: false,
         brings: cluster::Epoch(0),
+        pinned: cluster::Pinned::NONE,
     }
 }
 

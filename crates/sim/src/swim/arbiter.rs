@@ -96,6 +96,7 @@ impl Arbiter {
             is_standby,
             version: Version(0),
             brings: cluster::Epoch(0),
+            pinned: cluster::Pinned::NONE,
         };
         self.step(Event::Received(connection(at), said));
     }

@@ -8,7 +8,7 @@ use std::io::{self, BufReader, Read, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use history::{Catalog, Draft, FileName, Folder};
+use history::{Catalog, Draft, FileName, Folder, News};
 
 /// A draft is synced after so many bytes, so that the last sync of a base holds up no moment.
 const UNSYNCED_LEN_MAX: usize = 16 << 20;
@@ -131,6 +131,10 @@ impl Folder for DiskFolder {
         fs::rename(self.path.join(name_of(draft)), self.path.join(name.to_string()))?;
         // If the name may not last, the recorder writes the file again. The first error counts.
         self.locked.iter().try_for_each(File::sync_all).inspect_err(|_| drop(self.delete(name)))
+    }
+
+    fn announce(&mut self, news: &News) {
+        drop(fs::write(self.path.join(News::NAME), news.to_text()));
     }
 
     fn discard(&mut self, draft: Draft) {

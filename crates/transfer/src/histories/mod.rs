@@ -11,6 +11,7 @@
 //! | `moment_store` | builds a moment in temporary stores, some slots at a time (R136) |
 //! | `moment_source` | reads the keys of these stores, for a restore |
 //! | `proof` | reads all collections of a moment, and compares what two bases make of it |
+//! | `standby/` | keeps a data folder that follows a history, and promotes it |
 //!
 //! **Owns** the folder's lock, the recorder's connections, and the temporary stores.
 //!
@@ -23,5 +24,6 @@ pub mod moment_source;
 pub mod moment_store;
 pub mod proof;
 pub mod recording;
+pub mod standby;
 mod start;
 pub mod times;

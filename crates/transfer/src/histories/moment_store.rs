@@ -159,12 +159,16 @@ fn apply(store: &Store, slot: SlotId, records: &[Record]) -> bitcask::Result<()>
     let Some(slot) = bitcask::SlotId::new(slot.index()).filter(|_| !records.is_empty()) else {
         return Ok(());
     };
-    let writes = records.iter().map(|Record { lsn, key, value, expires_at_ms, .. }| {
-        let op = value.as_deref().map_or(Op::Delete, Op::Put);
-        Write { slot, lsn: *lsn, key, op, expires_at_ms: *expires_at_ms, request: None }
-    });
-    store.publish(store.append(&writes.collect::<Vec<_>>())?);
+    let writes: Vec<_> = records.iter().map(|record| write_of(slot, record)).collect();
+    store.publish(store.append(&writes)?);
     Ok(())
+}
+
+/// Returns the write that stores a history's record as it is.
+pub(super) fn write_of(slot: bitcask::SlotId, record: &Record) -> Write<'_> {
+    let Record { lsn, key, value, expires_at_ms, .. } = record;
+    let op = value.as_deref().map_or(Op::Delete, Op::Put);
+    Write { slot, lsn: *lsn, key, op, expires_at_ms: *expires_at_ms, request: None }
 }
 
 #[cfg(test)]

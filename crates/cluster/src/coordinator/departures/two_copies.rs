@@ -26,6 +26,13 @@ pub(in crate::coordinator) fn begins(map: &Map, draft: &Draft<'_>) -> bool {
         && !mutant!("two copies never required")
 }
 
+/// Begins the need for two copies while a promoted folder is still the only one (R211).
+pub(in crate::coordinator) fn begin_early(map: &Map, draft: &mut Draft<'_>) {
+    if map.replica_count() >= SERVER_COUNT_MIN && !mutant!("writes on a promoted folder alone") {
+        draft.require_two_copies();
+    }
+}
+
 /// Ends the need for two copies if an operator's decision leaves too few servers.
 pub(in crate::coordinator) fn end_if_shrunk(draft: &mut Draft<'_>) {
     if !has_enough_servers(draft) && !mutant!("two copies required after a leave") {

@@ -52,7 +52,11 @@ impl Coordinator {
         let (seen_count, count) = self.witness_counts(now);
         let is_stopped = !self.is_half_seen(now) && !is_starting;
         let mut hints = Vec::new();
-        if self.map.version() == Version(0) {
+        if self.settings.awaits_data && !self.is_founded() {
+            hints.push(
+                "this is a standby site: it begins to serve when a server starts on the folder of `kvclient restore --finish`".to_owned(),
+            );
+        } else if self.map.version() == Version(0) {
             hints.push("no server has registered yet".to_owned());
         } else if !self.is_founded() {
             let count = self.map.replica_count();

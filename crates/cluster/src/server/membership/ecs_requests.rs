@@ -111,6 +111,7 @@ impl Server {
             is_standby: self.identity.is_standby,
             version: self.version(),
             brings: self.identity.brings,
+            pinned: self.identity.pinned,
         }));
     }
 

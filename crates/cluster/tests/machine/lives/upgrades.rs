@@ -26,6 +26,7 @@ fn unregistered() -> Host {
         is_complete: true,
         is_standby: false,
         brings: Epoch(0),
+        pinned: cluster::Pinned::NONE,
     };
     let map = at_level(host.machine.map(), Level(7));
     host.machine = Server::new(Config::default(), identity, map, &host.storage);

@@ -2,13 +2,15 @@
 
 #![cfg(test)]
 
+mod follower;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bitcask::reserved::CLEARING;
 use cluster::history::{
     ChainEnd, Edit, Moment, MomentId, Name, Page, Read, Refusal, Reply, Request, SlotPage,
-    SlotPoint, SourceId,
+    SlotPoint, SourceId, is_recorded,
 };
 use cluster::{Bytes, Epoch, Forms, Level, Lsn, Record, ServerId, SlotId, Time};
 use history::{
@@ -47,6 +49,8 @@ struct World {
     vote: Option<Edit>,
     /// The table at the newest moment, and the live records at each.
     kept: Table,
+    /// The vote at the newest moment.
+    kept_vote: Option<Edit>,
     truth: BTreeMap<u64, BTreeMap<Bytes, Bytes>>,
     recorder: Recorder,
     folder: MemoryFolder,
@@ -81,6 +85,7 @@ impl World {
             is_up: true,
             vote: None,
             kept: Table::new(),
+            kept_vote: None,
             truth: BTreeMap::new(),
             recorder: Recorder::open(config(), 1, &folder).unwrap(),
             folder,
@@ -116,17 +121,19 @@ impl World {
 
     /// Lets time pass. Every 50 ms the workload runs, and one request is answered.
     fn run(&mut self, seconds: u64, mut workload: impl FnMut(&mut Self)) {
-        for _ in 0..seconds * 20 {
-            self.now = self.now + SECOND / 20;
-            let answer = self.asked.pop_front().filter(|_| self.is_up);
-            let answer = answer.map(|(ticket, request)| (ticket, self.answer(request)));
-            workload(self);
-            if let Some((ticket, reply)) = answer {
-                self.step(Event::Answer(ticket, Ok(reply)));
-            }
-            if self.now >= self.recorder.deadline() {
-                self.step(Event::Tick);
-            }
+        (0..seconds * 20).for_each(|_| self.run_tick(&mut workload));
+    }
+
+    fn run_tick(&mut self, workload: impl FnOnce(&mut Self)) {
+        self.now = self.now + SECOND / 20;
+        let answer = self.asked.pop_front().filter(|_| self.is_up);
+        let answer = answer.map(|(ticket, request)| (ticket, self.answer(request)));
+        workload(self);
+        if let Some((ticket, reply)) = answer {
+            self.step(Event::Answer(ticket, Ok(reply)));
+        }
+        if self.now >= self.recorder.deadline() {
+            self.step(Event::Tick);
         }
     }
 
@@ -151,7 +158,8 @@ impl World {
             }
             Request::Read(read) => Reply::Page(self.page(&read)),
             Request::Settle(_) => {
-                Reply::Settled(self.vote.iter().map(|it| (SlotId::FIRST, it.clone())).collect())
+                let edits = self.kept_vote.iter().map(|it| (SlotId::FIRST, it.clone()));
+                Reply::Settled(edits.collect())
             }
             _ => Reply::Done,
         }
@@ -159,6 +167,7 @@ impl World {
 
     fn take(&mut self, id: MomentId) -> Moment {
         self.kept = self.table.clone();
+        self.kept_vote = self.vote.clone();
         let votes = self.vote.iter().filter_map(|it| Some((it.key.clone(), it.value.clone()?)));
         let live = self.table.values().filter_map(|it| Some((it.key.clone(), it.value.clone()?)));
         self.truth.insert(self.time_ms(), live.chain(votes).collect());
@@ -199,6 +208,7 @@ impl World {
             records.truncate(3);
             upto = records[2].lsn;
         }
+        records.retain(|record| is_recorded(&record.key, read.left_out));
         let part =
             SlotPage { slot: range.slot, records, upto, is_readable: true, is_exact: is_kept };
         Page { slots: vec![part], rest_ms: 100 }

@@ -1,0 +1,67 @@
+//! `restore HISTORY FOLDER --follow`: runs a follower, and writes what happens to standard error.
+//!
+//! SIGTERM, Ctrl-C and a promotion end it with exit code 0. After its start it fails only if the
+//! first base does not fit into the machine. Its log has a line for each base and failure, and for
+//! the first moment after those.
+
+use std::io::{self, Write as _};
+use std::sync::Arc;
+
+use client::Interrupt;
+use history::follower::{Goal, Report};
+use net::HttpServer;
+use terminal::signals::Signals;
+use transfer::histories::standby::{Following, Observation, StandbyFolder, StandbyStore};
+
+use super::metrics::Metrics;
+use super::{Request, refused};
+use crate::timed_log::TimedLog;
+
+/// Follows a history until a signal or a promotion comes.
+pub(super) fn run(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()> {
+    let delay = request.args.delay.unwrap_or_default();
+    Signals::take_for_good(interrupt.clone())?;
+    let given_up = Interrupt::default();
+    let origin = request.origin(&given_up)?;
+    let standby =
+        StandbyStore::new(StandbyFolder::create(request.dir)?, request.args.memory_len())?;
+    if standby.state().promotion.is_some() {
+        return Err(io::Error::other("its promotion has begun; end that with --finish"));
+    }
+    let following = Following::new(standby, origin, given_up);
+    let metrics = Arc::new(Metrics::new(delay));
+    let _server = serve_metrics(request, &metrics)?;
+    process::report_ready()?;
+
+    let mut log = TimedLog::new();
+    log.write(&format!("following the history into {}", request.dir.display()));
+    let mut is_moment_news = true;
+    let outcome = following.run(Goal::Follow { delay }, &interrupt, |observation| {
+        metrics.note(&observation);
+        match observation {
+            Observation::Report(Report::Base(base)) => {
+                log.write(&format!("fetching the base {base}"));
+                is_moment_news = true;
+            }
+            Observation::Report(Report::Trouble(text)) => is_moment_news |= log.warn(text),
+            Observation::Report(Report::Moment(time_ms)) if is_moment_news => {
+                log.write(&format!("the folder is at the moment {}", log.show(time_ms)));
+                is_moment_news = false;
+            }
+            Observation::Report(Report::Moment(_)) | Observation::Figures(..) => {}
+        }
+    })?;
+    outcome.map_err(refused)?;
+    log.write(if interrupt.is_raised() { "stopped" } else { "stopped for a promotion" });
+    Ok(())
+}
+
+/// Opens the port for monitors, if there is to be one.
+fn serve_metrics(request: &Request<'_>, metrics: &Arc<Metrics>) -> io::Result<Option<HttpServer>> {
+    let Some(port) = request.args.metrics_port else { return Ok(None) };
+    let host = request.args.metrics_address.as_deref().unwrap_or("127.0.0.1");
+    let site = Arc::clone(metrics);
+    let server = HttpServer::start(host, port, None, site).map_err(io::Error::other)?;
+    writeln!(io::stdout(), "metrics {}", server.address())?;
+    Ok(Some(server))
+}

@@ -1,0 +1,93 @@
+//! `restore HISTORY FOLDER`: builds a server's folder from a history, keeps it at the newest moment,
+//! or promotes it. The crates `history` and `transfer` do the work.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `flags` | the options |
+//! | `follow` | `--follow`, and its log |
+//! | `metrics` | what monitors see of a follower |
+//! | `promote` | `--finish`, and a folder that is built once |
+//!
+//! **Owns** these options, and the port for monitors.
+//!
+//! **May call** `data/` to find a history and its moment.
+
+mod flags;
+mod follow;
+mod metrics;
+mod promote;
+
+use std::io;
+use std::path::Path;
+
+use client::Interrupt;
+use history::follower::Refusal;
+use remote::{FollowedRemote, Remote};
+use terminal::exit_status::{Status, complain};
+use transfer::histories::standby::Origin;
+use transfer::histories::times::Now;
+
+use crate::data::remote_source::is_remote;
+pub(crate) use flags::StandbyArgs;
+
+/// What the command line asks for.
+#[derive(Debug)]
+pub(crate) struct Request<'a> {
+    /// The history's folder or remote.
+    pub(crate) history: &'a Path,
+    /// The file with the key of a remote.
+    pub(crate) identity: Option<&'a Path>,
+    /// The data folder.
+    pub(crate) dir: &'a Path,
+    /// The time of `--at`, as it was typed.
+    pub(crate) at: Option<&'a str>,
+    pub(crate) args: &'a StandbyArgs,
+}
+
+/// Runs the command.
+pub(crate) fn run(request: &Request<'_>, interrupt: Interrupt) -> Status {
+    let (outcome, verb) = if request.args.follow {
+        (follow::run(request, interrupt), "follow the history in")
+    } else if request.args.finish {
+        (promote::finish(request, interrupt), "promote")
+    } else {
+        (promote::build_once(request, interrupt), "restore to")
+    };
+    outcome.map_or_else(
+        |error| {
+            complain(&format!("cannot {verb} {}: {error}", request.dir.display()));
+            Status::Refused
+        },
+        |()| Status::Done,
+    )
+}
+
+impl Request<'_> {
+    /// Returns the history, whose calls end when `given_up` is raised. It asks no remote.
+    fn origin(&self, given_up: &Interrupt) -> io::Result<Origin> {
+        if !is_remote(self.history, self.identity) {
+            if self.history.is_file() {
+                return Err(io::Error::other("a backup in one file is no history"));
+            }
+            return Ok(Origin::Folder(self.history.to_owned()));
+        }
+        let why = "a history at a remote is encrypted; name the file with its key by --identity";
+        let identity = self.identity.ok_or_else(|| io::Error::other(why))?;
+        let remote = Remote::new(&self.history.to_string_lossy(), given_up.clone());
+        FollowedRemote::open(remote, identity).map(Origin::Remote)
+    }
+}
+
+/// Returns the error for a follower that has ended without a moment.
+fn refused(refusal: Refusal) -> io::Error {
+    io::Error::other(match refusal {
+        Refusal::NoMoment => {
+            "no whole moment until that time has arrived. No follower runs now".to_owned()
+        }
+        Refusal::Torn(time_ms) => format!(
+            "the moment {} is applied in part, and a file of it is lost; repeat this when the history answers",
+            Now::local().show(time_ms)
+        ),
+        Refusal::Step(error) => error.to_string(),
+    })
+}

@@ -1,0 +1,143 @@
+//! `restore HISTORY FOLDER --finish`, and the same without a follower: both end with a folder on
+//! which a server starts (R209).
+
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::time::Duration;
+
+use client::Interrupt;
+use eviction::Databases;
+use history::Folder;
+use history::follower::{Goal, Report};
+use indicatif::HumanDuration;
+use node::promotion::{MANIFEST_NAME, Promotion};
+use terminal::exit_status::complain;
+use terminal::signals::Signals;
+use transfer::histories::disk_folder::DiskFolder;
+use transfer::histories::standby::{
+    Following, Observation, StandbyFolder, StandbyStore, State, promote, resume_promotion,
+};
+use transfer::histories::times::Now;
+
+use super::{Request, refused};
+use crate::data::remote_source::{RemoteSource, is_remote};
+use crate::data::restore_history::{find, lacking};
+
+/// Promotes a folder that has followed a history. A promotion that has begun is ended.
+pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()> {
+    let at_ms = request.at.map(|text| Now::local().parse(text)).transpose();
+    let at_ms = at_ms.map_err(io::Error::other)?;
+    // A follower that still runs must outlast a command that is refused.
+    check_time(request.dir, at_ms)?;
+    let given_up = Interrupt::default();
+    let origin = request.origin(&given_up)?;
+    let promotion = Signals::take_all(interrupt.clone())?.finish(|| {
+        let folder = StandbyFolder::take_over(request.dir, &interrupt)?;
+        check_time(request.dir, at_ms)?;
+        if let Some(promotion) = resume_promotion(&folder)? {
+            return Ok(promotion);
+        }
+        let standby = StandbyStore::new(folder, request.args.memory_len())?;
+        if standby.state().promotion.is_some() {
+            return promote(standby);
+        }
+        let following = Following::new(standby, origin, given_up);
+        let outcome = following.run(Goal::Finish { at_ms }, &interrupt, tell)?.map_err(refused)?;
+        promote(outcome.ok_or_else(|| io::Error::other("interrupted"))?)
+    })?;
+    announce(request.dir, promotion)
+}
+
+/// Checks that a folder follows a history, and can be promoted at a moment until `at_ms`.
+fn check_time(dir: &Path, at_ms: Option<u64>) -> io::Result<()> {
+    let refuse = |why: &str| Err(io::Error::other(why));
+    let state = State::read(dir)?;
+    let promotion = Promotion::read(dir)?;
+    if promotion.is_none() && dir.join(MANIFEST_NAME).exists() {
+        return refuse("it has the data of a server");
+    }
+    let reached_ms = match (promotion.or(state.and_then(|it| it.promotion)), state) {
+        (Some(promotion), _) => Some(promotion.time_ms),
+        (None, None) => {
+            return refuse("it follows no history; without --finish it is built at once");
+        }
+        (None, Some(state)) if state.is_delayed && at_ms.is_none() => {
+            return refuse(
+                "it follows with --delay, so --at must name a time before the mistake, or `now` for the newest moment",
+            );
+        }
+        (None, Some(state)) => state.reached_ms(),
+    };
+    match reached_ms.zip(at_ms) {
+        Some((reached_ms, at_ms)) if reached_ms > at_ms => refuse(&format!(
+            "it is at the moment {} already, which is after --at; restore that time into an empty folder, without --finish",
+            Now::local().show(reached_ms)
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn tell(observation: Observation) {
+    match observation {
+        Observation::Report(Report::Base(base)) => complain(&format!("fetching the base {base}")),
+        Observation::Report(Report::Trouble(text)) => complain(&format!("warning: {text}")),
+        Observation::Report(Report::Moment(_)) | Observation::Figures(..) => {}
+    }
+}
+
+/// Builds a folder at the moment that a restore into running servers would take, and promotes it.
+pub(super) fn build_once(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()> {
+    let promotion = Signals::take_all(interrupt.clone())?.finish(|| {
+        let history = open_history(request, &interrupt)?;
+        let (plan, notes) =
+            find(&*history, &Now::local(), request.at, 1).map_err(io::Error::other)?;
+        notes.iter().for_each(|note| complain(&format!("note: {note}")));
+        if State::read(request.dir)?.is_some() {
+            return Err(io::Error::other("it follows a history; --finish promotes it"));
+        }
+        let folder = StandbyFolder::create(request.dir)?;
+        let mut standby = StandbyStore::new(folder, request.args.memory_len())?;
+        let built = standby.build_from(&*history, &plan, &interrupt).and_then(|contents| {
+            let lack = lacking(&contents, Databases(plan.left_out), |_| true).pop();
+            lack.map_or(Ok(()), |lack| Err(io::Error::other(lack)))
+        });
+        if let Err(error) = built {
+            drop(standby.discard());
+            return Err(error);
+        }
+        promote(standby)
+    })?;
+    announce(request.dir, promotion)
+}
+
+fn open_history(request: &Request<'_>, interrupt: &Interrupt) -> io::Result<Box<dyn Folder>> {
+    let Request { history, identity, .. } = *request;
+    if !is_remote(history, identity) {
+        return Ok(Box::new(DiskFolder::at(history)));
+    }
+    match RemoteSource::open(history, identity, None, interrupt.clone())? {
+        RemoteSource::History(folder) => Ok(Box::new(folder)),
+        RemoteSource::Backup(_) => Err(io::Error::other(
+            "a backup at a remote is restored into running servers: `kvclient restore REMOTE`",
+        )),
+    }
+}
+
+/// Prints the promoted moment, and what the operator has to do next.
+fn announce(dir: &Path, promotion: Promotion) -> io::Result<()> {
+    let dir = dir.display();
+    let now = Now::local();
+    let age = HumanDuration(Duration::from_millis(now.ms().saturating_sub(promotion.time_ms)));
+    let old_site = if promotion.was_closed {
+        "the old site was closed at this moment, so no write is lost"
+    } else {
+        "the old site was not closed; if it still runs or comes back, keep it from taking writes with `kvclient cluster close --no-wait` there"
+    };
+    let mut out = io::stdout().lock();
+    writeln!(out, "promoted {dir} at the moment {} ({age} ago)", now.show(promotion.time_ms))?;
+    writeln!(out, "{old_site}")?;
+    writeln!(
+        out,
+        "start a server on it with: kvserver --dir {dir}, and for a cluster add --bootstrap"
+    )
+}

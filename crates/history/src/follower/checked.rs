@@ -1,0 +1,63 @@
+//! Checks a fetched file, and notes what the follower must know of it.
+
+use cluster::{Forms, SlotId};
+use names::{SETTINGS_KEY, SYSTEM_DATABASE};
+use settings::Settings;
+
+use crate::files::{Body, FileName, FileReader, Flaw, Folder, Link};
+
+/// What is known of a file whose checksums are right.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Checked {
+    /// The store whose records the file has.
+    pub store: u128,
+    /// The increment before the file, if there is one.
+    pub previous: Option<Link>,
+    /// The file's name and checksum.
+    pub link: Link,
+    /// A bit for each database whose keys the file leaves out.
+    pub left_out: u64,
+    /// A bit for each database that is no cache, if the file has a record of the settings.
+    pub kept: Option<u64>,
+    /// The forms of the databases at the file's moment.
+    pub forms: Forms,
+    /// The file's bytes.
+    pub len: u64,
+}
+
+impl Checked {
+    /// Reads a file to its end.
+    ///
+    /// # Errors
+    /// The file is not whole, or has settings of a later version.
+    pub fn read(folder: &dyn Folder, name: FileName) -> Result<Self, Flaw> {
+        let settings_name = names::of_key(SYSTEM_DATABASE, SETTINGS_KEY);
+        let on_full_ring = names::token_of(&settings_name).slot().index();
+        // The head does not tell how many slots the ring has, so each possible place is read.
+        let may_have_settings =
+            |slot: SlotId| (0..u16::BITS).any(|shift| on_full_ring >> shift == slot.index());
+        let mut reader = FileReader::open(folder, name)?;
+        let mut kept = None;
+        let end = loop {
+            match reader.next(&may_have_settings)? {
+                Body::Records(_, records) => {
+                    for record in records.iter().filter(|it| *it.key == *settings_name) {
+                        let settings = Settings::from_stored(record.value.as_deref());
+                        kept = Some(!settings.or(Err(Flaw::TooNew))?.disposable_databases().0);
+                    }
+                }
+                Body::Settled(..) => {}
+                Body::End(end) => break end,
+            }
+        };
+        Ok(Self {
+            store: reader.head.store().unwrap_or_default(),
+            previous: reader.head.previous,
+            link: end.link,
+            left_out: reader.head.left_out,
+            kept,
+            forms: reader.head.forms,
+            len: reader.offset(),
+        })
+    }
+}

@@ -1,0 +1,249 @@
+//! What the follower knows of a history's files, and which of them it needs.
+//!
+//! All files before the applied moment are forgotten. So the work for a poll depends on the delay,
+//! and not on the history's length (R206).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+use std::time::Duration;
+
+use super::checked::Checked;
+use super::interface::{Applied, Figures, Goal, Step};
+use super::route::{Progress, route};
+use crate::files::{FileName, Kind, News};
+use crate::reading::{Catalog, Place, place_of};
+
+/// The most moments of one step. A step's files and the records that it replaces need disk space.
+const STEP_MOMENT_COUNT_MAX: usize = 256;
+
+/// A store that is so many bases behind begins anew, because the increments outweigh a base (R134).
+const SKIPPED_BASE_COUNT_MIN: usize = 2;
+
+/// The files from the applied moment on.
+#[derive(Debug, Default)]
+pub(super) struct Files {
+    pub(super) applied: Option<Applied>,
+    /// The files that the history is said to have, and those that are fetched.
+    known: BTreeSet<FileName>,
+    fetched: BTreeMap<FileName, Checked>,
+    /// The files whose copy in the history is bad, each with the time of its next try.
+    damaged: BTreeMap<FileName, Duration>,
+    /// The only store that is followed, once that is known (R207).
+    store: Option<u128>,
+    /// The chains of other stores.
+    foreign_chains: BTreeSet<u64>,
+}
+
+/// The files that are still to be fetched.
+#[derive(Debug, Default)]
+pub(super) struct Wanted {
+    pub(super) files: Vec<FileName>,
+    /// Whether no known files lead to the newest known moment.
+    pub(super) is_stuck: bool,
+}
+
+impl Files {
+    pub(super) fn new(applied: Option<Applied>, store: Option<u128>) -> Self {
+        Self { applied, store, ..Self::default() }
+    }
+
+    fn progress(&self) -> Option<Progress> {
+        self.applied.map(|it| it.progress)
+    }
+
+    fn position(&self) -> Option<FileName> {
+        self.progress().map(|it| it.last)
+    }
+
+    fn learn(&mut self, names: impl IntoIterator<Item = FileName>) {
+        let position = self.position();
+        let is_of_use =
+            |name: &FileName| Some(*name) >= position && !self.foreign_chains.contains(&name.chain);
+        self.known.extend(names.into_iter().filter(is_of_use));
+    }
+
+    /// Adds the files of the news. Returns whether the news continue the known files, so that no
+    /// listing is needed.
+    pub(super) fn take_news(&mut self, news: &News) -> bool {
+        let last_known = self.known.iter().copied().rfind(|it| !it.is_base()).or(self.position());
+        self.learn(news.0.iter().copied());
+        last_known.is_some_and(|last| news.0.iter().any(|it| *it == last || it.follows(last)))
+    }
+
+    /// Replaces the known files by a listing. News may have told of later ones meanwhile.
+    pub(super) fn take_listing(&mut self, listed: Vec<FileName>) {
+        let last = listed.iter().copied().max();
+        self.known.retain(|name| Some(*name) > last || self.fetched.contains_key(name));
+        self.learn(listed);
+    }
+
+    /// Returns whether a file is of a chain that another store has recorded.
+    pub(super) fn is_foreign(&self, name: FileName) -> bool {
+        self.foreign_chains.contains(&name.chain)
+    }
+
+    /// Adds a fetched file. Returns `false` if it is another store's, whose chain is then ignored.
+    pub(super) fn take_file(&mut self, checked: Checked) -> bool {
+        let name = checked.link.name;
+        if *self.store.get_or_insert(checked.store) != checked.store
+            && !mutant!("a follower that turns to another store")
+        {
+            self.foreign_chains.insert(name.chain);
+            self.known.retain(|it| it.chain != name.chain);
+            return false;
+        }
+        self.known.insert(name);
+        self.fetched.insert(name, checked);
+        true
+    }
+
+    /// Forgets a file until the news or a listing name it again.
+    pub(super) fn note_missing(&mut self, name: FileName) {
+        self.known.remove(&name);
+    }
+
+    /// Does without a file until `retry_at`.
+    pub(super) fn note_damaged(&mut self, name: FileName, retry_at: Duration) {
+        self.damaged.insert(name, retry_at);
+    }
+
+    /// Forgets the fetched copy of a file, so that it is fetched again.
+    pub(super) fn forget_copy(&mut self, name: FileName) {
+        self.fetched.remove(&name);
+    }
+
+    /// Forgets the files before the applied moment, and returns those that were fetched. The
+    /// moment's own increment stays, because a promotion needs its settled votes (R129).
+    pub(super) fn take_obsolete(&mut self) -> Vec<FileName> {
+        let Some(position) = self.position() else { return Vec::new() };
+        self.known = self.known.split_off(&position);
+        let kept = self.fetched.split_off(&position);
+        std::mem::replace(&mut self.fetched, kept).into_keys().collect()
+    }
+
+    /// Returns the last increment until a time. Of several that a jump of the clock allows, it is
+    /// the first, so that no time leads to a later instant (R136).
+    fn last_until(&self, until_ms: Option<u64>) -> Option<FileName> {
+        let mut increments = self.known.iter().copied().filter(|it| !it.is_base());
+        let Some(until_ms) = until_ms else { return increments.next_back() };
+        match place_of(&Vec::from_iter(increments), until_ms) {
+            Place::After(increment) => Some(increment),
+            Place::Doubtful(increments) => increments.first().copied(),
+            Place::Before => None,
+        }
+    }
+
+    /// Returns the files that lead to the moment of `until_ms`, and to all later ones unless the
+    /// `goal` is to finish there.
+    pub(super) fn wanted(&mut self, now: Duration, goal: Goal, until_ms: Option<u64>) -> Wanted {
+        self.damaged.retain(|_, retry_at| *retry_at > now);
+        let usable: Vec<FileName> =
+            self.known.iter().copied().filter(|it| !self.damaged.contains_key(it)).collect();
+        let position = self.position();
+        let later = || usable.iter().copied().filter(|it| Some(*it) > position);
+        let due = self.last_until(until_ms);
+        let mut moments = match self.progress() {
+            Some(progress) => route(Some(progress), later(), &self.fetched),
+            None => Vec::new(),
+        };
+        if self.should_begin_anew(&moments, due)
+            && let Some(base) = newest_base_for(later(), due)
+        {
+            let anew = route(None, later().filter(|it| *it >= base), &self.fetched);
+            // That base may prove to lack keys that an older one has.
+            if anew.first().is_some_and(|it| it.base == base) || moments.is_empty() {
+                moments = anew;
+            }
+        }
+        let end = match goal {
+            Goal::Follow { .. } => self.known.last().copied(),
+            Goal::Finish { .. } => due.max(self.applied.and_then(|it| it.begun)),
+        };
+        moments.retain(|it| Some(it.last) <= end);
+
+        let mut files = Vec::from_iter(usable.iter().copied().find(|it| Some(*it) == position));
+        for of_base in moments.chunk_by(|one, next| one.base == next.base) {
+            files.extend(of_base.last().into_iter().flat_map(|it| self.files_to(*it)));
+        }
+        files.retain(|name| !self.fetched.contains_key(name) && !self.damaged.contains_key(name));
+        let is_moment = |it: &FileName| matches!(it.kind, Kind::Moment { .. }) && Some(*it) <= end;
+        let newest = self.known.iter().copied().rfind(is_moment);
+        Wanted { files, is_stuck: newest > moments.last().map(|it| it.last).or(position) }
+    }
+
+    /// Returns whether the moment at `due` should come from its newest base, and not from the store.
+    fn should_begin_anew(&self, moments: &[Progress], due: Option<FileName>) -> bool {
+        let Some(progress) = self.progress() else { return true };
+        let Some(target) = moments.iter().rfind(|it| Some(it.last) <= due) else { return false };
+        let between = || self.known.range(progress.last..=target.last);
+        let missing = between().skip_while(|it| it.is_base() || self.fetched.contains_key(it));
+        target.base != progress.base
+            || missing.filter(|it| it.is_base()).count() >= SKIPPED_BASE_COUNT_MIN
+    }
+
+    /// Returns the files that take the store to a moment of a route. They begin with a base unless
+    /// the store has that.
+    fn files_to(&self, target: Progress) -> impl Iterator<Item = FileName> {
+        let own = self.progress().filter(|it| it.base == target.base);
+        let after = own.map_or(target.base, |it| it.last);
+        let later = self.known.range((Excluded(after), Unbounded)).copied();
+        let increments = later.take_while(move |it| *it <= target.last).filter(|it| !it.is_base());
+        own.is_none().then_some(target.base).into_iter().chain(increments)
+    }
+
+    /// Returns whether the first increment that a base needs has arrived, and so is of the right store.
+    pub(super) fn vouches_for(&self, base: FileName) -> bool {
+        self.fetched.range(base..).next().is_some_and(|(name, _)| name.follows(base))
+    }
+
+    /// Returns the moments that need nothing but fetched files.
+    fn fetched_moments(&self) -> Vec<Progress> {
+        let position = self.position();
+        let later = self.fetched.keys().copied().filter(|it| Some(*it) > position);
+        route(self.progress(), later, &self.fetched)
+    }
+
+    /// Returns the next step towards the moment of `until_ms`, if its files have arrived.
+    pub(super) fn next_step(&self, until_ms: Option<u64>) -> Option<Step> {
+        // A step that has begun cannot be taken back, so it is due whatever the time.
+        let begun = self.applied.and_then(|it| it.begun);
+        let due = self.last_until(until_ms).max(begun);
+        let mut moments = self.fetched_moments();
+        moments.retain(|it| Some(it.last) <= due);
+        let base = moments.last()?.base;
+        let is_build = self.progress().is_none_or(|it| it.base != base);
+        moments.retain(|it| it.base == base && (is_build || Some(it.last) >= begun));
+        moments.truncate(STEP_MOMENT_COUNT_MAX);
+        let progress = *moments.last()?;
+        let mut files: Vec<_> = self.files_to(progress).collect();
+        files.retain(|name| self.fetched.contains_key(name));
+        Some(Step {
+            len: files.iter().filter_map(|name| Some(self.fetched.get(name)?.len)).sum(),
+            forms: self.fetched.get(&progress.last)?.forms,
+            files,
+            progress,
+        })
+    }
+
+    pub(super) fn figures(&self) -> Figures {
+        let position = self.position();
+        let waiting = self.fetched.iter().filter(|(name, _)| Some(**name) > position);
+        let newest = self.fetched_moments().last().map(|it| it.last).or(position);
+        Figures {
+            applied_ms: position.map(FileName::time_ms),
+            fetched_ms: newest.map(FileName::time_ms),
+            waiting_len: waiting.map(|(_, checked)| checked.len).sum(),
+        }
+    }
+}
+
+/// Returns the newest base of the last moment until `due`, or else that of the first moment.
+fn newest_base_for(
+    files: impl Iterator<Item = FileName>,
+    due: Option<FileName>,
+) -> Option<FileName> {
+    let catalog = Catalog { files: files.map(|name| (name, 0)).collect(), ..Catalog::default() };
+    let moments = catalog.newest_moments();
+    let moment = moments.iter().rfind(|it| Some(it.increment) <= due).or(moments.first());
+    moment.map(|it| it.base)
+}

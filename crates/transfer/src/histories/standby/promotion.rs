@@ -1,0 +1,138 @@
+//! Makes the Bitcask of a standby folder the store of its data folder (R209).
+//!
+//! | step | after a crash |
+//! |---|---|
+//! | the state names the promotion | no follower starts, and a promotion goes on at the same moment |
+//! | the settled votes and the open settings are written | they are written again |
+//! | the file `promoted` is written | only the following steps are repeated |
+//! | the files move into the data folder, the manifest last | a server starts once the manifest is there |
+//! | the subfolder `standby` is deleted | it is deleted by the next promotion |
+
+use std::{fs, io};
+
+use bitcask::{Lsn, SlotId, Store, Write};
+use history::follower::Ending;
+use names::{SETTINGS_KEY, SYSTEM_DATABASE};
+use node::promotion::{MANIFEST_NAME, PROMOTED_NAME, Promotion};
+use settings::{Settings, Site};
+
+use super::folder::{StandbyFolder, State, remove_if_there, replace_json};
+use super::store::StandbyStore;
+use crate::histories::disk_folder::DiskFolder;
+use crate::histories::moment_store::write_of;
+
+/// Promotes the applied moment. Its increment is among the fetched files.
+///
+/// # Errors
+/// That increment cannot be read, or the folder cannot be written. The promotion may be repeated.
+pub fn promote(mut standby: StandbyStore) -> io::Result<Promotion> {
+    let store = standby.store()?;
+    let progress = standby.state.applied.ok_or(io::ErrorKind::NotFound)?.progress;
+    let fetched = DiskFolder::at(&standby.folder.files());
+    let ending = Ending::read(&fetched, progress.last, progress.left_out);
+    let ending = ending.map_err(io::Error::other)?;
+    let settings = StoredSettings::read(&store, &ending)?;
+    let promotion = standby.state.promotion.unwrap_or(Promotion {
+        time_ms: progress.last.time_ms(),
+        forms: ending.forms,
+        was_closed: settings.site() == Site::Closed,
+    });
+    standby.save(|state| state.promotion = Some(promotion))?;
+
+    write_last_records(&store, &ending, settings).map_err(io::Error::other)?;
+    drop(store);
+    standby.close()?;
+    replace_json(standby.folder.dir(), PROMOTED_NAME, &promotion)?;
+    move_store(&standby.folder)?;
+    Ok(promotion)
+}
+
+/// Ends a promotion whose Bitcask is complete. Returns `None` if the folder has no such promotion.
+///
+/// # Errors
+/// The folder cannot be read or written.
+pub fn resume_promotion(folder: &StandbyFolder) -> io::Result<Option<Promotion>> {
+    let promotion = Promotion::read(folder.dir())?;
+    if promotion.is_some() {
+        move_store(folder)?;
+    }
+    Ok(promotion)
+}
+
+/// The settings of a Bitcask, and their place.
+pub(super) struct StoredSettings {
+    slot: SlotId,
+    name: Vec<u8>,
+    pub(super) value: Option<Settings>,
+}
+
+impl StoredSettings {
+    /// Reads the settings as they are at the moment of an ending.
+    pub(super) fn read(store: &Store, ending: &Ending) -> io::Result<Self> {
+        let name = names::of_key(SYSTEM_DATABASE, SETTINGS_KEY).into_owned();
+        let slot_count = u16::try_from(ending.positions.len()).map_err(io::Error::other)?;
+        let ring_slot = hashring::Ring::new(slot_count).slot_of(names::token_of(&name));
+        let slot = node::engine_slot(ring_slot);
+        let stored = match ending.settled.get(&(ring_slot, name.as_slice().into())) {
+            Some(settled) => settled.value.as_deref().map(<[u8]>::to_vec),
+            None => store.record(slot, &name).map_err(io::Error::other)?.and_then(|it| it.value),
+        };
+        let value = stored.map(|value| Settings::from_stored(Some(&value))).transpose();
+        // The parser's error may quote a digest.
+        let value = value.or(Err("the settings are damaged, or of a later version"));
+        Ok(Self { slot, name, value: value.map_err(io::Error::other)? })
+    }
+
+    fn site(&self) -> Site {
+        self.value.as_ref().map_or(Site::Open, |settings| settings.site)
+    }
+}
+
+/// Writes the changes of the moment's committed votes (R129), and then the settings without the
+/// mark of a closed site. Both get lsns of a new epoch.
+///
+/// The settings' record is written even if there are none, because a server founds a cluster with
+/// its folder only if that has a record.
+fn write_last_records(
+    store: &Store,
+    ending: &Ending,
+    settings: StoredSettings,
+) -> bitcask::Result<()> {
+    let epoch = node::highest_epoch(store).0 + 1;
+    for ((slot, _), record) in &ending.settled {
+        let write = Write { lsn: Lsn::new(epoch, 1), ..write_of(node::engine_slot(*slot), record) };
+        store.publish(store.append(&[write])?);
+    }
+    let StoredSettings { slot, name, mut value } = settings;
+    if let Some(settings) = value.as_mut().filter(|it| !it.site.is_open()) {
+        settings.site = Site::Open;
+        settings.revision += 1;
+    }
+    let lsn = Lsn::new(epoch, 2);
+    let stored = value.map(|settings| settings.to_stored());
+    let write = match &stored {
+        Some(stored) => Write::put(slot, lsn, &name, stored),
+        None => Write::delete(slot, lsn, &name),
+    };
+    store.publish(store.append(&[write])?);
+    store.sync().map(drop)
+}
+
+/// Moves the files of the closed Bitcask into the data folder, and deletes all others.
+fn move_store(folder: &StandbyFolder) -> io::Result<()> {
+    let manifest = folder.dir().join(MANIFEST_NAME);
+    if !manifest.exists() {
+        let applied = State::read(folder.dir())?.and_then(|state| state.applied);
+        let applied = applied.ok_or_else(|| io::Error::other("the promoted store is gone"))?;
+        let from = folder.store(applied.progress.base);
+        for entry in fs::read_dir(&from)?.collect::<io::Result<Vec<_>>>()? {
+            if entry.file_name() != MANIFEST_NAME {
+                fs::rename(entry.path(), folder.dir().join(entry.file_name()))?;
+            }
+        }
+        folder.sync()?;
+        fs::rename(from.join(MANIFEST_NAME), manifest)?;
+        folder.sync()?;
+    }
+    remove_if_there(&folder.standby())
+}
