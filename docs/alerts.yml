@@ -294,6 +294,17 @@ groups:
             Start the recorder, `kvclient backup --follow`, or read its log: it may lack space, or be
             reading a base. If you have stopped it for good, run `kvclient backup --end-history`.
 
+      - alert: RingcaskSiteClosed
+        expr: max without (instance) (ringcask_site_closed) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the site is closed, and keeps all clients out"
+          description: >-
+            Promote the standby site, and then make this site its standby. If you have given the
+            switch up, run `kvclient cluster open`.
+
       - alert: RingcaskHistoryChainEnded
         expr: >-
           min without (instance) (ringcask_history_chain_end_age_seconds unless ringcask_standalone == 1) < 3600

@@ -58,6 +58,8 @@ const SCRIPT: &[(&str, &str)] = &[
     ("cluster spread", "placed by zones"),
     ("cluster shrink server- 3", "no server is surplus"),
     ("cluster raise-level", "the format level rises"),
+    ("cluster close --no-wait", "the site is closed"),
+    ("cluster open", "the site is open"),
     ("cluster pin 9", "database 9 is pinned"),
     ("cluster unpin 9", "database 9 is spread"),
     ("app add shop --queue", "rediss://shop:rca_"),

@@ -170,6 +170,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
         // Two days before the end of the first hour.
         ("RingcaskBackupOld", "ringcask_last_backup_timestamp_seconds", "-169200x120"),
         ("RingcaskHistoryOld", "ringcask_history_age_seconds", "300x60 301x60"),
+        ("RingcaskSiteClosed", "ringcask_site_closed", "0x60 1x60"),
         ("RingcaskHistoryChainEnded", "ringcask_history_chain_end_age_seconds", "3600x60 0+60x60"),
         ("RingcaskDiskSlow", "ringcask_disk_slow", "0x60 1x60"),
         ("RingcaskClockWrong", "ringcask_clock_skew_seconds", "0.9x60 -7200x60"),

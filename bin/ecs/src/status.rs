@@ -8,6 +8,8 @@ use crate::host::{Host, Unanswered};
 use crate::server_facts::pinned::{advice_to_spread, size_warning};
 use crate::server_facts::{certificate_warning, room};
 
+const SITE_CLOSED: &str = "this site is closed to all clients: promote the standby site, or else run `kvclient cluster open`";
+
 /// Returns the state of the cluster, if this node leads.
 pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswered> {
     let (mut status, group) = host.look(wait_max, |node, coordinator, now| {
@@ -30,6 +32,9 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
         status.hints.extend(server.usage.and_then(|usage| usage.warning(&server.address)));
     }
     let seen = status.servers.iter().filter(|it| it.is_seen).filter_map(|it| facts.get(&it.id));
+    if seen.clone().any(|facts| facts.is_site_closed) {
+        status.hints.push(SITE_CLOSED.to_owned());
+    }
     let histories: Vec<_> =
         seen.filter_map(|it| Some(it.history?.after(it.answered_at.elapsed().as_secs()))).collect();
     status.add_history(histories);

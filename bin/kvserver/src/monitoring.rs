@@ -115,6 +115,7 @@ const METRICS: &[Metric] = &[
         "ringcask_last_backup_timestamp_seconds",
         "When the last backup of this server was made.",
     ),
+    plain("site_closed", "ringcask_site_closed", "1 while `cluster close` keeps all clients out."),
     plain(
         "history_age_s",
         "ringcask_history_age_seconds",

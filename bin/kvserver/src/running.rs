@@ -131,6 +131,7 @@ impl Running {
             limits,
             call_context: call_context(args, limits),
             idle_timeouts: IdleTimeouts::new(args.idle_timeout_s),
+            site: execution::SiteMark::open(&facts.dir, &redis),
             redis: Arc::new(redis),
             indexes: Arc::default(),
             key_counts: KeyCountCache::default(),

@@ -53,7 +53,7 @@ impl Needed {
 
 /// Shuts out the servers that have not confirmed a revision. The holders of slots must have.
 pub fn raise_fence(settings: &mut Settings, revision: u64) {
-    if !settings.applications.is_empty() {
+    if !settings.applications.is_empty() || !settings.site.is_open() {
         // The settings may have been lost since, and no server can confirm what is not stored.
         settings.fence = settings.fence.max(revision.min(settings.revision));
     }

@@ -24,6 +24,9 @@ pub enum Error {
     /// The entry is half removed.
     #[error("{0} is being removed; `kvclient app remove {0}` finishes that")]
     BeingRemoved(String),
+    /// The site was opened while it was being closed.
+    #[error("another command has opened the site meanwhile")]
+    SiteOpened,
     /// A new application has neither a kind nor adopted databases.
     #[error("a new application needs a kind: queue, store or cache")]
     NoKind,

@@ -17,6 +17,7 @@
 //! | `removal` | the steps of a removal |
 //! | `closing` | the steps by which a server closes and swaps applications |
 //! | `work` | the steps of a swap, a rewind, a change of form and a restore, which outlast a crash |
+//! | `site` | how a whole site is closed, and which connections must end then |
 //! | `siblings` | how many databases a sibling gets, and which of them a swap exchanges |
 //! | `shares` | how much of a server one application may hold |
 
@@ -33,6 +34,7 @@ mod options;
 mod removal;
 mod shares;
 pub mod siblings;
+pub mod site;
 pub mod work;
 
 pub use closing::{Closing, ClosingChange, ClosingStep};

@@ -13,7 +13,9 @@
 //! | a commit, or a repeated write | only says whether it was executed before |
 //! | any other request, step or question | refuses it, and the sender's router tries again |
 //!
-//! A server that has never read any application has no such connections, and is never behind.
+//! A server that has never read any application has no such connections, and is never behind,
+//! except at a closed site (R213). There any client's connection counts, and a server that states
+//! no revision has not read the mark.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,6 +61,15 @@ pub struct SettingsRead {
     pub fence: u64,
     /// Whether they have any application.
     pub has_applications: bool,
+    /// Whether they keep all clients out.
+    pub is_site_closed: bool,
+}
+
+impl SettingsRead {
+    /// Returns whether a connection can lose its access by these settings.
+    fn needs_fence(self) -> bool {
+        self.has_applications || self.is_site_closed
+    }
 }
 
 /// Proof that requests of another server were admitted. A fence that would have refused them is
@@ -71,8 +82,12 @@ pub struct Pass(#[expect(dead_code, reason = "only its count is read")] Option<A
 pub struct Fence {
     stamp: Stamp,
     last_read: Option<SettingsRead>,
+    is_site_closed: bool,
     /// The passes that were given out, by the revision that their senders had confirmed.
     passes: BTreeMap<u64, Arc<()>>,
+    /// The passes of senders that have stated no revision. Only a closed site waits for these,
+    /// because only there no new one is given out.
+    unstated_passes: Arc<()>,
 }
 
 impl Fence {
@@ -86,23 +101,33 @@ impl Fence {
     /// can log in by them.
     pub fn note_read(&mut self, read: SettingsRead) {
         self.last_read = Some(read);
-        self.stamp.fence = (read.has_applications || read.fence > 0).then_some(read.fence);
-        if read.has_applications {
+        self.is_site_closed = read.is_site_closed;
+        self.stamp.fence = (read.needs_fence() || read.fence > 0).then_some(read.fence);
+        if read.is_site_closed {
+            // Its connections may be of any age, until the host confirms a revision.
+            self.stamp.confirmed.get_or_insert(0);
+        } else if read.has_applications {
             self.stamp.confirmed.get_or_insert(read.revision);
         }
         self.passes.retain(|_, pass| Arc::strong_count(pass) > 1);
+    }
+
+    /// Notes that the site was closed when this server stopped. That holds until its first read.
+    pub fn assume_closed_site(&mut self) {
+        self.is_site_closed = true;
     }
 
     /// Takes the newest revision that no connection of this server outlasts. Returns the revision
     /// that the server confirms, which is lower while it executes requests from behind the fence.
     pub fn confirm(&mut self, revision: u64) -> u64 {
         let Some(read) = self.last_read else { return 0 };
-        let may_have_clients = read.has_applications || revision < read.revision;
+        let may_have_clients = read.needs_fence() || revision < read.revision;
         self.stamp.confirmed = may_have_clients.then_some(revision);
 
         // The revision that has stored the fence is above it.
         let mut earlier = self.passes.range(..read.fence);
-        let has_open_request = earlier.any(|(_, pass)| Arc::strong_count(pass) > 1);
+        let has_open_request = earlier.any(|(_, pass)| Arc::strong_count(pass) > 1)
+            || (self.is_site_closed && Arc::strong_count(&self.unstated_passes) > 1);
         if has_open_request { revision.min(read.fence) } else { revision }
     }
 
@@ -122,7 +147,9 @@ impl Fence {
     /// Returns a pass for the requests that a server sends under a stamp; `None` if that server is
     /// behind the fence.
     pub fn admit(&mut self, sender: ServerId, stamp: Stamp, map: &Map) -> Option<Pass> {
-        let Some(confirmed) = stamp.confirmed else { return Some(Pass::default()) };
+        let Some(confirmed) = stamp.confirmed else {
+            return (!self.is_site_closed).then(|| Pass(Some(Arc::clone(&self.unstated_passes))));
+        };
 
         // A server that has just started does not know the fence, and the settings may be
         // unreadable. It trusts the members of slots, because these have confirmed every fence.

@@ -49,6 +49,7 @@ pub use context::key_count_cache::KeyCountCache;
 pub use context::memory::{MemoryFigures, MemoryGauge};
 pub use context::server_context::ServerContext;
 pub use context::shared_rounds::SharedRounds;
+pub use context::site_mark::SiteMark;
 pub use field_remover::FieldRemover;
 pub use forwarded::admission::Admission;
 pub use forwarded::session::ForwardedSession;

@@ -225,6 +225,12 @@ impl Replies {
         move || outbox.upgrade().is_none_or(|outbox| outbox.has_peer_ended())
     }
 
+    /// Returns a function that does what [`wait_completed`](Self::wait_completed) does.
+    pub fn completion_waiter(&self) -> impl Fn() + Send + Sync + use<> {
+        let outbox = Arc::downgrade(&self.outbox);
+        move || outbox.upgrade().into_iter().for_each(|outbox| outbox.wait_completed())
+    }
+
     /// Returns a function with which any thread can close the connection.
     pub fn closer(&self) -> impl Fn() + Send + Sync + use<> {
         let outbox = Arc::downgrade(&self.outbox);

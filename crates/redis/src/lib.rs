@@ -113,7 +113,7 @@ pub use collections::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;
 pub use names::FieldExpiry;
 
 pub use self::{
-    applications::{Directory, LocalApplication},
+    applications::{Directory, LocalApplication, SITE_CLOSED, Visit},
     base::memory_limits,
     connection::slow_log::{SLOW_COUNT_MAX, SlowEntry, SlowLog},
     copies::{copy_reads, piece_body},

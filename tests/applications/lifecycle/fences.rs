@@ -15,12 +15,12 @@ use super::{Site, write};
 const KEYS: &str = "a b c d e f g h";
 
 /// The last of four servers, which stands still and holds no slot.
-struct Absent<'s> {
+pub(super) struct Absent<'s> {
     cluster: &'s Cluster,
     address: SocketAddr,
 }
 
-fn four_servers() -> Site {
+pub(super) fn four_servers() -> Site {
     Site::of(Setup::of(4).with_servers(&["--sync=never"]).start_with_past())
 }
 
@@ -38,7 +38,7 @@ fn assert_has_only(connection: &mut Resp, value: &str) {
 }
 
 /// Returns the replies that a connection gets before its server closes it.
-fn replies_until_end(connection: &mut Resp) -> Vec<Vec<u8>> {
+pub(super) fn replies_until_end(connection: &mut Resp) -> Vec<Vec<u8>> {
     let next = || match connection.next_frame(reply_len) {
         Err(error) if error.kind() == ErrorKind::ConnectionReset => None,
         frame => frame.unwrap(),
@@ -47,7 +47,7 @@ fn replies_until_end(connection: &mut Resp) -> Vec<Vec<u8>> {
 }
 
 impl<'s> Absent<'s> {
-    fn pause(site: &'s Site) -> Self {
+    pub(super) fn pause(site: &'s Site) -> Self {
         let cluster = site.cluster.as_ref().unwrap();
         let absent = Self { cluster, address: site.address(3) };
         cluster.servers[3].pause();
@@ -65,7 +65,7 @@ impl<'s> Absent<'s> {
         site.run(&format!("cluster leave {} --yes", self.address));
     }
 
-    fn resume(&self) {
+    pub(super) fn resume(&self) {
         self.cluster.servers[3].signal(Signal::CONT);
     }
 }

@@ -1,5 +1,6 @@
 //! Applications are closed, swapped, rewound, reshaped, restored and lent (R156 to R162).
 
+mod closed_site;
 mod closing;
 mod crowded;
 mod fences;

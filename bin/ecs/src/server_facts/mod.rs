@@ -39,6 +39,8 @@ pub(crate) struct ServerFacts {
     request_count: u64,
     /// Whether other machines can use it without authentication.
     pub(crate) is_open: bool,
+    /// Whether it keeps all clients out, for a switch to another site.
+    pub(crate) is_site_closed: bool,
     /// Whether damage has taken records from its copies.
     pub(crate) lacks_records: bool,
     pub(crate) warnings: Vec<String>,
@@ -76,6 +78,7 @@ impl ServerFacts {
             request_rate,
             request_count,
             is_open: is_exposed && !is_yes(info, "authentication"),
+            is_site_closed: is_yes(info, "site_closed"),
             lacks_records: lacks_records(info),
             warnings: warnings(address, info),
             aside: aside_folders(info),

@@ -12,6 +12,7 @@
 //!   store or end passwords. A digest is the password's BLAKE2s-256 in hexadecimal digits.
 //! * `BEGIN name task`, `CLOSE name id`, `SWAP name id` and `END name id` are the steps of a swap,
 //!   a rewind, a change of form and a restore (R160).
+//! * `SITE CLOSE` and `SITE OPEN` are as in `kvclient cluster close --no-wait` and `open`.
 //! * `CONNECTIONS name` counts each password's connections at all servers, the oldest first.
 //! * `USE name [id]` makes this connection the application's, until `RESET` or another login. With
 //!   the `id` from `LIST`, it fails after a closing or a swap.

@@ -8,14 +8,13 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use client::{Config, Coordinator, Interrupt};
-use cluster::coordinator;
 use indicatif::HumanBytes;
 use node::{CompactionReport, CompactionStage};
 use terminal::exit_status::Status;
 use terminal::{progress, show};
 use transfer::threads::at_once;
 
-use super::{ClusterArgs, find, is_cluster, printable, request_json};
+use super::{ClusterArgs, printable, servers};
 use crate::answer::{Answer, explain};
 use crate::session::Session;
 
@@ -56,15 +55,6 @@ pub(super) fn run(args: &ClusterArgs, session: &mut Session) -> Result<Answer, A
     let joined = present.iter().filter(|address| !addresses.contains(address));
     results.extend(joined.map(|address| (address.as_str(), vec![NEW_COPIES.to_owned()])));
     Ok(conclude(&results))
-}
-
-/// Returns the addresses of all servers of the cluster, or that of a standalone server.
-fn servers(args: &ClusterArgs, session: &mut Session) -> Result<Vec<String>, Answer> {
-    if args.ecs.is_none() && !is_cluster(session.client()?)? {
-        return Ok(vec![session.client()?.connect()?.to_owned()]);
-    }
-    let status: coordinator::Status = request_json(&mut find(args, session)?, "status")?;
-    Ok(status.servers.into_iter().map(|server| server.address).collect())
 }
 
 /// Takes a step at a server.

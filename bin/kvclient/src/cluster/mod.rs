@@ -21,6 +21,7 @@ mod plan;
 mod recover;
 pub(crate) mod ring;
 mod shrink;
+mod site;
 mod status;
 pub(crate) mod table;
 mod verify;
@@ -176,6 +177,17 @@ pub(crate) enum Verb {
         /// Its id, the beginning of it, or its ip:port.
         server: String,
     },
+    /// Keep all clients out of this site, and wait until its history has the last write. A standby site can then be promoted without a loss.
+    Close {
+        /// Wait for up to this many seconds for each restore point.
+        #[arg(long, value_name = "SECONDS", default_value = "120", value_parser = parse_wait)]
+        wait: Duration,
+        /// Only keep the clients out, as when the standby site has been promoted already.
+        #[arg(long, conflicts_with = "wait")]
+        no_wait: bool,
+    },
+    /// Let clients into a closed site again. Do this only if the standby site has not been promoted.
+    Open,
     /// Show the status until Ctrl-C or q.
     Watch,
 }
@@ -257,6 +269,9 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
                 "the format level rises when all processes know a higher one; see `cluster status`";
             order(&mut find(args, session)?, "raise_level", done)
         }
+        Verb::Close { no_wait: true, .. } => site::close_at_once(session),
+        Verb::Close { wait, .. } => site::close(args, *wait, session),
+        Verb::Open => site::open(session),
         Verb::Verify => verify::run(args, session),
         Verb::Compact => compact::run(args, session),
         Verb::Discard { yes, server } => discard::run(&mut find(args, session)?, server, *yes),
@@ -466,4 +481,13 @@ pub(crate) fn is_cluster(client: &mut Client) -> Result<bool, Answer> {
         Err(client::Error::Rejected { .. }) => Ok(false),
         Err(error) => Err(error.into()),
     }
+}
+
+/// Returns the addresses of all servers of the cluster, or that of a standalone server.
+fn servers(args: &ClusterArgs, session: &mut Session) -> Result<Vec<String>, Answer> {
+    if args.ecs.is_none() && !is_cluster(session.client()?)? {
+        return Ok(vec![session.client()?.connect()?.to_owned()]);
+    }
+    let status: cluster::coordinator::Status = request_json(&mut find(args, session)?, "status")?;
+    Ok(status.servers.into_iter().map(|server| server.address).collect())
 }

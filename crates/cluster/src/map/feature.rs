@@ -32,6 +32,8 @@ pub enum Feature {
     SearchAnswers,
     /// Servers report their clients' writes, and the map names preferred primaries (R196).
     PreferredPrimaries,
+    /// The settings may close the whole site to its clients (R213).
+    ClosedSite,
 }
 
 impl Level {
@@ -52,6 +54,7 @@ impl Level {
             | Feature::TailsSetAside
             | Feature::SpareDatabases
             | Feature::Compaction
+            | Feature::ClosedSite
             | Feature::StatedVersions
             | Feature::PreferredPrimaries
             | Feature::SharedBatches

@@ -106,7 +106,9 @@ pub(crate) fn is_about_settings(words: &[Arg<'_>]) -> bool {
 /// Renews this server's stamp, and returns the revision of the settings that it confirms. No change
 /// has revision 0, so that stands for none.
 pub(super) fn confirm(context: &ServerContext, node: &Node) -> u64 {
-    node.confirm_settings(|| context.redis.applications.confirmed_revision()).unwrap_or(0)
+    let revision = node.confirm_settings(|| context.redis.applications.confirmed_revision());
+    // A server that would forget the closing of its site at a restart confirms nothing (R214).
+    if context.site.lacks_file() { 0 } else { revision.unwrap_or(0) }
 }
 
 /// Returns the members and learners of all slots.

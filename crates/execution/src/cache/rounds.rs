@@ -57,6 +57,9 @@ impl Evictor {
     /// # Errors
     /// The system has no thread left.
     pub fn start(context: &Arc<ServerContext>, node: &Arc<Node>) -> io::Result<Self> {
+        if context.site.is_closed() {
+            node.assume_closed_site();
+        }
         let (stop, stopped) = bounded(0);
         let mut rounds = Rounds {
             context: Arc::clone(context),
@@ -154,7 +157,9 @@ impl Rounds {
 
     /// Lets the applications, the channels and the durability of writes go by the settings.
     fn apply_applications(&mut self, settings: &Settings, begun_at: Time) {
-        // The events and the durability come first, because the server then confirms the settings.
+        // The mark, the events and the durability come first, because the server then confirms the
+        // settings.
+        self.context.site.follow(settings.site, wall_clock::now_ms());
         self.application_events.follow(settings, &self.node);
         self.node.set_relaxed_databases(settings.relaxed_databases());
         self.node.set_disposable_databases(settings.disposable_databases());
@@ -164,6 +169,7 @@ impl Rounds {
             revision: settings.revision,
             fence: settings.fence,
             has_applications: !settings.applications.is_empty(),
+            is_site_closed: !settings.site.is_open(),
         });
         self.context.redis.apply_settings(settings, OwnChannels::of(settings));
         questions::confirm(&self.context, &self.node);

@@ -10,12 +10,13 @@ use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies, Tenant};
 use node::Node;
 use node::wall_clock::now_ms;
 use redis::memory_limits::{NO_MEMORY, fits_request, lone_request_len_max};
-use redis::{Accepted, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
+use redis::{Accepted, NO_LOGIN, TOO_MANY_CLIENTS};
 use resp::{Arg, Limits, RequestReader};
 
 use super::connection::ClientConnection;
 use super::opening::Opening;
 use super::window::Window;
+use crate::context::endpoints::endpoints_of;
 use crate::context::server_context::ServerContext;
 use crate::request::level::{can_serve_by, scan_order_of};
 use crate::wire::errors::error;
@@ -84,17 +85,7 @@ impl RespSession {
         // Until its login, a connection gets little memory and time.
         replies.limit_stranger(login.is_pending());
         replies.mark_client();
-        let end = replies.ender();
-        let own_node = Arc::clone(node);
-        let endpoints = Endpoints {
-            remote: peer.remote,
-            local: peer.local,
-            close: Arc::new(replies.closer()),
-            end: Arc::new(move || {
-                own_node.note_outdated_connection(number);
-                end();
-            }),
-        };
+        let endpoints = endpoints_of(node, number, peer, replies);
         let mut session =
             redis::Session::new(&context.redis, login, context.call_context, endpoints);
         session.is_sentinel = port != Port::Data;

@@ -5,6 +5,8 @@
 //! | `server_context` | all of it, in one struct |
 //! | `facts` | what does not change while the server runs |
 //! | `history_watch` | the newest moment that a recorder has reported |
+//! | `site_mark` | whether the site is closed, also after a restart |
+//! | `endpoints` | the handles that end a connection |
 //! | `idle_timeouts` | how long connections may be idle |
 //! | `memory` | the last reading of the memory |
 //! | `connection_limit` | how many more connections the flags and the memory allow |
@@ -19,6 +21,7 @@
 
 pub(crate) mod connection_limit;
 pub(crate) mod database_use;
+pub(crate) mod endpoints;
 pub(crate) mod facts;
 pub(crate) mod history_watch;
 pub(crate) mod idle_timeouts;
@@ -27,3 +30,4 @@ pub(crate) mod memory;
 pub(crate) mod process_usage;
 pub(crate) mod server_context;
 pub(crate) mod shared_rounds;
+pub(crate) mod site_mark;

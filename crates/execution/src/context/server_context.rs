@@ -16,6 +16,7 @@ use super::idle_timeouts::IdleTimeouts;
 use super::key_count_cache::KeyCountCache;
 use super::memory::MemoryGauge;
 use super::shared_rounds::SharedRounds;
+use super::site_mark::SiteMark;
 use crate::indexes::registry::LocalIndexes;
 
 /// The shared state. It is the same for a standalone server and one in a cluster.
@@ -53,6 +54,8 @@ pub struct ServerContext {
     pub facts: ServerFacts,
     /// The newest moment that a recorder has reported.
     pub history: HistoryWatch,
+    /// Whether the site is closed.
+    pub site: SiteMark,
     /// The last reading of the memory.
     pub memory: Arc<MemoryGauge>,
     /// Users and TLS.

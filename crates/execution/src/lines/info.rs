@@ -22,6 +22,8 @@ pub fn pairs(context: &ServerContext, more: Vec<InfoPair<'static>>) -> Vec<InfoP
     pairs.extend(of_care(context));
     let history = context.history.fields(node::wall_clock::now_ms());
     pairs.extend(history.into_iter().map(|(name, value)| pair(name, value.to_string())));
+    pairs.push(pair("site_closed", if context.site.is_closed() { "yes" } else { "no" }));
+    pairs.extend(context.site.closed_at_ms().map(|ms| pair("site_closed_at_ms", ms.to_string())));
     pairs.extend(of_memory(context));
     let free_len = context.store.room().map_or("unknown".into(), |len| len.to_string());
     pairs.push(pair("disk_free_bytes", free_len));

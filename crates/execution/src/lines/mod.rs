@@ -12,6 +12,7 @@
 //! | `compaction` | starts a compaction, and reports its progress |
 //! | `multi_key` | finds `txn` and `snapshot`, which the node executes |
 //! | `permissions` | what each request needs, and `auth` |
+//! | `visit` | keeps the requests for keys out of a closed site |
 //! | `unsettled_keys` | lets a connection see its own writes |
 //!
 //! **Owns** the connections of these clients, and the order and wording of their replies.
@@ -31,3 +32,4 @@ mod requests;
 mod scan;
 pub(crate) mod session;
 mod unsettled_keys;
+mod visit;

@@ -1,5 +1,7 @@
 //! The permissions that requests in lines need, and the line `auth`.
 
+use std::borrow::Cow;
+
 use access::{Denial, Login, LoginError, Need};
 use net::{Next, Replies};
 use protocol::{AUTH_SUCCESS, Credentials, Dialect, Reply, Request, With};
@@ -46,7 +48,32 @@ pub(super) fn refusal<'a>(
         _ if has_reserved_value(request) => RESERVED_VALUE.into(),
         _ => return None,
     };
-    Some(match request {
+    Some(refuse(request, reason))
+}
+
+/// Returns whether a request reads or changes keys, which a closed site refuses.
+pub(super) fn uses_keys(request: &Request<'_>) -> bool {
+    match request {
+        Request::Get { .. }
+        | Request::Read { .. }
+        | Request::Put { .. }
+        | Request::Delete { .. }
+        | Request::With(_)
+        | Request::Scan { .. } => true,
+        Request::Info
+        | Request::Backup { .. }
+        | Request::Forget { .. }
+        | Request::Ping
+        | Request::Quit
+        | Request::Keyrange
+        | Request::KeyrangeRead
+        | Request::Ecs => false,
+    }
+}
+
+/// Returns the reply that refuses a request for this reason.
+pub(super) fn refuse<'a>(request: &Request<'a>, reason: Cow<'a, str>) -> Reply<'a> {
+    match request {
         Request::Get { key } => Reply::GetError { key: key.clone(), reason },
         Request::Read { key } => Reply::ReadError { key: key.clone(), reason },
         Request::Put { key, .. } | Request::With(With { key, value: Some(_), .. }) => {
@@ -56,7 +83,7 @@ pub(super) fn refusal<'a>(
             Reply::DeleteError { key: key.clone(), reason }
         }
         _ => error(reason),
-    })
+    }
 }
 
 fn has_reserved_key(request: &Request<'_>) -> bool {

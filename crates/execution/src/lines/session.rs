@@ -4,7 +4,6 @@
 //! key that this connection has written waits for the outcome of that write, so that clients see their own writes.
 
 use std::borrow::Cow;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use access::{Act, Login, Need};
@@ -19,7 +18,10 @@ use node::{
     BATCH_COUNT_MAX, KeyRead, MultiKey, Node, OperationOutcome, Outcomes, Pipeline, engine_slot,
 };
 use node::{copies, request_counts};
-use protocol::{Condition, Error, Framer, Limits, Range, Reply, Request, With, write_ranges};
+use protocol::{
+    Condition, Error, Framer, Limits, MultiKeyReply, Range, Reply, Request, With, write_ranges,
+};
+use redis::SITE_CLOSED;
 use spare::{LargeValue, SPARE};
 
 use super::audit::{self, ANNOUNCE_REQUEST, LoggedActs};
@@ -31,6 +33,7 @@ use super::requests::{
 };
 use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
+use super::visit::LineVisit;
 use super::{backups, compaction, multi_key, permissions, read_replies};
 use crate::activity::{write_applications, write_databases};
 use crate::context::server_context::ServerContext;
@@ -88,6 +91,23 @@ const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for 
 /// Reads that follow each other. Their keys are looked up together.
 type Reads<'a> = Vec<(Kind, Token, Cow<'a, [u8]>)>;
 
+/// Writes a report of a cluster's server.
+type Report = fn(&ServerContext, &Node, &mut Vec<u8>);
+
+/// Returns the report that a line requests, if any.
+#[inline]
+fn report_for(line: &[u8]) -> Option<Report> {
+    let reports: [(&[u8], Report); 6] = [
+        (DATABASES_REQUEST, write_databases),
+        (APPLICATIONS_REQUEST, write_applications),
+        (MAP_REQUEST, |_, node, out| node.write_map(out)),
+        (COPIES_REQUEST, |_, node, out| node.write_copies(out)),
+        (MEMBERS_REQUEST, |_, node, out| node.write_members(out)),
+        (KEY_COUNTS_REQUEST, |_, node, out| node.write_key_counts(out)),
+    ];
+    reports.into_iter().find(|(name, _)| line.eq_ignore_ascii_case(name)).map(|(_, show)| show)
+}
+
 /// A client's connection.
 #[derive(Debug)]
 pub struct LineSession {
@@ -96,8 +116,8 @@ pub struct LineSession {
     /// Selects the connection's counters.
     number: u64,
     login: Login,
-    /// The server's address that this client connected to.
-    local_address: SocketAddr,
+    /// The two addresses of the connection.
+    peer: Peer,
     /// The pinned databases, as of the present read of the socket.
     pinned: Pinned,
     scanner: Scanner,
@@ -120,6 +140,8 @@ pub struct LineSession {
     /// Memory for the operations of the next read.
     spare_requests: ClientRequests<'static>,
     spare_reads: Reads<'static>,
+    /// Set from its first request for keys. It is the last field, so that it is dropped last.
+    visit: Option<LineVisit>,
 }
 
 impl LineSession {
@@ -142,7 +164,7 @@ impl LineSession {
             node: Arc::clone(node),
             number,
             login,
-            local_address: peer.local,
+            peer: *peer,
             pinned: Pinned::NONE,
             scanner: Scanner::default(),
             backup: Backup::None,
@@ -158,6 +180,7 @@ impl LineSession {
             write_failures: WriteFailures::default(),
             spare_requests: ClientRequests::default(),
             spare_reads: Vec::new(),
+            visit: None,
         }
     }
 }
@@ -256,17 +279,9 @@ impl LineSession {
         if !is_read || reads.len() >= BATCH_COUNT_MAX {
             self.read_all(reads, requests, replies);
         }
-        let commands = [
-            (DATABASES_REQUEST, write_databases as fn(&ServerContext, &Node, &mut Vec<u8>)),
-            (APPLICATIONS_REQUEST, write_applications),
-            (MAP_REQUEST, |_, node, out| node.write_map(out)),
-            (COPIES_REQUEST, |_, node, out| node.write_copies(out)),
-            (MEMBERS_REQUEST, |_, node, out| node.write_members(out)),
-            (KEY_COUNTS_REQUEST, |_, node, out| node.write_key_counts(out)),
-        ];
         // Without a cluster these requests are unknown.
-        let commands = if self.node.cluster().is_some() { &commands[..] } else { &[] };
-        if let Some((_, show)) = commands.iter().find(|(name, _)| line.eq_ignore_ascii_case(name)) {
+        let is_member = self.node.cluster().is_some();
+        if is_member && let Some(show) = report_for(line) {
             self.submit(requests, replies);
             match self.login.check(Need::Login) {
                 Ok(()) => show(&self.context, &self.node, replies.buffer()),
@@ -282,7 +297,7 @@ impl LineSession {
             || step.starts_with(VERIFY_REQUEST)
             || step.starts_with(ANNOUNCE_REQUEST)
             || step.starts_with(COMPACT_REQUEST)
-            || !commands.is_empty() && step.starts_with(PROMISE_REQUEST)
+            || is_member && step.starts_with(PROMISE_REQUEST)
         {
             self.submit(requests, replies);
             match self.admit(step, stated).and_then(|()| self.administer(step, replies)) {
@@ -298,6 +313,14 @@ impl LineSession {
             self.submit(requests, replies);
             refusal.encode_into(context.dialect, replies.buffer());
             return Next::Continue;
+        }
+        if let Ok(request) = &request
+            && permissions::uses_keys(request)
+            && !self.may_visit(replies)
+        {
+            permissions::refuse(request, SITE_CLOSED.into())
+                .encode_into(context.dialect, replies.buffer());
+            return Next::Close;
         }
         match request {
             Ok(Request::Get { key }) => reads.push(self.read_of(Kind::Get, key)),
@@ -320,6 +343,17 @@ impl LineSession {
         Next::Continue
     }
 
+    /// Returns whether the connection may use keys. If not, the site is closed, and the caller ends
+    /// the connection, so that the rest of a pipeline cannot run after an opening (R213).
+    #[inline]
+    fn may_visit(&mut self, replies: &Replies) -> bool {
+        if self.visit.is_none() {
+            self.visit =
+                LineVisit::begin(&self.context, &self.node, self.number, &self.peer, replies);
+        }
+        self.visit.is_some()
+    }
+
     /// Answers a line that is no read or write of one key.
     fn answer_rest(
         &mut self,
@@ -340,6 +374,14 @@ impl LineSession {
         }
         context.counts.add(self.number, request_counts::Kind::Other);
         match multi_key {
+            Some(Ok(request)) if !self.may_visit(replies) => {
+                let refusal = match request {
+                    MultiKey::Transaction(_) => MultiKeyReply::TxnError,
+                    MultiKey::Snapshot(_) | MultiKey::Get(_) => MultiKeyReply::SnapshotError,
+                };
+                refusal(SITE_CLOSED.into()).encode_into(replies.buffer());
+                return Next::Close;
+            }
             Some(Ok(request)) => self.answer_multi_key(request, replies),
             Some(Err(refusal)) => replies.buffer().extend(refusal),
             None => return self.answer_other(other, replies),
@@ -716,7 +758,7 @@ impl LineSession {
         if self.node.cluster().is_some() {
             return self.node.ranges(has_members).to_string();
         }
-        let server = self.context.facts.advertise.unwrap_or(self.local_address);
+        let server = self.context.facts.advertise.unwrap_or(self.peer.local);
         write_ranges(&[Range { arc: hashring::Arc::WHOLE, server }])
     }
 

@@ -160,6 +160,10 @@ impl Tenancy for ServerHandle {
         self.node.map().level().allows(cluster::Feature::SpareDatabases)
     }
 
+    fn allows_closing_the_site(&self) -> bool {
+        self.node.map().allows(cluster::Feature::ClosedSite)
+    }
+
     fn has_fences(&self) -> bool {
         !self.node.is_standalone() && self.node.map().allows(cluster::Feature::Fence)
     }

@@ -59,6 +59,11 @@ impl Node {
         });
     }
 
+    /// Notes that the site was closed when this server stopped (R214).
+    pub fn assume_closed_site(&self) {
+        self.fence_state().fence.assume_closed_site();
+    }
+
     /// Renews this server's stamp, and returns the revision of the settings that it confirms.
     /// `outlasted_by_none` returns the newest revision that no connection outlasts. It is called
     /// under a lock, so that no thread stores an older result after a newer one.

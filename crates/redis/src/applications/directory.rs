@@ -7,11 +7,12 @@
 //! closes the connection with `LOADING`. Client libraries retry after that, and would take most
 //! other errors for a wrong password.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use applications::site::{Visitor, Visitors};
 use applications::{ConnectionId, Grant, Logins};
 use eviction::Databases;
 use resp::Arg;
@@ -42,6 +43,7 @@ pub struct Directory {
 #[derive(Debug, Default)]
 struct State {
     logins: Logins,
+    visitors: Visitors,
     known: Arc<Known>,
 }
 
@@ -176,7 +178,9 @@ impl Directory {
     /// Returns the newest revision of the settings that no connection of this server outlasts;
     /// `None` until the server has read them.
     pub fn confirmed_revision(&self) -> Option<u64> {
-        self.lock().logins.confirmed_revision()
+        let state = self.lock();
+        let revision = state.logins.confirmed_revision()?;
+        Some(state.visitors.revision_max().map_or(revision, |max| revision.min(max)))
     }
 
     /// Returns the highest revision of the settings that the server has read, or 0.
@@ -186,7 +190,23 @@ impl Directory {
 
     /// Returns whether a connection is left that has missed the fence (R177).
     pub(super) fn is_behind_fence(&self) -> bool {
-        self.lock().logins.is_behind_fence()
+        let state = self.lock();
+        state.logins.is_behind_fence() || state.visitors.is_behind_fence()
+    }
+
+    /// Keeps all clients out until the first read of the settings (R214).
+    pub fn assume_closed_site(&self) {
+        self.lock().visitors.assume_closed();
+    }
+
+    /// Lets a connection use the data. Returns `false` if the site is closed (R213).
+    pub(super) fn enter_site(&self, visitor: Visitor) -> bool {
+        self.lock().visitors.enter(visitor)
+    }
+
+    /// Notes that a connection no longer uses the data.
+    pub(super) fn leave_site(&self, visitor: Visitor) {
+        self.lock().visitors.leave(visitor);
     }
 
     /// Returns whether any of these databases belongs to an entry that is newer than a revision.
@@ -257,11 +277,12 @@ impl Directory {
 
 impl Shared {
     /// Goes by the settings that the server has just read, and begins to end the connections whose
-    /// password or database is gone, or whose application is closed.
+    /// password or database is gone, or whose application or site is closed.
     pub fn apply_settings(&self, settings: &Settings, own_channels: OwnChannels) {
         let directory = &self.applications;
         let mut state = directory.lock();
-        let outdated = state.logins.apply(settings);
+        let mut outdated: BTreeSet<_> = state.visitors.apply(settings).into_iter().collect();
+        outdated.extend(state.logins.apply(settings).into_iter().map(Visitor::Redis));
         if !state.known.is_current(settings, own_channels) {
             let renewed = state.known.renewed(settings, own_channels, self);
             state.known.given_up_in(&renewed).for_each(|it| self.stats.forget_database(it));
@@ -270,6 +291,6 @@ impl Shared {
         }
         drop(state);
         directory.read.notify_all();
-        self.begin_to_end(outdated.into_iter().map(|ConnectionId(id)| id).collect());
+        self.begin_to_end(outdated);
     }
 }

@@ -1,4 +1,5 @@
-//! Ends the connections that have lost their application, as a stopping server does (R58, R157).
+//! Ends the connections that have lost their application or their site, as a stopping server does
+//! (R58, R157, R213).
 //!
 //! ```text
 //! blocking commands end ─▶ workers record their last jobs ─▶ the rest answer what has arrived ─▶ closed
@@ -6,10 +7,14 @@
 //!
 //! Closing a socket at once would discard the reply to a pop, and with it a job.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::connection::clients::ClientInfo;
+use applications::ConnectionId;
+use applications::site::Visitor;
+
+use crate::connection::clients::{ClientInfo, Endpoints};
 use crate::shared::Shared;
 
 /// How long connections may take to send their last replies. A change waits 10 s for them, and a
@@ -18,34 +23,64 @@ const LAST_REPLIES_MAX: Duration = Duration::from_secs(5);
 
 /// The connections that are being ended.
 #[derive(Debug, Default)]
-pub(super) struct Endings(Mutex<Vec<Batch>>);
+pub(super) struct Endings {
+    batches: Mutex<Vec<Batch>>,
+    /// The line protocol's connections that a closing of the site would end, by their numbers.
+    line_connections: Mutex<BTreeMap<u64, Endpoints>>,
+}
 
 /// The connections that one read of the settings has found outdated.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Batch {
     clients: Vec<i64>,
+    line_connections: Vec<u64>,
     /// When they were first told to answer what has arrived.
     told_at: Option<Instant>,
 }
 
 impl Endings {
     fn lock(&self) -> MutexGuard<'_, Vec<Batch>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.batches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn line_connections(&self) -> MutexGuard<'_, BTreeMap<u64, Endpoints>> {
+        self.line_connections.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn add_line_connection(&self, number: u64, endpoints: Endpoints) {
+        self.line_connections().insert(number, endpoints);
+    }
+
+    pub(super) fn remove_line_connection(&self, number: u64) {
+        self.line_connections().remove(&number);
+    }
+
+    /// Returns the endpoints of those line connections that have not ended yet.
+    fn endpoints_of(&self, numbers: &[u64]) -> Vec<Endpoints> {
+        let open = self.line_connections();
+        numbers.iter().filter_map(|number| open.get(number).cloned()).collect()
     }
 }
 
 impl Shared {
     /// Hands out no more elements to these clients. [`end_connections`](Self::end_connections)
     /// does the rest.
-    pub(super) fn begin_to_end(&self, clients: Vec<i64>) {
-        if clients.is_empty() {
+    pub(super) fn begin_to_end(&self, connections: BTreeSet<Visitor>) {
+        if connections.is_empty() {
             return;
         }
+        let mut batch = Batch::default();
+        for connection in connections {
+            match connection {
+                Visitor::Redis(ConnectionId(id)) => batch.clients.push(id),
+                Visitor::Lines(number) => batch.line_connections.push(number),
+            }
+        }
         self.blocked.wake(|state| {
-            state.ending.extend(&clients);
-            clients.clone()
+            state.ending.extend(&batch.clients);
+            batch.clients.clone()
         });
-        self.applications.endings.lock().push(Batch { clients, told_at: None });
+        self.applications.endings.lock().push(batch);
     }
 
     /// Takes the next step with the connections that must end. Returns whether any is left, and the
@@ -60,7 +95,9 @@ impl Shared {
     fn advance(&self, batch: &mut Batch, now: Instant) -> bool {
         let left: Vec<_> = batch.clients.iter().filter_map(|id| self.clients.get(*id)).collect();
         let is_late = batch.told_at.is_some_and(|at| now >= at + LAST_REPLIES_MAX);
-        if left.is_empty() || is_late {
+        let left_lines = self.applications.endings.endpoints_of(&batch.line_connections);
+        if (left.is_empty() && left_lines.is_empty()) || is_late {
+            left_lines.iter().for_each(|endpoints| (endpoints.close)());
             left.iter().for_each(|client| self.disconnect(client.id));
             self.blocked.lock().ending.retain(|id| !batch.clients.contains(id));
             return false;
@@ -72,6 +109,7 @@ impl Shared {
         {
             batch.told_at.get_or_insert(now);
             left.iter().for_each(|client| (client.endpoints.end)());
+            left_lines.iter().for_each(|endpoints| (endpoints.end)());
         }
         true
     }

@@ -10,7 +10,8 @@
 //! | `local` | what this server keeps for one application |
 //! | `login` | lets a connection enter and leave an application |
 //! | `waiting` | lets a connection wait for the opening of a closed application |
-//! | `endings` | ends the connections that have lost their application |
+//! | `visits` | keeps all clients away from the data of a closed site |
+//! | `endings` | ends the connections that have lost their application, or their site |
 //! | `selection` | keeps a connection out of the databases that it has not asked for |
 //! | `shares` | holds an application to its shares of connections, disk and memory |
 //!
@@ -25,6 +26,7 @@ mod local;
 mod login;
 mod selection;
 mod shares;
+mod visits;
 mod waiting;
 
 pub use directory::Directory;
@@ -32,4 +34,5 @@ pub(crate) use directory::Known;
 pub use local::LocalApplication;
 pub(crate) use login::Membership;
 pub(crate) use selection::Selection;
+pub use visits::{SITE_CLOSED, Visit};
 pub(crate) use waiting::AwaitedOpening;

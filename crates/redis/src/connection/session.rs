@@ -5,7 +5,7 @@ use std::sync::Arc;
 use access::Login;
 use resp::{Protocol, Writer};
 
-use crate::applications::{AwaitedOpening, Membership, Selection};
+use crate::applications::{AwaitedOpening, Membership, Selection, Visit};
 use crate::base::failure::{Failure, TOO_MANY_CLIENTS};
 use crate::base::flag::Flag;
 use crate::base::memory_limits::Claim;
@@ -78,6 +78,8 @@ pub struct Session {
     pub input_len: usize,
     pub(crate) is_closing: bool,
     pub(crate) is_http: bool,
+    /// Set from its first command that a closed site refuses.
+    pub(crate) visit: Option<Visit>,
 }
 
 /// What a command about the connection or the server works on.
@@ -138,6 +140,7 @@ impl Session {
             input_len: 0,
             is_closing: false,
             is_http: false,
+            visit: None,
         }
     }
 

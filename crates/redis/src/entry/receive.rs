@@ -104,6 +104,11 @@ impl Session {
             self.note_rejection(call.command, Some(&call));
             return self.reject(Some(call.command), text.as_bytes().to_vec(), out);
         }
+        if self.visit.is_none()
+            && let Err(Failure(text)) = self.begin_visit(call.command)
+        {
+            return self.reject(Some(call.command), text.as_bytes().to_vec(), out);
+        }
 
         // After `MULTI`, most commands are queued.
         if !self.queue.takes(call.command) {

@@ -219,6 +219,9 @@ pub trait Tenancy {
     /// Returns whether the format level allows a sibling with fewer databases than its application.
     fn allows_short_siblings(&self) -> bool;
 
+    /// Returns whether the format level allows the mark of a closed site (R213).
+    fn allows_closing_the_site(&self) -> bool;
+
     /// Returns whether servers shut out one that has missed a change of the applications (R177).
     fn has_fences(&self) -> bool;
 

@@ -18,7 +18,13 @@ fn at_five() -> Fence {
 }
 
 fn read_of(revision: u64, fence: u64) -> SettingsRead {
-    SettingsRead { begun_at: Time(1), revision, fence, has_applications: true }
+    SettingsRead {
+        begun_at: Time(1),
+        revision,
+        fence,
+        has_applications: true,
+        is_site_closed: false,
+    }
 }
 
 fn stamp(confirmed: u64) -> Stamp {
@@ -44,6 +50,39 @@ fn only_a_server_that_has_confirmed_the_fence_or_has_no_applications_is_admitted
     {
         let pass = at_five().admit(B, stamp, host.machine.map());
         assert_eq!(pass.is_some(), is_admitted, "{stamp:?}");
+    }
+}
+
+#[test]
+fn only_a_closed_site_waits_for_the_requests_of_a_server_without_applications_r213() {
+    let host = alone();
+    let mut fence = at_five();
+    let pass = fence.admit(B, Stamp::default(), host.machine.map());
+    assert_eq!(fence.confirm(7), 7);
+    fence.note_read(SettingsRead { is_site_closed: true, ..read_of(9, 8) });
+    assert_eq!(fence.confirm(9), 8);
+    drop(pass);
+    assert_eq!(fence.confirm(9), 9);
+}
+
+#[test]
+fn a_closed_site_admits_only_servers_that_have_read_the_mark_r213() {
+    let host = alone();
+    let mut running = Fence::default();
+    running.note_read(SettingsRead {
+        has_applications: false,
+        is_site_closed: true,
+        ..read_of(7, 5)
+    });
+    assert!(running.is_behind());
+    assert_eq!(running.confirm(7), 7);
+    let mut restarted = Fence::default();
+    restarted.assume_closed_site();
+    assert!(restarted.admit(B, Stamp::default(), host.machine.map()).is_none());
+    for (stamp, is_admitted) in
+        [(running.stamp(), true), (stamp(4), false), (Stamp::default(), false)]
+    {
+        assert_eq!(running.admit(B, stamp, host.machine.map()).is_some(), is_admitted, "{stamp:?}");
     }
 }
 

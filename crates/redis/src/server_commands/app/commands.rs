@@ -51,6 +51,7 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("app|reserve", 4, &[Admin, NoScript], (0, 0, 0), Session(reserve), ORIGIN, "Reserves the name and the databases of an application").with_all(MANAGES),
     command("app|set", 4, &[Admin, NoScript], (0, 0, 0), Session(set), ORIGIN, "Changes an application").with_all(MANAGES),
     command("app|setpasswords", -3, &[Admin, NoScript], (0, 0, 0), Session(set_passwords), ORIGIN, "Replaces the passwords of an application, by their digests").with_all(MANAGES),
+    command("app|site", 3, &[Admin, NoScript], (0, 0, 0), Session(super::site::site), ORIGIN, "Closes the whole site to all clients, or opens it").with_all(MANAGES),
     command("app|slowlog", 3, &[Admin, NoScript], (0, 0, 0), Session(reports::slow_log), ORIGIN, "Lists the slow commands of an application at all servers").with_all(MANAGES),
     command("app|stats", 2, &[Admin, NoScript], (0, 0, 0), Session(reports::stats), ORIGIN, "Returns the data, connections and requests of all applications").with_all(MANAGES),
     command("app|swap", 4, &[Admin, NoScript], (0, 0, 0), Session(work::swap), ORIGIN, "Exchanges the data of an application and of its partner").with_all(MANAGES),

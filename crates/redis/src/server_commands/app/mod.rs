@@ -5,6 +5,7 @@
 //! | `commands` | the rows, and the changes of the stored settings |
 //! | `remove`, `addresses`, `reports` | the longer subcommands |
 //! | `work` | closes, opens and swaps, and begins and ends the tasks that need that |
+//! | `site` | closes and opens the whole site |
 //! | `confirmation` | waits until all servers go by a change |
 //!
 //! **Owns** the arguments and replies of `APP`.
@@ -17,4 +18,5 @@ pub(crate) mod commands;
 pub(super) mod confirmation;
 mod remove;
 mod reports;
+mod site;
 mod work;

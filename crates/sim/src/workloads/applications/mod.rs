@@ -222,6 +222,7 @@ impl World {
             revision: server.settings.revision,
             fence: server.settings.fence,
             has_applications: !server.settings.applications.is_empty(),
+            is_site_closed: !server.settings.site.is_open(),
         });
         self.servers[node].machine.as_mut().unwrap().follow_fence(&server.fence);
         server.shared.apply_settings(&server.settings, redis::OwnChannels::NONE);

@@ -1,0 +1,166 @@
+//! `cluster close` and `cluster open`: a planned switch to a standby site, and its end (R213, R215).
+//!
+//! ```text
+//! await a new restore point ─▶ APP SITE CLOSE ─▶ await a restore point from after the closing
+//! ```
+//!
+//! The first wait finds a recorder that does not work, before any client is disturbed. The servers
+//! hear of a restore point only when the recorder's remote has it (R167).
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use client::{Client, Config, Interrupt};
+use terminal::exit_status::Status;
+use terminal::progress;
+use transfer::connections::server_info::figure;
+use transfer::threads::at_once;
+
+use super::{ClusterArgs, servers};
+use crate::answer::Answer;
+use crate::app::admin::Admin;
+use crate::session::Session;
+
+/// The time between two questions to the servers.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// How long a server may take to answer. One that is down must not prolong the outage.
+const ANSWER_WAIT_MAX: Duration = Duration::from_secs(2);
+
+const NO_HISTORY: &str = "nothing was closed: no recorder keeps a history, so no standby site has \
+    this site's data. Start the recorder, or add --no-wait to close the site anyway";
+const CHECK_RECORDER: &str = "read the recorder's log";
+const REOPEN: &str = "`kvclient cluster open` lets the clients in again";
+
+/// What the servers that answer say of the history and of the closing.
+#[derive(Debug, Default)]
+struct Progress {
+    has_history: bool,
+    /// The time of the newest restore point.
+    restorable_at_ms: Option<u64>,
+    /// For each server, the time on its clock at which it read that no client is left.
+    closed_at_ms: Vec<Option<u64>>,
+}
+
+impl Progress {
+    fn is_closed(&self) -> bool {
+        self.closed_at_ms.iter().any(Option::is_some)
+    }
+
+    /// Returns whether the newest restore point is from after the closing. Any server's clock may
+    /// have given the restore point its time.
+    fn has_last_write(&self) -> bool {
+        let is_earlier =
+            |closed_at: &Option<u64>| closed_at.is_some() && *closed_at < self.restorable_at_ms;
+        self.is_closed() && self.closed_at_ms.iter().all(is_earlier)
+    }
+}
+
+/// Asks all servers for their [`Progress`].
+struct Watch {
+    servers: Vec<Client>,
+    interrupt: Interrupt,
+}
+
+impl Watch {
+    fn new(addresses: &[String], config: &Config) -> Self {
+        let config = Config { timeout: config.timeout.min(ANSWER_WAIT_MAX), ..config.clone() };
+        let connect = |address: &String| Client::new(vec![address.clone()], config.clone());
+        let servers = addresses.iter().map(connect).collect();
+        Self { servers, interrupt: config.interrupt.unwrap_or_default() }
+    }
+
+    fn look(&mut self) -> Progress {
+        let mut progress = Progress::default();
+        for info in at_once(&mut self.servers, |server| server.info().ok()).into_iter().flatten() {
+            progress.has_history |= figure::<u64>(&info, "history_age_s").is_some();
+            let restorable_at_ms = figure(&info, "history_restorable_at_ms");
+            progress.restorable_at_ms = progress.restorable_at_ms.max(restorable_at_ms);
+            progress.closed_at_ms.push(figure(&info, "site_closed_at_ms"));
+        }
+        progress
+    }
+
+    /// Returns whether `is_done` holds within `limit`, and before Ctrl-C.
+    fn awaits(
+        &mut self,
+        what: &'static str,
+        limit: Duration,
+        is_done: impl Fn(&Progress) -> bool,
+    ) -> bool {
+        let _bar = progress::bar(progress::WAIT, what, None);
+        let begun_at = Instant::now();
+        while !is_done(&self.look()) {
+            if begun_at.elapsed() >= limit || self.interrupt.is_raised() {
+                return false;
+            }
+            sleep(LOOK_EVERY);
+        }
+        true
+    }
+}
+
+/// Runs `cluster close`, and waits for the history for up to `limit` at a time.
+pub(super) fn close(
+    args: &ClusterArgs,
+    limit: Duration,
+    session: &mut Session,
+) -> Result<Answer, Answer> {
+    let mut watch = Watch::new(&servers(args, session)?, session.config());
+    let before = watch.look();
+    if !before.has_history {
+        return Err(Answer::failed(Status::Refused, NO_HISTORY));
+    }
+    let is_newer = |progress: &Progress| progress.restorable_at_ms > before.restorable_at_ms;
+    if !before.is_closed() && !watch.awaits("checking the history", limit, is_newer) {
+        let why = format!("the history has got no new restore point; {CHECK_RECORDER}");
+        return Err(Answer::failed(Status::Refused, format!("nothing was closed: {why}")));
+    }
+
+    send("CLOSE", session)?;
+    if !watch.awaits("waiting for the last restore point", limit, Progress::has_last_write) {
+        let why = format!(
+            "the site is closed, but the history may lack its last writes; {CHECK_RECORDER}, and repeat this command. {REOPEN}"
+        );
+        return Err(Answer::failed(Status::Refused, why));
+    }
+    Ok(Answer::done(format!(
+        "the site is closed, and its history has the last write. Promote the standby site now; or else {REOPEN}"
+    )))
+}
+
+/// Runs `cluster close --no-wait`.
+pub(super) fn close_at_once(session: &mut Session) -> Result<Answer, Answer> {
+    send("CLOSE", session)?;
+    Ok(Answer::done(format!("the site is closed; {REOPEN}")))
+}
+
+/// Runs `cluster open`.
+pub(super) fn open(session: &mut Session) -> Result<Answer, Answer> {
+    send("OPEN", session)?;
+    Ok(Answer::done("the site is open"))
+}
+
+fn send(verb: &str, session: &mut Session) -> Result<(), Answer> {
+    let unconfirmed = Admin::new(session.client()?).change(&["SITE", verb])?;
+    unconfirmed.map_or(Ok(()), Err)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_restore_point_is_later_than_the_closing_on_every_servers_clock_r215() {
+        for (closed_at_ms, restorable_at_ms, has_last_write) in [
+            (vec![Some(10), Some(20)], Some(21), true),
+            (vec![Some(10), Some(20)], Some(20), false),
+            (vec![Some(10), None], Some(21), false),
+            (vec![Some(10)], None, false),
+            (vec![], Some(21), false),
+        ] {
+            let progress = Progress { has_history: true, restorable_at_ms, closed_at_ms };
+            assert_eq!(progress.has_last_write(), has_last_write, "{progress:?}");
+        }
+    }
+}
