@@ -294,6 +294,29 @@ groups:
             Start the recorder, `kvclient backup --follow`, or read its log: it may lack space, or be
             reading a base. If you have stopped it for good, run `kvclient backup --end-history`.
 
+      # A standby site applies each restore point after its --delay, and fetches it at once.
+      - alert: RingcaskStandbyOld
+        expr: >-
+          ringcask_standby_moment_age_seconds - ringcask_standby_delay_seconds > 300
+          or ringcask_standby_fetched_age_seconds > 300
+        labels:
+          severity: warning
+        annotations:
+          summary: "the standby site at {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+          description: >-
+            A promotion would lose the writes of that time. Read the log of ringcask-standby there,
+            and the recorder's log at the site that serves.
+
+      - alert: RingcaskStandbyDown
+        expr: up{job=~"ringcask-standby.*"} == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} of the standby site does not answer"
+          description: >-
+            Start its service again. If you have promoted that site, run `kvclient deploy promoted`.
+
       - alert: RingcaskSiteClosed
         expr: max without (instance) (ringcask_site_closed) == 1
         for: 5m

@@ -1,4 +1,4 @@
-//! A worker's machine dies behind the HAProxy of docs/guide/deploy.md, which `deploy` writes too.
+//! A worker's machine dies behind the HAProxy of docs/reference/deployment.md, which `deploy` writes too.
 //!
 //! `dead_worker.sh` runs in namespaces of its own, so its processes, networks and files end with it.
 
@@ -16,7 +16,7 @@ fn a_worker_whose_machine_has_died_behind_haproxy_takes_no_job() {
     let mut unshare = Command::new("unshare");
     unshare.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
     unshare.arg(top().join("tests/operations/dead_worker.sh"));
-    unshare.arg(top().join("docs/guide/deploy.md"));
+    unshare.arg(top().join("docs/reference/deployment.md"));
     unshare.arg(binary("kvserver").parent().expect("it is in a folder"));
     assert_eq!(run(&mut unshare).succeeded().stdout, "jobs left: 1\n");
 }

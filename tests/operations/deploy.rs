@@ -15,6 +15,8 @@ use super::packages::{home, is_possible, package, run_in_root};
 
 pub(super) const DEPLOYED: &str = include_str!("../packages/deployed.sh");
 
+const MACHINES: &str = include_str!("../packages/machines.sh");
+
 const NEW: &str = "new prod 10.0.0.5=east,DB6.example=west fd00::7 --one-address ring.example:6379";
 
 fn deploy(place: &TempDir, words: &str) -> Ended {
@@ -48,30 +50,34 @@ fn changed_by(place: &TempDir, words: &str) -> Vec<String> {
     before.into_keys().map(|name| name.replace("./prod/", "")).collect()
 }
 
-fn assert_deploys(script: &str) {
-    if !["age-keygen", "haproxy", "openssl", "rclone", "redis-cli"].into_iter().all(has_command) {
-        return skip("a deployment needs `age`, `haproxy`, `openssl`, `rclone` and `redis-cli`");
+/// Runs a script where the package is installed. It finds the repository's `files` in `/mnt`.
+pub(super) fn assert_deploys(script: &str, files: &[&str]) {
+    if !["haproxy", "openssl", "rclone", "redis-cli"].into_iter().all(has_command) {
+        return skip("a deployment needs `haproxy`, `openssl`, `rclone` and `redis-cli`");
     }
     if is_possible() {
         let home = home();
         package(home.path(), &["deb"]);
-        run_in_root(&home, &format!("run 'dpkg --install /mnt/*.deb'\n{script}"));
+        for file in files.iter().map(|file| top().join(file)) {
+            fs::copy(&file, home.path().join(file.file_name().unwrap())).unwrap();
+        }
+        run_in_root(&home, &format!("run 'dpkg --install /mnt/*.deb'\n{MACHINES}{script}"));
     }
 }
 
 #[test]
 fn an_application_behind_haproxy_loses_nothing_through_a_kill_a_new_machine_and_a_renewal() {
-    assert_deploys(DEPLOYED);
+    assert_deploys(DEPLOYED, &[]);
 }
 
 #[test]
 fn machines_with_names_are_deployed_grown_and_renewed_too() {
-    assert_deploys(&DEPLOYED.replace("10.0.0.", "db"));
+    assert_deploys(&DEPLOYED.replace("10.0.0.", "db"), &[]);
 }
 
 #[test]
 fn a_machine_with_a_name_joins_machines_without_names() {
-    assert_deploys(&DEPLOYED.replace("10.0.0.8", "db8"));
+    assert_deploys(&DEPLOYED.replace("10.0.0.8", "db8"), &[]);
 }
 
 #[test]
@@ -165,7 +171,7 @@ fn the_authority_lasts_twenty_years_and_every_certificate_has_each_one_address_s
 #[test]
 fn prometheus_takes_its_settings_and_haproxy_has_those_of_the_guide() {
     let place = deployed();
-    let guide = fs::read_to_string(top().join("docs/guide/deploy.md")).unwrap();
+    let guide = fs::read_to_string(top().join("docs/reference/deployment.md")).unwrap();
     let block = guide.split("```").find_map(|block| block.strip_prefix("haproxy\n")).unwrap();
     let generated = &files(&place)["./prod/haproxy/haproxy.cfg"];
     for line in block.lines().filter(|line| !line.contains("10.0.0.") && !line.contains("bind")) {
@@ -219,6 +225,84 @@ fn a_command_that_is_refused_names_the_cause_and_changes_nothing() {
         let before = files(&place);
         let ended = deploy(&place, words);
         assert!(ended.code() == code && ended.stderr.contains(cause), "{words}: {ended:?}");
+        assert!(files(&place) == before, "{words}");
+    }
+}
+
+/// Returns a deployment with a remote, and a standby site of the machines `x`, `y` and `z`.
+fn with_standby() -> TempDir {
+    let place = folder();
+    fs::write(place.path().join("remotes"), "[s3]\ntype = s3\n").unwrap();
+    deploy(&place, &format!("{NEW} --remote s3:bucket/history --rclone-config remotes"))
+        .succeeded();
+    deploy(&place, "standby prod x y z --one-address other.example:6379 --delay 1h").succeeded();
+    place
+}
+
+#[test]
+fn only_the_standby_has_the_historys_key_and_each_promotion_gets_a_new_remote_folder_r216() {
+    let place = with_standby();
+    let says = |line: &str| shell(&place, line).succeeded().stdout;
+    // Who has the key, what it follows, and where the two recorders would send their files.
+    let roles = || {
+        says(
+            r"grep -rl AGE-SECRET-KEY machines && grep -ho '^HISTORY=.*\|--delay.*h' machines/*/standby.conf | sort -u
+            grep -ho 's3:[^ ]*' machines/fd00::7/recorder.conf machines/z/recorder.conf operator.env",
+        )
+        .replace("s3:bucket/", "")
+        .replace('\n', " ")
+    };
+    assert_eq!(
+        roles(),
+        "machines/z/backup.key --delay '1h HISTORY=history history history-2 history "
+    );
+    says("cmp machines/x/users machines/10.0.0.5/users && cmp machines/x/ca.pem ca.pem");
+    assert_eq!(says("grep -l await-data machines/*/ecs.conf | wc -l"), "3\n");
+    if has_command("promtool") {
+        says("promtool check config prometheus/prometheus.yml && grep z:9154 prometheus/*.yml");
+    }
+
+    // A repetition must not exchange the sites again.
+    for _ in 0..2 {
+        let steps = deploy(&place, "promoted prod y").succeeded().stdout;
+        assert!(steps.contains("ssh -t 10.0.0.5 sudo sh ringcask-new/install.sh --retire"));
+        assert!(steps.contains("ssh -t x sudo sh ringcask-new/install.sh\n"), "{steps}");
+        let after = "machines/fd00::7/backup.key --delay '1h HISTORY=history-2 history-3 history-2 history-2 ";
+        assert_eq!(roles(), after);
+    }
+    assert!(deploy(&place, "steps prod fd00::7").succeeded().stdout.contains("ringcask-standby"));
+}
+
+#[test]
+fn a_remote_or_a_standby_that_would_not_work_is_refused_and_changes_nothing() {
+    let other = with_standby();
+    let other_key = format!("cp {}/prod/backup.key .", other.path().display());
+    for (is_plain, damage, words, cause) in [
+        (true, "", "standby prod x y z", "`deploy renew --remote` names one"),
+        (true, "", "promoted prod 10.0.0.5", "has no standby site"),
+        (true, "", "renew prod --remote s3:bucket/h", "--rclone-config names the file"),
+        (true, "echo '[b2]' >rclone.conf", "renew prod --remote s3:b/h", "has no section [s3]"),
+        (false, "", "standby prod x y 10.0.0.5", "10.0.0.5 cannot be a machine of both sites"),
+        (false, "", "add prod x", "x cannot be a machine of both sites"),
+        (false, "", "standby prod x y", "at least 3 machines"),
+        (false, "", "standby prod x y z --delay soon", "the delay: "),
+        (false, "", "renew prod --remote s3:bucket", "a folder inside the bucket"),
+        (false, "", "promoted prod w", "w is no machine"),
+        (false, "", "steps prod w", "w is no machine"),
+        (false, "rm backup.key", "standby prod u v w", "needs the history's key"),
+        (false, &other_key, "renew prod", "is not the key of the recipient"),
+        (
+            false,
+            "sed -i 's/7d/7d --remote a:b/' deployment.json",
+            "renew prod",
+            "out of flags.recorder",
+        ),
+    ] {
+        let place = if is_plain { deployed() } else { with_standby() };
+        shell(&place, damage).succeeded();
+        let before = files(&place);
+        let ended = deploy(&place, words);
+        assert!(ended.code() == 1 && ended.stderr.contains(cause), "{words}: {ended:?}");
         assert!(files(&place) == before, "{words}");
     }
 }

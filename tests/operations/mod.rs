@@ -29,4 +29,5 @@ mod remotes;
 mod settings;
 mod shown_keys;
 mod three_machines;
+mod two_sites;
 mod users;

@@ -1,8 +1,9 @@
 //! What monitors see: metrics, health checks, the dashboard and the alert rules.
 
-use harness::binaries::{scratch, top};
+use harness::binaries::{binary, scratch, top};
 use harness::http::{get, site_in, site_of};
 use harness::resp::Resp;
+use harness::tool::Group;
 use harness::{
     Cluster, Ended, Launch, Server, Setup, eventually, eventually_some, has_command, run, run_fed,
     skip,
@@ -25,6 +26,20 @@ fn metrics(server: &Server) -> String {
     let (status, text) = get(site_of(server, "monitors"), "/metrics");
     assert_eq!(status, 200, "{text}");
     text
+}
+
+/// Returns the metrics of a standby that follows an empty history.
+fn metrics_of_a_standby() -> String {
+    let place = harness::folder();
+    fs::create_dir(place.path().join("past")).unwrap();
+    let said = place.path().join("said");
+    let mut command = Command::new(binary("kvclient"));
+    command.args(["restore", "past", "data", "--follow"]).args(METRICS).current_dir(&place);
+    let _follower = Group::spawn(command.stdout(fs::File::create(&said).unwrap()));
+    let address = eventually_some("it names its port", || {
+        fs::read_to_string(&said).ok()?.strip_prefix("metrics ")?.strip_suffix('\n')?.parse().ok()
+    });
+    get(address, "/metrics").1
 }
 
 /// Adds an application, and waits until the server has all its metrics.
@@ -90,6 +105,7 @@ fn dashboard_and_alerts_use_only_metrics_that_exist() {
         names(&metrics(&cluster.ecs)).chain(names(&metrics(&cluster.servers[0]))).collect();
     // Only a process with TLS has it; `alerts.rs` sees its alert.
     known.insert("ringcask_certificate_expiry_timestamp_seconds".to_owned());
+    known.extend(names(&metrics_of_a_standby()));
     let read = |path: &str| fs::read_to_string(top().join(path)).unwrap();
     let dashboard: Value = serde_json::from_str(&read("docs/grafana.json")).unwrap();
     let panels = dashboard["panels"].as_array().unwrap().iter();
@@ -110,6 +126,7 @@ fn alert_test(alert: &str, series: &str, values: &str, slow: &str) -> String {
         "rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n      - series: '{series}'\n        \
              values: '{values}'\n      - series: '{slow},le=\"+Inf\"}}'\n        values: '0x60 0+600x60'\n      \
              - series: 'ringcask_key_memory_max_bytes'\n        values: '100x120'\n      \
+             - series: 'ringcask_standby_delay_seconds'\n        values: '3600x120'\n      \
              - series: 'ringcask_connections_max'\n        values: '100x120'\n      \
              - series: 'ringcask_application_requests_total'\n        values: '0+600x120'\n      \
              - series: 'ringcask_application_slow_commands_total'\n        values: '0+60x120'\n      \
@@ -170,6 +187,8 @@ fn each_alert_comes_when_it_should_and_not_before() {
         // Two days before the end of the first hour.
         ("RingcaskBackupOld", "ringcask_last_backup_timestamp_seconds", "-169200x120"),
         ("RingcaskHistoryOld", "ringcask_history_age_seconds", "300x60 301x60"),
+        ("RingcaskStandbyOld", "ringcask_standby_moment_age_seconds", "3900x60 3901x60"),
+        ("RingcaskStandbyDown", r#"up{job="ringcask-standby",instance="a"}"#, "1x60 0x60"),
         ("RingcaskSiteClosed", "ringcask_site_closed", "0x60 1x60"),
         ("RingcaskHistoryChainEnded", "ringcask_history_chain_end_age_seconds", "3600x60 0+60x60"),
         ("RingcaskDiskSlow", "ringcask_disk_slow", "0x60 1x60"),
@@ -189,13 +208,17 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ),
     ];
     assert_eq!(alerts.collect::<Vec<_>>(), cases.map(|(alert, ..)| alert));
-    let folder = TempDir::new_in(scratch()).unwrap();
     for (alert, series, values) in cases {
-        let test = alert_test(alert, series, values, slow);
-        let path = folder.path().join(format!("{alert}.yml"));
-        fs::write(&path, test).unwrap();
-        promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
+        assert_rules_pass(&alert_test(alert, series, values, slow));
     }
+}
+
+/// Has promtool run a test of the alerts.
+fn assert_rules_pass(test: &str) {
+    let folder = TempDir::new_in(scratch()).unwrap();
+    let path = folder.path().join("test.yml");
+    fs::write(&path, test).unwrap();
+    promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
 }
 
 #[test]
@@ -216,10 +239,7 @@ fn an_alert_about_the_cluster_outlasts_a_change_of_leader() {
             "promql_expr_test": [{ "expr": firing, "eval_time": "16m", "exp_samples": [{ "value": 1 }] }],
         }],
     });
-    let folder = TempDir::new_in(scratch()).unwrap();
-    let path = folder.path().join("test.yml");
-    fs::write(&path, test.to_string()).unwrap();
-    promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
+    assert_rules_pass(&test.to_string());
 }
 
 #[test]
@@ -240,10 +260,7 @@ fn an_application_that_evicts_is_full_only_while_its_writes_are_refused_at_its_l
     };
     let cases = [("1x5", "0+9x5", 1), ("1x5", "9x5", 0), ("0.5x5", "0+9x5", 0)].map(case);
     let test = json!({ "rule_files": [top().join("docs/alerts.yml")], "tests": cases });
-    let folder = TempDir::new_in(scratch()).unwrap();
-    let path = folder.path().join("test.yml");
-    fs::write(&path, test.to_string()).unwrap();
-    promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
+    assert_rules_pass(&test.to_string());
 }
 
 #[test]
@@ -266,10 +283,7 @@ fn a_history_is_old_if_all_servers_of_a_cluster_say_so_or_a_standalone_one_does(
     };
     let cases = [(0, [9, 900], 0), (0, [400, 900], 1), (1, [9, 900], 1), (1, [400, 900], 2)];
     let test = json!({ "rule_files": [top().join("docs/alerts.yml")], "tests": cases.map(case) });
-    let folder = TempDir::new_in(scratch()).unwrap();
-    let path = folder.path().join("test.yml");
-    fs::write(&path, test.to_string()).unwrap();
-    promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
+    assert_rules_pass(&test.to_string());
 }
 
 #[test]
@@ -303,10 +317,7 @@ fn with_the_charts_labels_only_the_release_that_has_a_fault_has_an_alert() {
             "promql_expr_test": [{ "expr": firing, "eval_time": "20m", "exp_samples": expected }],
         }],
     });
-    let folder = TempDir::new_in(scratch()).unwrap();
-    let path = folder.path().join("test.yml");
-    fs::write(&path, test.to_string()).unwrap();
-    promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
+    assert_rules_pass(&test.to_string());
 }
 
 #[test]

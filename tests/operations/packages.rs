@@ -26,10 +26,10 @@ const NEEDED: [&str; 8] =
 /// The pages whose commands `packages/operations.sh` runs. Other pages have tests of their own.
 const PAGES_FOR_OPERATORS: [&str; 11] = [
     "guide/back-up",
-    "guide/deploy",
     "guide/grow",
     "guide/repair",
     "guide/upgrade",
+    "reference/deployment",
     "reference/ecs-nodes",
     "reference/redis-clients",
     "reference/scaling",

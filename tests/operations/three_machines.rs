@@ -1,4 +1,4 @@
-//! The production layout of docs/guide/deploy.md, by the commands that stand there.
+//! The production layout of docs/reference/deployment.md, by the commands that stand there.
 //!
 //! `three_machines.sh` runs them in three network namespaces. It runs in namespaces of its own, so
 //! its processes, networks and files end with it.
@@ -16,7 +16,7 @@ fn assert_survives(fault: &str) {
     unshare.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
     unshare
         .arg(top().join("tests/operations/three_machines.sh"))
-        .arg(top().join("docs/guide/deploy.md"));
+        .arg(top().join("docs/reference/deployment.md"));
     unshare.arg(binary("ecs").parent().expect("it is in a folder")).arg(fault);
     let said = run(&mut unshare).succeeded().stdout;
     assert_eq!(said.matches("writes go on without").count(), 3, "{said}");

@@ -1,48 +1,8 @@
 # shellcheck shell=bash
-# Deploys by docs/guide/deploy.md and by the commands that `kvclient deploy` prints, into network namespaces that have the package.
+# Deploys without a remote, by the commands that `kvclient deploy` prints, into network namespaces that have the package.
 # An application writes through the generated HAProxy while a machine is killed, a fourth is added, and the certificates are renewed.
 # Then it is rewound, and comes back after the loss of all machines.
-net=10.0.0
-# Debug builds take long to move the usual 4,096 slots.
-export RINGCASK_ECS_SLOTS=64
-trap '[ $? = 0 ] || tail -n 15 /run/machines/*/var/log/*.log /tmp/failures' EXIT
-
-# Gives each machine the folders that a new package has.
-empty_machines() {
-    local number
-    for number in 5 6 7 8; do
-        rm -rf "/run/machines/$number"
-        mkdir -p "/run/machines/$number"/{etc,home,var/lib,var/log,run/units}
-        cp -a /etc/ringcask "/run/machines/$number/etc"
-    done
-}
-
-# Gives each machine a network namespace on a bridge. The operator, HAProxy and the application are on the bridge itself.
-build_machines() {
-    local number
-    ip link add bridge type bridge
-    ip address add "$net.9/24" dev bridge
-    ip link set bridge up
-    mkdir -p /run/units
-    for number in 5 6 7 8; do
-        ip netns add "$number"
-        ip link add "to$number" type veth peer name eth0 netns "$number"
-        ip link set "to$number" master bridge up
-        ip -n "$number" address add "$net.$number/24" dev eth0
-        ip -n "$number" link set eth0 up
-        ip -n "$number" link set lo up
-    done
-    empty_machines
-    for number in 5 6 7 8 9; do echo "$net.$number db$number" >>/etc/hosts; done
-}
-
-# Runs the commands that the last command has printed.
-follow_steps() {
-    local commands command
-    mapfile -t commands < <(sed -n 's/^    //p' /run/said)
-    [ "${#commands[@]}" -gt 0 ] || fail 'there are no steps'
-    for command in "${commands[@]}"; do run "$command"; done
-}
+machines=(5 6 7 8)
 
 start_haproxy() {
     cp prod/haproxy/* /etc/haproxy
@@ -71,10 +31,10 @@ writes_go_on() {
 
 # Prints the serial number of the certificate that a port of a machine shows.
 serial_at() {
-    openssl s_client -connect "$net.$1" -CAfile application.pem -verify_return_error </dev/null 2>/dev/null | openssl x509 -noout -serial
+    openssl s_client -connect "$(address_of "${1%:*}"):${1#*:}" -CAfile application.pem -verify_return_error </dev/null 2>/dev/null | openssl x509 -noout -serial
 }
 
-build_machines
+build_machines "${machines[@]}"
 run 'kvclient deploy new prod 10.0.0.5 10.0.0.6 10.0.0.7 --one-address 10.0.0.9:6379'
 follow_steps
 start_haproxy
@@ -90,8 +50,7 @@ writer=$!
 writes_go_on
 
 # Only the write that is under way at the kill may fail, and those that HAProxy sends before it notices.
-# shellcheck disable=SC2046 # One word for each process.
-kill -9 $(cat /run/machines/5/run/units/*)
+kill_machines 5
 writes_go_on
 run 'ssh -t 10.0.0.5 sudo systemctl start ringcask-ecs ringcask-server@main'
 run 'kvclient cluster health --settled --wait 50'
@@ -120,12 +79,9 @@ run "! ${copying[0]/| ssh/| head -c -20 | ssh}"
 run "! ${copying[1]}" 'ringcask-new/install.sh'
 
 # The renewal also sends the history off the site, and gives the servers a flag.
-run 'age-keygen --output backup.key'
-install -d -o ringcask /tmp/bucket
-printf '[away]\ntype = alias\nremote = /tmp/bucket\n' >prod/rclone.conf
-sed -i -e "s/--keep 7d/& --remote away:history --recipient $(age-keygen -y backup.key)/" \
-    -e 's/"server": ""/"server": "--max-memory 1g"/' prod/deployment.json
-run 'kvclient deploy renew prod'
+describe_remote
+sed -i 's/"server": ""/"server": "--max-memory 1g"/' prod/deployment.json
+run 'kvclient deploy renew prod --remote s3:bucket/history --rclone-config rclone.conf'
 mapfile -t copying < <(grep -F 10.0.0.5 /run/said)
 cp /run/said renewal
 run "${copying[0]}"
@@ -147,8 +103,7 @@ run 'kvclient deploy steps prod' 'ringcask-recorder'
 
 # The history takes a flush back, by the guide's commands on the recorder's machine.
 count=$(application scard numbers)
-last_write_ms=$(date +%s%3N)
-run "until [ \"\$(kvclient info | sed -n 's/^history_restorable_at_ms *//p')\" -gt $last_write_ms ]; do sleep 0.5; done"
+await_restore_point
 before=$(date +%T.%3N)
 same 'the flush' "$(application flushall)" OK
 # shellcheck disable=SC2016 # The machine's shell expands it.
@@ -157,21 +112,19 @@ run "ssh 10.0.0.7 'set -a; . /etc/ringcask/recorder.conf; ${rewind/14:02/$before
 if grep 'warning' /run/said; then fail 'the rewind warns'; fi
 same 'the numbers after the rewind' "$(application scard numbers)" "$count"
 # That shell reaches the remote too.
-run "ssh 10.0.0.7 'set -a; . /etc/ringcask/recorder.conf; kvclient verify away:history --identity /tmp/backup.key'"
+run "ssh 10.0.0.7 'set -a; . /etc/ringcask/recorder.conf; kvclient verify s3:bucket/history --identity /tmp/prod/backup.key'"
 
 # The site is lost. The machines come back from the same folder, and the application from the remote.
-last_write_ms=$(date +%s%3N)
-run "until [ \"\$(kvclient info | sed -n 's/^history_restorable_at_ms *//p')\" -gt $last_write_ms ]; do sleep 0.5; done"
-# shellcheck disable=SC2046 # One word for each process.
-kill -9 $(cat /run/machines/*/run/units/*)
-empty_machines
-sed -i 's/away:history/away:history-2/' prod/deployment.json
-run 'kvclient deploy renew prod'
-run 'kvclient deploy steps prod'
-recorder_step=$(grep -F ringcask-recorder /run/said)
-sed -i /ringcask-recorder/d /run/said
+await_restore_point
+kill_machines "${machines[@]}"
+empty_machines "${machines[@]}"
+open_guide restore 'Without one'
+type_next 'deploy renew'
+type_next 'deploy steps'
 follow_steps
-run 'kvclient restore away:history --identity backup.key'
-run "$recorder_step"
+type_next restore
+close_guide
 run "until [ \"\$(application scard numbers)\" = $count ]; do sleep 0.2; done"
-run 'until kvclient verify away:history-2 --identity backup.key; do sleep 0.5; done'
+# shellcheck disable=SC2016 # `run` expands it.
+run 'until kvclient verify $HISTORY --identity prod/backup.key; do sleep 0.5; done'
+same 'the new remote' "$HISTORY" s3:bucket/history-2

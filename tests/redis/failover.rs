@@ -130,7 +130,7 @@ fn a_stopping_server_lets_a_worker_record_its_job_on_another_connection_r58() {
 
 /// Returns the manual's configuration of HAProxy, with the addresses of a cluster.
 fn haproxy_config(cluster: &Cluster, address: SocketAddr) -> String {
-    let manual = fs::read_to_string(top().join("docs/guide/deploy.md")).unwrap();
+    let manual = fs::read_to_string(top().join("docs/reference/deployment.md")).unwrap();
     let block = manual.split("```").find_map(|block| block.strip_prefix("haproxy\n")).unwrap();
     let mut config = block.replace("127.0.0.1:6379", &address.to_string());
     for (server, host) in cluster.servers.iter().zip(5..) {

@@ -305,7 +305,7 @@ impl Site for Monitoring {
             }),
             "/readyz" => server.map_or_else(is_starting, |(context, node)| {
                 if node.is_stopping() {
-                    // The configuration of HAProxy in docs/guide/deploy.md looks for these words.
+                    // The configuration of HAProxy in docs/reference/deployment.md looks for these words.
                     return HttpReply::unavailable("the server is stopping");
                 }
                 match why_not_ready(context.store.poison_cause().is_some(), &node.metrics()) {

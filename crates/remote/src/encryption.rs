@@ -6,6 +6,7 @@ use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use age::secrecy::ExposeSecret as _;
 use age::{DecryptError, Decryptor, Encryptor, IdentityFile, pq, x25519};
 
 /// What the name of a compressed and encrypted file has added.
@@ -58,6 +59,22 @@ impl Recipient {
         compressed.finish()?.finish()?.flush()?;
         Ok(written)
     }
+}
+
+/// Returns the text of a file with a new secret key, of the kind that every version of `age` opens.
+#[must_use]
+#[expect(deprecated, reason = "age-keygen makes such keys by default")]
+pub fn new_key_file() -> String {
+    let key = x25519::Identity::generate();
+    format!("# public key: {}\n{}\n", key.to_public(), key.to_string().expose_secret())
+}
+
+/// Returns the public keys of the secret ones in the text of a key file.
+pub fn public_keys_in(key_file: &str) -> io::Result<Vec<String>> {
+    let mut lines = Vec::new();
+    let file = IdentityFile::from_buffer(key_file.as_bytes())?;
+    file.write_recipients_file(&mut lines).map_err(io::Error::other)?;
+    Ok(String::from_utf8_lossy(&lines).lines().map(str::to_owned).collect())
 }
 
 /// The secret keys of a file from `age-keygen`.

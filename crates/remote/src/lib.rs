@@ -35,7 +35,7 @@ mod shipper;
 mod shipping;
 mod transport;
 
-pub use encryption::{ENDING, Identities, Recipient};
+pub use encryption::{ENDING, Identities, Recipient, new_key_file, public_keys_in};
 pub use followed::FollowedRemote;
 pub use key_change::last_chain_of_other_key;
 pub use remote_folder::RemoteFolder;

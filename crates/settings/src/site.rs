@@ -1,4 +1,4 @@
-//! Whether the whole site is closed to its clients, for a switch to a standby site.
+//! Whether the whole site is closed to its clients, for a switch to a standby site (R213).
 
 use serde::{Deserialize, Serialize};
 

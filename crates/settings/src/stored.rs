@@ -51,7 +51,7 @@ pub struct Settings {
     /// The stored database at which the search for a new application's databases begins.
     #[serde(skip_serializing_if = "is_zero")]
     pub next_database: u8,
-    /// Whether all clients are kept out, for a switch to another site.
+    /// Whether all clients are kept out, for a switch to another site (R213).
     #[serde(skip_serializing_if = "Site::is_open")]
     pub site: Site,
 }

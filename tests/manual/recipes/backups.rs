@@ -17,7 +17,7 @@ pub(super) fn back_up_and_restore(site: &mut Site) {
     let page = Page::of_guide("back-up");
     let restore = |end| page.inline("kvclient restore", end);
     let mut shell = site.production.shell();
-    let commands = &mut page.section("Back up").commands();
+    let commands = &mut page.section("Make a backup").commands();
     commands.extend(page.section("Back up to object storage").commands());
     shell.run_until(commands, "kvclient restore");
     site.wait_for_neighbours();

@@ -1,4 +1,4 @@
-//! docs/guide/back-up.md: a history takes back the flush of Sidekiq's busy queue, and brings a lost
+//! docs/guide/back-up.md and restore.md: a history takes back the flush of Sidekiq's busy queue, and brings a lost
 //! site back from object storage.
 
 use std::collections::BTreeSet;
@@ -64,10 +64,11 @@ pub(super) fn take_back_a_flush_and_survive_the_site(site: &mut Site) {
     shell.run_all(commands);
 
     shell.run_through(&mut page.section("Back up to object storage").commands(), "age-keygen");
-    let mut commands = page.section("The site is lost").commands();
+    let mut commands = page.section("Send the history off the site").commands();
     recorder.stop();
     let recorder = shell.start(&format!("{} --every 1s", commands.pop_front().unwrap()));
     let recorder = recorder.says("the remote has");
+    let page = Page::of_guide("restore");
     take_back_a_flush(site, &mut shell, &page);
 
     // Another machine has only the key and the remote. The old recorder goes on sending.
@@ -78,7 +79,9 @@ pub(super) fn take_back_a_flush_and_survive_the_site(site: &mut Site) {
     for name in ["backup.key", "bucket"] {
         symlink(shell.path(name), new_shell.path(name)).unwrap();
     }
-    new_shell.run_all(commands);
+    // `operations::two_sites` and `operations::deploy` run the steps that need a deployment.
+    let restore = page.section("Without one").commands().pop_back().unwrap();
+    new_shell.run(&restore.replace("prod/", ""));
     drop(recorder);
     assert_restored(site, &new);
     let restored_jobs = waiting_jobs(&mut new.connect_to(Home::Application("mail")));
@@ -101,8 +104,9 @@ fn take_back_a_flush(site: &Site, shell: &mut Shell<'_>, page: &Page) {
     wait_for_moment(shell, "past");
 
     // The moment before has a backlog without a gap, and the live queue gets none of it.
-    let mut commands = page.section("Somebody flushed a queue at 14:03").commands();
+    let mut commands = page.section("Somebody flushed a queue").commands();
     let restore = commands.pop_front().unwrap().replace("14:03", time.trim());
+    let restore = restore.replace("$HISTORY --identity prod/backup.key", "past");
     let old = Address::printed_in(&shell.run(&restore));
     let backlog = waiting_jobs(&mut site.production.connect_by(&old).unwrap());
     let last = *backlog.last().unwrap();

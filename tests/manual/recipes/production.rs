@@ -1,4 +1,4 @@
-//! The cluster of docs/guide/deploy.md and docs/guide/secure.md, started by their commands.
+//! The cluster of docs/reference/deployment.md and docs/guide/secure.md, started by their commands.
 //! It has a past: see [`Production::make_past`].
 //!
 //! It has a loopback network of its own, so it can use the ports of the pages:
@@ -90,7 +90,9 @@ impl Production {
         let mut production = Self { servers, nodes, tls, place };
 
         production.wait_until_settled();
-        production.shell().run_all(Page::of_guide("deploy").section("Start by hand").commands());
+        production
+            .shell()
+            .run_all(Page::of_reference("deployment").section("Start by hand").commands());
         production.make_past(&flags);
         production
     }
@@ -227,7 +229,7 @@ fn start_all(place: &Place, program: &'static str, port: u16, more_flags: &str) 
 
 fn launches(place: &Place, program: &'static str, port: u16, more_flags: &str) -> Vec<Launch> {
     let secure_flags = securing().next().unwrap();
-    let lines = Page::of_guide("deploy").section("Start by hand").text_in("");
+    let lines = Page::of_reference("deployment").section("Start by hand").text_in("");
     let prompt = format!("$ {program} ");
     let launch = |(machine, flags): (&str, &str)| {
         let all = format!("{flags} {secure_flags} {more_flags} --metrics-address {machine}");

@@ -1,4 +1,4 @@
-//! docs/guide/rewind.md: an application is rewound, reshaped and swapped.
+//! docs/guide/restore.md and rewind.md: an application is rewound, reshaped and swapped.
 
 use harness::addresses::Address;
 
@@ -15,10 +15,15 @@ pub(super) fn rewind_reshape_and_swap(site: &mut Site) {
 
     // Each command with what clients find after it. A closed application would let them wait.
     let found = ["good", "good", "bad", "bad", "bad", "bad", "bad", "new", "", "new"];
-    let commands = Page::of_guide("rewind").commands();
+    let release = Page::of_guide("restore").section("A release spoilt the data");
+    let mut commands = release.commands();
+    commands.insert(2, release.inline("kvclient app swap", "").to_owned());
+    commands.extend(Page::of_guide("rewind").commands());
     assert_eq!(commands.len(), found.len());
     for (command, expected) in commands.into_iter().zip(found) {
-        let command = command.replace("shop", "books").replace("past --at 14:02", "books.backup");
+        let command = command
+            .replace("shop", "books")
+            .replace("$HISTORY --identity prod/backup.key --at 14:02", "books.backup");
         let asks = ["--rewind", "app remove", "--spread"].iter().any(|it| command.contains(it));
         shell.run(&if asks { format!("{command} --yes") } else { command.clone() });
         assert!(expected.is_empty() || catalog() == expected, "{command}");

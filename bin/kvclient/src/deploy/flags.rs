@@ -34,7 +34,8 @@ pub(super) fn check(plan: &Plan) -> Result<(), String> {
 
 fn check_recorder(plan: &Plan) -> Result<(), String> {
     let login = settings::recorder_login_flags(plan);
-    let words = split(&format!("kvclient {login} {RECORDER_COMMAND} {}", plan.flags.recorder))?;
+    let flags = settings::recorder_flags(plan);
+    let words = split(&format!("kvclient {login} {RECORDER_COMMAND} {flags}"))?;
     let parsed = options::sort(words).and_then(Args::try_parse_from);
     match parsed {
         Ok(args) if args.app.is_some() => {

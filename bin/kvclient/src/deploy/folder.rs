@@ -15,6 +15,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use transfer::formats::part::Part;
 
+use super::history::{History, RemoteName};
 use super::plan::{Host, Machine, Plan};
 use super::{flags, settings};
 use crate::certificates::{Authority, Holder, LOOPBACK_NAMES};
@@ -34,6 +35,15 @@ const RIGHTS: [&str; 3] = ["read", "write", "admin"];
 
 /// The description of remotes. If the operator has one, the recorder's machine gets it.
 const RCLONE: &str = "rclone.conf";
+
+/// The secret key of the history. Of all machines, only the standby site's follower gets it (R216).
+const HISTORY_KEY: &str = "backup.key";
+
+/// The files that a machine has only while its site is a standby.
+const STANDBY_FILES: [&str; 3] = ["standby.conf", "promote.sh", HISTORY_KEY];
+
+/// The names of some files, with their texts.
+type Files = Vec<(&'static str, String)>;
 
 /// Who may read a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,23 +107,75 @@ impl Folder {
         plan.map_err(|why| format!("{}: {why}", path.display()))
     }
 
+    /// Returns the history at `remote`, for the key that the `plan` or the folder has, or else for
+    /// a new one. `rclone_config` replaces the folder's description of remotes.
+    pub(super) fn provide_history(
+        &self,
+        plan: &Plan,
+        remote: &RemoteName,
+        rclone_config: Option<&Path>,
+    ) -> Result<(History, Files), String> {
+        let path = rclone_config.map_or_else(|| self.root.join(RCLONE), Path::to_owned);
+        let remotes = read(&path).map_err(|why| {
+            format!("{why}; --rclone-config names the file that describes {remote}")
+        })?;
+        let heading = format!("[{}]", remote.section());
+        if !remotes.lines().any(|line| line.trim() == heading) {
+            return Err(format!(
+                "{} has no section {heading}, which {remote} needs",
+                path.display()
+            ));
+        }
+        let mut originals = vec![(RCLONE, remotes)];
+        let key_path = self.root.join(HISTORY_KEY);
+        let recipient = match &plan.history {
+            Some(history) => history.recipient.clone(),
+            None => {
+                let key = if key_path.exists() { read(&key_path)? } else { remote::new_key_file() };
+                let recipient = public_keys_in(&key, &key_path)?.pop().unwrap_or_default();
+                originals.push((HISTORY_KEY, key));
+                recipient
+            }
+        };
+        Ok((History { remote: remote.clone(), recipient }, originals))
+    }
+
+    /// Writes secret files at the top of the folder.
+    pub(super) fn write_originals(&self, files: &[(&'static str, String)]) -> Result<(), String> {
+        files.iter().try_for_each(|(name, text)| write(&self.root.join(name), text, Readers::Owner))
+    }
+
+    /// Returns the history's secret key, if it opens what the recorder sends.
+    fn read_history_key(&self, plan: &Plan) -> Result<String, String> {
+        let path = self.root.join(HISTORY_KEY);
+        let key =
+            read(&path).map_err(|why| format!("{why}; a standby site needs the history's key"))?;
+        let public_keys = public_keys_in(&key, &path)?;
+        if !plan.history.iter().all(|history| public_keys.contains(&history.recipient)) {
+            return Err(format!("{} is not the key of the recipient in {PLAN}", path.display()));
+        }
+        Ok(key)
+    }
+
     /// Writes the files that list all machines, and then the plan. `home` is the full path under
     /// which the operator will find the folder.
     pub(super) fn write_plan(&self, plan: &Plan, home: &Path) -> Result<(), String> {
         let authority = read(&self.root.join("ca.pem"))?;
         let json = serde_json::to_string_pretty(plan).map_err(|error| error.to_string())? + "\n";
-        for (name, text) in [
-            (OPERATOR, &*settings::operator(plan, home)),
-            ("haproxy/haproxy.cfg", &settings::haproxy(plan)),
-            ("haproxy/ringcask-ca.pem", &authority),
-            ("prometheus/prometheus.yml", &settings::prometheus(plan)),
-            ("prometheus/ringcask-alerts.yml", settings::ALERTS),
-            ("prometheus/ringcask-ca.pem", &authority),
-            (PLAN, &json),
-        ] {
-            write(&self.root.join(name), text, Readers::All)?;
+        let standby = plan.standby_site()?;
+        let mut files = vec![
+            ("prometheus/prometheus.yml".to_owned(), settings::prometheus(plan, standby.as_ref())),
+            ("prometheus/ringcask-alerts.yml".to_owned(), settings::ALERTS.to_owned()),
+            ("prometheus/ringcask-ca.pem".to_owned(), authority.clone()),
+        ];
+        for (prefix, site) in [("", Some(plan)), ("standby/", standby.as_ref())] {
+            let Some(site) = site else { continue };
+            files.push((format!("{prefix}{OPERATOR}"), settings::operator(site, home)));
+            files.push((format!("{prefix}haproxy/haproxy.cfg"), settings::haproxy(site)));
+            files.push((format!("{prefix}haproxy/ringcask-ca.pem"), authority.clone()));
         }
-        Ok(())
+        files.push((PLAN.to_owned(), json));
+        files.iter().try_for_each(|(name, text)| write(&self.root.join(name), text, Readers::All))
     }
 
     /// Checks that the servers would take the file of users, and let the operator and the recorder
@@ -151,11 +213,7 @@ impl Folder {
     }
 
     /// Returns what a machine's folder should have, besides its key and its certificate.
-    pub(super) fn files_for(
-        &self,
-        plan: &Plan,
-        machine: &Machine,
-    ) -> Result<Vec<(&'static str, String)>, String> {
+    pub(super) fn files_for(&self, plan: &Plan, machine: &Machine) -> Result<Files, String> {
         let copy = |name: &'static str| read(&self.root.join(name)).map(|text| (name, text));
         let (_, secret) = copy("secret")?;
         let own_secret = self.file_of(machine, "secret");
@@ -178,6 +236,13 @@ impl Folder {
                 files.push(copy(RCLONE)?);
             }
         }
+        if let Some(following) = &plan.following {
+            files.push(("standby.conf", settings::standby(following, &plan.recorder)));
+        }
+        if plan.is_follower(&machine.host) {
+            files.push(("promote.sh", include_str!("promote.sh").to_owned()));
+            files.push((HISTORY_KEY, self.read_history_key(plan)?));
+        }
         Ok(files)
     }
 
@@ -188,12 +253,18 @@ impl Folder {
             .all(|(name, text)| read(&self.file_of(machine, name)).is_ok_and(|it| it == *text))
     }
 
-    /// Writes `files` into a machine's folder.
+    /// Writes `files` into a machine's folder, and deletes those of a standby that it is no more.
     pub(super) fn update(
         &self,
         machine: &Machine,
         files: &[(&'static str, String)],
     ) -> Result<(), String> {
+        for name in STANDBY_FILES {
+            let path = self.file_of(machine, name);
+            if files.iter().all(|(kept, _)| *kept != name) && path.exists() {
+                fs::remove_file(&path).map_err(cannot("delete", &path))?;
+            }
+        }
         files
             .iter()
             .try_for_each(|(name, text)| write(&self.file_of(machine, name), text, Readers::Owner))
@@ -231,6 +302,10 @@ fn read(path: &Path) -> Result<String, String> {
 
 fn read_key(path: &Path) -> Result<KeyPair, String> {
     KeyPair::from_pem(&read(path)?).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+fn public_keys_in(key_file: &str, path: &Path) -> Result<Vec<String>, String> {
+    remote::public_keys_in(key_file).map_err(cannot("read the key in", path))
 }
 
 /// Writes a new random password, and returns it.

@@ -1,4 +1,5 @@
-//! What a deployment consists of: its machines, their roles, and its one address.
+//! What a deployment consists of: its machines, their roles, its one address, its remote, and its
+//! standby site.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,6 +10,9 @@ use cluster::lines::NODE_COUNT_MAX;
 use cluster::{Endpoint, Zone};
 use serde::{Deserialize, Serialize};
 use terminal::server_address::join;
+use units::{Bare, parse_duration};
+
+use super::history::{History, RemoteName};
 
 /// The nodes of the ECS: the fewest that outlive the loss of one. So many machines are needed too.
 const NODE_COUNT: usize = 3;
@@ -18,7 +22,9 @@ pub(super) const SERVER_PORT: u16 = 5153;
 pub(super) const PAGE_PORT: u16 = 8152;
 pub(super) const ECS_METRICS_PORT: u16 = 9152;
 pub(super) const SERVER_METRICS_PORT: u16 = 9153;
-const PORTS: [u16; 5] = [ECS_PORT, SERVER_PORT, PAGE_PORT, ECS_METRICS_PORT, SERVER_METRICS_PORT];
+pub(super) const STANDBY_METRICS_PORT: u16 = 9154;
+const PORTS: [u16; 6] =
+    [ECS_PORT, SERVER_PORT, PAGE_PORT, ECS_METRICS_PORT, SERVER_METRICS_PORT, STANDBY_METRICS_PORT];
 
 /// An IP address or a host name, in its usual spelling. It is safe as a file's name, and as a word
 /// of a shell or of any settings.
@@ -35,8 +41,9 @@ pub(super) struct Machine {
     pub(super) zone: Option<Zone>,
 }
 
-/// The content of `deployment.json`, which operators may edit.
-#[derive(Debug, Serialize, Deserialize)]
+/// The content of `deployment.json`, which operators may edit. Its first fields describe the site
+/// that serves.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Plan {
     pub(super) machines: Vec<Machine>,
@@ -49,10 +56,37 @@ pub(super) struct Plan {
     /// replaced, because clients may still use it.
     pub(super) certified_hosts: Vec<Host>,
     pub(super) flags: Flags,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) history: Option<History>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) standby: Option<Standby>,
+    /// Set in the plan that [`standby_site`](Self::standby_site) returns, which is never stored.
+    #[serde(skip)]
+    pub(super) following: Option<Following>,
+}
+
+/// The second site. The fields are those of a [`Plan`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Standby {
+    machines: Vec<Machine>,
+    nodes: Vec<Host>,
+    /// The machine that follows the history, and runs the recorder after a promotion.
+    recorder: Host,
+    one_address: Option<Endpoint>,
+    /// The `--delay` of the following.
+    delay: Option<String>,
+}
+
+/// What a standby site follows until it is promoted.
+#[derive(Clone, Debug)]
+pub(super) struct Following {
+    pub(super) remote: RemoteName,
+    pub(super) delay: Option<String>,
 }
 
 /// The operator's own flags for each kind of service.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Flags {
     pub(super) server: String,
@@ -148,12 +182,84 @@ impl Plan {
             one_address,
             certified_hosts: Vec::new(),
             flags: Flags { recorder: "--keep 7d".to_owned(), ..Flags::default() },
+            history: None,
+            standby: None,
+            following: None,
         };
         plan.checked()
     }
 
-    /// Returns the plan with its one address among the certified hosts, if its files would work.
-    pub(super) fn checked(mut self) -> Result<Self, String> {
+    /// Returns this plan's site as the standby of another.
+    pub(super) fn into_standby(self, delay: Option<String>) -> Standby {
+        let Self { machines, nodes, recorder, one_address, .. } = self;
+        Standby { machines, nodes, recorder, one_address, delay }
+    }
+
+    /// Returns the plan by which the standby site's files are written. These files also hold after
+    /// a promotion, so their recorder has a remote folder of its own (R216).
+    pub(super) fn standby_site(&self) -> Result<Option<Self>, String> {
+        let Some(Standby { machines, nodes, recorder, one_address, delay }) = self.standby.clone()
+        else {
+            return Ok(None);
+        };
+        let History { remote, recipient } = self.history.clone().ok_or(
+            "a standby site follows the history at a remote; `deploy renew --remote` names one",
+        )?;
+        Ok(Some(Self {
+            machines,
+            nodes,
+            recorder,
+            one_address,
+            certified_hosts: self.certified_hosts.clone(),
+            flags: self.flags.clone(),
+            history: Some(History { remote: remote.successor()?, recipient }),
+            standby: None,
+            following: Some(Following { remote, delay }),
+        }))
+    }
+
+    /// Returns the plans of the site that serves, and of the standby site if there is one.
+    pub(super) fn sites(&self) -> Result<Vec<Self>, String> {
+        Ok([self.clone()].into_iter().chain(self.standby_site()?).collect())
+    }
+
+    /// Returns the plan in which the site of `host` serves, and the other site is its standby.
+    pub(super) fn promoted_at(self, host: &Host) -> Result<Self, String> {
+        let standby = self.standby_site()?.ok_or("the deployment has no standby site")?;
+        if self.has(host) {
+            return Ok(self);
+        }
+        if !standby.has(host) {
+            return Err(format!("{host} is no machine of the deployment"));
+        }
+        let delay = standby.following.as_ref().and_then(|following| following.delay.clone());
+        Self { standby: Some(self.into_standby(delay)), following: None, ..standby }.checked()
+    }
+
+    /// Returns the plan with its one addresses among the certified hosts, if its files would work.
+    pub(super) fn checked(self) -> Result<Self, String> {
+        let mut plan = self.checked_site()?;
+        if let Some(history) = &plan.history {
+            history
+                .recipient
+                .parse::<remote::Recipient>()
+                .map_err(|why| format!("recipient: {why}"))?;
+            if ["--remote", "--recipient"].iter().any(|flag| plan.flags.recorder.contains(flag)) {
+                return Err("the deployment names the remote, so take --remote and --recipient out of flags.recorder. To keep that key, save it as backup.key in the folder".into());
+            }
+        }
+        let Some(standby) = plan.standby_site()? else { return Ok(plan) };
+        if let Some(host) = standby.hosts().find(|host| plan.has(host)) {
+            return Err(format!("{host} cannot be a machine of both sites"));
+        }
+        if let Some(delay) = standby.following.as_ref().and_then(|it| it.delay.as_ref()) {
+            parse_duration(delay, Bare::Seconds).map_err(|why| format!("the delay: {why}"))?;
+        }
+        plan.certified_hosts = standby.checked_site()?.certified_hosts;
+        Ok(plan)
+    }
+
+    fn checked_site(mut self) -> Result<Self, String> {
         for (index, host) in self.hosts().enumerate() {
             if self.hosts().take(index).any(|earlier| earlier == host) {
                 return Err(format!("{host} is a machine of the deployment already"));
@@ -214,6 +320,15 @@ impl Plan {
 
     pub(super) fn hosts(&self) -> impl Iterator<Item = &Host> {
         self.machines.iter().map(|machine| &machine.host)
+    }
+
+    pub(super) fn has(&self, host: &Host) -> bool {
+        self.hosts().any(|own| own == host)
+    }
+
+    /// Returns whether a machine follows the other site's history in place of running a server.
+    pub(super) fn is_follower(&self, host: &Host) -> bool {
+        self.following.is_some() && self.recorder == *host
     }
 
     pub(super) fn zone_count(&self) -> usize {

@@ -4,8 +4,10 @@
 use std::net::IpAddr;
 use std::path::Path;
 
+use super::history::History;
 use super::plan::{
-    ECS_METRICS_PORT, ECS_PORT, Host, Machine, PAGE_PORT, Plan, SERVER_METRICS_PORT, SERVER_PORT,
+    ECS_METRICS_PORT, ECS_PORT, Following, Host, Machine, PAGE_PORT, Plan, SERVER_METRICS_PORT,
+    SERVER_PORT, STANDBY_METRICS_PORT,
 };
 use super::steps::quoted;
 
@@ -47,17 +49,41 @@ pub(super) fn node_flags(plan: &Plan, machine: &Machine) -> String {
     let own = own_flags(machine, ECS_PORT, ECS_METRICS_PORT);
     let nodes = list(&plan.nodes, ECS_PORT);
     let more = &plan.flags.ecs;
-    format!("{own} --join {nodes} --page-port {PAGE_PORT} {SECURITY_FLAGS} {more}")
+    let awaits_data = if plan.following.is_some() { " --await-data" } else { "" };
+    format!("{own} --join {nodes} --page-port {PAGE_PORT}{awaits_data} {SECURITY_FLAGS} {more}")
 }
 
 /// Returns `recorder.conf`.
 pub(super) fn recorder(plan: &Plan) -> String {
     let login = recorder_login_flags(plan);
-    let flags = &plan.flags.recorder;
+    let flags = recorder_flags(plan);
     format!(
         "{GENERATED}\n\
          CLIENT_FLAGS=\"{login}\"\n\
          FLAGS=\"{flags}\"\n\
+         RCLONE_CONFIG=/etc/ringcask/rclone.conf\n"
+    )
+}
+
+/// Returns the flags that follow the recorder's command.
+pub(super) fn recorder_flags(plan: &Plan) -> String {
+    let own = &plan.flags.recorder;
+    match &plan.history {
+        Some(History { remote, recipient }) => {
+            format!("{own} --remote {remote} --recipient {recipient}")
+        }
+        None => own.clone(),
+    }
+}
+
+/// Returns `standby.conf`. Every machine of a standby site has it, because `install.sh` goes by it.
+pub(super) fn standby(following: &Following, follower: &Host) -> String {
+    let Following { remote, delay } = following;
+    let delay = delay.as_ref().map(|delay| format!(" --delay '{delay}'")).unwrap_or_default();
+    format!(
+        "{GENERATED}\n\
+         HISTORY={remote}\n\
+         FLAGS=\"--metrics-address {follower} --metrics-port {STANDBY_METRICS_PORT}{delay}\"\n\
          RCLONE_CONFIG=/etc/ringcask/rclone.conf\n"
     )
 }
@@ -78,13 +104,16 @@ pub(super) fn operator(plan: &Plan, home: &Path) -> String {
     let authority = quoted(&home.join("ca.pem"));
     let password = quoted(&home.join("admin.password"));
     let remotes = quoted(&home.join("rclone.conf"));
+    let history = plan.history.as_ref().map(|it| format!("export HISTORY={}\n", it.remote));
+    let history = history.unwrap_or_default();
     format!(
         "{GENERATED}\n\
          export RINGCASK_SERVERS='{servers}'\n\
          export RINGCASK_TLS_CA={authority}\n\
          export RINGCASK_USER=admin\n\
          export RINGCASK_PASSWORD=\"$(cat {password})\"\n\
-         [ ! -e {remotes} ] || export RCLONE_CONFIG={remotes}\n"
+         [ ! -e {remotes} ] || export RCLONE_CONFIG={remotes}\n\
+         {history}"
     )
 }
 
@@ -134,25 +163,37 @@ listen ringcask
 }
 
 /// Returns Prometheus's settings. Its paths are relative to the file.
-pub(super) fn prometheus(plan: &Plan) -> String {
-    let nodes = plan.nodes.iter().map(|host| host.at(ECS_METRICS_PORT));
-    let servers = plan.hosts().map(|host| host.at(SERVER_METRICS_PORT));
+pub(super) fn prometheus(plan: &Plan, standby: Option<&Plan>) -> String {
+    const TLS: &str = "    scheme: https\n    tls_config: {ca_file: ringcask-ca.pem}\n";
+    // A cluster that is not founded would set off the other alerts, so only `up` is kept of it.
+    const ONLY_UP: &str =
+        "    metric_relabel_configs: [{source_labels: [__name__], regex: .*, action: drop}]\n";
+
+    let mut text = format!("{GENERATED}\nrule_files: [ringcask-alerts.yml]\nscrape_configs:\n");
+    text += &job("ringcask", TLS, metrics_addresses(plan));
+    if let Some(standby) = standby {
+        text += &job("ringcask-standby", "", [standby.recorder.at(STANDBY_METRICS_PORT)]);
+        let options = format!("{TLS}{ONLY_UP}");
+        text += &job("ringcask-standby-cluster", &options, metrics_addresses(standby));
+    }
+    text
+}
+
+fn job(name: &str, options: &str, targets: impl IntoIterator<Item = String>) -> String {
     let mut text = format!(
-        "{GENERATED}
-rule_files: [ringcask-alerts.yml]
-scrape_configs:
-  - job_name: ringcask
-    scrape_interval: 15s
-    scheme: https
-    tls_config: {{ca_file: ringcask-ca.pem}}
-    static_configs:
-      - targets:
-"
+        "  - job_name: {name}\n    scrape_interval: 15s\n{options}    static_configs:\n      - targets:\n"
     );
-    for target in nodes.chain(servers) {
+    for target in targets {
         text += &format!("          - \"{target}\"\n");
     }
     text
+}
+
+/// Returns where a site's nodes and running servers have their metrics.
+fn metrics_addresses(plan: &Plan) -> impl Iterator<Item = String> {
+    let nodes = plan.nodes.iter().map(|host| host.at(ECS_METRICS_PORT));
+    let servers = plan.hosts().filter(|host| !plan.is_follower(host));
+    nodes.chain(servers.map(|host| host.at(SERVER_METRICS_PORT)))
 }
 
 /// Returns the flags that say where a process of this machine is.

@@ -9,25 +9,21 @@ use crate::local::caller;
 
 /// Returns the steps that set up all machines.
 pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
-    let mut lines = vec!["1. Install the package on each machine, and copy its folder:".to_owned()];
+    let rclone = plan.history.as_ref().map(|_| format!(" and rclone on {},", plan.recorder));
+    let rclone = rclone.unwrap_or_default();
+    let mut lines =
+        vec![format!("1. Install the package on each machine,{rclone} and copy its folder:")];
     lines.extend(plan.hosts().flat_map(|host| copy(folder, host)));
     lines.extend(advice_on_names(&plan.machines));
 
     // A server's start returns only when the ECS answers, which waits for all its nodes.
     lines.push("2. Start the services. They wait for each other:".to_owned());
-    for host in plan.hosts() {
-        let node = if plan.nodes.contains(host) { "ringcask-ecs " } else { "" };
-        lines.push(start(host, &format!("--no-block {node}ringcask-server@main")));
-    }
-    lines.push("3. Wait for the cluster, and start the recorder of its history. If the whole site was lost, restore its old history before the last command:".to_owned());
-    lines.push(format!("    . {}", quoted(&Path::new(".").join(folder).join("operator.env"))));
-    lines.push("    kvclient cluster health --wait 60".to_owned());
+    lines.extend(plan.hosts().map(|host| start_services(plan, host)));
+    lines.push("3. Wait for the cluster, and start the recorder of its history:".to_owned());
+    lines.extend(await_health(folder));
     lines.push(start(&plan.recorder, "ringcask-recorder"));
 
-    let place = match &plan.one_address {
-        Some(address) => format!("at {address}"),
-        None => format!("beside each application, which then connects to {LOCAL_PROXY}"),
-    };
+    let place = proxy_place(plan);
     let [haproxy, prometheus, authority] =
         ["haproxy", "prometheus", "ca.pem"].map(|name| quoted(&folder.join(name)));
     lines.push(format!("4. Run HAProxy {place}, with the files of {haproxy} in /etc/haproxy."));
@@ -36,6 +32,88 @@ pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
         "6. Run `kvclient app add` for each new application, and give it {authority}."
     ));
     lines.join("\n")
+}
+
+/// Returns the steps that set up one machine of a site again.
+pub(super) fn for_one(folder: &Path, site: &Plan, host: &Host) -> String {
+    let mut lines = vec!["1. Install the package on the machine, and copy its folder:".to_owned()];
+    lines.extend(copy(folder, host));
+    lines.push("2. Start its services. They fetch their data by themselves:".to_owned());
+    lines.push(start_services(site, host));
+    if site.recorder == *host && site.following.is_none() {
+        lines.push(start(host, "ringcask-recorder"));
+    }
+    lines.join("\n")
+}
+
+/// Returns the steps that set up a standby site.
+pub(super) fn for_standby(folder: &Path, site: &Plan) -> String {
+    let mut lines = vec![format!(
+        "1. Install the package on each machine, and rclone on {}. Copy each machine's folder:",
+        site.recorder
+    )];
+    lines.extend(site.hosts().flat_map(|host| copy(folder, host)));
+    lines.extend(advice_on_names(&site.machines));
+    lines.push("2. Start the services. They serve no client until the promotion:".to_owned());
+    lines.extend(site.hosts().map(|host| start_services(site, host)));
+    let haproxy = quoted(&folder.join("standby/haproxy"));
+    let place = proxy_place(site);
+    lines.push(format!("3. Run HAProxy {place}, with the files of {haproxy} in /etc/haproxy."));
+    lines.push(format!("4. {}", copy_alerts(folder)));
+    lines.push(how_to_promote(site));
+    lines.join("\n")
+}
+
+/// Returns the steps that make the `old` site the standby of the promoted one.
+pub(super) fn after_promotion(folder: &Path, promoted: &Plan, old: &Plan) -> String {
+    let mut lines =
+        vec!["1. Check that the promoted site serves. Go on only if it does:".to_owned()];
+    lines.extend(await_health(folder));
+    lines.push("2. Copy its machines' folders, which takes the history's secret key from them. Nothing needs a restart:".to_owned());
+    lines.extend(promoted.hosts().flat_map(|host| copy(folder, host)));
+    lines.push("3. When the old site's machines run, make them the standby. This stops their services, and sets their data aside:".to_owned());
+    for host in old.hosts() {
+        let [send, install] = copy(folder, host);
+        lines.extend([send, install + " --retire"]);
+    }
+    lines.push("4. Start their services, when all of them have taken step 3:".to_owned());
+    lines.extend(old.hosts().map(|host| start_services(old, host)));
+    lines.push(format!("5. {}", copy_alerts(folder)));
+    lines.push(how_to_promote(old));
+    lines.join("\n")
+}
+
+fn how_to_promote(site: &Plan) -> String {
+    let is_delayed = site.following.as_ref().is_some_and(|following| following.delay.is_some());
+    let time = if is_delayed { " --at TIME" } else { "" };
+    let command = format!("ssh -t {} sudo sh /etc/ringcask/promote.sh{time}", site.recorder);
+    format!("Nothing is promoted by itself. On the day, run `{command}`.")
+}
+
+fn copy_alerts(folder: &Path) -> String {
+    let prometheus = quoted(&folder.join("prometheus"));
+    format!(
+        "Copy the files of {prometheus} again, and reload Prometheus, so that it watches the standby site."
+    )
+}
+
+fn await_health(folder: &Path) -> [String; 2] {
+    let variables = quoted(&Path::new(".").join(folder).join("operator.env"));
+    [format!("    . {variables}"), "    kvclient cluster health --wait 60".to_owned()]
+}
+
+fn proxy_place(site: &Plan) -> String {
+    match &site.one_address {
+        Some(address) => format!("at {address}"),
+        None => format!("beside each application, which then connects to {LOCAL_PROXY}"),
+    }
+}
+
+/// Returns the command that starts a machine's node, and its server or its follower.
+fn start_services(site: &Plan, host: &Host) -> String {
+    let node = if site.nodes.contains(host) { "ringcask-ecs " } else { "" };
+    let main = if site.is_follower(host) { "ringcask-standby" } else { "ringcask-server@main" };
+    start(host, &format!("--no-block {node}{main}"))
 }
 
 pub(super) fn after_add(folder: &Path, machines: &[Machine]) -> String {
@@ -49,12 +127,13 @@ pub(super) fn after_add(folder: &Path, machines: &[Machine]) -> String {
     lines.join("\n")
 }
 
-pub(super) fn after_renew(folder: &Path, plan: &Plan) -> String {
+pub(super) fn after_renew(folder: &Path, plan: &Plan, standby: Option<&Plan>) -> String {
     let mut lines = vec![
         "The new certificates hold for a year, and clients keep their ca.pem. Copy each machine's folder:"
             .to_owned(),
     ];
-    lines.extend(plan.hosts().flat_map(|host| copy(folder, host)));
+    let hosts = plan.hosts().chain(standby.into_iter().flat_map(Plan::hosts));
+    lines.extend(hosts.flat_map(|host| copy(folder, host)));
     // A recorder with its old flags may lack its remote, and nothing would tell.
     lines.push("Restart the recorder, so that it has its present flags:".to_owned());
     for verb in ["enable", "restart"] {
