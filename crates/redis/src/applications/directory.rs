@@ -1,11 +1,11 @@
-//! The applications as this server has last read them (R117).
+//! This server's cached copy of the applications (R117).
 //!
-//! Logins go by this copy, so they work while the ECS is down, and while the slot of the stored
-//! settings has no primary. The thread `evict` renews it at least twice a second.
+//! Logins use this copy, so they work while the ECS is down, and while the slot that stores the
+//! settings lacks a primary. The thread `evict` refreshes the copy at least twice a second.
 //!
-//! Until its first read a server is not ready. It holds an application's login for 4 s, and then
-//! closes the connection with `LOADING`. Client libraries retry after that, and would take most
-//! other errors for a wrong password.
+//! A server is not ready until it has read the settings once. Until then, an application's login
+//! waits for up to 4 s, and the server then closes the connection with `LOADING`. Client libraries
+//! retry after that error, but would mistake most others for a wrong password.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,19 +24,21 @@ use crate::call::CallContext;
 use crate::pubsub::space::OwnChannels;
 use crate::shared::Shared;
 
-/// How long the first plain clients of a server wait until it has read the settings (R104).
+/// How long the first clients without an application wait for the server to read the settings
+/// (R104).
 const FIRST_READ_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A server's applications, and their connections.
 #[derive(Debug, Default)]
 pub struct Directory {
     state: Mutex<State>,
-    /// Rings after each read.
+    /// Notified after each read of the settings.
     read: Condvar,
     pub(super) endings: Endings,
-    /// Rises whenever `known` changes, so that connections notice that without a lock.
+    /// Incremented whenever `known` changes, so that connections can detect a change without a
+    /// lock.
     version: AtomicU64,
-    /// When the first client has asked for the settings.
+    /// When the first client began to wait for the settings.
     first_wait_at: OnceLock<Instant>,
 }
 
@@ -47,7 +49,7 @@ struct State {
     known: Arc<Known>,
 }
 
-/// An application as it was in one revision of the settings.
+/// A snapshot of an application at one revision of the settings.
 #[derive(Debug)]
 pub(super) struct Admitted {
     pub(super) application: Arc<LocalApplication>,
@@ -74,23 +76,23 @@ impl State {
 #[derive(Debug, Default)]
 pub(crate) struct Known {
     by_name: BTreeMap<String, Arc<LocalApplication>>,
-    /// By each of their stored databases, with the first of these.
+    /// Maps each stored database to its application's stored database 0, and to the application.
     by_database: BTreeMap<u8, (u8, Arc<LocalApplication>)>,
     own_channels: OwnChannels,
 }
 
 impl Known {
-    /// Returns the application that has a stored database.
+    /// Returns the application that owns a stored database.
     pub(crate) fn of_database(&self, database: u8) -> Option<&Arc<LocalApplication>> {
         self.by_database.get(&database).map(|(_, application)| application)
     }
 
-    /// Returns the stored database 0 of the application that has a stored database.
+    /// Returns the stored database 0 of the application that owns `database`.
     pub(crate) fn home_of(&self, database: u8) -> Option<u8> {
         self.by_database.get(&database).map(|(home, _)| *home)
     }
 
-    /// Returns the databases that their applications no longer have in a `newer` revision.
+    /// Returns the databases that their applications no longer own in the `newer` revision.
     fn given_up_in(&self, newer: &Self) -> impl Iterator<Item = u8> {
         self.by_database.iter().filter_map(|(database, (_, old))| {
             let is_kept = newer.of_database(*database).is_some_and(|new| Arc::ptr_eq(old, new));
@@ -107,7 +109,8 @@ impl Known {
             })
     }
 
-    /// Returns the applications in new settings. Those that go on keep what this server has for them.
+    /// Returns the applications in new settings. An application whose identity is unchanged keeps
+    /// its local state.
     fn renewed(&self, settings: &Settings, own_channels: OwnChannels, shared: &Shared) -> Self {
         let mut new = Self { own_channels, ..Self::default() };
         for (name, entry) in &settings.applications {
@@ -145,38 +148,38 @@ impl Directory {
         self.version.load(Ordering::Acquire)
     }
 
-    /// Returns all applications, in the order of their names.
+    /// Returns all applications, sorted by name.
     pub fn all(&self) -> Vec<Arc<LocalApplication>> {
         self.lock().known.by_name.values().cloned().collect()
     }
 
-    /// Returns how many applications there are.
+    /// Returns the number of applications.
     pub(super) fn count(&self) -> usize {
         self.lock().known.by_name.len()
     }
 
-    /// Returns the application of this name.
+    /// Returns the application with this name.
     pub fn by_name(&self, name: &str) -> Option<Arc<LocalApplication>> {
         self.lock().known.by_name.get(name).cloned()
     }
 
-    /// Returns the application that has a stored database.
+    /// Returns the application that owns a stored database.
     pub fn of_database(&self, database: u8) -> Option<Arc<LocalApplication>> {
         self.lock().known.of_database(database).cloned()
     }
 
-    /// Returns the stored database 0 of the application that has a stored database.
+    /// Returns the stored database 0 of the application that owns `database`.
     pub fn home_of(&self, database: u8) -> Option<u8> {
         self.lock().known.home_of(database)
     }
 
-    /// Returns which plain databases share their channels.
+    /// Returns which of the shared databases use common channels.
     pub fn own_channels(&self) -> OwnChannels {
         self.lock().known.own_channels
     }
 
-    /// Returns the newest revision of the settings that no connection of this server outlasts;
-    /// `None` until the server has read them.
+    /// Returns the newest revision of the settings for which all revoked connections are closed;
+    /// `None` until the server has read the settings.
     pub fn confirmed_revision(&self) -> Option<u64> {
         let state = self.lock();
         let revision = state.logins.confirmed_revision()?;
@@ -188,7 +191,7 @@ impl Directory {
         self.lock().logins.highest_revision()
     }
 
-    /// Returns whether a connection is left that has missed the fence (R177).
+    /// Returns whether a connection that the fence has revoked is still open (R177).
     pub(super) fn is_behind_fence(&self) -> bool {
         let state = self.lock();
         state.logins.is_behind_fence() || state.visitors.is_behind_fence()
@@ -209,7 +212,7 @@ impl Directory {
         self.lock().visitors.leave(visitor);
     }
 
-    /// Returns whether any of these databases belongs to an entry that is newer than a revision.
+    /// Returns whether any of these databases belongs to an entry that is newer than `revision`.
     pub(crate) fn has_newer_owner(&self, databases: Databases, revision: u64) -> bool {
         let state = self.lock();
         databases.iter().any(|database| state.logins.has_newer_owner(database, revision))
@@ -222,20 +225,20 @@ impl Directory {
             && self.lock().logins.is_outdated(cx.numbering, cx.settings_revision)
     }
 
-    /// Waits a moment until a server that has just started has read the settings (R104).
+    /// Waits briefly until a newly started server has read the settings (R104).
     pub fn await_first_read(&self) {
         let waited = self.first_wait_at.get_or_init(Instant::now).elapsed();
         self.is_read_within(FIRST_READ_WAIT_MAX.saturating_sub(waited));
     }
 
-    /// Waits at most for `limit` until the server has read the settings. Returns whether it has.
+    /// Waits up to `limit` for the first read of the settings. Returns `false` on timeout.
     pub(super) fn is_read_within(&self, limit: Duration) -> bool {
         let waited = self.read.wait_timeout_while(self.lock(), limit, |it| !it.was_read());
         waited.unwrap_or_else(PoisonError::into_inner).0.was_read()
     }
 
-    /// Waits at most for `limit` while a password is that of a closed application, or the server is
-    /// behind the fence.
+    /// Waits up to `limit` while the application with this password digest is closed, or the server
+    /// is behind the fence.
     pub(super) fn await_opening(&self, digest: &str, limit: Duration) {
         let is_closed = |state: &mut State| {
             let grant = state.logins.grant_for(digest);
@@ -245,30 +248,30 @@ impl Directory {
         drop(self.read.wait_timeout_while(self.lock(), limit, is_closed));
     }
 
-    /// Returns the grant that a password gives, by its digest.
+    /// Returns the grant for the password with this digest.
     pub(super) fn grant_for(&self, digest: &str) -> Option<Grant> {
         self.lock().logins.grant_for(digest)
     }
 
-    /// Lets a connection use an application, unless the grant no longer holds. Returns the
-    /// application, with its entry at that time.
+    /// Admits a connection to an application, and returns the application with its current entry.
+    /// Returns `None` if the grant is no longer valid.
     pub(super) fn open(&self, id: ConnectionId, grant: Grant) -> Option<Admitted> {
         let mut state = self.lock();
         let admitted = state.find(&grant.name)?;
         state.logins.open(id, grant).then_some(admitted)
     }
 
-    /// Returns an application with its present entry.
+    /// Returns an application with its current entry.
     pub(super) fn find(&self, name: &str) -> Option<Admitted> {
         self.lock().find(name)
     }
 
-    /// Notes that a connection has left its application.
+    /// Records that a connection has left its application.
     pub(super) fn close(&self, id: ConnectionId) {
         self.lock().logins.close(id);
     }
 
-    /// Returns how many connections have logged in with the password of each digest.
+    /// Returns, for each digest, the number of connections that logged in with that password.
     pub(crate) fn password_counts(&self, digests: &[Arg<'_>]) -> Vec<usize> {
         let state = self.lock();
         digests.iter().map(|it| state.logins.count_with(&String::from_utf8_lossy(it))).collect()

@@ -17,11 +17,11 @@ use applications::site::Visitor;
 use crate::connection::clients::{ClientInfo, Endpoints};
 use crate::shared::Shared;
 
-/// How long connections may take to send their last replies. A change waits 10 s for them, and a
-/// worker has 3 s of that.
+/// How long connections may take to send their last replies. A change of the settings waits 10 s
+/// for the connections to close, and a worker may use 3 s of that to record its last job.
 const LAST_REPLIES_MAX: Duration = Duration::from_secs(5);
 
-/// The connections that are being ended.
+/// The connections that are being closed.
 #[derive(Debug, Default)]
 pub(super) struct Endings {
     batches: Mutex<Vec<Batch>>,
@@ -83,15 +83,16 @@ impl Shared {
         self.applications.endings.lock().push(batch);
     }
 
-    /// Takes the next step with the connections that must end. Returns whether any is left, and the
-    /// caller must then call again soon.
+    /// Advances the closing of revoked connections by one step. Returns `true` if any remain open,
+    /// in which case the caller must call again soon.
     pub fn end_connections(&self, now: Instant) -> bool {
         let mut batches = self.applications.endings.lock();
         batches.retain_mut(|batch| self.advance(batch, now));
         !batches.is_empty()
     }
 
-    /// Takes the next step with a batch. Returns whether any of its connections is left.
+    /// Advances the closing of a batch by one step. Returns whether any of its connections remain
+    /// open.
     fn advance(&self, batch: &mut Batch, now: Instant) -> bool {
         let left: Vec<_> = batch.clients.iter().filter_map(|id| self.clients.get(*id)).collect();
         let is_late = batch.told_at.is_some_and(|at| now >= at + LAST_REPLIES_MAX);
@@ -102,7 +103,8 @@ impl Shared {
             self.blocked.lock().ending.retain(|id| !batch.clients.contains(id));
             return false;
         }
-        // Behind the fence no worker can record its job, and all other clients wait for it (R177).
+        // Do not wait for workers while the server is behind the fence: they cannot record their
+        // jobs, and all other clients are blocked until these connections close (R177).
         if batch.told_at.is_some()
             || self.applications.is_behind_fence()
             || !left.iter().any(|client| self.has_open_pop(client, now))
@@ -114,9 +116,11 @@ impl Shared {
         true
     }
 
-    /// Returns whether a client's pop is under way, or it may still be recording its job.
+    /// Returns whether a client is blocked in a pop, or may still be recording the job that it
+    /// popped.
     fn has_open_pop(&self, client: &ClientInfo, now: Instant) -> bool {
-        // A client notes its pop before it leaves its place, so none slips between the two checks.
+        // A client records its pop before it stops waiting, so one of the two checks sees every
+        // pop.
         let is_waiting = self.blocked.lock().alarms.contains_key(&client.id);
         is_waiting || client.last_pop.may_be_unrecorded(now)
     }

@@ -1,4 +1,4 @@
-//! What one server keeps for an application, for as long as that exists.
+//! One server's state for an application. The state lives as long as the application.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,16 +13,16 @@ use crate::functions::KnownCatalog;
 use crate::script::cache::ScriptCache;
 use crate::shared::Shared;
 
-/// Least time between two warnings that an application lacks a database. Its clients may try often.
+/// Minimum interval between warnings that an application lacks a database. Clients may retry often.
 const WARNING_EVERY: Duration = Duration::from_secs(60);
 
-/// An application at this server.
+/// This server's state for one application.
 #[derive(Debug)]
 pub struct LocalApplication {
-    /// Its name.
+    /// The application's name.
     pub name: String,
     entry: RwLock<Arc<Application>>,
-    /// Since when this server has seen it closed. The entry has no time.
+    /// When this server first saw the application closed. The stored entry records no time.
     closed_at: Mutex<Option<Instant>>,
     pub(crate) scripts: ScriptCache,
     pub(crate) functions: KnownCatalog,
@@ -47,7 +47,7 @@ impl LocalApplication {
         }
     }
 
-    /// Returns its entry, as this server has last read it.
+    /// Returns the application's entry in the settings, as of this server's last read.
     pub fn entry(&self) -> Arc<Application> {
         Arc::clone(&self.entry.read().unwrap_or_else(PoisonError::into_inner))
     }
@@ -58,12 +58,12 @@ impl LocalApplication {
         *self.entry.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(entry.clone());
     }
 
-    /// Returns for how long this server has seen it closed; `None` if it is open.
+    /// Returns how long this server has seen the application closed; `None` if it is open.
     pub fn closed_for(&self) -> Option<Duration> {
         self.closed_at.lock().unwrap_or_else(PoisonError::into_inner).map(|at| at.elapsed())
     }
 
-    /// Returns how many connections it has at this server.
+    /// Returns the number of the application's connections to this server.
     pub fn connection_count(&self) -> usize {
         self.connection_count.load(Relaxed)
     }

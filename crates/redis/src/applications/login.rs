@@ -1,17 +1,18 @@
-//! Lets a connection enter and leave an application (R118, R119, R121).
+//! Moves a connection into and out of an application (R118, R119, R121).
 //!
-//! Whenever its application changes, a connection ends all by which it could hear of the old one's
-//! keys, and selects the new one's database 0. A first login repeats the connection's `SELECT`.
+//! When a connection changes its application, it drops its subscriptions, watches and tracking,
+//! which could reveal the old application's keys. It then selects the new application's database 0.
+//! A first login replays the connection's last `SELECT`.
 //!
-//! The user's name may be absent, `default`, or the application's. A wrong password counts in
-//! `logins_refused`, and is logged at most every 10 s. It takes no hash, so it does not count
-//! against its address in the queue for hashes.
+//! The user name may be absent, `default`, or the application's name. A wrong password counts in
+//! `logins_refused`, and is logged at most every 10 s. The check needs no slow password hash, so a
+//! failure does not count against the client's address in the hashing queue.
 //!
-//! A password in the shape of an application's never goes to the file of users. After it has
-//! failed, or after an application's `RESET`, commands get `NOAUTH` until a login. `HELLO … AUTH`
-//! counts as `AUTH`. Where any password would do, one that contains `rca_` in any letter case fails
-//! too. A user of the file whose own password contains `rca_` still logs in, but `kvclient passwd`
-//! sets no such password.
+//! A password in the format of an application's password is never checked against the users file.
+//! After such a login fails, or after `RESET` in an application, commands get `NOAUTH` until the
+//! next login. `HELLO … AUTH` counts as `AUTH`. Even a login that would accept any password refuses
+//! one that contains `rca_`, in any letter case. A user in the users file whose password contains
+//! `rca_` can still log in, but `kvclient passwd` sets no such password.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -36,26 +37,28 @@ use crate::shared::Shared;
 /// How long a login waits for a server's first read of the settings. Most clients wait 5 s or more.
 const LOGIN_WAIT_MAX: Duration = Duration::from_secs(4);
 
-/// The error for a login that has waited so long in vain. Clients know `LOADING` as a reason to retry.
+/// The error for a login whose wait timed out. Clients treat `LOADING` as a reason to retry.
 const SETTINGS_UNREAD: &str =
     "LOADING this server cannot read the settings of applications yet; try again";
 
-/// A connection's place in an application. The server confirms no change that takes it away until
-/// this is dropped (R117).
+/// A connection's membership in an application. The server does not confirm a change that revokes
+/// the membership until this value is dropped (R117).
 #[derive(Debug)]
 pub(crate) struct Membership {
     shared: Arc<Shared>,
     connection: ConnectionId,
-    /// The application, with the entry by which the connection goes.
+    /// The application, and the revision of its entry that the connection uses.
     admitted: Admitted,
-    /// The digest of the password that the client has shown; `None` for an administrator.
+    /// The digest of the client's password; `None` for an administrator.
     digest: Option<String>,
-    /// `None` for an administrator, and at the port that is only a Sentinel.
+    /// The connection's part of the connection quota. `None` for an administrator, and on the
+    /// Sentinel-only port.
     place: Option<Place>,
 }
 
 impl Membership {
-    /// Opens a grant, unless it no longer holds. The connection must have no other membership.
+    /// Creates a membership, unless the grant is no longer valid. The connection must hold no other
+    /// membership.
     pub(crate) fn open(
         shared: &Arc<Shared>,
         connection: ConnectionId,
@@ -67,15 +70,16 @@ impl Membership {
         Some(Self { shared: Arc::clone(shared), connection, admitted, digest, place: None })
     }
 
-    /// Replaces the grant by another one for the same application, unless that no longer holds.
+    /// Switches to another grant for the same application. Returns `false` if that grant is no
+    /// longer valid.
     fn renew(&mut self, grant: Grant) -> bool {
         self.digest.clone_from(&grant.digest);
         let admitted = self.shared.applications.open(self.connection, grant);
         admitted.map(|admitted| self.admitted = admitted).is_some()
     }
 
-    /// Returns what the connection may do; `None` if the entry is damaged. An administrator is
-    /// denied no command, or nobody could flush or restore the application (R161).
+    /// Returns the connection's permissions; `None` if the entry is damaged. Denied commands do not
+    /// apply to an administrator, or nobody could flush or restore the application (R161).
     fn rights(&self) -> Option<ApplicationRights<'_>> {
         let entry = &self.admitted.entry;
         Some(ApplicationRights {
@@ -94,19 +98,19 @@ impl Drop for Membership {
 }
 
 impl Session {
-    /// Returns its application; `None` for a plain connection.
+    /// Returns the connection's application, if it has logged in to one.
     #[inline]
     pub(crate) fn application(&self) -> Option<&Arc<LocalApplication>> {
         self.membership.as_ref().map(|membership| &membership.admitted.application)
     }
 
-    /// Returns the name under which its application's libraries are stored.
+    /// Returns the name under which the application's function libraries are stored.
     pub(crate) fn libraries_name(&self) -> Option<&str> {
         let Admitted { application, entry, .. } = &self.membership.as_ref()?.admitted;
         Some(entry.libraries_name(&application.name))
     }
 
-    /// Returns the scripts that its client can name.
+    /// Returns the script cache that this connection uses.
     #[inline]
     pub(crate) fn scripts(&self) -> &ScriptCache {
         self.application().map_or(&self.shared.scripts, |application| &application.scripts)
@@ -117,7 +121,7 @@ impl Session {
     }
 
     /// Returns whether a queued `AUTH` or `HELLO` could move the connection into or out of an
-    /// application. The commands behind it would then have the wrong databases.
+    /// application. The commands queued after that login would then use the wrong databases.
     pub(crate) fn may_change_application(&self, call: &Call<'_>) -> bool {
         let args = call.args_from(1);
         let is_login =
@@ -148,11 +152,11 @@ impl Session {
         outcome
     }
 
-    /// Enters the application of a right password, or else waits for its opening.
+    /// Enters the application after a correct password, or waits for it to open if it is closed.
     fn enter_or_wait(&mut self, grant: Grant) -> Outcome<()> {
         let selection = self.selection;
         let Err(failure) = self.enter_application(grant.clone()) else { return Ok(()) };
-        // It may have been opened again meanwhile. The first command finds that out.
+        // The application may have reopened meanwhile. The first command checks that.
         let directory = &self.shared.applications;
         let digest = grant.digest.filter(|digest| directory.grant_for(digest).is_some());
         match directory.by_name(&grant.name).zip(digest) {
@@ -164,8 +168,8 @@ impl Session {
         }
     }
 
-    /// Notes the words of a login that has failed or could not be read. If they were meant for an
-    /// application, the connection must log in again.
+    /// Inspects the arguments of a login that failed or could not be parsed. If they were meant for
+    /// an application, the connection must log in again.
     pub(crate) fn note_failed_login(&mut self, words: &[&[u8]]) {
         let directory = &self.shared.applications;
         let is_name = |word| str::from_utf8(word).is_ok_and(|it| directory.by_name(it).is_some());
@@ -175,7 +179,7 @@ impl Session {
         }
     }
 
-    /// Takes away all permissions until the next login, which repeats the last `SELECT`.
+    /// Revokes all permissions until the next login, which replays the last `SELECT`.
     pub(super) fn lock_out(&mut self) {
         let selection = self.selection;
         self.login.lock_out();
@@ -189,13 +193,15 @@ impl Session {
         Err(WRONG_PASSWORD.into())
     }
 
-    /// Makes it a connection of an application. Every way into one passes here.
+    /// Moves the connection into an application. Every path into an application calls this
+    /// function.
     pub(crate) fn enter_application(&mut self, grant: Grant) -> Outcome<()> {
         let has_password = grant.digest.is_some();
         let connection = self.connection_id();
         let is_inside = self.application().is_some_and(|own| own.name == grant.name);
 
-        // A second login to the same application changes only the password that it depends on.
+        // A second login to the same application only changes which password the connection depends
+        // on.
         let is_admitted = if is_inside {
             self.membership.as_mut().is_some_and(|membership| membership.renew(grant))
         } else {
@@ -241,7 +247,8 @@ impl Session {
         self.set_numbering(rights.numbering);
     }
 
-    /// Turns the connection away if the application has its share of connections (R123).
+    /// Counts the connection against the application's connection quota, or refuses it if the quota
+    /// is used up (R123).
     fn count_for_share(&mut self, application: &Arc<LocalApplication>) -> Outcome<()> {
         if self.membership.as_ref().is_some_and(|membership| membership.place.is_some()) {
             return Ok(());
@@ -253,7 +260,7 @@ impl Session {
         Ok(())
     }
 
-    /// Makes it a plain connection again, if it is an application's. The caller changes its login.
+    /// Removes the connection from its application, if any. The caller must update the login.
     pub(crate) fn leave_application(&mut self) {
         self.awaited_opening = None;
         if self.membership.is_some() {
@@ -264,7 +271,8 @@ impl Session {
         }
     }
 
-    /// Ends its subscriptions, watches and tracking, and selects database 0 of a numbering.
+    /// Ends the connection's subscriptions, watches and tracking, and selects database 0 of
+    /// `numbering`.
     fn begin_anew(&mut self, numbering: Numbering) {
         self.end_listening();
         self.queue.end_watches();
@@ -280,7 +288,8 @@ impl Session {
         self.follow_login();
     }
 
-    /// Takes over the changes of channels and of its application. Call it when requests arrive.
+    /// Picks up changes to the channel settings and to the connection's application. Call this when
+    /// requests arrive.
     #[inline]
     pub fn follow_directory(&mut self) {
         let version = self.shared.applications.version();
@@ -295,8 +304,9 @@ impl Session {
         self.cx.own_channels = self.shared.applications.own_channels();
         let Some(Membership { admitted, digest, .. }) = &mut self.membership else { return };
         let Some(newer) = self.shared.applications.find(&admitted.application.name) else { return };
-        // A connection that has lost its entry's id, a database or its password is being ended. It
-        // keeps its permissions, and the old revision by which primaries refuse its requests.
+        // If the entry's id changed, or the connection lost a database or its password, the
+        // connection is being closed. It keeps its permissions and its old revision, for which
+        // primaries refuse its requests.
         let is_kept = newer.entry.id == admitted.entry.id
             && newer.entry.databases.starts_with(&admitted.entry.databases)
             && digest.iter().all(|own| newer.entry.digests().any(|it| it == own));

@@ -1,8 +1,8 @@
-//! Gives each application a Redis of its own inside this server (R116 to R127).
+//! Gives each application (tenant) an isolated Redis inside this server (R116 to R127).
 //!
-//! The crate `applications` decides, and this folder runs it. A connection that has logged in with
-//! an application's password gets its numbering of databases, its scripts and its functions. The
-//! commands then keep to those.
+//! The crate `applications` makes the decisions, and this folder executes them. A connection that
+//! logs in with an application's password gets that application's database numbering, scripts and
+//! functions. Its commands can reach no others.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -15,10 +15,11 @@
 //! | `selection` | keeps a connection out of the databases that it has not asked for |
 //! | `shares` | holds an application to its shares of connections, disk and memory |
 //!
-//! **Owns** this server's copy of the applications, and which connection belongs to which.
+//! **Owns** this server's copy of the applications, and the record of each connection's
+//! application.
 //!
-//! **May call** `connection/` for the session, `functions/`, `pubsub/` and `script/` for what each
-//! application has of its own, and `base/`. It waits through `host/`.
+//! **May call** `connection/` for the session, `functions/`, `pubsub/` and `script/` for each
+//! application's private state, and `base/`. Waits go through `host/`.
 
 mod directory;
 mod endings;

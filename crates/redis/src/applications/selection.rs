@@ -1,17 +1,17 @@
-//! Keeps an application's connection out of every database that it has not asked for (R119).
+//! Keeps an application's connection out of every database that its client has not selected (R119).
 //!
-//! Some clients ignore the reply to `SELECT`. Laravel selects database 1 for its cache, and clears
-//! that with `FLUSHDB`, while its jobs are in database 0.
+//! Some clients ignore the reply to `SELECT`. Laravel selects database 1 for its cache and clears
+//! the cache with `FLUSHDB`, while it keeps its jobs in database 0.
 //!
 //! | a `SELECT` | then |
 //! |---|---|
 //! | is refused | the connection has no database until another succeeds |
-//! | comes before the login | the login repeats it |
+//! | comes before the login | the login replays the `SELECT` |
 //! | is refused in `MULTI` | the transaction is aborted, and the connection keeps its database |
 //! | is refused in a script | nothing changes, because a script's `SELECT` ends with the script |
 //!
-//! A user with `db=` or `deny=` has no database after a refused `SELECT` either. Any other plain
-//! connection keeps its database, as in Redis.
+//! A user with `db=` or `deny=` also loses its database after a refused `SELECT`. Any other
+//! connection without an application keeps its database, as in Redis.
 
 use crate::base::failure::{Failure, NO_SUCH_DATABASE, Outcome};
 use crate::base::flag::Flag;
@@ -22,14 +22,15 @@ use crate::connection::session::Session;
 /// The last `SELECT` of a connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Selection {
-    /// The client's number of the database; `None` if no application can have such a database.
+    /// The database number that the client sent; `None` if the number is invalid in every
+    /// application.
     number: Option<u8>,
-    /// Whether it has left the connection without a database.
+    /// Whether the `SELECT` was refused and left the connection without a database.
     is_refused: bool,
 }
 
 impl Selection {
-    /// That of a connection which has sent no `SELECT`.
+    /// The selection of a connection that has sent no `SELECT`.
     pub(crate) const FIRST: Self = Self { number: Some(0), is_refused: false };
 }
 
@@ -59,8 +60,8 @@ impl Session {
         Ok(())
     }
 
-    /// Notes a command that was refused before it ran. `call` is `None` if it has too few or too
-    /// many arguments. A `SELECT` before the login counts after it.
+    /// Records a `SELECT` that was refused before it ran, so that one sent before the login takes
+    /// effect after the login. `call` is `None` if the number of arguments was wrong.
     pub(crate) fn note_rejection(&mut self, command: &'static Command, call: Option<&Call<'_>>) {
         if command.is(Flag::Selects) && !self.queue.takes(command) {
             let is_refused = self.has_limited_databases();
@@ -68,12 +69,12 @@ impl Session {
         }
     }
 
-    /// Returns whether a `SELECT` can be refused here that a Redis would take.
+    /// Returns whether this connection can be refused a `SELECT` that Redis would accept.
     fn has_limited_databases(&self) -> bool {
         self.application().is_some() || self.login.is_restricted()
     }
 
-    /// Repeats the last `SELECT` in the application that the connection has just entered.
+    /// Replays the last `SELECT` in the application that the connection has just entered.
     pub(super) fn select_again(&mut self) {
         let number = self.selection.number;
         let database = number.and_then(|number| self.cx.numbering.stored(number));
@@ -91,7 +92,7 @@ impl Session {
         if is_queued_select && self.application().is_some() {
             return self.database_for(call).map(drop);
         }
-        // A queued `SELECT` holds for the commands that are queued behind it.
+        // A queued `SELECT` applies to the commands that are queued after it.
         let lacks_database = self.selection.is_refused && self.queue.database.is_none();
         if lacks_database && needs_database(call) {
             return Err(self.no_database());
@@ -120,7 +121,8 @@ impl Session {
         }
     }
 
-    /// Returns how to add a database, if the connection's application lacks it and can have it.
+    /// Returns advice on how to add a database, if the number is valid and the connection's
+    /// application lacks that database.
     fn advice_for(&self, number: Option<u8>) -> Option<String> {
         let missing = number.filter(|number| *number >= self.cx.numbering.count())?;
         Some(self.application()?.advice_for(missing))

@@ -1,7 +1,8 @@
-//! Holds an application to its shares of this server's connections, disk and memory for keys (R123).
+//! Enforces an application's quotas (*shares*) of this server's connections, disk and key memory
+//! (R123).
 //!
-//! The crate `applications` has the formula. The space of scripts and the memory of connections
-//! apply it themselves, in `script/cache.rs` and `memory_limits.rs`.
+//! The crate `applications` defines the formula. `script/cache.rs` applies it to loaded scripts,
+//! and `memory_limits.rs` to the memory of connections.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,21 +18,22 @@ use crate::base::memory_limits::ClientBudget;
 use crate::connection::session::Session;
 use crate::shared::Shared;
 
-/// Least time between two warnings of a kind about one application. It may stay at its share for days.
+/// Minimum interval between warnings of one kind about one application. An application may stay at
+/// its quota for days.
 const WARNING_EVERY: Duration = Duration::from_secs(60);
 
-/// What an application uses of this server.
+/// An application's resource usage on this server.
 #[derive(Debug, Default)]
 pub(super) struct Usage {
-    /// The connections that have a [`Place`].
+    /// The number of connections that hold a [`Place`].
     place_count: AtomicU64,
-    /// What the last round of eviction has found, if the space for keys is divided.
+    /// The disk and memory quotas from the last eviction round; `None` if no such quotas apply.
     keys: Mutex<Option<KeyShares>>,
     warned_of_logins_at: Mutex<Option<Instant>>,
     warned_of_writes_at: Mutex<Option<Instant>>,
 }
 
-/// A connection's part of its application's share, until this is dropped.
+/// A guard that counts one connection against its application's quota until dropped.
 #[derive(Debug)]
 pub(super) struct Place(Arc<LocalApplication>);
 
@@ -45,7 +47,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns whether a warning is due, and notes that it is given.
+/// Returns whether a warning is due, and if so restarts the interval.
 fn take_warning(warned_at: &Mutex<Option<Instant>>) -> bool {
     let mut warned_at = lock(warned_at);
     let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARNING_EVERY);
@@ -56,15 +58,16 @@ fn take_warning(warned_at: &Mutex<Option<Instant>>) -> bool {
 }
 
 impl Session {
-    /// Returns the budget for what the connection holds between its commands.
+    /// Returns the budget for the memory that the connection holds between commands.
     pub(crate) fn client_budget(&self) -> Arc<ClientBudget> {
         Arc::clone(self.application().map_or(&self.shared.client_budget, |it| &it.client_budget))
     }
 
-    /// Counts the connection for an application, unless that has its share of connections.
+    /// Counts the connection against an application's quota. Returns `None` if the quota is used
+    /// up.
     pub(super) fn take_place(&self, application: &Arc<LocalApplication>) -> Option<Place> {
         let port = self.registration.info.endpoints.local.port();
-        // The port counts this connection as open already.
+        // The port's count of open connections already includes this one.
         let free_count = self.shared.connection_room(Some(port)).free_count.saturating_add(1);
         let share_with = |held_count| Share::of_connections(held_count, free_count as u64);
         let one_more = |held_count| share_with(held_count).admits(1).then_some(held_count + 1);
@@ -84,7 +87,8 @@ impl Session {
 }
 
 impl LocalApplication {
-    /// Returns its share of connections at a port that can take `free_count` more.
+    /// Returns the application's connection quota on a port that can accept `free_count` more
+    /// connections.
     pub(crate) fn connection_share(&self, free_count: usize) -> Share {
         Share::of_connections(self.usage.place_count.load(Relaxed), free_count as u64)
     }
@@ -109,9 +113,9 @@ impl LocalApplication {
 }
 
 impl Shared {
-    /// Returns what an application holds of this server, and what it may hold.
+    /// Returns an application's usage and quotas on this server.
     pub fn shares_of(&self, application: &LocalApplication) -> Shares {
-        // Rounds may have ended with the last but one application.
+        // Eviction rounds may stop when only one application is left, so `usage.keys` may be stale.
         let keys =
             if self.applications.count() > 1 { *lock(&application.usage.keys) } else { None };
         Shares {
@@ -123,8 +127,8 @@ impl Shared {
         }
     }
 
-    /// Divides the disk and the memory that this server has measured. Returns the applications that
-    /// have more than their shares.
+    /// Divides this server's measured disk and memory into quotas. Returns the applications that
+    /// exceed theirs.
     pub fn divide_space(&self, settings: &Settings, holdings: &Holdings) -> Vec<Overrun> {
         let spaces = KeySpaces::new(settings, holdings);
         let mut overruns = Vec::new();

@@ -1,7 +1,8 @@
-//! Lets a connection log in to a closed application, and wait for its opening (R157).
+//! Lets a connection log in to a closed application, and wait until the application opens (R157).
 //!
-//! Client libraries take a refused login for a wrong password, and give up. So the login succeeds.
-//! The connection has no database and no permission until the opening, and delays no confirmation.
+//! Client libraries mistake a refused login for a wrong password, and give up. So the login
+//! succeeds. Until the application opens, the connection gets no database and no permission, and
+//! does not delay the confirmation of a change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::base::flag::Flag;
 use crate::connection::session::Session;
 use crate::host::Connection;
 
-/// How long a command waits for the opening. Most clients wait 5 s or more for a reply.
+/// How long a command waits for its application to open. Most clients wait 5 s or more for a reply.
 const OPENING_WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// A login to an application that was closed.
@@ -24,12 +25,12 @@ const OPENING_WAIT_MAX: Duration = Duration::from_secs(4);
 pub(crate) struct AwaitedOpening {
     application: Arc<LocalApplication>,
     digest: String,
-    /// The connection counts for its application's share meanwhile.
+    /// Counts the waiting connection against its application's quota.
     place: Option<Place>,
 }
 
 impl Session {
-    /// Returns whether the client has yet to show a password.
+    /// Returns whether the client must still send a password.
     #[must_use]
     pub fn needs_login(&self) -> bool {
         self.login.is_pending() && self.awaited_opening.is_none()
@@ -41,7 +42,7 @@ impl Session {
         awaited.and_then(|it| it.application.entry().numbering()).unwrap_or(self.cx.numbering)
     }
 
-    /// Takes the password of a closed application.
+    /// Accepts a login to a closed application.
     pub(super) fn log_in_to_closed(
         &mut self,
         application: Arc<LocalApplication>,
@@ -57,10 +58,10 @@ impl Session {
         Ok(())
     }
 
-    /// Enters the awaited application before a command that needs a login.
+    /// Waits for the application to open and enters it, before a command that needs a login.
     ///
-    /// After an error the connection is closed. Otherwise the rest of a pipeline could run without
-    /// its `MULTI` or `SELECT`.
+    /// An error closes the connection. Otherwise the rest of a pipeline could run without its
+    /// `MULTI` or `SELECT`.
     #[cold]
     pub(crate) fn await_opening(
         &mut self,
@@ -80,14 +81,15 @@ impl Session {
         self.cx.now_ms =
             connection.wait(&mut || directory.await_opening(&digest, OPENING_WAIT_MAX));
         drop(place);
-        // If the password is gone, the command needs another login.
+        // If the password was removed, the command needs another login.
         let Some(grant) = directory.grant_for(&digest) else { return Ok(()) };
         if self.enter_application(grant).is_err() {
             self.is_closing = true;
             let name = &application.name;
             return Err(format!("LOADING the application {name} is closed; try again").into());
         }
-        // A change of form has pinned or spread its new databases meanwhile.
+        // A change of placement may have given the application new pinned or spread databases
+        // meanwhile.
         self.follow_forms(connection.servers().pinned());
         self.follow_directory();
         Ok(())
