@@ -1,13 +1,15 @@
-//! The further names of an index (R174). They are part of its definition, so they go wherever that
-//! goes, and end with it. A name of a database belongs to one index, as its own or as an alias.
+//! Aliases: the alternative names of an index (R174). They are part of the index's definition, so
+//! they are copied and dropped with it. Within a database, each name or alias identifies one index.
 //!
-//! Where a definition is a list of words, its aliases precede the arguments of `FT.CREATE`:
+//! When a definition is encoded as a list of words, the aliases precede the arguments of
+//! `FT.CREATE`:
 //!
 //! ```text
 //! [ ALIASES count alias … ] argument …
 //! ```
 //!
-//! No such option exists, so a version without aliases refuses the definition.
+//! `FT.CREATE` accepts no such option, so a version that does not support aliases refuses the
+//! definition.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +18,7 @@ const MARK: &[u8] = b"ALIASES";
 /// The aliases of one index.
 pub type Aliases = BTreeSet<Vec<u8>>;
 
-/// Returns aliases and arguments as one list of words.
+/// Encodes aliases and arguments as one list of words.
 pub(super) fn join(aliases: &Aliases, args: &[Vec<u8>]) -> Vec<Vec<u8>> {
     let mut words = Vec::new();
     if !aliases.is_empty() {
@@ -26,7 +28,7 @@ pub(super) fn join(aliases: &Aliases, args: &[Vec<u8>]) -> Vec<Vec<u8>> {
     words
 }
 
-/// Returns the aliases and the arguments in a list of words.
+/// Splits a list of words into aliases and arguments.
 pub(super) fn split<'w>(words: &'w [&'w [u8]]) -> (Aliases, &'w [&'w [u8]]) {
     let parts = || {
         let [MARK, count, rest @ ..] = words else { return None };

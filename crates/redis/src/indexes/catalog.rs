@@ -1,12 +1,12 @@
-//! The definitions of all indexes (R174). They are system keys of one slot:
+//! The definitions of all indexes (R174). They are stored in system keys that share one slot:
 //!
 //! | key | value |
 //! |---|---|
 //! | `i` | the version: a random number, and the databases with indexes as a mask, both in hex |
 //! | `{i}N` | the definitions of stored database `N`, as an array of RESP: `{ [ id, name, argument … ] } …` |
 //!
-//! The arguments are the [aliases], and those of `FT.CREATE` and each `FT.ALTER`. A change writes
-//! the version and one database together.
+//! The arguments consist of the [aliases], and the arguments of `FT.CREATE` and of each `FT.ALTER`.
+//! A change atomically writes the version and one database's definitions.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -26,23 +26,23 @@ pub(super) const VERSION_KEY: &[u8] = b"i";
 
 const UNREADABLE: &str = "ERR the stored definitions of indexes cannot be read";
 
-/// The schema of a definition with a flaw.
+/// The placeholder schema of a definition that cannot be parsed.
 const UNUSED_SCHEMA: [&[u8]; 3] = [b"SCHEMA", b"unused", b"TAG"];
 
-/// What `FT.CREATE` and later commands have said of an index.
+/// An index's definition, as `FT.CREATE` and later commands have set it.
 #[derive(Clone, Debug)]
 pub struct Definition {
-    /// A random number. An index that is dropped and created again has another.
+    /// A random id. An index that is dropped and created again gets a new one.
     pub id: u64,
-    /// The stored number of its database.
+    /// The stored number of the index's database.
     pub database: u8,
-    /// Its name in that database.
+    /// The index's name in that database.
     pub name: Vec<u8>,
-    /// Its further names.
+    /// The index's alternative names.
     pub aliases: Aliases,
-    /// The arguments behind the name.
+    /// The arguments after the name.
     pub args: Vec<Vec<u8>>,
-    /// What these mean, unless there is a flaw.
+    /// The parsed arguments, or a placeholder if `flaw` is set.
     pub schema: Arc<Schema>,
     /// Why this version cannot parse the stored arguments. Such an index is listed, saved and
     /// dropped like any other, but is never built.
@@ -50,7 +50,7 @@ pub struct Definition {
 }
 
 impl Definition {
-    /// Returns whether this is its name or one of its aliases.
+    /// Returns whether `name` is the index's name or one of its aliases.
     pub(crate) fn is_called(&self, name: &[u8]) -> bool {
         self.name == name || self.aliases.contains(name)
     }
@@ -58,7 +58,7 @@ impl Definition {
     /// Checks that the index can be built and searched.
     ///
     /// # Errors
-    /// It has a flaw.
+    /// The stored arguments cannot be parsed.
     pub fn check(&self) -> Outcome<()> {
         let Some(flaw) = &self.flaw else { return Ok(()) };
         let name = self.name.escape_ascii();
@@ -70,31 +70,31 @@ impl Definition {
 /// All definitions.
 #[derive(Debug, Default)]
 pub struct Catalog {
-    /// The value of the version's key; `None` if there never was an index.
+    /// The value of the version key; `None` if no index was ever created.
     pub(super) version: Option<Vec<u8>>,
     /// The definitions of all databases.
     pub definitions: Vec<Arc<Definition>>,
 }
 
-/// The catalog that this server has read last.
+/// This server's cached catalog.
 #[derive(Debug, Default)]
 pub struct KnownIndexes {
     catalog: Mutex<Arc<Catalog>>,
     read_turn: MemoryTurn,
 }
 
-/// Returns the system key with the definitions of a stored database.
+/// Returns the system key that holds a stored database's definitions.
 #[must_use]
 pub fn definitions_key(database: u8) -> Vec<u8> {
     format!("{{i}}{database}").into_bytes()
 }
 
-/// Returns a new version for a catalog in which these databases have indexes.
+/// Returns a new catalog version. `databases` is the mask of the databases with indexes.
 pub(super) fn new_version(databases: u64) -> Vec<u8> {
     format!("{:032x} {databases:x}", fastrand::u128(..)).into_bytes()
 }
 
-/// Returns the databases that have indexes by a version.
+/// Returns the mask of the databases with indexes, as a catalog version records it.
 pub(super) fn databases_of(version: Option<&[u8]>) -> Outcome<u64> {
     let Some(version) = version else { return Ok(0) };
     let mask = str::from_utf8(version).ok().and_then(|text| text.split(' ').nth(1));
@@ -119,7 +119,7 @@ pub(super) fn to_stored(definitions: &[Arc<Definition>]) -> Vec<u8> {
     bytes
 }
 
-/// Returns the strings of an array that has nothing else.
+/// Returns the items of an array, if all are bulk strings.
 pub(super) fn strings_in<'r>(reply: &Reply<'r>) -> Option<Vec<&'r [u8]>> {
     let Reply::Array(items) = reply else { return None };
     items.iter().map(|item| if let Reply::Bulk(it) = item { Some(*it) } else { None }).collect()
@@ -161,13 +161,14 @@ impl Catalog {
 }
 
 impl KnownIndexes {
-    /// Returns this server's copy. It is never older than one that was returned before.
+    /// Returns the cached catalog. A later call never returns an older one.
     #[must_use]
     pub fn get(&self) -> Arc<Catalog> {
         Arc::clone(&self.catalog.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Returns the cluster's present catalog. Unless that has changed, it reads only the version.
+    /// Returns the cluster's current catalog. Reads only the version if the cached catalog is still
+    /// valid.
     ///
     /// # Errors
     /// The system keys cannot be read.
@@ -179,13 +180,14 @@ impl KnownIndexes {
         if let Some(known) = known_as(&read(VERSION_KEY)?) {
             return Ok(known);
         }
-        // The version is read again within the turn, so that no older catalog replaces a newer one.
+        // Read the version again while holding the turn, so that no older catalog replaces a newer
+        // one.
         let _turn = self.read_turn.take();
         let version = read(VERSION_KEY)?;
         if let Some(known) = known_as(&version) {
             return Ok(known);
         }
-        // A definition that is newer than the version does no harm: the next read finds it again.
+        // A definition that is newer than the version does no harm: the next read reloads it.
         let mut definitions = Vec::new();
         for database in databases_in(databases_of(version.as_deref())?) {
             if let Some(stored) = read(&definitions_key(database))? {

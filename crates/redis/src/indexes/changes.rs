@@ -10,10 +10,10 @@ use crate::call::CallContext;
 use crate::connection::session::Context;
 use crate::system_keys;
 
-/// Most indexes of a database. Each write of a server is compared with all of them.
+/// Maximum number of indexes in a database. A server checks each write against all of them.
 const COUNT_MAX: usize = 256;
 
-/// Most bytes of a database's definitions. Each server has them in memory.
+/// Maximum size of a database's definitions. Every server keeps them in memory.
 const LEN_MAX: usize = 256 << 10;
 
 /// Changes the definitions of a stored database, unless `change` fails.

@@ -1,8 +1,9 @@
-//! Decides how much memory each try of a search may use, and what it claims for that (R78).
+//! Decides how much memory each try of a search may use, and how much the try must reserve (R78).
 //!
-//! Nobody knows what a search needs before its hits are read. So the first try has only a little
-//! memory, and claims none. Each try that lacks memory is repeated with a larger claim, and the last
-//! has a request's limit. No try waits for memory while it holds any.
+//! A search's memory need is unknown until its hits are read. So the first try gets a small
+//! allowance, and reserves nothing. A try that runs out of memory is repeated with a larger
+//! reservation (*claim*), and the last try gets the full limit of a request. No try waits for
+//! memory while it holds any.
 
 use search::Part;
 
@@ -10,24 +11,27 @@ use super::searching::failure_of;
 use crate::base::failure::Outcome;
 use crate::base::memory_limits::{REPLY_LEN_MAX, lone_request_len_max};
 
-/// Most memory of a first try, as of any read without a claim.
+/// Memory limit of a first try. The same limit applies to any read without a claim.
 const UNCLAIMED_LEN_MAX: usize = 1 << 20;
 
-/// A first try has at most this part of a request's limit, so that many fit into a small server.
+/// A first try gets at most `1 / UNCLAIMED_PART` of a request's limit, so that many fit into a
+/// small server.
 const UNCLAIMED_PART: usize = 64;
 
-/// Each try has so many times the memory of the one before, whose work is lost.
+/// Each try gets this many times the memory of the previous try, whose work is lost.
 const GROWTH_FACTOR: usize = 8;
 
-/// All claims together have this part of a request's limit, so a larger claim excludes no more.
+/// All claims together may hold `1 / CLAIMS_PART` of a request's limit. A claim of that size
+/// already excludes all others, so a larger one would gain nothing.
 const CLAIMS_PART: usize = 2;
 
-/// The memory of one try.
+/// The memory allowance of one try.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SearchMemory {
-    /// What all primaries together may use. `None` if each may use a request's limit.
+    /// The limit for all primaries together. `None` if each primary may use the full limit of a
+    /// request.
     pub(super) len_max: Option<usize>,
-    /// What the try must claim first.
+    /// The bytes that the try must reserve before it starts.
     pub(super) claimed_len: usize,
 }
 
@@ -37,7 +41,7 @@ impl SearchMemory {
         Self { len_max: Some(len_max), claimed_len: 0 }
     }
 
-    /// Returns the memory of the next try, unless this was the last.
+    /// Returns the allowance of the next try; `None` after the last.
     fn next(self, request_len_max: usize) -> Option<Self> {
         let len = self.len_max?.saturating_mul(GROWTH_FACTOR);
         let claimed_len = len.min(request_len_max.min(REPLY_LEN_MAX) / CLAIMS_PART);
@@ -45,7 +49,7 @@ impl SearchMemory {
     }
 }
 
-/// Calls `search` with more and more memory, until that is enough or all there is.
+/// Calls `search` with a growing allowance, until the allowance suffices or reaches the limit.
 pub(super) fn with_enough_memory(
     mut search: impl FnMut(SearchMemory) -> Outcome<Part>,
 ) -> Outcome<Part> {

@@ -1,4 +1,5 @@
-//! Reads a hash or a JSON document for an index: from a server's records, or from a run's changes.
+//! Reads a hash or a JSON document for an index, either from a server's records or from the
+//! uncommitted writes of a transaction or script.
 
 use collections::Keys;
 use collections::collection::{Collection, Database, Head, Kind};
@@ -8,26 +9,26 @@ use search::{Body, Document};
 use crate::base::failure::Outcome;
 use crate::call::CallContext;
 
-/// What an index wants of its keys.
+/// Reads the parts of a key that an index needs.
 #[derive(Clone, Copy, Debug)]
 pub struct DocumentReader<'a> {
-    /// The database, and the time by which fields expire.
+    /// The database, and the current time for the expiry of fields.
     pub cx: &'a CallContext,
     /// The type of the keys that are documents.
     pub key_type: KeyType,
-    /// The fields of a hash. `None` means all.
+    /// The hash fields to read. `None` means all.
     pub fields: Option<&'a [&'a [u8]]>,
 }
 
-/// Returns whether a value is the head of a collection that has further records.
+/// Returns whether a value is the head of a collection that stores its elements in further records.
 #[must_use]
 pub fn has_pages(value: &[u8]) -> bool {
     names::PagesId::in_head(value).is_some()
 }
 
 impl DocumentReader<'_> {
-    /// Returns the document of a key whose record has `value`, unless that is of another type. The
-    /// caller knows its version and its expiry.
+    /// Reads the document of `key`, whose record holds `value`. Returns `None` if the key is of
+    /// another type. The caller fills in the document's version and expiry.
     ///
     /// # Errors
     /// A page of a hash cannot be read, or `keys` refuses the memory.

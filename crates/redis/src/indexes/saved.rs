@@ -1,7 +1,7 @@
-//! A definition as backups, histories and moves carry it (R174).
+//! An index definition in the portable form that backups, histories and migrations use (R174).
 //!
-//! It travels among the sources of its owner's libraries of functions, so it goes wherever these go.
-//! No library begins like it:
+//! The definition is stored among the sources of its owner's function libraries, so it is copied
+//! wherever they are. Its first line distinguishes it from any library:
 //!
 //! ```text
 //! "#!index\n"  an array of RESP: [ the owner's number of the database, name, aliases and arguments … ]
@@ -15,27 +15,27 @@ use super::catalog::{Definition, from_stored, strings_in};
 
 const MARK: &[u8] = b"#!index\n";
 
-/// The definition of an index, apart from any cluster.
+/// An index definition that is independent of any cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SavedIndex {
-    /// What its owner calls its database.
+    /// The database's number, in the numbering of the database's owner.
     pub database: u8,
-    /// Its name.
+    /// The index's name.
     pub name: Vec<u8>,
-    /// Its further names.
+    /// The index's alternative names.
     pub aliases: Aliases,
-    /// The arguments of `FT.CREATE` behind the name.
+    /// The arguments of `FT.CREATE` after the name.
     pub args: Vec<Vec<u8>>,
 }
 
 impl SavedIndex {
-    /// Returns a definition whose owner calls its database `database`.
+    /// Converts a stored definition. `database` is the number that the owner uses for the database.
     pub(crate) fn of(definition: Definition, database: u8) -> Self {
         let Definition { name, aliases, args, .. } = definition;
         Self { database, name, aliases, args }
     }
 
-    /// Returns the index with these [words](Self::to_words).
+    /// Builds a definition from its [words](Self::to_words).
     #[must_use]
     pub fn from_words(database: u8, name: &[u8], words: &[&[u8]]) -> Self {
         let (aliases, args) = aliases::split(words);
@@ -43,25 +43,26 @@ impl SavedIndex {
         Self { database, name: name.to_vec(), aliases, args }
     }
 
-    /// Returns its aliases and its arguments as one list.
+    /// Returns the aliases and the arguments as one list.
     #[must_use]
     pub fn to_words(&self) -> Vec<Vec<u8>> {
         aliases::join(&self.aliases, &self.args)
     }
 
-    /// Returns whether this is its name or one of its aliases.
+    /// Returns whether `name` is the index's name or one of its aliases.
     #[must_use]
     pub fn is_called(&self, name: &[u8]) -> bool {
         self.name == name || self.aliases.contains(name)
     }
 
-    /// Returns its name and its aliases.
+    /// Returns the index's name and aliases.
     pub fn names(&self) -> impl Iterator<Item = &Vec<u8>> {
         [&self.name].into_iter().chain(&self.aliases)
     }
 
-    /// Returns those in the value of a [`definitions_key`](super::definitions_key), unless it is
-    /// damaged. Their owner calls that database `database`.
+    /// Decodes the definitions in the value of a [`definitions_key`](super::definitions_key);
+    /// `None` if the value is damaged. `database` is the number that the owner uses for that
+    /// database.
     #[must_use]
     pub fn all_in(value: &[u8], database: u8) -> Option<Vec<Self>> {
         let definitions = from_stored(database, value)?.into_iter();
@@ -71,13 +72,13 @@ impl SavedIndex {
     /// Checks the arguments, as `FT.CREATE` does.
     ///
     /// # Errors
-    /// They are no definition.
+    /// The arguments do not form a valid definition.
     pub fn check(&self) -> search::Result<()> {
         let args: Vec<&[u8]> = self.args.iter().map(Vec::as_slice).collect();
         Schema::parse(&args).map(drop)
     }
 
-    /// Returns it in the place of a library's source.
+    /// Encodes the definition for storage among the sources of function libraries.
     #[must_use]
     pub fn to_source(&self) -> Vec<u8> {
         let mut source = MARK.to_vec();
@@ -90,7 +91,7 @@ impl SavedIndex {
         source
     }
 
-    /// Returns the one that a source stands for, unless that is a library.
+    /// Decodes the definition in `source`; `None` if `source` holds none, as for a real library.
     #[must_use]
     pub fn in_source(source: &[u8]) -> Option<Self> {
         let (reply, _) = read_reply(source.strip_prefix(MARK)?).ok()??;

@@ -1,7 +1,7 @@
-//! A search as its client's server runs it (R176).
+//! The part of a search that runs on the client's server (R176).
 //!
-//! One primary that has all slots answers at once. Otherwise a search that needs scores takes two
-//! rounds: the first sums the counts of BM25, and the second brings them to each primary.
+//! If one primary holds all slots, a search takes one round. Otherwise a search that needs scores
+//! takes two: the first sums the BM25 statistics, and the second sends the sums to each primary.
 
 use std::sync::Arc;
 
@@ -19,18 +19,19 @@ use crate::host::IndexQuestion;
 use crate::queries::{Inquiry, OwnIndex, RunView};
 use crate::run_state::keyspace::Keyspace;
 
-/// A client's search, for an index that exists.
+/// A client's parsed search of an existing index.
 pub(crate) struct ParsedSearch<'a> {
     pub(crate) definition: Arc<Definition>,
     pub(crate) request: Request,
-    /// The arguments behind the index's name.
+    /// The arguments after the index's name.
     args: Vec<&'a [u8]>,
     now_ms: u64,
-    /// Whether it also finds the keys that its user may not read. No reply may show them then.
+    /// Whether the search also matches keys that its user may not read. The reply must not reveal
+    /// such keys.
     pub(crate) is_unrestricted: bool,
 }
 
-/// Returns the reply to an error of the crate `search`.
+/// Converts an error of the crate `search` into an error reply.
 #[must_use]
 pub fn failure_of(error: &search::Error) -> Failure {
     let code = match error {
@@ -42,7 +43,7 @@ pub fn failure_of(error: &search::Error) -> Failure {
 }
 
 impl<'a> ParsedSearch<'a> {
-    /// Parses the arguments behind an index's name.
+    /// Parses the arguments after an index's name.
     pub(crate) fn new(
         definition: Arc<Definition>,
         args: Vec<&'a [u8]>,
@@ -53,8 +54,8 @@ impl<'a> ParsedSearch<'a> {
         Ok(Self { definition, request, args, now_ms, is_unrestricted: false })
     }
 
-    /// Returns the whole answer outside of a request. The connection claims the memory, and runs
-    /// its command again if it must wait for that.
+    /// Runs the search outside a transaction or script, and returns the merged result. The
+    /// connection reserves the memory, and reruns its command if it must wait for the reservation.
     pub(crate) fn run_on_connection(&self, cx: &mut Context<'_>) -> Outcome<Part> {
         with_enough_memory(|memory| {
             cx.reserve(memory.claimed_len)?;
@@ -62,13 +63,14 @@ impl<'a> ParsedSearch<'a> {
         })
     }
 
-    /// Returns the whole answer of a search for a few keys without content, which needs no claim.
+    /// Runs a search that returns only a few keys without content, and so needs no memory
+    /// reservation.
     pub(crate) fn run_unclaimed(&self, cx: &Inquiry<'_>) -> Outcome<Part> {
         self.run(None, None, cx)
     }
 
-    /// Returns the whole answer in a transaction or a script, whose own changes replace what the
-    /// servers have (R88).
+    /// Runs the search inside a transaction or script, and returns the merged result. The request's
+    /// uncommitted writes override the servers' copies of those keys (R88).
     pub(crate) fn run_in_request(
         &self,
         view: &mut RunView<'_>,
@@ -89,7 +91,8 @@ impl<'a> ParsedSearch<'a> {
         answer
     }
 
-    /// Reads the documents of the keys that a run has written since its last search.
+    /// Adds to `own` the documents that the transaction or script has written since its last
+    /// search.
     fn read_changes(
         &self,
         own: &mut OwnIndex,
@@ -129,7 +132,8 @@ impl<'a> ParsedSearch<'a> {
         let own = own.filter(|own| !own.keys.is_empty());
         let first_scope = if own.is_some() { Scope::Partial(None) } else { Scope::Whole };
         let mut parts = self.parts(first_scope, own, len_max, cx)?;
-        // Each primary parses the query itself, and sends counts in place of hits if it needs them.
+        // Each primary parses the query itself. If scoring needs cluster-wide counts, the primary
+        // returns its own counts instead of hits.
         if parts.iter().any(|part| !part.counts.frequencies.is_empty()) {
             let mut counts = Counts::default();
             parts.iter().for_each(|part| counts.add(&part.counts));
