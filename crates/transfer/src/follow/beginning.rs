@@ -1,4 +1,5 @@
-//! Begins a first copy: in empty databases, or after deleting an earlier copy on request (R86).
+//! Starts the first copy, either into empty databases or, on request, after deleting an earlier
+//! copy (R86).
 
 use super::options::{Options, START_OVER};
 use super::report::say;
@@ -20,7 +21,7 @@ pub(super) fn check(redis: &Redis, target: &mut Target, options: &Options) -> Re
     if may_delete(target, options) { Ok(()) } else { check_empty(redis, target) }
 }
 
-/// Stores the first checkpoint. Afterwards the databases have no other key.
+/// Stores the first checkpoint. On success the target databases hold no other key.
 pub(super) fn begin(
     redis: &Redis,
     target: &mut Target,
@@ -36,7 +37,8 @@ pub(super) fn begin(
     let may_delete = may_delete(target, options);
     target.take_over(|checkpoint| {
         let has_field_deadlines = checkpoint.has_field_deadlines && !may_delete;
-        // Starting over deletes only keys, so the earlier copy's libraries stay the move's.
+        // Starting over deletes only keys, so the migration still owns the earlier copy's
+        // libraries.
         let libraries = std::mem::take(&mut checkpoint.libraries);
         *checkpoint = Checkpoint { has_field_deadlines, libraries, ..first.clone() };
     })?;
@@ -47,7 +49,7 @@ pub(super) fn begin(
     redis.databases.targets().into_iter().try_for_each(|database| target.clear(database))
 }
 
-/// Returns whether a database of the target has keys besides the move's checkpoint.
+/// Returns whether a target database holds keys besides the migration's checkpoint.
 pub(super) fn has_keys(
     target: &mut Target,
     databases: &DatabaseMap,
@@ -57,8 +59,8 @@ pub(super) fn has_keys(
     Ok(target.key_count(database)? > u64::from(has_checkpoint))
 }
 
-/// Checks that the move cannot delete or change a key. Nothing tells the keys of an earlier copy
-/// from those that clients have written since, so both count (R86).
+/// Checks that the target is empty, so that the migration cannot delete or change a key. Keys of an
+/// earlier copy look the same as keys that clients have written since, so both count (R86).
 fn check_empty(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
     for database in redis.databases.targets() {
         if !has_keys(target, &redis.databases, database)? {

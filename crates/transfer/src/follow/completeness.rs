@@ -1,4 +1,5 @@
-//! Applies the inventory's rule at the beginning and at the end of a move, for both ways (R113).
+//! Checks at the start and end of a migration, by either method, that nothing in the source's
+//! inventory is left behind (R113).
 
 use terminal::exit_status::complain;
 
@@ -9,16 +10,16 @@ use crate::inventory::present::{Brought, Present};
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
-/// An inventory, and what the target has of it.
+/// The source's inventory, compared with the target's contents.
 pub(super) struct Completeness<'a> {
     inventory: &'a Inventory,
     pub(super) present: Present,
-    /// What the move would leave behind.
+    /// What the migration would leave behind.
     pub(super) gaps: Vec<Gap>,
 }
 
 impl<'a> Completeness<'a> {
-    /// Returns that of a move by events.
+    /// Compares the inventory with the target, for a migration by events.
     pub(super) fn of(inventory: &'a Inventory, target: &mut Target) -> Result<Self, Stop> {
         let present = target.retry(|connection| Present::read(connection, inventory))?;
         let events = target.checkpoint.as_ref().and_then(|stored| stored.events.as_ref());
@@ -28,7 +29,8 @@ impl<'a> Completeness<'a> {
         Ok(Self { inventory, present, gaps })
     }
 
-    /// Returns that of a replica's move, which gets the libraries even if its user may not read them.
+    /// Compares the inventory with the target, for a migration by replication. Replication delivers
+    /// the libraries even if the source's user may not read them.
     pub(super) fn of_replica(inventory: &'a Inventory, target: &mut Target) -> Result<Self, Stop> {
         let mut own = Self::of(inventory, target)?;
         let unreadable = inventory.unreadable(&own.present);
@@ -42,7 +44,8 @@ impl<'a> Completeness<'a> {
         refusal.map_err(Stop::from)
     }
 
-    /// Lets a move that has begun continue, unless it would pass over a database.
+    /// Warns of each gap in a migration that has already begun. Fails if a database would be
+    /// skipped.
     pub(super) fn warn_of_gaps(&self) -> Result<(), Stop> {
         if self.gaps.iter().any(|gap| gap.kind == Kind::Databases) {
             return self.refuse_gaps();
@@ -53,7 +56,8 @@ impl<'a> Completeness<'a> {
         Ok(())
     }
 
-    /// Gives the target the source's setting of events, or fails. That is for a replica's move.
+    /// Copies the source's keyspace event setting to the target, or fails. The replica method calls
+    /// this.
     pub(super) fn settle_events(&self, target: &mut Target) -> Result<(), Stop> {
         self.inventory.without.refuse(self.inventory.event_gap(&self.present).as_slice())?;
         target.retry(|connection| self.inventory.copy_events(&self.present, connection))

@@ -1,7 +1,8 @@
-//! Changes the target's libraries of functions, as far as they are the move's own (R86).
+//! Changes the target's function libraries, but only those that the migration owns (R86).
 //!
-//! The checkpoint names each library before the move loads it. Only those are replaced and deleted,
-//! because the plain databases share their functions among all programs. Every step may be repeated.
+//! The checkpoint records each library before the migration loads it. Only recorded libraries are
+//! replaced or deleted, because all programs that use the shared databases share one set of
+//! functions. Every step is idempotent.
 
 use std::collections::BTreeSet;
 
@@ -11,19 +12,19 @@ use crate::inventory::gaps::library_clash;
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
-/// Returns the names of the libraries that the move has brought.
+/// Returns the names of the libraries that the migration owns.
 pub(super) fn own(target: &Target) -> BTreeSet<String> {
     target.checkpoint.as_ref().map(|stored| stored.libraries.clone()).unwrap_or_default()
 }
 
-/// Loads libraries.
+/// Claims libraries for the migration, and loads them into the target.
 pub(super) fn load(redis: &Redis, target: &mut Target, sources: &[&[u8]]) -> Result<(), Stop> {
     claim(redis, target, sources)?;
     sources.iter().try_for_each(|source| execute(target, &[b"LOAD", b"REPLACE", source]))
 }
 
-/// Makes these libraries the only ones of the move. A new one may have the functions of a dropped
-/// one, so that goes first.
+/// Replaces all of the migration's libraries with these. Deletes first, because a new library may
+/// define the same functions as a dropped one.
 pub(super) fn replace_all(
     redis: &Redis,
     target: &mut Target,
@@ -34,7 +35,7 @@ pub(super) fn replace_all(
     load(redis, target, sources)
 }
 
-/// Deletes those of these libraries that the move has brought.
+/// Deletes those of the named libraries that the migration owns.
 pub(super) fn delete(target: &mut Target, names: &BTreeSet<String>) -> Result<(), Stop> {
     for name in names & &own(target) {
         execute(target, &[b"DELETE", name.as_bytes()])?;
@@ -43,7 +44,7 @@ pub(super) fn delete(target: &mut Target, names: &BTreeSet<String>) -> Result<()
     Ok(())
 }
 
-/// Applies a `FUNCTION` command that the source has replicated. `words` follow that name.
+/// Applies a `FUNCTION` command that the source has replicated. `words` holds its arguments.
 pub(super) fn apply(redis: &Redis, target: &mut Target, words: &[Vec<u8>]) -> Result<(), Stop> {
     let Some((verb, args)) = words.split_first() else { return Ok(()) };
     match (verb.to_ascii_uppercase().as_slice(), args) {
@@ -63,8 +64,8 @@ pub(super) fn apply(redis: &Redis, target: &mut Target, words: &[Vec<u8>]) -> Re
     }
 }
 
-/// Notes the libraries as the move's, or fails if one would replace another program's. One that the
-/// target has with the same code stays the other program's.
+/// Records the libraries as the migration's own, or fails if one would replace another program's
+/// library. A library that the target already holds with the same code stays with that program.
 fn claim(redis: &Redis, target: &mut Target, sources: &[&[u8]]) -> Result<(), Stop> {
     if sources.is_empty() {
         return Ok(());

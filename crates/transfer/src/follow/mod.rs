@@ -1,16 +1,18 @@
-//! `import --follow` and `--finish`: copies a source that stays in use, and then its changes.
+//! Live migration (`import --follow` and `--finish`): copies a source that stays in use, and then
+//! the source's changes.
 //!
-//! | way | source | copies |
+//! | method | source | copies |
 //! |---|---|---|
 //! | `replica/` | a Redis that allows `PSYNC` | a snapshot, and then each change exactly once (R74) |
 //! | `events/` | any other Redis, a Redis Cluster, or Ringcask | each key that a scan or a keyspace event names (R111) |
 //!
-//! All that a move must remember is its checkpoint, a key that commits with each batch. So both commands
-//! may be killed at any moment, and handle no signal.
+//! A migration keeps all its state in its checkpoint, a key that commits with each batch. So both
+//! commands may be killed at any time, and need no signal handler.
 //!
-//! **Owns** the choice of the way, the beginning of a move, and its libraries of functions.
+//! **Owns** the choice of method, the start of a migration, and the migrated function libraries.
 //!
-//! **May call** `compare/`, `connections/`, `inventory/`, `keys/`, `moves/`, `preflight/`, `sources/` and `writer/`.
+//! **May call** `compare/`, `connections/`, `inventory/`, `keys/`, `moves/`, `preflight/`,
+//! `sources/` and `writer/`.
 
 mod beginning;
 mod completeness;
@@ -33,10 +35,10 @@ use crate::writer::target::Target;
 use options::BY_EVENTS;
 use report::say;
 
-/// Where `--accept-risks` belongs in a move.
+/// Ends the advice to add `--accept-risks`: a migration needs the flag on both commands.
 const TO_BOTH: &str = " to both --follow and --finish";
 
-/// Follows a source until the move is finished.
+/// Follows a source until the migration is finished.
 pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(), String> {
     let mut target = Target::open(client, &redis.databases).map_err(explain)?;
     let begun = target.checkpoint.as_ref().filter(|_| !options.start_over);
@@ -45,7 +47,7 @@ pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     let inventory = Inventory::take(redis, &options.without).map_err(|error| error.to_string())?;
     let risks =
         preflight::before_copy(client, &inventory, way).map_err(|error| error.to_string())?;
-    // A move that has begun can always continue.
+    // Risks never stop a migration that has already begun.
     risks.report(begun.is_some() || options.accept_risks, TO_BOTH)?;
     match follow_either_way(&inventory, &mut target, options) {
         Err(Stop::Superseded(None)) => {
@@ -64,9 +66,10 @@ fn follow_either_way(
     target: &mut Target,
     options: &Options,
 ) -> Result<(), Stop> {
-    // A move that has begun keeps its way.
+    // A migration that has begun keeps its method.
     let stored = target.checkpoint.as_ref().filter(|_| !options.start_over);
-    // Only a replica's finishing step changes something for good: its deadlines.
+    // Only the replica method cannot resume from a partial finish, which changes expiry times
+    // irreversibly.
     if stored.is_some_and(|stored| stored.phase == Phase::Finishing && stored.events.is_none()) {
         return Err("this move is partly finished; run --finish again".into());
     }
@@ -87,12 +90,12 @@ fn follow_either_way(
     events::follow(&inventory.redis, target, options, &reason)
 }
 
-/// Returns whether a replica has stopped at something that it cannot pass over.
+/// Returns whether the replica method has stopped at a key or command that it cannot skip.
 fn is_about_key(why: &str) -> bool {
     why.starts_with("cannot apply ") || why.starts_with("cannot copy ")
 }
 
-/// Ends a move after its writers have stopped.
+/// Finishes a migration after the source's writers have stopped.
 pub fn finish(client: &mut Client, redis: &Redis, options: &Options) -> Result<(), String> {
     let mut target = Target::open(client, &redis.databases).map_err(explain)?;
     let stored = target.checkpoint.clone();
@@ -101,7 +104,8 @@ pub fn finish(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     if stored.phase == Phase::Copying && !options.without_source {
         return Err("the first copy is not complete; let --follow catch up, or add --without-source to keep only the keys that are there".into());
     }
-    // The step itself explains a source that cannot be reached, and may not need it.
+    // Ignore an unreachable source here: the finishing step reports that itself, and may not need
+    // the source.
     if !options.without_source
         && let Ok(inventory) = Inventory::take(redis, &options.without)
         && let Ok(risks) = preflight::before_finish(client, &inventory)

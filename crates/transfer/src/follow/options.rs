@@ -1,29 +1,30 @@
-//! What the user allows a move to do, and the advice that both ways give.
+//! The user's options for a migration, and the advice texts that both methods share.
 
 use crate::inventory::gaps::Without;
 
-/// Advice for a move that cannot continue. It follows the way that deletes nothing (R86).
+/// Advice for a migration that cannot continue. Messages print this advice after the remedy that
+/// deletes nothing (R86).
 pub(super) const START_OVER: &str = "--follow --start-over deletes all keys in the databases of the move, also those that clients have written, and copies again";
 
 /// Advice for a source that cannot be followed.
 pub(super) const BY_FILE: &str = "stop the writers, get a dump.rdb from the Redis or its provider, and run `kvclient import dump.rdb`";
 
-/// Advice for a replica's move that a key or a command has stopped.
+/// Advice for a migration by replication that has stopped at a key or a command.
 pub(super) const BY_EVENTS: &str = "If that cannot be mended in Ringcask, --follow --by-events continues the move with the keys that are copied";
 
 /// The flags of `import --follow` and `--finish`.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Delete the keys of an unfinished move, and copy again.
+    /// Delete the keys of an unfinished migration, and copy again.
     pub start_over: bool,
-    /// A source that has restarted or been replaced has all data.
+    /// Assume that a restarted or replaced source still holds all data.
     pub trust_source: bool,
-    /// Only warn of the losses that are foreseen.
+    /// Only warn of foreseeable data loss, instead of refusing.
     pub accept_risks: bool,
-    /// Follow by keyspace events, also where a replica has begun the move.
+    /// Follow by keyspace events, even if the migration began by replication.
     pub by_events: bool,
-    /// Finish with the keys that Ringcask has.
+    /// Finish with the keys that Ringcask already holds.
     pub without_source: bool,
-    /// The parts of the source that stay behind.
+    /// The parts of the source that the migration leaves out.
     pub without: Without,
 }

@@ -1,20 +1,21 @@
-//! Tells the user how a move goes on.
+//! Reports a migration's progress to the user.
 
 use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
-/// How often an idle follower looks whether the move has been finished.
+/// How often an idle follower checks whether the migration has been finished.
 pub(super) const IDLE_PAUSE: Duration = Duration::from_millis(200);
 
-/// The shortest time between two lines that show the lag.
+/// Minimum interval between two lines that show the lag.
 const REPORT_PAUSE: Duration = Duration::from_secs(1);
 
-/// Prints a line of progress. The move goes on if nobody reads it.
+/// Prints a progress line. Ignores write errors, so the migration continues if nobody reads its
+/// output.
 pub(super) fn say(line: &str) {
     drop(writeln!(io::stdout(), "{line}"));
 }
 
-/// What the user has been told.
+/// Remembers what has been printed, to avoid repeating it.
 #[derive(Default)]
 pub(super) struct Report {
     has_caught_up: bool,
@@ -30,14 +31,15 @@ impl Report {
         }
     }
 
-    /// Shows the lag if it has changed, and the last line is old enough.
+    /// Prints the lag if it has changed and enough time has passed since the last line.
     pub(super) fn show_lag(&mut self, lag: String) {
         if lag != self.lag && self.shown_at.is_none_or(|at| at.elapsed() >= REPORT_PAUSE) {
             self.say_lag(lag);
         }
     }
 
-    /// Says why the lag is not known. This line never waits, because the next chance may be far.
+    /// Prints why the lag is unknown. This line is not rate-limited, because the next call may be a
+    /// long time away.
     pub(super) fn show_unknown_lag(&mut self, reason: &str) {
         let lag = format!("not known, because {reason}");
         if lag != self.lag {

@@ -1,18 +1,19 @@
-//! Decides which keys are copied next. It has no I/O.
+//! Decides which keys are copied next. This file does no I/O.
 //!
-//! A key waits only once, however many events name it. After a copy it *rests* for a time that grows
-//! with its length, so that a busy queue of 100 MB does not take all of the source's time.
+//! A key is queued only once, however many events name it. After a copy, the key *rests* for a time
+//! that grows with its size. This rate limit keeps a busy queue of 100 MB from taking all of the
+//! source's time.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
-/// The bytes of one key that are copied in a second, at most.
+/// Rate limit for copying one key, in bytes per second.
 const LEN_PER_SECOND: f64 = 1_000_000.0;
 
-/// A shorter rest would be over before the next round, and is not worth remembering.
+/// A shorter rest would end before the next round, and is not worth recording.
 const REST_MIN: Duration = Duration::from_millis(20);
 
-/// The shortest rest of a key that could not be copied. Each try may cost a whole round.
+/// Minimum rest of a key that could not be copied. Each try may cost a whole round.
 const STUCK_REST_MIN: Duration = Duration::from_secs(1);
 
 /// A key, with its database at the source.
@@ -25,22 +26,22 @@ pub(super) struct SourceKey {
 /// Why a key is copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cause {
-    /// A scan has found it. If it is gone when it is read, nothing is deleted (R86).
+    /// A scan found the key. If the key is gone when it is read, nothing is deleted (R86).
     Scan,
-    /// It has changed, and may have been deleted.
+    /// The key has changed, and may have been deleted.
     Change,
 }
 
 /// Keys that are copied together.
 pub(super) type Round = BTreeMap<SourceKey, Cause>;
 
-/// The keys that wait.
+/// The keys that wait to be copied.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     waiting: Round,
-    /// When the rest of each large key ends.
+    /// When each resting key may be copied again.
     resting: HashMap<SourceKey, Instant>,
-    /// The keys that could not be copied. Each gets another try when it is named again.
+    /// The keys that could not be copied. Each is retried when it is queued again.
     stuck: HashSet<SourceKey>,
 }
 
@@ -50,12 +51,13 @@ impl Backlog {
         *known = cause.max(*known);
     }
 
-    /// Returns how many keys wait, also those that rest or are stuck.
+    /// Returns the number of keys left to copy, including resting and stuck keys.
     pub(super) fn key_count(&self) -> usize {
         self.waiting.len() + self.stuck.iter().filter(|key| !self.waiting.contains_key(key)).count()
     }
 
-    /// Removes and returns all waiting keys that do not rest. A change from now on adds its key again.
+    /// Removes and returns all queued keys that are not resting. A later change queues its key
+    /// again.
     pub(super) fn take_round(&mut self, now: Instant) -> Round {
         self.resting.retain(|_, until| *until > now);
         let mut round = std::mem::take(&mut self.waiting);
@@ -63,7 +65,7 @@ impl Backlog {
         round
     }
 
-    /// Takes back a round that has failed.
+    /// Requeues the keys of a failed round.
     pub(super) fn put_back(&mut self, round: Round) {
         for (key, cause) in round {
             self.resting.remove(&key);
@@ -75,7 +77,7 @@ impl Backlog {
         self.stuck.len()
     }
 
-    /// Sets a key aside that cannot be copied, after `len` bytes of it were read. Returns whether it
+    /// Marks a key as stuck: its copy failed after `len` bytes were read. Returns `true` if the key
     /// was not stuck before.
     pub(super) fn note_stuck(&mut self, key: SourceKey, len: usize, now: Instant) -> bool {
         self.waiting.remove(&key);
@@ -83,12 +85,12 @@ impl Backlog {
         self.stuck.insert(key)
     }
 
-    /// Gives all stuck keys another try, because their events may be missing.
+    /// Requeues all stuck keys, because their events may have been lost.
     pub(super) fn retry_stuck(&mut self) {
         self.waiting.extend(self.stuck.iter().map(|key| (key.clone(), Cause::Change)));
     }
 
-    /// Notes that a key of `len` bytes was copied, or is gone.
+    /// Records that a key of `len` bytes was copied or no longer exists.
     pub(super) fn note_copied(&mut self, key: SourceKey, len: usize, now: Instant) {
         self.stuck.remove(&key);
         let rest = rest_after(len);

@@ -20,21 +20,22 @@ use crate::moves::stop::Stop;
 use crate::sources::redis_keys::RedisKeys;
 use crate::writer::target::Target;
 
-/// A key that expires so soon may be gone on one side only, because clocks differ.
+/// A key that expires within this time may be gone on only one side, because clocks differ.
 const EXPIRING_SOON: Duration = Duration::from_secs(5);
 
 /// The reply of `PTTL` for a key that does not expire.
 const NO_TTL: i64 = -1;
 
-/// So many keys that differ are copied together.
+/// The number of differing keys that are copied in one round.
 const ROUND_COUNT: usize = 20_000;
 
-/// What the comparison of all keys has done.
+/// The result of comparing and repairing all keys.
 #[derive(Default)]
 pub(super) struct Mended {
     pub(super) copied_count: usize,
-    /// Keys that would show a change without an event: each stream with consumer groups, and the
-    /// longest-lived key of each database, which a flush or `SWAPDB` would take. Each has its deadline.
+    /// Canary keys, with their expiry times, that would reveal a change without an event: each
+    /// stream with consumer groups, and the longest-lived key of each database, which a flush or
+    /// `SWAPDB` would remove.
     witnesses: HashMap<SourceKey, End>,
 }
 
@@ -43,7 +44,7 @@ struct Summaries {
     source: HashMap<Vec<u8>, Summary>,
     target: HashMap<Vec<u8>, Summary>,
     tolerance: Duration,
-    /// A key that expires before this time may be gone on one side only.
+    /// A key that expires before this time may be gone on only one side.
     soon: End,
 }
 
@@ -55,7 +56,7 @@ impl Summaries {
         }
     }
 
-    /// Returns whether a key differs, and expiry does not explain that.
+    /// Returns whether a key differs in a way that expiry does not explain.
     fn differ_for_good(&self, name: &[u8]) -> bool {
         let either = self.source.get(name).or(self.target.get(name));
         self.differ(name) && either.is_some_and(|summary| !summary.has_deadline_before(self.soon))
@@ -70,8 +71,8 @@ pub(super) struct Comparison<'o> {
 }
 
 impl Comparison<'_> {
-    /// Visits the keys that only the target has, some at a time, with their database there. Only
-    /// databases that the move has written to count.
+    /// Visits, in batches, the keys that exist only at the target, with their target database.
+    /// Covers only the databases that the migration has written to.
     pub(super) fn visit_extra_keys(
         &mut self,
         target: &mut Target,
@@ -91,7 +92,8 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// Changes nothing, and fails at the first key that differs. `complaint` gets its name.
+    /// Fails at the first key that differs, and changes nothing. `complaint` builds the error from
+    /// the key's name.
     pub(super) fn check_equal(
         &mut self,
         target: &mut Target,
@@ -108,8 +110,8 @@ impl Comparison<'_> {
         Ok(self.check_none_extra(target, complaint)?)
     }
 
-    /// Changes nothing, and fails at the first key that only the target has, and that is not about to
-    /// expire there. `complaint` gets its name.
+    /// Fails at the first key that exists only at the target and is not about to expire. Changes
+    /// nothing. `complaint` builds the error from the key's name.
     pub(super) fn check_none_extra(
         &mut self,
         target: &mut Target,
@@ -144,7 +146,8 @@ impl Comparison<'_> {
             for name in page.names {
                 let source = summaries.source.get(&name);
                 let end = source.map_or(End(0), |source| source.end.unwrap_or(End(u64::MAX)));
-                // The digest leaves out counts and times of deliveries, so such a stream is always copied.
+                // The digest omits delivery counts and times, so a stream with consumer groups is
+                // always copied.
                 let has_groups = source.is_some_and(|source| source.has_groups);
                 let key = SourceKey { database: page.database, name };
                 if has_groups {
@@ -168,13 +171,13 @@ impl Comparison<'_> {
         Ok(mended)
     }
 
-    /// Copies and empties a round. Returns the number of its keys.
+    /// Copies a round's keys and clears the round. Returns the number of keys.
     fn copy(&mut self, target: &mut Target, round: &mut Round) -> Result<usize, Fault> {
         copier::copy_all(self.origin, target, round)?;
         Ok(std::mem::take(round).len())
     }
 
-    /// Fails if a key that was equal differs again, or has left the source before its time.
+    /// Fails if a witness key differs again, or has vanished from the source before its expiry.
     pub(super) fn check_witnesses(
         &mut self,
         mended: &Mended,
@@ -187,7 +190,7 @@ impl Comparison<'_> {
                 let key = SourceKey { database: page.database, name };
                 let is_lasting =
                     mended.witnesses.get(&key).is_some_and(|end| *end > summaries.soon);
-                // The target may lack it too by now, because it was deleted as an extra key.
+                // The target may lack the key too by now, if it was deleted there as an extra key.
                 let has_vanished = is_lasting && !summaries.source.contains_key(&key.name);
                 if has_vanished || summaries.differ_for_good(&key.name) {
                     let key = show::key(&key.name);
@@ -198,7 +201,7 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// Reads a page on both sides at the same time.
+    /// Summarizes a page of keys on both sides in parallel.
     fn summarize(&mut self, page: &Page) -> Result<Summaries, Fault> {
         let primary = self.origin.primary(page.primary_index);
         let database = primary.redis.databases.target_of(page.database)?.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Copies keys from the source to the target, each key whole (R111).
+//! Copies whole keys from the source to the target (R111).
 
 use std::collections::BTreeSet;
 
@@ -17,13 +17,13 @@ use crate::sources::source::Source as _;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 
-/// Returns the part of the checkpoint that belongs to a move by events.
+/// Returns the checkpoint's state of a migration by events.
 pub(super) fn state_of(target: &Target) -> EventMove {
     let events = target.checkpoint.as_ref().and_then(|checkpoint| checkpoint.events.as_deref());
     events.cloned().unwrap_or_default()
 }
 
-/// Commits what waits, and then changes that part.
+/// Commits the pending writes, and then changes the checkpoint's event state.
 pub(super) fn update_state(
     target: &mut Target,
     change: impl Fn(&mut EventMove),
@@ -31,12 +31,12 @@ pub(super) fn update_state(
     target.update(|checkpoint| checkpoint.events.iter_mut().for_each(|events| change(events)))
 }
 
-/// What became of a key of a round.
+/// The outcome of copying one key.
 pub(super) struct Copied {
     pub(super) key: SourceKey,
-    /// The bytes that were read.
+    /// The number of bytes read.
     pub(super) len: usize,
-    /// Why the target does not have it as the source does.
+    /// Why the key could not be copied, if it failed.
     pub(super) flaw: Option<String>,
 }
 
@@ -67,14 +67,14 @@ pub(super) fn copy_round(
             len: it.len,
             flaw: it.flaw,
         }));
-        // A key may have failed in the middle.
+        // A key whose copy failed midway may have left a staging key.
         remove_staging(target)?;
     }
     target.flush()?;
     Ok(copied)
 }
 
-/// Does the same, and fails unless all keys are copied.
+/// Copies and commits the keys of a round, and fails if any key cannot be copied.
 pub(super) fn copy_all(
     origin: &mut Origin,
     target: &mut Target,
@@ -84,8 +84,9 @@ pub(super) fn copy_all(
     flaw.map_or(Ok(()), |why| Err(why.into()))
 }
 
-/// Notes in the checkpoint that the move writes to a database. Since the move began, a client or
-/// another move may have taken one that the source did not use.
+/// Records in the checkpoint that the migration writes to a database. Fails if the database holds
+/// foreign keys: a client or another migration may have filled a database that the source was not
+/// using.
 fn claim(target: &mut Target, databases: &DatabaseMap, database: u8) -> Result<(), Stop> {
     if state_of(target).filled.contains(&database) {
         return Ok(());
@@ -99,7 +100,7 @@ fn claim(target: &mut Target, databases: &DatabaseMap, database: u8) -> Result<(
     update_state(target, |state| state.filled.extend([database]))
 }
 
-/// Gives the keys of a page to the writer. Returns those that the source lacks.
+/// Passes the keys of a page to the writer. Returns the keys that the source lacks.
 fn read_page(
     primary: &mut Primary,
     page: Page,
@@ -119,7 +120,7 @@ fn read_page(
         }
     }
 
-    // The others are read in pieces. If one changes meanwhile, its event has it copied again.
+    // Read the remaining keys in pieces. If one changes meanwhile, its event triggers another copy.
     primary.keys.demand(page.database, unread.iter().cloned())?;
     loop {
         let piece = match primary.keys.next()? {

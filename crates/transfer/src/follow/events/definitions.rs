@@ -1,9 +1,9 @@
-//! Copies what a source has besides keys: its libraries of functions and its search indexes (R111).
+//! Copies a source's function libraries and search indexes (R111).
 //!
-//! No event tells of either. So they are copied after each scan, and again by the finishing step.
-//! Both first delete those that the source no longer has. The checkpoint has the names of all that
-//! the move has brought, and only those are replaced and deleted. An index that the target has with
-//! the same definition stays the other program's.
+//! Neither emits events. So they are copied after each scan, and again by the finishing step. Both
+//! copies first delete what the source has dropped. The checkpoint lists the libraries and indexes
+//! that the migration owns, and only those are replaced or deleted. An index that the target
+//! already holds with the same definition stays with the program that created it.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,7 @@ pub(super) fn copy(
             return Err(format!("cannot store {name}: {why}, or add --without indexes").into());
         }
         if foreign.iter().all(|other| other.name != index.name) {
-            // The name comes first, so that an interrupted copy leaves nothing that is not known.
+            // Record the name first, so that an interrupted copy leaves no unrecorded index behind.
             update_state(target, |state| state.indexes.extend([name.clone()]))?;
         }
         target.retry(|connection| indexes::create(connection, index, Existing::Replace))?;
@@ -48,7 +48,7 @@ pub(super) fn copy(
     Ok(())
 }
 
-/// What was copied, and is no longer at the source.
+/// The copied libraries and indexes that the source has since dropped.
 #[derive(Default)]
 pub(super) struct Dropped {
     libraries: BTreeSet<String>,
@@ -56,7 +56,7 @@ pub(super) struct Dropped {
 }
 
 impl Dropped {
-    /// Finds none of a kind that the move leaves alone.
+    /// Finds the dropped libraries and indexes. Skips a kind that the migration leaves out.
     pub(super) fn find(origin: &Origin, target: &Target) -> Self {
         let mut dropped = Self::default();
         if origin.without.wants(Kind::Functions) {
@@ -70,13 +70,13 @@ impl Dropped {
         dropped
     }
 
-    /// Names one of them, if there is any.
+    /// Names one dropped library or index, if any.
     pub(super) fn example(&self) -> Option<String> {
         let library = self.libraries.first().map(|name| format!("the library {name}"));
         library.or_else(|| self.indexes.first().map(IndexName::to_string))
     }
 
-    /// Deletes them at the target.
+    /// Deletes the dropped libraries and indexes at the target.
     pub(super) fn delete(self, target: &mut Target) -> Result<(), Stop> {
         libraries::delete(target, &self.libraries)?;
         for index in &self.indexes {

@@ -1,5 +1,5 @@
-//! Tells failures of the source from those of the target, because only the first are mended by
-//! connecting again.
+//! Distinguishes failures of the source from failures of the target, because only the former are
+//! fixed by reconnecting.
 
 use std::io;
 
@@ -7,8 +7,8 @@ use crate::connections::redis_cluster::CLUSTER_REPLICA;
 use crate::connections::redis_connection::is_transient;
 use crate::moves::stop::Stop;
 
-/// How errors begin while a Redis Cluster moves a slot or fails over. The last is for a key that has
-/// changed its type between two requests.
+/// Prefixes of the transient errors that a Redis Cluster returns while it moves a slot or fails
+/// over. `WRONGTYPE` occurs when a key changes its type between two requests.
 const PASSING: [&str; 6] =
     ["MOVED ", "ASK ", "CLUSTERDOWN", "MASTERDOWN", CLUSTER_REPLICA, "WRONGTYPE"];
 
@@ -42,7 +42,8 @@ pub(super) fn is_passing(error: &io::Error) -> bool {
     is_transient(error) || PASSING.iter().any(|start| error.to_string().starts_with(start))
 }
 
-/// Returns the error of the source if a reader's reason to leave out a key may be over at the next try.
+/// Returns the source's error if a reader skipped a key for a transient reason. `line` is the
+/// reader's explanation.
 pub(super) fn passing_cause(line: &str) -> Option<io::Error> {
     let (_, why) = line.rsplit_once("cannot be read whole: ")?;
     Some(io::Error::other(why)).filter(is_passing)

@@ -1,7 +1,7 @@
 //! Collects the keys that events name, with a thread for each primary.
 //!
-//! Redis drops a subscriber that does not read. So the threads read all the time, also while a round
-//! waits for the target.
+//! Redis disconnects a subscriber that does not read. So the threads read continuously, even while
+//! a round waits for the target.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -14,18 +14,19 @@ use super::subscription::{Subscription, read_prefix};
 use crate::connections::redis_connection::RedisConnection;
 use crate::moves::checkpoint::KEY;
 
-/// The most memory for keys that wait. Beyond it the subscription counts as lost, and a scan finds them.
+/// Memory limit for queued keys. Beyond this limit, the subscription counts as lost, and a scan
+/// finds the changed keys.
 const MEMORY_LEN_MAX: usize = 256 << 20;
 
-/// About how much memory a key takes besides its name.
+/// Approximate memory use of a key besides its name.
 const KEY_OVERHEAD_LEN: usize = 64;
 
-/// What has come since the last look.
+/// What the threads have received since the follower's last round.
 #[derive(Default)]
 struct Inbox {
     keys: HashSet<SourceKey>,
     memory_len: usize,
-    /// The sum of each primary's events since the start, by its index.
+    /// The running totals of each primary's events, by the primary's index.
     heard: HashMap<usize, Heard>,
     /// Why events may be missing.
     loss: Option<io::Error>,
@@ -44,10 +45,10 @@ impl Inbox {
     }
 }
 
-/// The subscriptions at all primaries. Their threads end soon after it is dropped.
+/// The subscriptions to all primaries. Their threads end soon after the feed is dropped.
 pub(super) struct Feed {
     inbox: Arc<Mutex<Inbox>>,
-    /// For each primary that has told its setting, how its channels begin.
+    /// The channel prefix of each primary; `None` if the primary hides its event setting.
     prefixes: Vec<Option<&'static str>>,
 }
 
@@ -68,18 +69,20 @@ impl Feed {
         Ok(feed)
     }
 
-    /// Returns whether all primaries have said that their events are on.
+    /// Returns whether all primaries have confirmed that their events are enabled.
     pub(super) fn are_all_confirmed(&self) -> bool {
         self.prefixes.iter().all(Option::is_some)
     }
 
-    /// Returns the sum of a primary's events, unless it has said that they are on.
+    /// Returns a primary's event totals; `None` if the primary has confirmed that events are
+    /// enabled.
     pub(super) fn heard_of_unconfirmed(&self, index: usize) -> Option<Heard> {
         let is_confirmed = self.prefixes.get(index).is_some_and(Option::is_some);
         (!is_confirmed).then(|| lock(&self.inbox).heard.get(&index).cloned().unwrap_or_default())
     }
 
-    /// Reads a primary's setting again. If its events no longer reach the subscription, that is lost.
+    /// Rereads a primary's event setting. Marks the subscription as lost if its channels no longer
+    /// get events.
     pub(super) fn check_setting(
         &self,
         index: usize,
@@ -93,7 +96,7 @@ impl Feed {
         Ok(())
     }
 
-    /// Removes and returns the keys that have been named.
+    /// Removes and returns the keys that events have named.
     pub(super) fn take(&self) -> HashSet<SourceKey> {
         let mut inbox = lock(&self.inbox);
         inbox.memory_len = 0;

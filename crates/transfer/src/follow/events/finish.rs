@@ -1,11 +1,12 @@
-//! `import --finish` of a move by events: makes both sides equal, or fails (R111).
+//! `import --finish` for a migration by events: makes both sides equal, or fails (R111).
 //!
-//! Events show only a part of what has happened. So this compares every key, copies those that differ,
-//! and deletes those that the source lacks. Meanwhile `watch` looks for a client that still writes.
+//! Events reveal only some of the changes. So this step compares every key, copies those that
+//! differ, and deletes those that the source lacks. Meanwhile `watch` checks that no client still
+//! writes.
 //!
-//! Data that a Redis loads, or gets in a full synchronization, has no event. All streams with
-//! consumer groups are copied again. A database that the source has not used is left alone. If a
-//! write cannot be ruled out, all keys are compared twice.
+//! Redis emits no events for data that it loads, or receives in a full synchronization. All streams
+//! with consumer groups are copied again. A database that the source has not used is left alone. If
+//! a write cannot be ruled out, all keys are compared twice.
 
 use terminal::exit_status::complain;
 use terminal::show;
@@ -28,7 +29,7 @@ use crate::sources::redis_keys::RedisKeys;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 
-/// Finishes the move.
+/// Finishes the migration.
 pub(in crate::follow) fn finish(
     redis: &Redis,
     target: &mut Target,
@@ -59,9 +60,10 @@ pub(in crate::follow) fn finish(
     Ok(())
 }
 
-/// Does all but delete the checkpoint. Returns what it has done, for the user.
+/// Runs the whole finishing step, except for deleting the checkpoint. Returns a summary for the
+/// user.
 fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<String, Fault> {
-    // All that can refuse the step comes first, while the follower still runs.
+    // Run the checks that can refuse the step first, while the follower is still running.
     let mut origin = Origin::open(redis, target.clock, &options.without)?;
     trust::check_login(&origin, &state_of(target), options)?;
     let relation = sides::check(redis, &origin, target, Gaps::Refuse)?;
@@ -74,12 +76,12 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
         Comparison { origin: &mut origin, databases: &redis.databases, target_keys };
     let may_delete = check_trust(&mut comparison, target, options)?;
 
-    // Stop the follower, and mend all differences.
+    // Stop the follower, and repair all differences.
     target.take_over(|checkpoint| checkpoint.phase = Phase::Finishing)?;
     copier::remove_staging(target)?;
     let mended = comparison.mend_all(target)?;
     let deleted_count = if may_delete { delete_extra_keys(&mut comparison, target)? } else { 0 };
-    // A new library may have the functions of a dropped one, so that goes first.
+    // Delete first: a new library may define the same functions as a dropped one.
     Dropped::find(comparison.origin, target).delete(target)?;
     definitions::copy(redis, comparison.origin, target, relation)?;
 
@@ -113,7 +115,8 @@ fn delete_extra_keys(comparison: &mut Comparison<'_>, target: &mut Target) -> Re
     Ok(count)
 }
 
-/// Refuses a source that is itself the target of a replica's move, whose deadlines are shifted.
+/// Refuses a source that is itself the target of a migration by replication, because its expiry
+/// times are shifted.
 fn check_real_deadlines(redis: &Redis, origin: &mut Origin) -> Result<(), Fault> {
     for primary in origin.primaries.iter_mut().filter(|primary| primary.info.is_ringcask()) {
         for (database, _) in redis.databases.pairs() {
@@ -129,14 +132,14 @@ fn check_real_deadlines(redis: &Redis, origin: &mut Origin) -> Result<(), Fault>
     Ok(())
 }
 
-/// Refuses to delete or overwrite what a source that was replaced may only have lost (R86).
-/// Returns whether keys may be deleted.
+/// Refuses to delete or overwrite data that a replaced source may simply have lost (R86). Returns
+/// whether keys may be deleted.
 fn check_trust(
     comparison: &mut Comparison<'_>,
     target: &mut Target,
     options: &Options,
 ) -> Result<bool, Fault> {
-    // The follower may have noted more since the checkpoint was read.
+    // The follower may have updated the checkpoint since it was read.
     let newest = target.read_checkpoint()?;
     if newest
         .as_ref()
@@ -165,7 +168,8 @@ fn check_trust(
     Ok(false)
 }
 
-/// Names the databases that a client or another move has filled, and that the source has not used.
+/// Reports the databases that the source has not used, but a client or another migration has
+/// filled.
 fn note_foreign_databases(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
     let filled = state_of(target).filled;
     for database in redis.databases.targets() {

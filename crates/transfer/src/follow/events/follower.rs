@@ -1,4 +1,4 @@
-//! `import --follow` by events: scans, and copies each key again that an event names.
+//! `import --follow` by events: scans the source, and recopies each key that an event names.
 //!
 //! ```text
 //!   subscribe ──▶ scan, beside the events ──▶ events alone
@@ -6,8 +6,9 @@
 //!       └──── a subscription is lost, or the primaries change
 //! ```
 //!
-//! No event tells of a failover, of slots that move, or of events that are switched off. So the follower
-//! also *inspects* the source every second, and shows a lag only while it knows of no gap (R111).
+//! No event reports a failover, a moved slot, or that events were disabled. So the follower also
+//! *inspects* the source every second, and shows a lag only while it knows of no gap in the events
+//! (R111).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -35,13 +36,14 @@ use crate::moves::mutants::is_planted;
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
-/// About how many scanned keys join a round: enough for several in each slot of the target.
+/// Approximate number of scanned keys per round: enough for several in each slot of the target.
 const SCANNED_COUNT: usize = 20_000;
 
-/// The pause between two rounds after the scan, in which the events of a busy key add up.
+/// The pause between rounds after the scan, during which the events of a busy key coalesce.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
-/// The most keys that a move goes on without. More have a common cause, such as a permission.
+/// Maximum number of stuck keys that a migration tolerates. More suggest a common cause, such as a
+/// missing permission.
 const STUCK_COUNT_MAX: usize = 100;
 
 /// How often the source is inspected. This also keeps a provider from closing idle connections.
@@ -53,12 +55,13 @@ pub(super) struct Follower<'a> {
     target: &'a mut Target,
     origin: Origin,
     feed: Feed,
-    /// `None` when all keys have been found since the feed began.
+    /// The running scan. `None` once a scan that started after the feed is complete.
     scan: Option<Scan>,
-    /// Whether the end of a scan has yet to be announced. That waits for keys that are stuck.
+    /// Whether the end of a scan must still be announced. The announcement waits until no key is
+    /// stuck.
     is_catching_up: bool,
     backlog: Backlog,
-    /// The accounts of the primaries that hide their setting of events, by their indexes.
+    /// A ledger for each primary that hides its event setting, by the primary's index.
     ledgers: BTreeMap<usize, Ledger>,
     relation: Relation,
     report: Report,
@@ -91,7 +94,8 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Follows until something stops it. `is_vouched_for` holds for the source as it is now.
+    /// Follows the source until it is stopped or fails. `is_vouched_for` (`--trust-source`) covers
+    /// only the source's current state, not a later restart.
     pub(super) fn run(&mut self, is_vouched_for: bool) -> Result<(), Stop> {
         let mut retries = Retries::FOR_REDIS;
         let mut outcome = self.begin(is_vouched_for);
@@ -119,7 +123,7 @@ impl<'a> Follower<'a> {
                     let key =
                         SourceKey { database: self.redis.databases.source_of(database), name };
                     self.note(Copied { key, len: 0, flaw: Some(why) })?;
-                    // The round has ended amid the source's replies.
+                    // Reconnect, because the aborted round has left replies of the source unread.
                     self.reconnect().and_then(|()| self.step())
                 }
                 Err(Fault::Stop(stop)) => return Err(stop),
@@ -145,7 +149,7 @@ impl<'a> Follower<'a> {
         if let Some(error) = self.feed.loss() {
             return Err(error.into());
         }
-        // Collect the keys. One that changes after this is named again.
+        // Collect the keys. A key that changes after this gets a new event.
         let is_scan_ending = self.scan.is_some() && self.continue_scan()?;
         self.take_events();
         let mut round = self.backlog.take_round(Instant::now());
@@ -157,7 +161,7 @@ impl<'a> Follower<'a> {
             }
         }
 
-        // Report, and pause unless the scan has more.
+        // Report progress, and pause unless the scan is still running.
         if is_scan_ending {
             self.end_scan();
         }
@@ -179,7 +183,7 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Adds the next keys of the scan to the backlog. Returns whether they are the last.
+    /// Adds the scan's next keys to the backlog. Returns `true` if the scan has ended.
     fn continue_scan(&mut self) -> io::Result<bool> {
         let Some(scan) = &mut self.scan else { return Ok(false) };
         let mut count = 0;
@@ -200,7 +204,7 @@ impl<'a> Follower<'a> {
         copier::copy_round(&mut self.origin, self.target, round)
     }
 
-    /// Lets a key rest, or sets it aside if it could not be copied.
+    /// Records the outcome of a copy: the key rests, or is marked as stuck if the copy failed.
     fn note(&mut self, Copied { key, len, flaw }: Copied) -> Result<(), Stop> {
         let Some(why) = flaw else {
             self.backlog.note_copied(key, len, Instant::now());
@@ -219,7 +223,8 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Removes the keys that the target has from a round, because it may have their only copy (R86).
+    /// Removes from a round the keys that already exist at the target, which may hold their only
+    /// copy (R86).
     fn keep_only_new_keys(&mut self, round: &mut Round) -> Result<(), Fault> {
         let key_len_max = self.target.link.config.limits.key_len_max;
         for page in self.origin.pages_of(round.keys().filter(|it| it.name.len() <= key_len_max))? {
@@ -245,7 +250,8 @@ impl<'a> Follower<'a> {
 
     fn end_scan(&mut self) {
         self.scan = None;
-        // Such a source may lack keys that the first scan had not reached, so the copy stays incomplete.
+        // A source in doubt may lack keys that the first scan had not reached, so the copy stays
+        // incomplete.
         self.is_catching_up = !state_of(self.target).is_in_doubt;
         if !self.is_catching_up {
             say("scanned for new keys; waiting for --trust-source or --without-source");
@@ -259,7 +265,7 @@ impl<'a> Follower<'a> {
         }
         self.is_catching_up = false;
         let state = state_of(self.target);
-        // Only a source that is known to be the same one may delete anything (R86).
+        // Delete only if the source is known to be the original one (R86).
         let is_trusted = !state.source_ids.is_empty() && !state.is_in_doubt;
         if is_trusted && self.origin.was_read_whole() {
             Dropped::find(&self.origin, self.target).delete(self.target)?;
@@ -304,7 +310,7 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Looks for the changes of the source that have no event.
+    /// Checks the source for changes that emit no event.
     fn inspect(&mut self) -> Result<(), Fault> {
         self.inspected_at = Some(Instant::now());
         let mut has_changed = self.origin.has_moved_slots()?;
@@ -325,19 +331,21 @@ impl<'a> Follower<'a> {
             return self.reconnect();
         }
         self.note_sightings(sightings);
-        // The old primary of a planned failover may give its proof late.
+        // After a planned failover, the old primary may take a while to prove that no write was
+        // lost.
         if state_of(self.target).is_in_doubt {
             self.meet_source(BTreeSet::new(), false)?;
         }
         Ok(())
     }
 
-    /// Returns the worst that is known of any primary's writes without events.
+    /// Returns the worst evidence of writes without events, over all primaries.
     fn silence(&self) -> Silence {
         self.ledgers.values().map(Ledger::silence).max().unwrap_or_default()
     }
 
-    /// Takes what the primaries that hide their setting have said, by their indexes.
+    /// Updates the ledgers of the primaries that hide their event setting. Each sighting comes with
+    /// its primary's index.
     fn note_sightings(&mut self, sightings: Vec<(usize, Sighting)>) {
         let was_lossy = self.silence() == Silence::Lossy;
         let mut is_switched_on = false;
@@ -365,7 +373,8 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Connects again after a failure or a change, and begins a new scan if events may be missing.
+    /// Reconnects after a failure or a change of the source, and starts a new scan if events may be
+    /// missing.
     fn reconnect(&mut self) -> Result<(), Fault> {
         let origin = self.origin.reopen(self.redis)?;
         let has_same_primaries = origin.primaries.len() == self.origin.primaries.len()
@@ -373,7 +382,7 @@ impl<'a> Follower<'a> {
         let is_feed_whole = has_same_primaries && self.feed.loss().is_none();
         // A slot may have moved from a primary that the scan has yet to reach to one that it has passed.
         let is_scan_whole = self.scan.is_none() || origin.layout() == self.origin.layout();
-        // The last inspection was a moment ago only if the subscriptions have lasted.
+        // The last inspection is recent only if no subscription was lost.
         let unchanged_ids = match self.feed.loss() {
             None => trust::unchanged_ids(&self.origin, &origin),
             Some(_) => BTreeSet::new(),
@@ -393,8 +402,8 @@ impl<'a> Follower<'a> {
         self.meet_source(unchanged_ids, false)
     }
 
-    /// Stores whether the source can be trusted, and tells the user of a change. `unchanged_ids` are
-    /// earlier ids of its primaries.
+    /// Records whether the source can be trusted, and tells the user if that has changed.
+    /// `unchanged_ids` holds earlier ids of the source's current primaries.
     fn meet_source(
         &mut self,
         unchanged_ids: BTreeSet<String>,
@@ -415,7 +424,7 @@ impl<'a> Follower<'a> {
         }
         if state.is_in_doubt {
             warn_of_doubt();
-            // The keys that wait were named by another source. This one may only have lost them.
+            // The queued keys came from the previous source. The new one may simply have lost them.
             self.backlog = Backlog::default();
         } else {
             say("the source has all data, so all keys are copied again");

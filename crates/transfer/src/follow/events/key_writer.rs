@@ -1,7 +1,8 @@
-//! Stores the keys that a move by events has read, each key whole (R111).
+//! Stores the keys that a migration by events has read, each key atomically (R111).
 //!
-//! A small key is replaced in one transaction. A large one is built under a staging key, which is then
-//! renamed. The checkpoint names the staging key, so that the next process can delete it.
+//! A small key is replaced in one transaction. A large one is built under a staging key, which is
+//! then renamed. The checkpoint names the staging key, so that the next process can delete it after
+//! a crash.
 
 use super::copier::update_state;
 use crate::keys::entry::End;
@@ -14,26 +15,26 @@ use crate::writer::batches::{Command, Unit};
 use crate::writer::staging::staging_key;
 use crate::writer::target::Target;
 
-/// What an element costs besides its bytes, so that many short ones count as a large key too.
+/// Overhead counted for each element, so that a key with many short elements counts as large too.
 const ROW_OVERHEAD_LEN: usize = 32;
 
-/// A key that the writer is done with.
+/// The outcome of writing one key.
 pub(super) struct Outcome {
     pub(super) name: Vec<u8>,
     pub(super) len: usize,
-    /// Why it is not stored.
+    /// Why the key was not stored, if it failed.
     pub(super) flaw: Option<String>,
 }
 
-/// Turns the pieces of one key after the other into units of the target.
+/// Converts the pieces of successive keys into units of writes for the target.
 pub(super) struct KeyWriter<'t> {
     target: &'t mut Target,
     database: u8,
-    /// The pieces of the present key that are held back, and the length of all so far.
+    /// The buffered pieces of the current key. `len` is the size of all its pieces so far.
     held: Vec<Piece>,
     len: usize,
     staging: Option<Vec<u8>>,
-    /// Why the present key cannot be stored.
+    /// Why the current key cannot be stored.
     flaw: Option<String>,
     pub(super) outcomes: Vec<Outcome>,
 }
@@ -71,7 +72,7 @@ impl<'t> KeyWriter<'t> {
         Ok(())
     }
 
-    /// Deletes a key, unless its name is too long for the target to have it.
+    /// Deletes a key, unless its name is too long to exist at the target.
     pub(super) fn delete(&mut self, name: Vec<u8>) -> Result<(), Stop> {
         if name.len() <= self.target.link.config.limits.key_len_max {
             let key = Some((self.database, name.clone()));
@@ -81,7 +82,7 @@ impl<'t> KeyWriter<'t> {
         Ok(())
     }
 
-    /// Notes a key that could not be read.
+    /// Records that a key could not be read.
     pub(super) fn give_up(&mut self, name: Vec<u8>, why: String) {
         self.outcomes.push(Outcome { name, len: 0, flaw: Some(why) });
     }
@@ -136,7 +137,8 @@ impl<'t> KeyWriter<'t> {
         Ok(self.staging.insert(staging).clone())
     }
 
-    /// Stores the last pieces of a key, and gives it its name and its expiry in the same transaction.
+    /// Stores the last pieces of a key. The same transaction gives the key its final name and its
+    /// expiry.
     fn complete(&mut self, key: Vec<u8>, end: Option<End>) -> Result<(), Stop> {
         let staging = self.staging.take();
         let mut unit = self.take_held(&key, staging.as_ref().unwrap_or(&key));
@@ -154,7 +156,7 @@ impl<'t> KeyWriter<'t> {
         Ok(())
     }
 
-    /// Returns the unit that stores the held pieces of `key` under `name`.
+    /// Returns the unit that stores the buffered pieces of `key` under `name`.
     fn take_held(&mut self, key: &[u8], name: &[u8]) -> Unit {
         let mut unit = Unit { key: Some((self.database, key.to_vec())), ..Unit::default() };
         for piece in self.held.drain(..) {

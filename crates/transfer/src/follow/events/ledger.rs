@@ -1,30 +1,30 @@
-//! Finds out whether a primary that hides its setting sends events for its writes (R111). It has no I/O.
+//! Detects whether a primary that hides its event setting emits events for its writes (R111). This
+//! file does no I/O.
 //!
-//! Each class of events is switched on by itself. So one event proves nothing about other commands:
-//! with `Egx` a source announces `DEL`, and no `SET`. The ledger compares the primary's own count of
-//! changes with the most changes that the events so far can stand for.
+//! Each class of events is enabled separately. So one event proves nothing about other commands:
+//! with `Egx` a source announces `DEL`, but not `SET`. The ledger compares the primary's own change
+//! counter with the maximum number of changes that the received events can explain.
 //!
-//! Such a primary may still lack a class of events unnoticed. Only the finishing step copies those
-//! changes.
+//! A disabled class of events may still go unnoticed. Only the finishing step copies those changes.
 
 use std::collections::BTreeSet;
 
 use super::subscription::{Channel, Event};
 use crate::connections::redis_info::Info;
 
-/// What is known of a primary's writes without events.
+/// The evidence that a primary takes writes without emitting events.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Silence {
-    /// Nothing shows that there are any.
+    /// Nothing suggests such writes.
     #[default]
     Harmless,
-    /// The primary has announced no write of a value, and may have taken some.
+    /// The primary has announced no write of a value, but may have accepted some.
     Unexplained,
-    /// It has counted more changes than its events explain.
+    /// The primary has counted more changes than its events explain.
     Lossy,
 }
 
-/// A class of events that belongs to one type of values.
+/// A class of events that belongs to one value type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
     String,
@@ -35,8 +35,9 @@ enum Class {
     Stream,
 }
 
-/// Returns the class of an event if it has a type, and the most changes that Redis counts for it.
-/// These have no bound if Redis counts elements.
+/// Returns an event's class, if the event belongs to a value type, and the maximum number of
+/// changes that Redis counts for the event. The maximum is `None` if Redis counts one change per
+/// element.
 fn classify(name: &[u8]) -> (Option<Class>, Option<u64>) {
     match name {
         b"expired" | b"evicted" | b"new" | b"rename_from" | b"move_from" => (None, Some(0)),
@@ -64,16 +65,18 @@ fn may_count_exec(info: &Info) -> bool {
     major.and_then(|major| major.parse::<u32>().ok()).is_none_or(|major| major < 7)
 }
 
-/// The sum of one primary's events since its subscription began.
+/// The totals of one primary's events since the subscription began.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Heard {
-    /// The kind of channel that counts. The other one, if it is on too, repeats each event.
+    /// The kind of channel whose events are counted. The other kind, if enabled too, repeats each
+    /// event.
     channel: Option<Channel>,
     classes: BTreeSet<Class>,
-    /// The most changes that the events with a bound stand for, and the number of the other events.
+    /// The maximum number of changes that the bounded events explain. `unbounded_count` counts the
+    /// other events.
     change_count_max: u64,
     unbounded_count: u64,
-    /// How many of the events are writes of strings.
+    /// The number of events that report writes of strings.
     string_count: u64,
 }
 
@@ -92,27 +95,28 @@ impl Heard {
     }
 }
 
-/// What a primary has said at one inspection.
+/// A primary's state at one inspection.
 #[derive(Debug)]
 pub(super) struct Sighting {
-    /// The events up to a moment before `info` was requested.
+    /// The event totals from just before `info` was requested.
     pub(super) heard: Heard,
     pub(super) info: Info,
-    /// Whether the count of changes includes databases that are not followed.
+    /// Whether the change counter includes databases that are not followed.
     pub(super) has_other_databases: bool,
 }
 
-/// The account of one primary, for one subscription.
+/// Reconciles one primary's change counter with its events, for one subscription.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// The sighting from which on changes and events are compared.
+    /// The baseline from which changes and events are compared.
     base: Option<Sighting>,
-    /// The changes from then up to the last sighting. Their events have had time to arrive.
+    /// The changes between the baseline and the last sighting. Their events have had time to
+    /// arrive.
     change_count: u64,
     silence: Silence,
-    /// Whether no write of a value has been announced, and the last changes are not explained yet.
+    /// Whether no write of a value has been announced, and the last changes are still unexplained.
     is_waiting: bool,
-    /// How many classes had been heard at the last sighting.
+    /// The number of event classes received by the last sighting.
     class_count: usize,
 }
 
@@ -121,8 +125,8 @@ impl Ledger {
         if self.is_waiting { self.silence.max(Silence::Unexplained) } else { self.silence }
     }
 
-    /// Takes the next sighting. Returns whether events have been switched on after writes without
-    /// them, so that a scan must find those.
+    /// Records the next sighting. Returns `true` if events were enabled after writes without
+    /// events, in which case a scan must find those writes.
     pub(super) fn add(&mut self, sighting: Sighting) -> bool {
         let heard = &sighting.heard;
         let has_new_class = heard.classes.len() > self.class_count;
@@ -154,7 +158,7 @@ impl Ledger {
                 self.is_waiting = heard.classes.is_empty() && count > explained_count;
             }
             None => {
-                // A save has reset the count, or there is none.
+                // A save has reset the counter, or the primary reports none.
                 if heard.classes.is_empty() {
                     self.silence = self.silence.max(Silence::Unexplained);
                 }
@@ -176,7 +180,8 @@ mod tests {
     use super::*;
     use crate::follow::events::backlog::SourceKey;
 
-    /// Returns the silence after inspections, each with the count of changes and the new events.
+    /// Returns the silence after `inspections`, each a change count and the events since the
+    /// previous one.
     fn silence_after(inspections: &[(Option<u64>, &str)], channels: &[Channel]) -> Silence {
         let mut ledger = Ledger::default();
         let mut heard = Heard::default();

@@ -22,10 +22,10 @@ use crate::sources::redis_keys::RedisKeys;
 pub(super) struct Primary {
     pub(super) redis: Redis,
     pub(super) keys: RedisKeys,
-    /// What it said when the connection was made.
+    /// The primary's `INFO` at the time of connecting.
     pub(super) info: Info,
     pub(super) inventory: ServerInventory,
-    /// As whom a Ringcask knows the connection, if it tells.
+    /// The connection's user name, if the source is a Ringcask that reports it.
     user: Option<String>,
     /// The keys that are no longer read with `DUMP`, because that took too long.
     pub(super) slow_keys: HashSet<Vec<u8>>,
@@ -43,25 +43,25 @@ impl Primary {
     }
 }
 
-/// The source of a move.
+/// The source of a migration.
 pub(super) struct Origin {
-    /// In the order of their addresses.
+    /// The primaries, sorted by address.
     pub(super) primaries: Vec<Primary>,
-    /// The target's clock, by which all deadlines go.
+    /// The target's clock, to which all expiry times are converted.
     clock: Clock,
-    /// The parts that the move leaves alone.
+    /// The parts of the source that the migration leaves out.
     pub(super) without: Without,
 }
 
-/// How far a scan of all primaries and databases has come.
+/// The position of a scan over all primaries and databases.
 pub(super) struct Scan {
-    /// The index of a primary, and one of its databases.
+    /// The remaining pairs of a primary's index and a database.
     left: VecDeque<(usize, u32)>,
-    /// Where the first of these continues, once it has begun.
+    /// The cursor in the first remaining database, once its scan has begun.
     cursor: Option<Vec<u8>>,
 }
 
-/// The names that one step of a scan has found.
+/// Key names from one database of one primary, such as the result of one scan step.
 pub(super) struct Page {
     pub(super) primary_index: usize,
     pub(super) database: u32,
@@ -69,7 +69,7 @@ pub(super) struct Page {
 }
 
 impl Origin {
-    /// Connects to the source that `redis` is, or is a node of.
+    /// Connects to `redis`, or to all primaries of the Redis Cluster that it belongs to.
     pub(super) fn open(redis: &Redis, clock: Clock, without: &Without) -> io::Result<Self> {
         let primaries =
             shards_of(redis)?.into_iter().map(|shard| Primary::open(shard, clock, without));
@@ -80,7 +80,8 @@ impl Origin {
         })
     }
 
-    /// Connects again. If the node that the user has named is gone, another one knows the cluster.
+    /// Reconnects. If the node that the user named is gone, asks the other primaries for the
+    /// cluster's layout.
     pub(super) fn reopen(&self, redis: &Redis) -> io::Result<Self> {
         let open = |node| Self::open(node, self.clock, &self.without);
         let others = self.primaries.iter().filter(|it| it.redis.server() != redis.server());
@@ -107,20 +108,20 @@ impl Origin {
             .collect()
     }
 
-    /// Asks a Redis Cluster for its shards as they are now. Another source has none to tell.
+    /// Asks a Redis Cluster for its current shards. Returns `None` for any other source.
     pub(super) fn read_shards(&mut self) -> io::Result<Option<Vec<Shard>>> {
         let node = self.primaries.first_mut().filter(|it| it.info.is_redis_cluster());
         node.map(|it| read_shards(&it.redis, it.keys.connection())).transpose()
     }
 
-    /// Returns whether any hash slot has another primary by now. No event tells of that.
+    /// Returns whether any hash slot has moved to another primary. No event reports such a move.
     pub(super) fn has_moved_slots(&mut self) -> io::Result<bool> {
         let Some(shards) = self.read_shards()? else { return Ok(false) };
         let layout = shards.iter().map(|it| (it.primary.server(), it.hash_slots.as_slice()));
         Ok(!layout.eq(self.layout()))
     }
 
-    /// Returns the ids of its primaries, or none if any does not tell.
+    /// Returns the ids of all primaries, or an empty set if any primary reports no id.
     pub(super) fn ids(&self) -> BTreeSet<String> {
         let ids = self.primaries.iter().map(|it| it.info.store_id());
         ids.collect::<Option<_>>().unwrap_or_default()
@@ -131,12 +132,12 @@ impl Origin {
         self.primaries.first()?.user.clone()
     }
 
-    /// Returns how many keys the followed databases had when the connections were made.
+    /// Returns the number of keys in the followed databases at the time of connecting.
     pub(super) fn key_count(&self) -> u64 {
         self.key_counts().values().sum()
     }
 
-    /// Names a change that this source shows against an earlier look, and that no expiry explains.
+    /// Describes a change of the source since `before` that expiry cannot explain.
     pub(super) fn change_since(&self, before: &Self) -> Option<String> {
         if self.ids() != before.ids() {
             return Some("it has been replaced".to_owned());
@@ -165,29 +166,31 @@ impl Origin {
         counts
     }
 
-    /// Returns the source code of its libraries of functions.
+    /// Returns the source code of the function libraries.
     pub(super) fn libraries(&self) -> BTreeSet<&[u8]> {
         self.primaries.iter().flat_map(|it| &it.inventory.libraries).map(Vec::as_slice).collect()
     }
 
-    /// Returns whether all its libraries and indexes could be read. If not, a missing one may exist.
+    /// Returns whether all libraries and indexes could be read. If not, one that seems missing may
+    /// still exist.
     pub(super) fn was_read_whole(&self) -> bool {
         let mut gaps = self.primaries.iter().flat_map(|it| &it.inventory.gaps);
         gaps.all(|gap| gap.kind == Kind::Applications)
     }
 
-    /// Returns what it had when the connections were made. `redis` is the node that the user has named.
+    /// Returns the source's inventory at the time of connecting. `redis` is the node that the user
+    /// named.
     pub(super) fn inventory(&self, redis: &Redis) -> Inventory {
         let servers = self.primaries.iter().map(|it| it.inventory.clone()).collect();
         Inventory { redis: redis.clone(), without: self.without.clone(), servers }
     }
 
-    /// Returns the definitions of its search indexes, if it is a Ringcask.
+    /// Returns the source's search index definitions, if the source is a Ringcask.
     pub(super) fn indexes(&self) -> Vec<&SavedIndex> {
         self.primaries.iter().flat_map(|it| &it.inventory.indexes.defined).collect()
     }
 
-    /// Returns the primary that has a key.
+    /// Returns the index of the primary that owns a key.
     pub(super) fn index_of(&self, name: &[u8]) -> io::Result<usize> {
         let index = self.primaries.iter().position(|it| it.inventory.has_slot_of(name));
         index.ok_or_else(|| {
@@ -202,7 +205,7 @@ impl Origin {
             .unwrap_or_else(|| unreachable!("the index is from this origin"))
     }
 
-    /// Sorts keys by their primary and their database.
+    /// Groups keys by primary and database.
     pub(super) fn pages_of<'k>(
         &self,
         keys: impl Iterator<Item = &'k SourceKey>,
@@ -216,7 +219,7 @@ impl Origin {
         Ok(sorted.into_iter().map(page).collect())
     }
 
-    /// Returns those of the names that a database of the source lacks.
+    /// Returns those of `names` that do not exist in a database of the source.
     pub(super) fn missing(
         &mut self,
         database: u32,
@@ -246,7 +249,7 @@ impl Origin {
         Scan { left: places.collect(), cursor: None }
     }
 
-    /// Takes the next step of a scan. The checkpoint of a move is never among the names.
+    /// Returns the next page of a scan. A page never includes a migration's checkpoint key.
     pub(super) fn scan(&mut self, scan: &mut Scan) -> io::Result<Option<Page>> {
         let Some(&(primary_index, database)) = scan.left.front() else { return Ok(None) };
         let connection = self.primary(primary_index).keys.connection();

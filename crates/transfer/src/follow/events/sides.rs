@@ -1,4 +1,4 @@
-//! Checks that a source and a target fit together.
+//! Checks that a source and a target are compatible.
 
 use super::origin::Origin;
 use crate::connections::redis_address::Redis;
@@ -12,23 +12,25 @@ use crate::writer::target::Target;
 /// What the source has in common with the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Relation {
-    /// They are two stores.
+    /// Source and target are different stores.
     Separate,
-    /// They are one store, but have different owners, each with its own functions.
+    /// Source and target are in one store, but belong to different owners, each with its own
+    /// functions.
     SameStore,
-    /// They are other databases of one application, or of the plain clients, and share all functions.
+    /// Source and target are different databases of one application, or both are shared databases.
+    /// They share all functions.
     SameScope,
 }
 
-/// Whether a move may go on with a source of which something would be left behind.
+/// How to treat parts of the source that the migration would leave behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Gaps {
     Refuse,
-    /// The move has begun, and its finishing step will refuse them.
+    /// Only warn: the migration has already begun, and its finishing step will refuse the gaps.
     Warn,
 }
 
-/// Refuses a source of which something cannot be copied.
+/// Refuses a source that cannot be copied completely.
 pub(super) fn check(
     redis: &Redis,
     origin: &Origin,
@@ -60,7 +62,7 @@ pub(super) fn check(
     Ok(relation)
 }
 
-/// Refuses a move within one store that would follow its own writes.
+/// Refuses a migration within one store that would follow its own writes.
 fn check_same_store(redis: &Redis, target: &Target) -> Result<Relation, Stop> {
     let source = scope_of_source(redis, target);
     if let Some(database) = shared_databases(redis, &source).first() {
@@ -77,7 +79,8 @@ fn check_same_store(redis: &Redis, target: &Target) -> Result<Relation, Stop> {
     })
 }
 
-/// Returns the databases of the target that would also be read, if both sides were one store.
+/// Returns the target databases that are also source databases, assuming that both sides are one
+/// store.
 fn shared_databases(redis: &Redis, source: &Scope) -> Vec<u8> {
     let sources = redis.databases.pairs().into_iter();
     let read: Vec<u8> = sources.filter_map(|(it, _)| source.stored(it.try_into().ok()?)).collect();
@@ -86,7 +89,7 @@ fn shared_databases(redis: &Redis, source: &Scope) -> Vec<u8> {
     shared
 }
 
-/// Returns the scope that the source's login has, if the source is the target's own store.
+/// Returns the scope of the source's login, assuming that source and target are one store.
 fn scope_of_source(redis: &Redis, target: &Target) -> Scope {
     let find = || {
         let name = redis.connect().ok()?.user().ok()?;

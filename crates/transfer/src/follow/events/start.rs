@@ -1,4 +1,5 @@
-//! Starts `import --follow` by events: for a new move, one that has begun, or one that a replica has begun.
+//! Starts `import --follow` by events: begins a new migration, resumes one, or takes over one that
+//! began by replication.
 
 use terminal::exit_status::complain;
 
@@ -18,7 +19,8 @@ use crate::moves::event_move::EventMove;
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
-/// Follows the source until the move is finished. `reason` says why it is not followed as a replica.
+/// Follows the source until the migration is finished. `reason` explains why replication is not
+/// used.
 pub(in crate::follow) fn follow(
     redis: &Redis,
     target: &mut Target,
@@ -51,7 +53,8 @@ pub(in crate::follow) fn follow(
 
     match continued {
         None => {
-            // Starting over deletes only keys, so the finishing step must know the earlier copy's rest.
+            // Starting over deletes only keys, so the finishing step must still know the earlier
+            // copy's indexes.
             let EventMove { indexes, .. } = state_of(target);
             let events = EventMove { source_ids: origin.ids(), indexes, ..EventMove::default() };
             let first = Checkpoint {
@@ -65,7 +68,7 @@ pub(in crate::follow) fn follow(
         Some(stored) if stored.events.is_none() => {
             take_over_from_replica(redis, &origin, target, &stored.replication_id)?;
         }
-        // The last batch of a follower that was killed, or of a finishing step, may still be on its way.
+        // The last batch of a killed follower, or of a finishing step, may still be in flight.
         Some(_) => target.take_over(|checkpoint| {
             if checkpoint.phase == Phase::Finishing {
                 checkpoint.phase = Phase::Following;
@@ -76,7 +79,7 @@ pub(in crate::follow) fn follow(
     Follower::new(redis, target, origin, feed, relation).run(options.trust_source)
 }
 
-/// Makes a replica's move one by events, whose first scan then replaces all keys.
+/// Converts a migration by replication into one by events, whose first scan then replaces all keys.
 fn take_over_from_replica(
     redis: &Redis,
     origin: &Origin,

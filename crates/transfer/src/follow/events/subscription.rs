@@ -1,7 +1,8 @@
 //! A connection on which one primary sends the keyspace events of the followed databases.
 //!
-//! Redis has two channels for each event, and either names the key. The setting
-//! `notify-keyspace-events` says which are on. It is only read, and many providers refuse even that.
+//! Redis publishes each event on two channels, and both name the key. The setting
+//! `notify-keyspace-events` selects which are enabled. This code only reads the setting, and many
+//! providers refuse even that.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -13,20 +14,20 @@ use super::origin::Primary;
 use crate::connections::redis_connection::{RedisConnection, error_of, refused};
 use crate::inventory::events::{SETTING, has_all_classes};
 
-/// What the user must do if events are off, and the setting is not known.
+/// Advice for a source whose events may be disabled, and whose setting is unknown.
 pub(super) const SWITCH_ON: &str =
     "add EA to notify-keyspace-events at the source, with CONFIG SET or in the provider's settings";
 
 const BY_KEY: &str = "__keyspace@";
 const BY_EVENT: &str = "__keyevent@";
 
-/// After so long a silence the source is asked for a sign of life.
+/// The subscription pings the source after this much silence.
 const PING_EVERY: Duration = Duration::from_secs(1);
 
-/// A source that is silent for so long is lost. A replica has the same minute.
+/// The source counts as lost after this much silence. The replica method uses the same timeout.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// The kind of channel on which an event has come.
+/// The kind of channel on which an event arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Channel {
     ByKey,
@@ -41,23 +42,23 @@ pub(super) struct Event {
     pub(super) channel: Channel,
 }
 
-/// What has come on the connection.
+/// A message received on the connection.
 enum Message {
     Event(Event),
     Pong,
     Other,
 }
 
-/// The connection.
+/// A subscription to one primary's keyspace events.
 pub(super) struct Subscription {
     connection: RedisConnection,
-    /// How its channels begin, if the source has said that events are on.
+    /// The prefix of the subscribed channels, if the source has confirmed that events are enabled.
     pub(super) confirmed_prefix: Option<&'static str>,
     heard_at: Instant,
 }
 
 impl Subscription {
-    /// Subscribes. Each change from the return on has its event.
+    /// Subscribes. The subscription receives every event that the source emits after this returns.
     pub(super) fn open(primary: &Primary) -> io::Result<Self> {
         let mut connection = primary.redis.connect()?;
         let confirmed_prefix = read_prefix(&mut connection)?;
@@ -66,7 +67,7 @@ impl Subscription {
         for database in primary.redis.databases.watched() {
             patterns.extend(prefixes.iter().map(|prefix| format!("{prefix}{database}__:*")));
         }
-        // One command takes effect at once, so no event comes between its replies.
+        // A single `PSUBSCRIBE` is atomic, so no event arrives between its replies.
         let mut words: Vec<&[u8]> = vec![b"PSUBSCRIBE"];
         words.extend(patterns.iter().map(String::as_bytes));
         connection.call(&words, |_| Some(()))?;
@@ -84,7 +85,7 @@ impl Subscription {
         Ok(None)
     }
 
-    /// Gives all events that the source has sent up to now to `visit`.
+    /// Passes all events that the source has sent so far to `visit`.
     pub(super) fn drain(&mut self, mut visit: impl FnMut(Event)) -> io::Result<()> {
         self.heard_at = Instant::now();
         self.ping()?;
@@ -118,12 +119,12 @@ impl Subscription {
     }
 }
 
-/// Returns how the channels begin that have all writes, unless the source keeps its setting to itself.
-/// Fails if none have.
+/// Returns the prefix of the channels that report all writes; `None` if the source hides its
+/// setting. Fails if no channels report all writes.
 pub(super) fn read_prefix(connection: &mut RedisConnection) -> io::Result<Option<&'static str>> {
     let Some(letters) = connection.setting(SETTING)? else { return Ok(None) };
     prefix_for(&letters).map(Some).ok_or_else(|| {
-        // Other applications may depend on the letters that are there.
+        // Only add letters: other applications may depend on the existing ones.
         let added: String = "EA".chars().filter(|letter| !letters.contains(*letter)).collect();
         io::Error::other(format!(
             "notify-keyspace-events is {letters:?}; set notify-keyspace-events to {letters}{added} at the source, with CONFIG SET or in the provider's settings"
@@ -131,7 +132,7 @@ pub(super) fn read_prefix(connection: &mut RedisConnection) -> io::Result<Option
     })
 }
 
-/// Returns how the channels begin that have all writes with this setting, if any do.
+/// Returns the prefix of the channels that report all writes under this setting, if any do.
 fn prefix_for(letters: &str) -> Option<&'static str> {
     if !has_all_classes(letters) {
         None
@@ -163,7 +164,8 @@ fn parse_event(channel: &[u8], payload: &[u8]) -> Option<Event> {
     } else {
         (payload, suffix, Channel::ByEvent)
     };
-    // With the class `m`, the follower's own read of a missing key would name it again, for ever.
+    // With the class `m`, the follower's own read of a missing key would emit another event, in an
+    // endless loop.
     if name == b"keymiss" {
         return None;
     }

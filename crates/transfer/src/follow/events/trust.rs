@@ -1,16 +1,16 @@
-//! Finds out whether the source still has the data of the one that a move began with (R86).
+//! Determines whether the source still holds the data that it held when the migration began (R86).
 //!
-//! After a failover the new primary may lack the last writes of the old one. The old one proves the
-//! opposite if it is the same process, and has become a replica without a full synchronization.
+//! After a failover, the new primary may lack the old primary's last writes. No write was lost if
+//! the old primary is still the same process, and became a replica without a full synchronization.
 //!
-//! * A Redis also changes its `master_replid` when its first replica connects. Only a running
-//!   follower can tell that from a loss.
-//! * A primary of a Redis Cluster that has given away its last slot needs `--trust-source` too.
-//! * A Ringcask source goes by its store's id, and by the login, because each application has keys of
-//!   its own.
-//! * A source whose `INFO` has no `run_id` counts as the same one unless it has lost over half of
-//!   its keys, and over 100. Without the flag, finishing fails if it would have to delete a key of
-//!   such a move.
+//! * Redis also changes its `master_replid` when its first replica connects. Only a running
+//!   follower can distinguish that from data loss.
+//! * If a primary of a Redis Cluster gives away its last slot, `--trust-source` is needed too.
+//! * A Ringcask source is identified by its store id and by the login, because each application
+//!   owns separate keys.
+//! * A source whose `INFO` lacks `run_id` counts as unchanged, unless it has lost more than half of
+//!   its keys, and more than 100. Without `--trust-source`, such a migration fails to finish if it
+//!   would have to delete a key.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -23,17 +23,18 @@ use crate::moves::event_move::{EventMove, Sighting};
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
-/// What the user can do about a source that may have lost data. The way that deletes nothing comes
-/// first (R86).
+/// Advice for a source that may have lost data. The remedy that deletes nothing comes first (R86).
 pub(super) const IF_REPLACED: &str = "--finish --without-source keeps Ringcask's keys and ends the move. If the source has all data, add --trust-source";
 
 /// The warning for a source without ids.
 pub(super) const UNRECOGNIZABLE: &str = "warning: the source's INFO has no run_id, so a restart, or another server at its address, may go unnoticed, and its keys would replace Ringcask's. --finish deletes keys only with --trust-source";
 
-/// A source may lack so many keys, besides half of all, because a drained queue takes them along.
+/// Tolerance, in keys, of the check whether the source has lost over half of its keys. Draining a
+/// queue deletes keys legitimately.
 const DRAINED_COUNT_MAX: u64 = 100;
 
-/// Refuses another login than the one that the move has used. It would delete what that has copied.
+/// Refuses a login other than the one that the migration has used so far. Another login may see
+/// other keys, and the migration would then delete the copied ones.
 pub(super) fn check_login(
     origin: &Origin,
     state: &EventMove,
@@ -47,7 +48,7 @@ pub(super) fn check_login(
     }
 }
 
-/// Returns what the source shows of the primaries that `state` knows.
+/// Returns the ids of the source's primaries, and the earlier ids whose data they have inherited.
 pub(super) fn sighting(origin: &mut Origin, state: &EventMove) -> io::Result<Sighting> {
     let ids = origin.ids();
     let missing_ids = state.missing_ids(&ids);
@@ -63,13 +64,13 @@ pub(super) fn sighting(origin: &mut Origin, state: &EventMove) -> io::Result<Sig
     Ok(Sighting { ids, inherited_ids, has_shrunk: false })
 }
 
-/// Returns whether a primary has been the replica of one of these.
+/// Returns whether `primary` was once a replica of a server with one of these ids.
 fn is_heir(primary: &Primary, ids: &BTreeSet<String>) -> bool {
     let history = primary.info.earlier_history();
     history.is_some_and(|history| ids.iter().any(|id| id.ends_with(history)))
 }
 
-/// Returns the id that a replica had before, if `primary` continues all of its history.
+/// Returns a replica's former id, if `primary` continues the replica's whole replication history.
 fn earlier_id_of(replica: &Redis, primary: &Primary) -> Option<String> {
     let info = replica.connect().and_then(|mut connection| connection.info()).ok()?;
     if info.field("master_replid") != primary.info.field("master_replid") {
@@ -78,7 +79,8 @@ fn earlier_id_of(replica: &Redis, primary: &Primary) -> Option<String> {
     info.earlier_store_id()
 }
 
-/// Returns the ids of a recent look whose primaries have stayed what they were, whatever their ids are now.
+/// Returns the ids in `before` of the servers that have stayed primaries since, even if their ids
+/// have changed. `before` must be recent.
 pub(super) fn unchanged_ids(before: &Origin, origin: &Origin) -> BTreeSet<String> {
     let is_unchanged = |earlier: &&Primary| {
         let present = origin.primary_at(&earlier.redis);
@@ -87,7 +89,7 @@ pub(super) fn unchanged_ids(before: &Origin, origin: &Origin) -> BTreeSet<String
     before.primaries.iter().filter(is_unchanged).filter_map(|it| it.info.store_id()).collect()
 }
 
-/// Returns whether the source lacks most of the keys that the move has copied.
+/// Returns whether the source's key count has fallen below half of what the migration has copied.
 pub(super) fn has_shrunk(origin: &Origin, target: &mut Target) -> Result<bool, Stop> {
     let mut copied_count = 0;
     for database in state_of(target).filled {

@@ -1,7 +1,7 @@
-//! Notices a client that writes to the source while a move is being finished.
+//! Detects a client that writes to the source while a migration is being finished.
 //!
-//! Redis drops a subscriber that does not read, and many keys may expire during a comparison. So a
-//! thread for each primary reads all the time.
+//! Redis disconnects a subscriber that does not read, and many keys may expire during a comparison.
+//! So one thread per primary reads continuously.
 
 use std::collections::HashSet;
 use std::panic::resume_unwind;
@@ -17,11 +17,12 @@ use super::fault::Fault;
 use super::origin::Origin;
 use super::subscription::{Event, Subscription};
 
-/// How long no client may have written. It finds a busy writer while the follower still runs, and
-/// outlasts the delay of Ringcask's events.
+/// How long the source must be free of client writes. This detects a busy writer while the follower
+/// is still running, and exceeds the delay of Ringcask's events.
 const QUIET_TIME: Duration = Duration::from_millis(100);
 
-/// The pause of a thread that has read all events. Those of so short a time fit the sockets.
+/// How long a thread pauses after it has read all events. The socket buffers can hold the events of
+/// so short a time.
 const READ_PAUSE: Duration = Duration::from_millis(10);
 
 /// What the events of one primary have shown.
@@ -31,7 +32,7 @@ struct Seen {
     first_write: Option<String>,
     /// The keys that the source has evicted by itself.
     evicted: Round,
-    /// The hashes in which a field has expired. After its last field, a hash is deleted.
+    /// The hashes in which a field has expired. Redis deletes a hash when its last field expires.
     thinned: HashSet<SourceKey>,
     /// Whether the subscription was lost.
     has_gap: bool,
@@ -40,7 +41,7 @@ struct Seen {
 impl Seen {
     fn note(&mut self, Event { key, name, .. }: Event) {
         match name.as_slice() {
-            // The target has the same deadlines.
+            // The target expires the key at the same time.
             b"expired" => {}
             b"hexpired" => drop(self.thinned.insert(key)),
             b"del" if self.thinned.contains(&key) => {}
@@ -73,7 +74,7 @@ impl Reader {
         Ok(Self { stop, thread })
     }
 
-    /// Returns what all events up to now have shown.
+    /// Stops the thread, and returns what all events so far have shown.
     fn end(self) -> Seen {
         drop(self.stop);
         self.thread.join().unwrap_or_else(|panic| resume_unwind(panic))
@@ -83,18 +84,18 @@ impl Reader {
 /// The events of all primaries since the finishing step began.
 pub(super) struct Watch {
     readers: Vec<Reader>,
-    /// Whether events are known to be on, and none is lost.
+    /// Whether events are known to be enabled, and none was lost.
     is_complete: bool,
-    /// Whether neither events nor the count of changes can rule a write out.
+    /// Whether neither the events nor the change counter can rule out a write.
     pub(super) may_have_missed_write: bool,
 }
 
 impl Watch {
-    /// Subscribes, and fails unless the source is quiet for a moment.
+    /// Subscribes, and fails unless the source stays free of writes for a short time.
     pub(super) fn begin(origin: &mut Origin) -> Result<Self, Fault> {
         let subscriptions = origin.primaries.iter().map(Subscription::open);
         let mut subscriptions: Vec<Subscription> = subscriptions.collect::<io::Result<_>>()?;
-        // The events of the last writes before this command may come late.
+        // Discard the events of writes from before this command, which may arrive late.
         thread::sleep(QUIET_TIME);
         for subscription in &mut subscriptions {
             subscription.drain(drop)?;
@@ -125,7 +126,8 @@ impl Watch {
         Ok(evicted)
     }
 
-    /// If events may be missing, the count of changes tells. It includes all other databases.
+    /// Checks the source's change counter if events may be missing. The counter also covers
+    /// databases that are not followed.
     fn check_counts(&mut self, origin: &mut Origin) -> Result<(), Fault> {
         if self.is_complete {
             return Ok(());

@@ -1,15 +1,16 @@
-//! Translates the writes to JSON documents that would have another effect in Ringcask.
+//! Translates the JSON writes that would have a different effect in Ringcask.
 //!
-//! | write | at the source | so the target |
+//! | write | at the source | at the target |
 //! |---|---|---|
-//! | `JSON.DEL` of the root's last child | leaves an empty document, before Redis 8 | stores one |
-//! | an index before an array's start, as in `$[-5]` | names the first element | refuses the write, which stops the move |
+//! | `JSON.DEL` of the root's last child | leaves an empty document, before Redis 8 | stores an empty document too |
+//! | an index before an array's start, as in `$[-5]` | names the first element | is refused, which stops the migration |
 
 use json::{Cost, Path};
 
 use crate::writer::batches::Command;
 
-/// Deletes at a path (ARGV 1), and keeps the document and its deadline if nothing is left in it.
+/// Deletes the value at a path (ARGV 1). If that empties the document, keeps the empty document and
+/// its expiry.
 const DELETE_INSIDE: &[u8] = b"local key = KEYS[1] \
     local kind = redis.call('JSON.TYPE', key) \
     local at = redis.call('PEXPIRETIME', key) \
@@ -19,7 +20,7 @@ const DELETE_INSIDE: &[u8] = b"local key = KEYS[1] \
       if at > 0 then redis.call('PEXPIREAT', key, at) end \
     end";
 
-/// Fails if an array at a path (ARGV 1) has elements, but fewer than a count (ARGV 2).
+/// Fails if an array at a path (ARGV 1) is not empty, but is shorter than a count (ARGV 2).
 const CHECK_LENGTHS: &[u8] = b"if redis.call('EXISTS', KEYS[1]) == 0 then return end \
     for _, count in ipairs(redis.call('JSON.ARRLEN', KEYS[1], ARGV[1])) do \
       if count and count > 0 and count < tonumber(ARGV[2]) then \
@@ -32,11 +33,11 @@ const CHECK_LENGTHS: &[u8] = b"if redis.call('EXISTS', KEYS[1]) == 0 then return
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EmptyDocuments {
     Stay,
-    /// As in Ringcask.
+    /// The source deletes the document, as Ringcask does.
     AreDeleted,
 }
 
-/// Returns the commands that have the effect of a `JSON.*` command, or fail.
+/// Returns commands that either reproduce the effect of a `JSON.*` command or fail at the target.
 pub(super) fn translate(command: Command, empty_documents: EmptyDocuments) -> Vec<Command> {
     let eval = |script: &[u8], key: &[u8], args: &[&[u8]]| {
         Command::new(command.database, &[&[b"EVAL", script, b"1", key], args].concat())
@@ -65,8 +66,8 @@ fn is_root(path: &[u8]) -> bool {
     Path::parse(path, &mut Cost::default()).is_ok_and(|path| path.is_root())
 }
 
-/// Returns each index of a path that is below -1, without its sign, and a path of the arrays to which
-/// it may apply. The bounds of slices mean the same on both sides.
+/// Finds each array index below -1 in `path`. Returns a path to the arrays that the index may apply
+/// to, and its absolute value. Slice bounds are skipped, because they mean the same on both sides.
 fn counts_from_end(path: &str) -> Vec<(String, u64)> {
     let mut found = Vec::new();
     let mut open_brackets = Vec::new();
@@ -95,7 +96,7 @@ fn counts_from_end(path: &str) -> Vec<(String, u64)> {
     found
 }
 
-/// Returns paths with `$` for the values to which the brackets behind `before` apply.
+/// Returns `$` paths to the values that a bracket after the prefix `before` applies to.
 fn arrays_at(before: &str) -> Vec<String> {
     let before = match before.as_bytes() {
         [b'$'] | [b'$', b'.' | b'[', ..] => before.to_owned(),

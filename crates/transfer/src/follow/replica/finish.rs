@@ -1,13 +1,13 @@
-//! `import --finish`: waits for the last changes, stops the follower, and shifts deadlines back.
+//! `import --finish`: waits for the last changes, stops the follower, and shifts expiry times back.
 //!
-//! A Redis before 7.0 replicates times to live, which grow by the time that they wait in its
-//! backlog. So finishing asks such a Redis what its keys have left.
+//! Before 7.0, Redis replicates relative TTLs, so each key gains the time that its command waited
+//! in the backlog. Finishing therefore asks such a Redis for the remaining TTL of its keys.
 //!
-//! With `--without-source` it cannot ask, so a time to live is too long by that wait. That option
+//! With `--without-source` it cannot ask, so each TTL stays too long by that wait. That option
 //! fails if the first copy was not complete.
 //!
-//! Finishing reads the expiry time of every key, and rewrites the keys that have one. If any field
-//! has had an expiry time, or a client has used `RESTORE`, it also reads all hashes.
+//! Finishing reads the expiry time of every key, and rewrites the keys that expire. If any hash
+//! field was given an expiry time, or a client used `RESTORE`, it also reads all hashes.
 
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -37,11 +37,11 @@ use crate::moves::stop::Stop;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 
-/// How long no client may have written. It finds a busy writer while nothing is lost yet, and is
-/// part of the producers' pause.
+/// How long the source must be free of client writes. This detects a busy writer before anything is
+/// lost, and adds to the producers' pause.
 const QUIET_TIME: Duration = Duration::from_millis(100);
 
-/// The time between two looks at the follower's progress.
+/// How often the follower's progress is polled.
 const POLL_PAUSE: Duration = Duration::from_millis(10);
 
 /// The reply of `PTTL` for a key that does not exist.
@@ -49,7 +49,7 @@ const NO_KEY: i64 = -2;
 
 const NOT_WATCHED: &str = "note: the Redis does not tell whether a client has written since the first --finish; check with `kvclient compare`";
 
-/// Finishes the move.
+/// Finishes the migration.
 pub(in crate::follow) fn finish(
     redis: &Redis,
     target: &mut Target,
@@ -91,8 +91,8 @@ pub(in crate::follow) fn finish(
     Ok(())
 }
 
-/// Ends a move whose first copy is not complete, and keeps all keys (R86). The phase stays, so that
-/// a repeated run does not take the copy for a complete one.
+/// Ends a migration whose first copy is incomplete, and keeps all keys (R86). The phase stays
+/// unchanged, so that a repeated run does not mistake the copy for a complete one.
 fn end_first_copy(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
     target.take_over(|_| {})?;
     let count = restore_deadlines(redis, target, None)?;
@@ -103,14 +103,15 @@ fn end_first_copy(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
     ).into())
 }
 
-/// Prepares a move to continue by events, which store real deadlines. From the first step on it counts
-/// as an incomplete copy, so that no replica continues it.
+/// Prepares a migration to continue by events, a method that stores real expiry times. First marks
+/// the copy as incomplete, so that the replica method cannot resume the migration.
 pub(in crate::follow) fn abandon_stream(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
     target.take_over(|checkpoint| checkpoint.phase = Phase::Copying)?;
     restore_deadlines(redis, target, None).map(drop)
 }
 
-/// Checks that the target has all but the keys, after the last change.
+/// Checks, after the last change, that the target holds everything in the source's inventory
+/// besides the keys.
 fn check_inventory(redis: &Redis, target: &mut Target, options: &Options) -> Result<(), Stop> {
     let inventory = Inventory::take(redis, &options.without).map_err(lost)?;
     inventory.print_notes("imported");
@@ -164,7 +165,7 @@ fn wait_for_last(redis: &Redis, target: &mut Target, stored: &Checkpoint) -> Res
     }
 }
 
-/// Shifts the deadlines of all keys and fields back, and returns their number.
+/// Shifts the expiry times of all keys and fields back, and returns how many it restored.
 fn restore_deadlines(
     redis: &Redis,
     target: &mut Target,
@@ -188,7 +189,8 @@ fn restore_deadlines(
             if let Some((connection, watch)) = &mut old_redis {
                 let ttls = connection.ask_each(source, b"PTTL", &expiring.keys, integer);
                 let ttls = ttls.map_err(lost)?;
-                // A missing key has expired only if nobody has flushed or restarted the Redis.
+                // A missing key counts as expired only if nobody has flushed or restarted the
+                // Redis.
                 let have_expired = ttls.contains(&NO_KEY) && watch.client_write(redis)?.is_none();
                 expiring.shorten(&ttls, have_expired, local_skew.apply(End::after(Duration::ZERO)));
             }
@@ -210,7 +212,7 @@ fn lost(error: io::Error) -> Stop {
     format!("not finished: the Redis: {error}. Run --finish again, with --without-source if the Redis is lost").into()
 }
 
-/// Keys with shifted deadlines, and their real ones.
+/// Keys whose expiry times are shifted, with their real expiry times.
 #[derive(Default)]
 struct Expiring {
     keys: Vec<Vec<u8>>,
@@ -235,8 +237,8 @@ impl Expiring {
         Ok(expiring)
     }
 
-    /// Takes the Redis's replies to `PTTL`, and whether the keys that it lacks `have_expired`. Both
-    /// deadlines of a key can only be late, so the earlier one counts.
+    /// Corrects the expiry times with the Redis's replies to `PTTL`. `have_expired` tells whether
+    /// missing keys count as expired. Both estimates can only be too late, so the earlier one wins.
     fn shorten(&mut self, ttls_ms: &[i64], have_expired: bool, End(now_ms): End) {
         for (at_ms, &ttl_ms) in self.deadlines_ms.iter_mut().zip(ttls_ms) {
             if ttl_ms >= 0 || ttl_ms == NO_KEY && have_expired {
@@ -246,7 +248,8 @@ impl Expiring {
     }
 }
 
-/// Shifts back the deadlines of fields in the hashes among `keys`, and returns their number.
+/// Shifts back the expiry times of the fields in the hashes among `keys`, and returns how many it
+/// restored.
 fn restore_fields(
     target: &mut Target,
     database: u8,

@@ -1,8 +1,8 @@
-//! Stores the snapshot with which a move begins.
+//! Stores the snapshot with which a migration begins.
 //!
-//! Its batches are conditional like all others, so none from a process that was killed can land in
-//! the next copy. A copy that was interrupted must begin again, because its snapshot is gone.
-//! Only `--start-over` deletes what it has left.
+//! Like all batches, those of the first copy are conditional on the checkpoint, so a killed
+//! process's batch cannot land in the next copy. An interrupted copy must start again, because its
+//! snapshot is gone. Only `--start-over` deletes the keys that it left behind.
 
 use std::io::BufReader;
 use std::time::Duration;
@@ -30,7 +30,7 @@ use crate::moves::stop::Stop;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 
-/// Makes the copy, and returns the changes that follow it.
+/// Makes the first copy, and returns the stream of later changes.
 pub(super) fn run(
     inventory: &Inventory,
     target: &mut Target,
@@ -41,7 +41,7 @@ pub(super) fn run(
     let completeness = Completeness::of_replica(inventory, target)?;
     completeness.refuse_gaps()?;
     let mut link = Link::begin(redis)?;
-    // Only now it is known that the move does not go by events.
+    // Only now is it certain that the migration uses replication rather than events.
     completeness.settle_events(target)?;
     say("following as a replica; waiting for the Redis's snapshot");
     let first = Checkpoint {

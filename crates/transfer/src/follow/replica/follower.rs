@@ -1,8 +1,8 @@
-//! `import --follow`: makes the first copy or continues at the checkpoint, and applies changes.
+//! `import --follow`: makes the first copy or resumes at the checkpoint, and then applies changes.
 //!
-//! After a kill, the Redis's backlog must also have the changes that had been received but not
-//! applied. Before Redis 7.4, only the Redis's log confirms that it has dropped this replica for
-//! its output buffer.
+//! To resume after a kill, the Redis's backlog must still hold the changes that were received but
+//! not applied. Before Redis 7.4, only the Redis's log confirms that it dropped this replica at the
+//! output buffer limit.
 
 use terminal::show;
 
@@ -19,7 +19,7 @@ use crate::moves::stop::Stop;
 use crate::writer::batches::Unit;
 use crate::writer::target::Target;
 
-/// Follows the Redis until the move is finished.
+/// Follows the Redis until the migration is finished.
 pub(in crate::follow) fn follow(
     inventory: &Inventory,
     target: &mut Target,
@@ -31,7 +31,7 @@ pub(in crate::follow) fn follow(
         Some(stored) if stored.phase == Phase::Following && !options.start_over => {
             let link = Link::resume(redis, &stored.replication_id, stored.position.offset)?;
             let stream = Stream::start(redis, link, stored.position.database)?;
-            // The last batch of a follower that was killed may still be on its way.
+            // The last batch of a killed follower may still be in flight.
             target.take_over(|_| {})?;
             say(&format!("following as a replica; continuing at offset {}", target.offset()));
             stream
@@ -42,7 +42,8 @@ pub(in crate::follow) fn follow(
     apply(inventory, &mut stream, target, goal_offset)
 }
 
-/// Applies changes until something stops it. It has not caught up before `goal_offset`.
+/// Applies changes until the follower is stopped or fails. Reports "caught up" no earlier than at
+/// `goal_offset`.
 fn apply(
     inventory: &Inventory,
     stream: &mut Stream,
@@ -53,7 +54,7 @@ fn apply(
     loop {
         let offset_before = target.offset();
         let collected = collect(inventory, stream, target);
-        // What came before a failure is applied all the same.
+        // Apply the changes that arrived before a failure too.
         target.flush()?;
         let is_drained = collected?;
         let offset = target.offset();
@@ -81,22 +82,24 @@ fn apply(
     }
 }
 
-/// Gives changes to the target until a batch is full. Returns `true` if they have run out before.
+/// Passes changes to the target until a batch is complete. Returns `true` if the changes ran out
+/// first.
 fn collect(inventory: &Inventory, stream: &mut Stream, target: &mut Target) -> Result<bool, Stop> {
     let mut wait = IDLE_PAUSE;
     let mut is_all_applied = true;
     while let Some(change) = stream.next(std::mem::take(&mut wait))? {
-        // Another follower has applied it between this one's `PSYNC` and its taking over.
+        // Another follower applied this change between this follower's `PSYNC` and its takeover.
         if change.end.offset <= target.offset() {
             continue;
         }
-        // A client's `WAIT` waits for a change without commands, which needs no commit.
+        // A client's `WAIT` waits for a change without commands, which can be acknowledged without
+        // a commit.
         is_all_applied &= change.is_empty();
         if is_all_applied {
             stream.state().applied_offset = change.end.offset;
         }
         adopt_id(stream, target)?;
-        // The checkpoint passes a flush only after its last delete.
+        // The checkpoint advances past a flush only after the flush's last delete.
         for database in change.flushed {
             target.clear(database)?;
         }
@@ -109,7 +112,8 @@ fn collect(inventory: &Inventory, stream: &mut Stream, target: &mut Target) -> R
             return Ok(false);
         }
         if !change.functions.is_empty() {
-            // Only the last such change may be repeated: an earlier one could clash with it.
+            // Commit now, so that a restart replays only the last `FUNCTION` change. An earlier one
+            // could conflict with it.
             target.flush()?;
             return Ok(false);
         }
@@ -117,8 +121,8 @@ fn collect(inventory: &Inventory, stream: &mut Stream, target: &mut Target) -> R
     Ok(true)
 }
 
-/// Commits a new replication id, which a Redis has after a restart or a failover. That must precede
-/// its changes: the Redis accepts the old id only with an old offset.
+/// Commits the new replication id that a Redis gets after a restart or a failover. This must
+/// precede the changes under that id, because the Redis accepts the old id only with an old offset.
 fn adopt_id(stream: &Stream, target: &mut Target) -> Result<(), Stop> {
     let id = &stream.replication_id;
     if target.checkpoint.as_ref().is_some_and(|stored| stored.replication_id != *id) {

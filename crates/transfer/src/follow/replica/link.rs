@@ -28,28 +28,28 @@ use crate::follow::options::{BY_FILE, START_OVER};
 use crate::moves::mutants::is_planted;
 use crate::moves::stop::Stop;
 
-/// How long a Redis may be silent. It pings every 10 s, and gives its replicas the same minute.
+/// Timeout for a silent Redis. Redis pings every 10 s, and allows its replicas the same minute.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// The most bytes that are read at once.
+/// Maximum number of bytes per read.
 pub(super) const READ_LEN: usize = 256 * 1024;
 
-/// The longest line of the handshake.
+/// Maximum length of a handshake line.
 const LINE_LEN_MAX: u64 = 4096;
 
-/// The field of `INFO` that counts the clients that were dropped at their limit, since Redis 7.4.
+/// The `INFO` field that counts the clients dropped at their output buffer limit, since Redis 7.4.
 const DROP_COUNT: &str = "client_output_buffer_limit_disconnections";
 
-/// The connection.
+/// A replication connection to a Redis.
 #[derive(Debug)]
 pub(super) struct Link {
     reader: BufReader<Socket>,
     pub(super) replication_id: String,
-    /// The offset after which its commands begin.
+    /// The replication offset after which this link's commands begin.
     pub(super) offset: u64,
-    /// What the Redis said just before `PSYNC`.
+    /// The Redis's `INFO` from just before `PSYNC`.
     info: Info,
-    /// The Redis's clock, if it tells.
+    /// The Redis's clock, if the Redis reports its time.
     pub(super) clock: Option<Clock>,
 }
 
@@ -94,7 +94,7 @@ impl Link {
         }
         let id = match reply.split_once(' ') {
             None if reply == "+CONTINUE" => id,
-            // After a failover the same history has a new id.
+            // After a failover the same history continues under a new id.
             Some(("+CONTINUE", id)) => id,
             Some(("+FULLRESYNC", _)) => return Err(backlog_gone(&info, id)),
             _ => return Err(unexpected(&reply)),
@@ -102,12 +102,14 @@ impl Link {
         Ok(Self { reader, replication_id: id.to_owned(), offset, info, clock })
     }
 
-    /// Returns whether the Redis replicates times to live instead of deadlines, as before 7.0.
+    /// Returns whether the Redis replicates relative TTLs instead of absolute expiry times, as
+    /// before 7.0.
     pub(super) fn has_relative_times(&self) -> bool {
         self.major_version().is_some_and(|major| major < 7)
     }
 
-    /// Returns what `JSON.DEL` does there. Valkey calls itself version 7.
+    /// Returns how the Redis's `JSON.DEL` treats an emptied document. Valkey reports itself as
+    /// version 7.
     pub(super) fn empty_documents(&self) -> EmptyDocuments {
         match self.major_version() {
             Some(8..) => EmptyDocuments::AreDeleted,
@@ -124,7 +126,7 @@ impl Link {
         self.info.is_replica()
     }
 
-    /// Says why the link has broken with `error`. A Redis gives no reason when it drops a replica.
+    /// Explains why the link broke with `error`. Redis gives no reason when it drops a replica.
     pub(super) fn explain_loss(&self, redis: &Redis, error: &io::Error) -> String {
         use ErrorKind::{BrokenPipe, ConnectionReset, TimedOut, UnexpectedEof, WouldBlock};
         // Redis 7.0 can leave a dropped link open and silent while it writes a snapshot.
@@ -157,7 +159,7 @@ impl Link {
         let bar = progress::bar(progress::BYTES_SO_FAR, "receiving", None);
         let mut reader = (&mut self.reader).take(announced_len.unwrap_or(u64::MAX));
         let mut spool = Spool::default();
-        // The last bytes are held back, because they may be the mark.
+        // Hold back the last bytes, because they may be the end mark.
         let mut tail = Vec::new();
         while reader.limit() > 0 && (mark.is_empty() || tail != mark) {
             let bytes = match reader.fill_buf() {
@@ -175,7 +177,8 @@ impl Link {
         Ok((spool, bar.position()))
     }
 
-    /// Receives bytes of commands, and returns their number: 0 if none came within `wait`.
+    /// Reads bytes of the command stream, and returns their number: 0 if none arrived within
+    /// `wait`.
     pub(super) fn receive(&mut self, buffer: &mut [u8], wait: Duration) -> io::Result<usize> {
         self.reader.get_ref().tcp().set_read_timeout(Some(wait))?;
         match self.reader.read(buffer) {
@@ -189,9 +192,9 @@ impl Link {
         }
     }
 
-    /// Tells the Redis what has been applied, less one byte (R86). `FAILOVER` picks a replica that
-    /// is at the very end of the stream, which this one then never is. `WAIT` adds a request to the
-    /// stream, and is content with an offset inside that.
+    /// Acknowledges the applied offset minus one byte (R86). `FAILOVER` picks only a replica at the
+    /// very end of the stream, and so never picks this one. `WAIT` still succeeds: it appends a
+    /// request to the stream, and accepts an offset inside that request.
     pub(super) fn acknowledge(&mut self, applied_offset: u64) -> io::Result<()> {
         let withheld_len = if is_planted("the whole stream acknowledged") { 0 } else { 1 };
         let offset = applied_offset.saturating_sub(withheld_len);
@@ -199,7 +202,8 @@ impl Link {
     }
 }
 
-/// Returns the offset that a Redis has reached. Refuses one that cannot be followed.
+/// Returns a Redis's current replication offset. Fails if the Redis cannot be followed by
+/// replication.
 pub(super) fn offset_of(redis: &Redis) -> Result<u64, Stop> {
     let info = redis.connect()?.info().map_err(|error| refusal("INFO", error))?;
     let reason = if info.is_ringcask() {
@@ -227,13 +231,14 @@ fn handshake(redis: &Redis, id: &str, offset: &str) -> io::Result<Handshake> {
         send(reader.get_mut(), requests)?;
         read_line(&mut reader)
     };
-    // Valkey sends the expiry of fields only to replicas of this version. Redis refuses the option.
+    // Valkey sends the expiry of hash fields only to replicas that announce this version. Redis
+    // refuses the option.
     ask(&[&["REPLCONF", "version", "9.0.0"]])?;
     let mut reply = ask(&[&["REPLCONF", "capa", "eof", "capa", "psync2"]])?;
     if !reply.starts_with('-') {
         let psync = ["PSYNC", id, offset];
-        // A new replica counts as being at offset 0, so `FAILOVER` would pick it while the stream
-        // is empty. No command ends at offset 1.
+        // A new replica starts at offset 0, so `FAILOVER` would pick it while the stream is empty.
+        // Acknowledge offset 1 instead, at which no command ends.
         reply = match info.number("master_repl_offset") {
             Some(0) if !is_planted("a follower at offset 0") => {
                 ask(&[&psync, &["REPLCONF", "ACK", "1"]])?
@@ -245,7 +250,7 @@ fn handshake(redis: &Redis, id: &str, offset: &str) -> io::Result<Handshake> {
 }
 
 fn error_in(reply: &str) -> Option<io::Error> {
-    // The error of an unknown command repeats its arguments.
+    // Cut off the arguments that the error for an unknown command repeats.
     let why = reply.strip_prefix('-')?.split(", with args").next()?;
     Some(io::Error::other(why))
 }

@@ -1,11 +1,12 @@
-//! Follows a Redis as a replica does, and applies each of its changes exactly once (R74).
+//! Follows a Redis by acting as its replica, and applies each change exactly once (R74).
 //!
 //! ```text
 //!   Redis ──▶ link ──┬▶ a snapshot ──▶ first_copy ─────────────┬▶ the writer's target ──▶ Ringcask
 //!                    └▶ spool ──▶ stream ──▶ units, translate ─┘
 //! ```
 //!
-//! `follower` and `finish` run the two commands. Deadlines are stored far ahead until the move is finished.
+//! `follower` and `finish` implement the two commands. Until the migration is finished, expiry
+//! times are stored shifted far into the future.
 //!
 //! **Owns** the link to the Redis, and its temporary files.
 //!

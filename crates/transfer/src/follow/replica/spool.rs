@@ -1,15 +1,17 @@
 //! A queue of bytes in temporary files.
 //!
-//! Redis keeps what a replica has not read in memory, and drops the replica at a limit. So changes
-//! wait here instead, during the first copy and whenever the target is slower. The files have no
-//! names, so even `kill -9` leaves none behind. Their limit is the free space in `TMPDIR`.
+//! Redis buffers in memory what a replica has not read, and drops the replica at a limit. So
+//! changes wait here instead, during the first copy and whenever the target is slower than the
+//! source. The files are unnamed, so even `kill -9` leaves none behind. Only the free space in
+//! `TMPDIR` limits their size.
 
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
 
-/// A file takes no more bytes when it has so many. Its space comes back when all of it is read.
+/// A file accepts no more bytes once it reaches this size. Its space is freed when it has been read
+/// completely.
 const FILE_LEN_FULL: u64 = if cfg!(test) { 4 } else { 64 << 20 };
 
 #[derive(Debug)]
@@ -19,7 +21,7 @@ struct Segment {
     read_len: u64,
 }
 
-/// The queue.
+/// A first-in, first-out queue of bytes on disk.
 #[derive(Debug, Default)]
 pub(super) struct Spool(VecDeque<Segment>);
 
@@ -28,7 +30,7 @@ impl Spool {
         self.0.front().is_none_or(|first| first.read_len == first.written_len)
     }
 
-    /// Appends bytes. After an error it may only be read.
+    /// Appends bytes. After an error, the spool may only be read.
     pub(super) fn push(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.0.back().is_none_or(|last| last.written_len >= FILE_LEN_FULL) {
             let file = tempfile::tempfile().map_err(explain)?;

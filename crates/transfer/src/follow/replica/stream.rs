@@ -1,7 +1,7 @@
 //! The changes of a Redis, without gaps or repetitions.
 //!
-//! A thread moves them from the link to the spool, sends acknowledgements, and connects again when
-//! the link breaks. It continues after the last byte that it has received, so the Redis's backlog
+//! A thread copies the changes from the link to the spool, sends acknowledgements, and reconnects
+//! when the link breaks. The thread resumes after the last byte received, so the Redis's backlog
 //! must cover only the interruption, and not the lag.
 //!
 //! ```text
@@ -27,21 +27,21 @@ use crate::connections::retries::Retries;
 use crate::moves::checkpoint::Position;
 use crate::moves::stop::Stop;
 
-/// The time between acknowledgements, for which a client's `WAIT` may wait.
+/// The interval between acknowledgements. A client's `WAIT` may take this long.
 const ACK_PAUSE: Duration = Duration::from_millis(100);
 
-/// What the two threads share.
+/// The state that the receiving thread shares with the reader.
 #[derive(Debug)]
 pub(super) struct State {
     spool: Spool,
     replication_id: String,
     pub(super) received_offset: u64,
-    /// What the Redis is told.
+    /// The offset that is acknowledged to the Redis.
     pub(super) applied_offset: u64,
     pub(super) is_connected: bool,
-    /// Whether the Redis has become a replica, whose own lag nobody sees.
+    /// Whether the Redis has itself become a replica, whose own lag is unknown.
     pub(super) is_to_replica: bool,
-    /// Why no more will come.
+    /// The error that ended the stream.
     failure: Option<io::Error>,
 }
 
@@ -51,20 +51,21 @@ struct Shared {
     arrival: Condvar,
 }
 
-/// The reading end. The thread runs until the program ends.
+/// The reading end of the stream. The receiving thread runs until the program exits.
 #[derive(Debug)]
 pub(super) struct Stream {
     shared: Arc<Shared>,
     units: Units,
     buffer: Vec<u8>,
-    /// From this machine's clock to the Redis's, by which all deadlines go until the move is finished.
+    /// Converts this machine's clock to the Redis's, which all expiry times use until the migration
+    /// is finished.
     local_skew: Skew,
-    /// The id of a history that has all changes that were returned.
+    /// The id of a replication history that includes all changes returned so far.
     pub(super) replication_id: String,
 }
 
 impl Stream {
-    /// Begins to receive. `database` is selected where the link's commands begin.
+    /// Starts the receiving thread. `database` is the database selected at the link's offset.
     pub(super) fn start(redis: &Redis, link: Link, database: u32) -> io::Result<Self> {
         let units = Units::new(
             Position { offset: link.offset, database },
@@ -97,8 +98,8 @@ impl Stream {
         self.shared.lock()
     }
 
-    /// Returns the next change, or `None` if nothing arrives for the time `wait`. A failure of the
-    /// link comes after all changes that were received.
+    /// Returns the next change, or `None` if nothing arrives within `wait`. Reports a link failure
+    /// only after all received changes.
     pub(super) fn next(&mut self, wait: Duration) -> Result<Option<Change>, Stop> {
         loop {
             if let Some(change) = self.units.next()? {
@@ -178,7 +179,7 @@ fn push_record(spool: &mut Spool, bytes: &[u8]) -> io::Result<()> {
     spool.push(&[&now_ms.to_le_bytes(), &(bytes.len() as u64).to_le_bytes(), bytes].concat())
 }
 
-/// Moves the bytes of the oldest record into `buffer`, and returns their time of arrival.
+/// Moves the bytes of the oldest record into `buffer`, and returns their arrival time.
 fn pop_record(spool: &mut Spool, buffer: &mut Vec<u8>) -> io::Result<End> {
     let mut head = [[0; 8]; 2];
     spool.read_exact(head.as_flattened_mut())?;

@@ -1,8 +1,9 @@
 //! Turns a write that a Redis has replicated into commands for the target.
 //!
-//! Most stay as they are. The others have a deadline, name a database, or have a form that only
-//! replicas get. Redis replicates a conditional write only if it took effect, so conditions are
-//! dropped. Those of `HPEXPIREAT` stay, because they hold field by field.
+//! Most writes pass through unchanged. The others set an expiry, name a database, or use a form
+//! that only replicas receive. Redis replicates a conditional write only if it took effect, so
+//! conditions are dropped. `HPEXPIREAT` keeps its conditions, because they apply to each field
+//! separately.
 
 use std::str::FromStr;
 
@@ -19,15 +20,15 @@ use crate::moves::checkpoint::KEY;
 use crate::moves::deadlines;
 use crate::writer::batches::Command;
 
-/// Sets a field and keeps its deadline, which is how Redis 8 replicates `HINCRBYFLOAT`.
+/// Sets a hash field and keeps its expiry, which is how Redis 8 replicates `HINCRBYFLOAT`.
 const SET_FIELD: &[u8] =
     b"local at = redis.call('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, ARGV[1])[1] \
     redis.call('HSET', KEYS[1], ARGV[1], ARGV[2]) \
     if at > 0 then redis.call('HPEXPIREAT', KEYS[1], at, 'FIELDS', 1, ARGV[1]) end";
 
-/// Moves a group (ARGV 1) to an id (ARGV 3) by reading as a consumer (ARGV 2), so that its count of
-/// reads grows. Redis 7.0 and older replicate a read only as `XCLAIM … LASTID`, which leaves the
-/// count behind, and with it the group's lag too high.
+/// Advances a consumer group (ARGV 1) to an id (ARGV 3) by reading as a consumer (ARGV 2), so that
+/// the group's read counter grows. Redis 7.0 and older replicate a read only as `XCLAIM … LASTID`,
+/// which does not advance the counter, and so leaves the group's lag too high.
 const ADVANCE_GROUP: &[u8] = b"local key, group, consumer, goal = KEYS[1], unpack(ARGV) \
     local last = goal \
     for _, it in ipairs(redis.call('XINFO', 'GROUPS', key)) do \
@@ -44,24 +45,25 @@ const UNKNOWN_FORM: &str = "this form of the command is not known";
 
 type Words<'a> = &'a [&'a [u8]];
 
-/// What a write does to a deadline.
+/// What a write does to an expiry time.
 enum Expiry {
     Remove,
     Keep,
-    /// It sets this one, which is shifted.
+    /// Sets this expiry time, which is already shifted.
     At(Vec<u8>),
 }
 
 /// Collects the commands for one database of the target.
 pub(super) struct Translator<'a> {
     pub(super) database: u8,
-    /// When the write arrived. A time to live counts from then, however long it has waited since.
+    /// When the write arrived. A relative TTL counts from this time, however long the write was
+    /// queued.
     pub(super) received_at: End,
     pub(super) out: &'a mut Vec<Command>,
 }
 
 impl Translator<'_> {
-    /// Translates a write to the database `source`. Its `name` is in capitals.
+    /// Translates a write to the database `source`. `name` is the command's name in upper case.
     pub(super) fn route(
         databases: &DatabaseMap,
         source: u32,
@@ -96,7 +98,8 @@ impl Translator<'_> {
         self.out.push(Command::new(self.database, words));
     }
 
-    /// Translates a write whose result is in the database `to`, or in one that is not followed.
+    /// Translates a write whose result goes to the database `to`. `None` means a database that is
+    /// not followed.
     fn write_to(&mut self, to: Option<u8>, name: &[u8], args: Words<'_>) -> Result<(), String> {
         match (name, args, to) {
             (b"MOVE", [key, _], Some(to)) => self.add(&[name, key, to.to_string().as_bytes()]),
@@ -112,12 +115,12 @@ impl Translator<'_> {
 
     fn write(&mut self, name: &[u8], args: Words<'_>) -> Result<(), String> {
         match (name, args) {
-            // These write keys, of a type that Ringcask lacks.
+            // These commands write keys of a type that Ringcask does not support.
             (b"FT.SUGADD" | b"FT.SUGDEL", _) => {
                 return Err("Ringcask has no dictionaries of suggestions".to_owned());
             }
-            // RediSearch has private forms, such as `_FT._DROPINDEXIFX`. It replicates the deletion
-            // of an index's documents key by key.
+            // RediSearch replicates private commands too, such as `_FT._DROPINDEXIFX`. It
+            // replicates the deletion of an index's documents key by key.
             _ if name.starts_with(b"FT.") || name.starts_with(b"_FT.") => {
                 let name = name.escape_ascii();
                 let subject = show::key(args.first().copied().unwrap_or_default());
@@ -172,14 +175,16 @@ impl Translator<'_> {
                 self.cancel_advance(key, group);
                 self.add(&[&[name], args].concat());
             }
-            // No known version replicates these as they are, and their deadlines must not pass.
+            // No known version replicates these commands verbatim, and their unshifted expiry times
+            // must not reach the target.
             (b"GETEX" | b"HGETEX", _) => return Err(UNKNOWN_FORM.to_owned()),
             _ => self.add(&[&[name], args].concat()),
         }
         Ok(())
     }
 
-    /// Drops the last command if it advances this group, because the next one takes it further.
+    /// Drops the last command if it advances this group, because the next command advances the
+    /// group further.
     fn cancel_advance(&mut self, key: &[u8], group: &[u8]) {
         let start = [b"EVAL", ADVANCE_GROUP, b"1", key, group];
         self.out.pop_if(|last| {
@@ -233,8 +238,8 @@ impl Translator<'_> {
         Ok(())
     }
 
-    /// Returns the shifted deadline for the time after a command's or an option's `name`. That begins
-    /// with `P` for milliseconds, and ends with `AT` for a point in time.
+    /// Converts the `time` argument of a command or option into a shifted expiry time. A `name`
+    /// that begins with `P` means milliseconds, and one that ends with `AT` means an absolute time.
     fn deadline(&self, name: &[u8], time: &[u8]) -> Result<Vec<u8>, String> {
         let unit_ms = if name.starts_with(b"P") { 1 } else { 1000 };
         let base_ms = if name.ends_with(b"AT") { 0 } else { self.received_at.0 };
@@ -277,7 +282,8 @@ impl Translator<'_> {
     }
 }
 
-/// Returns the payload of a `RESTORE` with shifted deadlines, if it is a hash.
+/// Returns a `RESTORE` payload with its fields' expiry times shifted; `None` unless the payload is
+/// a hash.
 fn shift_fields(payload: &[u8]) -> Result<Option<Vec<u8>>, String> {
     let explain = |error: rdb::Error| error.to_string();
     let mut reader = PayloadReader::open(payload, rdb::STRING_LEN_MAX).map_err(explain)?;
@@ -300,13 +306,14 @@ pub(super) fn number<T: FromStr>(word: &[u8]) -> Result<T, String> {
     parsed.ok_or_else(|| UNKNOWN_FORM.to_owned())
 }
 
-/// Reads a count and so many items of `width` words. Returns their words, and the rest.
+/// Reads a count, and then that many items of `width` words each. Returns the items' words, and the
+/// remaining words.
 fn counted(words: Words<'_>, width: usize) -> Result<(Words<'_>, Words<'_>), String> {
     let (count, rest) = words.split_first().ok_or(UNKNOWN_FORM)?;
     Ok(rest.split_at_checked(number::<usize>(count)?.saturating_mul(width)).ok_or(UNKNOWN_FORM)?)
 }
 
-/// Returns the items after `FIELDS`, and the options, which may stand before and after them.
+/// Returns the items after `FIELDS`, and the options, which may come before or after the items.
 fn fields_in(words: Words<'_>, width: usize) -> Result<(Words<'_>, Vec<&[u8]>), String> {
     let mut parts = words.splitn(2, |word| word.eq_ignore_ascii_case(b"FIELDS"));
     let before = parts.next().unwrap_or_default();
@@ -314,8 +321,9 @@ fn fields_in(words: Words<'_>, width: usize) -> Result<(Words<'_>, Vec<&[u8]>), 
     Ok((fields, [before, after].concat()))
 }
 
-/// Returns the arguments of `XADD` or `XTRIM` without options that mean nothing here. Redis makes a
-/// trim exact but leaves its `LIMIT`, which it accepts only from a primary.
+/// Returns the arguments of `XADD` or `XTRIM` without the options that have no effect here. Redis
+/// replicates a trim as exact but keeps its `LIMIT`, a combination that is valid only in a
+/// replication stream.
 fn plain_trim(mut words: Words<'_>) -> Vec<&[u8]> {
     let mut kept = Vec::new();
     while let [option, rest @ ..] = words {

@@ -1,5 +1,5 @@
-//! Cuts the bytes of the replication stream into changes: single commands, and whole transactions.
-//! It has no I/O.
+//! Splits the replication stream into changes: single commands, and whole transactions. This file
+//! does no I/O.
 
 use resp::{Limits, RequestReader};
 
@@ -11,18 +11,20 @@ use super::translate::{Translator, number};
 use crate::moves::checkpoint::Position;
 use crate::writer::batches::Command;
 
-/// Redis has accepted the commands already, and the target has its own limits.
+/// No limits: Redis has already accepted the commands, and the target enforces its own limits.
 const LIMITS: Limits = Limits { arg_count_max: usize::MAX, arg_len_max: usize::MAX };
 
 /// Empties a database within a transaction, where the servers refuse `FLUSHDB`.
 const FLUSH: &[u8] = b"for _, key in ipairs(redis.call('KEYS', '*')) do redis.call('DEL', key) end";
 
-/// What the Redis has done at one moment.
+/// One atomic change at the Redis: a command or a transaction.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Change {
-    /// The target's databases that it empties. It then has no commands, and may be repeated.
+    /// The target databases that the change flushes. Such a change holds no commands, and is
+    /// idempotent.
     pub(super) flushed: Vec<u8>,
-    /// The arguments of its `FUNCTION` commands. No transaction can have them.
+    /// The arguments of the change's `FUNCTION` commands, which cannot run inside a transaction at
+    /// the target.
     pub(super) functions: Vec<Vec<Vec<u8>>>,
     pub(super) commands: Vec<Command>,
     pub(super) end: Position,
@@ -33,7 +35,8 @@ impl Change {
         self.flushed.is_empty() && self.functions.is_empty() && self.commands.is_empty()
     }
 
-    /// Names a write that only a client can have made. Redis itself deletes what expires.
+    /// Names a write that only a client can have made. Deletes do not count, because Redis itself
+    /// deletes expired data.
     pub(super) fn client_write(&self) -> Option<String> {
         if !self.flushed.is_empty() {
             return Some("FLUSHDB".to_owned());
@@ -47,7 +50,7 @@ impl Change {
     }
 }
 
-/// The parser.
+/// The parser of the replication stream.
 #[derive(Debug)]
 pub(super) struct Units {
     reader: RequestReader,
@@ -81,14 +84,15 @@ impl Units {
         }
     }
 
-    /// Takes more bytes, after all changes of the earlier ones have been returned.
+    /// Appends input. Call this only after all complete changes in the earlier input have been
+    /// returned.
     pub(super) fn feed(&mut self, bytes: &[u8], received_at: End) {
         self.received_at = received_at;
         self.input.drain(..std::mem::take(&mut self.parsed_len));
         self.input.extend_from_slice(bytes);
     }
 
-    /// Returns the next change if all of it has been fed. An error names the command.
+    /// Returns the next change, or `None` if its bytes are incomplete. An error names the command.
     pub(super) fn next(&mut self) -> Result<Option<Change>, String> {
         loop {
             let mut words = Vec::new();
@@ -110,7 +114,8 @@ impl Units {
                 (b"SELECT", [database]) => {
                     self.position.database = number(database).map_err(refusal)?
                 }
-                // Subscribers are still at the Redis, and clients load their scripts again.
+                // Skip these: subscribers are still connected to the Redis, and clients reload
+                // their scripts.
                 (b"PING" | b"REPLCONF" | b"PUBLISH" | b"SPUBLISH" | b"SCRIPT", _) => {}
                 (b"FLUSHALL", _) => self.change.flushed = self.databases.targets(),
                 (b"FLUSHDB", _) => {
@@ -191,7 +196,7 @@ mod tests {
         }
     }
 
-    /// Returns what the target gets for a command in `database`, if 0 becomes 5 and 1 becomes 6.
+    /// Translates a command in `database`, with database 0 mapped to 5, and 1 to 6.
     fn translate(database: u32, command: &str) -> Result<String, String> {
         let mut units = Units::new(
             Position { offset: 0, database },

@@ -1,5 +1,5 @@
-//! Reads the replication stream beside the follower, to see what that must still apply, and whether
-//! a client writes to the Redis.
+//! Reads the replication stream alongside the follower, to learn what the follower must still
+//! apply, and whether a client writes to the Redis.
 
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
@@ -14,15 +14,15 @@ use crate::moves::stop::Stop;
 pub(super) struct Watch {
     stream: Stream,
     offset: u64,
-    /// Whether the Redis replicates times to live instead of deadlines.
+    /// Whether the Redis replicates relative TTLs instead of absolute expiry times.
     pub(super) has_relative_times: bool,
-    /// The Redis's clock, if it tells.
+    /// The Redis's clock, if the Redis reports its time.
     pub(super) clock: Option<Clock>,
     first_write: Option<String>,
 }
 
 impl Watch {
-    /// Connects as a replica. Fails unless the Redis has the history of the checkpoint.
+    /// Connects as a replica. Fails unless the Redis can continue from the checkpoint.
     pub(super) fn open(redis: &Redis, stored: &Checkpoint) -> std::io::Result<Self> {
         let offset = stored.position.offset;
         let link = Link::resume(redis, &stored.replication_id, offset)?;
@@ -47,7 +47,7 @@ impl Watch {
         Ok(())
     }
 
-    /// Names the first write of a client that [`advance`](Self::advance) has not visited.
+    /// Names the first client write that [`advance`](Self::advance) has not visited.
     pub(super) fn client_write(&mut self, redis: &Redis) -> Result<Option<&str>, Stop> {
         let mut first = self.first_write.take();
         self.advance(redis, |change| first = first.take().or_else(|| change.client_write()))?;
