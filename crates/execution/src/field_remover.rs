@@ -1,4 +1,5 @@
-//! Removes the expired fields that the node's sweeper has found, by requests like a client's (R73).
+//! Removes the expired hash fields that the node's sweeper has found, using ordinary requests
+//! (R73).
 
 use std::sync::Arc;
 
@@ -9,14 +10,14 @@ use redis::{CallContext, Request};
 use crate::request::job::Job;
 use crate::request::level::present_context;
 
-/// Selects the links and counters of its requests. Clients may have the same.
+/// Selects the links and counters for the remover's requests. Clients may use the same number.
 const CONNECTION_NUMBER: u64 = 0;
 
-/// The remover, with the server's limits.
+/// Removes expired hash fields. The context supplies the server's limits.
 #[derive(Debug)]
 pub struct FieldRemover(pub CallContext);
 
-/// Collects the names of the hashes that have more expired fields.
+/// Collects the names of the hashes in which expired fields remain.
 struct Unfinished(Vec<Vec<u8>>);
 
 impl node::RemoveFields for FieldRemover {
@@ -34,7 +35,7 @@ impl node::RemoveFields for FieldRemover {
 }
 
 impl Client<Job<'_>> for Unfinished {
-    /// The sweeper's next round finds a hash whose request was refused.
+    /// Ignores refusals: the sweeper's next round finds such a hash again.
     fn reply(&mut self, job: &Job<'_>, reply: Reply, _: bool) {
         if let Reply::Updated { reply, .. } = reply
             && let Ok(Some((resp::Reply::Integer(1..), _))) = resp::read_reply(&reply)
@@ -43,7 +44,7 @@ impl Client<Job<'_>> for Unfinished {
         }
     }
 
-    /// Nobody hears the replies, so they need no sync.
+    /// No client receives the replies, so they need not wait for a sync.
     fn hold(&mut self, _: u64) {}
 
     fn claim(&mut self, _: usize) -> bool {

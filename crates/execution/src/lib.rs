@@ -1,6 +1,6 @@
 //! The path of a request in both protocols, from the bytes of a connection to its reply.
 //!
-//! This crate is internal to `kvserver`, and promises nothing: any release may change all of it.
+//! This crate is internal to `kvserver`. Its API is unstable: any release may change all of it.
 //!
 //! ```text
 //! a Redis client ──▶ clients/ ───┐
@@ -12,15 +12,15 @@
 //! |---|---|
 //! | `clients/`, `lines/` | the connections of Redis clients, and of the line protocol |
 //! | `forwarded/` | the links on which other servers forward requests |
-//! | `request/` | chooses the way of a Redis request, and runs the request on records |
-//! | `servers/` | what `SCAN`, `INFO` and their like ask of all servers |
-//! | `wire/` | the bytes of errors, and of forwarded requests and their replies |
-//! | `cache/` | the rounds of eviction |
+//! | `request/` | chooses a Redis request's execution path, and runs the request on records |
+//! | `servers/` | cluster-wide queries for `SCAN`, `INFO` and similar commands |
+//! | `wire/` | the wire format of errors, and of forwarded requests and their replies |
+//! | `cache/` | the eviction rounds |
 //! | `indexes/` | this server's indexes, and its answers to searches |
-//! | `activity/` | what operators are told of each database and application |
+//! | `activity/` | reports for operators on each database and application |
 //! | `context/` | the state that all connections share |
 //! | `subscribers` | delivers keyspace events and invalidations to clients |
-//! | `field_remover` | removes the expired fields of hashes, by requests like a client's |
+//! | `field_remover` | removes expired hash fields, using ordinary requests |
 //!
 //! `docs/internals/request-paths.md` follows four requests through these files.
 

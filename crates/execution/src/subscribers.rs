@@ -6,11 +6,11 @@ use cluster::feed::{Classes, Events};
 use node::Node;
 use redis::KeyEvent;
 
-/// The clients of this server that hear of changes.
+/// This server's clients that subscribe to keyspace events or track keys.
 #[derive(Debug)]
 pub struct EventSubscribers {
     redis: Arc<redis::Shared>,
-    /// The node owns this value.
+    /// A weak reference, because the node owns this `EventSubscribers`.
     node: Weak<Node>,
 }
 

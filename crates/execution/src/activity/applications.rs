@@ -1,4 +1,4 @@
-//! This server's part of each application: its counts, its slow commands and its largest collections.
+//! This server's statistics for each application: counters, slow commands and largest collections.
 
 use std::time::Instant;
 
@@ -28,7 +28,8 @@ pub(super) fn own_address(context: &ServerContext, node: &Node) -> String {
 
 /// Returns the keys and bytes of each database in the slots that this server leads.
 fn own_amounts(context: &ServerContext, node: &Node) -> Amounts {
-    // These are what a limit counts, and they cost no walk over the keys.
+    // Prefer the measurements of eviction: limits count the same amounts, and they need no walk
+    // over the keys.
     if context.rounds.measured_settings().is_some() {
         return holdings::primary_amounts(context, node);
     }
@@ -41,7 +42,8 @@ fn own_amounts(context: &ServerContext, node: &Node) -> Amounts {
     }))
 }
 
-/// Returns an application's policy, with its limit if no other database shares that.
+/// Returns an application's eviction rule. The rule includes a limit only if no other database
+/// shares that limit.
 fn rule_of(context: &ServerContext, application: &LocalApplication) -> Rule {
     let entry = application.entry();
     entry.rule.unwrap_or_else(|| {
@@ -50,7 +52,7 @@ fn rule_of(context: &ServerContext, application: &LocalApplication) -> Rule {
     })
 }
 
-/// Returns the commonest errors of some stored databases at this server.
+/// Returns the most common errors of these stored databases on this server.
 fn common_errors(context: &ServerContext, databases: &[u8]) -> Vec<CommonError> {
     let now = Instant::now();
     let counts = databases.iter().flat_map(|it| context.redis.database_errors().counts(now, *it));
@@ -64,7 +66,7 @@ fn common_errors(context: &ServerContext, databases: &[u8]) -> Vec<CommonError> 
     }))
 }
 
-/// Returns this server's part of each application, by name.
+/// Returns this server's statistics for each application, sorted by name.
 #[must_use]
 pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<ApplicationStatus> {
     let applications = context.redis.applications.all();
@@ -77,7 +79,7 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
     let databases = database_activities(context);
     let server = own_address(context, node);
 
-    // An application's part is the sum of its databases, with its shares of this server.
+    // Sum each application's databases, and add its quotas on this server.
     let part_of = |application: &LocalApplication| {
         let entry = application.entry();
         let rule = rule_of(context, application);
@@ -122,14 +124,14 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
     applications.iter().map(|application| part_of(application)).collect()
 }
 
-/// Appends the answer to `applications`.
+/// Appends the reply to the request `applications`.
 pub(crate) fn write_applications(context: &ServerContext, node: &Node, out: &mut Vec<u8>) {
     let mut parts = own_applications(context, node);
     parts.iter_mut().for_each(|part| remove_causes(&mut part.indexes));
     write_line("applications", serde_json::to_vec(&parts), out);
 }
 
-/// Returns the stored databases of an application, in the order of its numbers.
+/// Returns an application's stored databases, in the order of the application's own numbering.
 fn databases_of(context: &ServerContext, name: &str) -> Vec<u8> {
     let application = context.redis.applications.by_name(name);
     application.map(|it| it.entry().databases.clone()).unwrap_or_default()

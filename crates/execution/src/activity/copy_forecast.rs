@@ -1,7 +1,8 @@
-//! Foresees what a change of form will store at this server (R186). `kvclient` compares that with
-//! the sibling's shares before it closes the application.
+//! Estimates what a change of placement will store on this server (R186). `kvclient` compares the
+//! estimate with the sibling's quotas before it closes the application.
 //!
-//! Limit: spread keys count as if they lay evenly in all slots, which one large collection does not.
+//! Limit: the estimate assumes that spread keys are distributed evenly over all slots, which is
+//! untrue of one large collection.
 
 use applications::{Application, DISK_FOR_COPY, MEMORY_FOR_COPY, Milestone, Share, Shares, Task};
 use eviction::Databases;
@@ -10,8 +11,8 @@ use node::Node;
 
 use crate::context::server_context::ServerContext;
 
-/// Returns a sibling's `shares` of memory and disk as they will be with the whole copy, each with
-/// its name. Returns none unless a change of form is about to fill the sibling.
+/// Returns a sibling's memory and disk quotas, each with its name and the expected usage after the
+/// copy. Returns `None` unless a change of placement is about to fill the sibling.
 pub(super) fn shares_with_copy(
     context: &ServerContext,
     node: &Node,
@@ -19,7 +20,7 @@ pub(super) fn shares_with_copy(
     sibling: &Application,
     shares: &Shares,
 ) -> Option<Vec<(&'static str, Share)>> {
-    // Only a change of form that has not begun to copy has a forecast.
+    // Only a change of placement that has not started to copy gets a forecast.
     let original = context.redis.applications.by_name(sibling.sibling_of.as_deref()?)?.entry();
     let work = original.work.as_ref().filter(|work| work.partner.as_deref() == Some(name))?;
     let (Task::Reshape { is_pinned }, Milestone::Begun) = (&work.task, work.milestone) else {
@@ -31,7 +32,8 @@ pub(super) fn shares_with_copy(
     let slot_count = u64::from(map.slot_count());
     let held_count = map.slots().filter(|(_, slot)| slot.is_member(id)).count() as u64;
 
-    // This server gets its share of a spread database, and all or nothing of a pinned one.
+    // This server gets a proportional part of a spread database, and all or nothing of a pinned
+    // one.
     let mut memory_len = 0;
     let mut disk_len = 0;
     for (from, to) in original.databases.iter().zip(&sibling.databases) {

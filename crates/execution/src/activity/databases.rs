@@ -1,4 +1,4 @@
-//! This server's share of each stored database.
+//! This server's statistics for each stored database.
 
 use std::time::Instant;
 
@@ -26,8 +26,8 @@ fn activity_of(counts: &Counts) -> Activity {
     }
 }
 
-/// Returns each stored database with its application, its connections and its activity at this
-/// server. The other fields are empty, because they cost more.
+/// Returns each stored database's application, connection count and activity on this server. The
+/// other fields stay empty, because they are more expensive to compute.
 #[must_use]
 pub fn database_activities(context: &ServerContext) -> Vec<DatabaseStatus> {
     let shared = &context.redis;
@@ -46,8 +46,8 @@ pub fn database_activities(context: &ServerContext) -> Vec<DatabaseStatus> {
     statuses.collect()
 }
 
-/// Returns the databases that are not plain, and that no application has or reserves. A server that
-/// has not read the settings cannot tell, and returns none.
+/// Returns the databases that are neither shared, nor owned or reserved by an application. Returns
+/// none until the server has read the settings.
 fn unowned_databases(context: &ServerContext) -> Databases {
     let directory = &context.redis.applications;
     if directory.confirmed_revision().is_none() {
@@ -60,10 +60,10 @@ fn unowned_databases(context: &ServerContext) -> Databases {
     Databases::of(|database| !Databases::PLAIN.has(database) && !is_held(database))
 }
 
-/// Returns the keys without an owner in the slots that this server leads.
+/// Counts the keys of unowned databases, in the slots that this server leads.
 pub(super) fn own_unowned_keys(context: &ServerContext, node: &Node) -> Vec<UnownedDatabase> {
     let unowned = unowned_databases(context);
-    // Counting keys can take long, and usually there are none.
+    // Counting keys can be slow, and unowned databases are usually empty.
     if (0..).zip(node.own_database_lens()).all(|(database, len)| len == 0 || !unowned.has(database))
     {
         return Vec::new();
@@ -74,8 +74,8 @@ pub(super) fn own_unowned_keys(context: &ServerContext, node: &Node) -> Vec<Unow
     shares.filter(|share| share.keys > 0 && unowned.has(share.database)).collect()
 }
 
-/// Appends the answer to `databases`. It has each application's databases, also empty ones, by
-/// which the ECS knows that it may ask for `applications`.
+/// Appends the reply to the request `databases`. The reply lists even the empty databases of
+/// applications, which tells the ECS that it may request `applications`.
 pub(crate) fn write_databases(context: &ServerContext, node: &Node, out: &mut Vec<u8>) {
     let key_counts = context.databases.key_counts(node);
     let pinned = node.forms().pinned;

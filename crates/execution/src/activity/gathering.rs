@@ -1,11 +1,11 @@
-//! Asks all servers about applications, and puts their answers together.
+//! Queries all servers about applications, and merges their answers.
 //!
-//! | words | the answer, as one string |
+//! | request | the answer, as one JSON string: the server's address, and |
 //! |---|---|
-//! | `application-stats` | JSON: the server's address, and its part of each application |
-//! | `application-slowlog <name>` | JSON: its address, and its slow commands of that application |
-//! | `application-largest <name>` | JSON: its address, and that application's largest collections there |
-//! | `unowned-databases` | JSON: its address, and its keys in databases without an owner |
+//! | `application-stats` | its statistics for each application |
+//! | `application-slowlog <name>` | its slow commands of that application |
+//! | `application-largest <name>` | that application's largest collections on the server |
+//! | `unowned-databases` | its key counts in unowned databases |
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -32,12 +32,12 @@ const SLOW_LOG: &[u8] = b"application-slowlog";
 const LARGEST: &[u8] = b"application-largest";
 const UNOWNED: &[u8] = b"unowned-databases";
 
-/// Our own types can always be written as JSON.
+/// Serializes `value` as JSON, which cannot fail for our own types.
 fn json_of(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).unwrap_or_default()
 }
 
-/// Returns this server's answer, if the words are one of these questions.
+/// Returns this server's answer; `None` if `words` is not one of this file's requests.
 pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) -> Option<Vec<u8>> {
     let name = || str::from_utf8(words.get(1)?).ok();
     let address = || own_address(context, node);
@@ -53,14 +53,15 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
     Some(answer)
 }
 
-/// Returns this server's items with those that the other servers answer to `words`.
+/// Sends `words` to the other servers, and appends the items in their answers to this server's
+/// `items`.
 fn gather<T: DeserializeOwned>(
     context: &ServerContext,
     node: &Arc<Node>,
     words: &[&[u8]],
     mut items: Vec<T>,
 ) -> Gathered<T> {
-    // A server that is away or on standby has no data, and is not expected to answer.
+    // A server that is away or on standby holds no data, and is not expected to answer.
     let map = node.map();
     let own = node.identity().0;
     let expected = map.servers().filter(|(id, it)| *id != own && it.standing == Standing::Serving);
@@ -71,12 +72,12 @@ fn gather<T: DeserializeOwned>(
             items.extend(more);
         }
     }
-    // This server may have taken the place of one whose disk is lost.
+    // This server may have replaced one that lost its disk, at the same address.
     silent.remove(&own_address(context, node));
     Gathered { items, silent_servers: silent.into_iter().collect() }
 }
 
-/// Returns the databases of the whole cluster that have keys and no owner.
+/// Returns the unowned databases that hold keys anywhere in the cluster.
 fn unowned_databases(context: &ServerContext, node: &Arc<Node>) -> Vec<UnownedDatabase> {
     let shares = gather(context, node, &[UNOWNED], own_unowned_keys(context, node));
     UnownedDatabase::add_up(&shares.items)

@@ -1,5 +1,5 @@
-//! This server's part of each search index: the documents in the slots that it leads, and the memory
-//! of all its copies.
+//! This server's statistics for each search index: the documents in the slots that the server
+//! leads, and the index's memory for all slots that it holds.
 
 use cluster::SlotId;
 use cluster::coordinator::IndexStatus;
@@ -9,10 +9,10 @@ use search::View;
 use super::text::text_of;
 use crate::context::server_context::ServerContext;
 
-/// Most bytes of a name that are told.
+/// Maximum reported length of an index's name.
 const SHOWN_LEN_MAX: usize = 100;
 
-/// Most indexes of one owner that are told, so that the answer to the ECS stays short.
+/// Maximum number of reported indexes per owner, so that the reply to the ECS stays short.
 const COUNT_MAX: usize = 256;
 
 fn start_of(bytes: &[u8]) -> String {
@@ -22,7 +22,8 @@ fn start_of(bytes: &[u8]) -> String {
     }
 }
 
-/// Returns the indexes of some stored databases, each with its owner's number for it.
+/// Returns the status of the indexes in `databases`. Each pair holds the owner's number for a
+/// database, and the stored number.
 pub(super) fn own_indexes(
     context: &ServerContext,
     node: &Node,
@@ -54,7 +55,8 @@ pub(super) fn own_indexes(
     all
 }
 
-/// Removes what the ECS must not get: its page has no login, so it shows no names of fields (R124).
+/// Removes the failure causes, which may name fields. The ECS's status page needs no login, and so
+/// must not show them (R124).
 pub(super) fn remove_causes(indexes: &mut [IndexStatus]) {
     indexes.iter_mut().for_each(|index| index.cause = None);
 }

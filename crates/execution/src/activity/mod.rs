@@ -1,16 +1,17 @@
-//! What operators are told of each database and each application (R124).
+//! Reports for operators on each database and each application (R124).
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `databases` | this server's share of each database, for the ECS and the metrics |
-//! | `applications` | its part of each application, with slow commands and largest collections |
-//! | `indexes` | its part of each search index |
-//! | `copy_forecast` | what a change of form will store at this server |
-//! | `gathering` | asks all servers for those, for `APP STATS`, `SLOWLOG` and `LARGEST` |
-//! | `line` | the form of these answers in the line protocol |
-//! | `text` | a client's bytes as text |
+//! | `databases` | this server's statistics for each database, for the ECS and the metrics |
+//! | `applications` | the same for each application, with slow commands and largest collections |
+//! | `indexes` | the same for each search index |
+//! | `copy_forecast` | estimates what a change of placement will store on this server |
+//! | `gathering` | collects the reports of all servers, for `APP STATS`, `SLOWLOG` and `LARGEST` |
+//! | `line` | formats a report as a reply of the line protocol |
+//! | `text` | converts a client's bytes to text |
 //!
-//! **Owns** no state. The crate `redis` has the counts, and the sweeper the sizes of collections.
+//! **Owns** no state. The crate `redis` keeps the counters, and the sweeper keeps the sizes of
+//! collections.
 //!
 //! **May call** `cache/` to measure the data, `indexes/`, and `context/`.
 

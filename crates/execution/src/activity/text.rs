@@ -1,6 +1,7 @@
 //! Turns a client's bytes into text for operators.
 
-/// Returns a client's bytes as text for JSON. A byte that is not UTF-8 becomes `\xff`.
+/// Returns a client's bytes as text for JSON. Escapes each byte that is not valid UTF-8, as in
+/// `\xff`.
 pub(super) fn text_of(bytes: &[u8]) -> String {
     bytes.utf8_chunks().map(|it| format!("{}{}", it.valid(), it.invalid().escape_ascii())).collect()
 }

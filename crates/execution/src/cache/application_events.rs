@@ -1,8 +1,8 @@
-//! Has the servers announce the classes of events that any application wants (R122).
+//! Makes the servers announce the classes of keyspace events that any application wants (R122).
 //!
-//! Each application's letters are in its entry, but primaries go by the cluster's one setting (R70).
-//! So every server adds to that setting what it lacks, before it confirms the entries that it has
-//! read. A class that nobody wants any longer is taken out much later.
+//! Each application's entry holds its event letters, but primaries obey one cluster-wide setting
+//! (R70). So every server adds the missing classes to that setting before it confirms the entries
+//! that it has read. A class that no application wants any longer is removed after a long delay.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,20 +11,21 @@ use cluster::feed::{Classes, Setting};
 use node::Node;
 use settings::Settings;
 
-/// How long a class stays without an application that wants it. Other servers may have added it for
-/// entries that this one has not read yet.
+/// How long an unwanted class stays enabled. Another server may have added the class for an entry
+/// that this server has not read yet.
 const UNWANTED_MAX: Duration = Duration::from_secs(30);
 
 /// What a server remembers between two reads of the settings.
 #[derive(Debug, Default)]
 pub(super) struct ApplicationEvents {
-    /// Since when the same unwanted classes are announced.
+    /// The enabled classes that no application wants, and when that set last changed.
     unwanted: Option<(Classes, Instant)>,
-    /// Whether the last change of the setting has failed, which is logged once.
+    /// Whether the last change of the setting failed. Only the first of a series of failures is
+    /// logged.
     has_failed: bool,
 }
 
-/// Returns the classes of the applications that have a kind of channel.
+/// Returns the event classes of the applications that enable a kind of channel (`K` or `E`).
 fn wanted_classes(settings: &Settings) -> Classes {
     let letters = settings.applications.values().map(|entry| entry.event_letters.as_str());
     let heard = letters.filter(|letters| letters.contains(['K', 'E']));
@@ -32,7 +33,7 @@ fn wanted_classes(settings: &Settings) -> Classes {
 }
 
 impl ApplicationEvents {
-    /// Changes the cluster's setting if the settings that the server has just read need another.
+    /// Updates the cluster's event setting, if the newly read `settings` require that.
     pub(super) fn follow(&mut self, settings: &Settings, node: &Arc<Node>) {
         let wanted = wanted_classes(settings);
         let announced = Setting::application_classes(node.notification_setting().letters);

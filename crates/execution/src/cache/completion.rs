@@ -1,7 +1,8 @@
-//! Writes into the settings what has another origin, so that backups and histories have all of it
-//! (R156): the pins and the events of plain databases, and the rules of old entries.
+//! Copies state from other sources into the settings, so that backups and histories include it
+//! (R156): the pins and events of the shared databases, and the eviction rules of old entries.
 //!
-//! Only the primary of the settings does that. Two servers with different maps would take turns.
+//! Only the primary of the settings' slot does this. Two servers with different maps would keep
+//! overwriting each other.
 
 use std::sync::Arc;
 
@@ -16,8 +17,8 @@ use crate::request::job::Job;
 use crate::request::level::present_context;
 use crate::request::reads::run_apart;
 
-/// Stores what the settings lack, which the server has just read from the bytes `stored`. After a
-/// failure, the next read finds the same lack.
+/// Adds the missing state to `settings`, which the server has just decoded from `stored`, and
+/// stores the result. After a failure, the next read of the settings tries again.
 pub(super) fn complete(
     context: &ServerContext,
     node: &Arc<Node>,
@@ -44,7 +45,7 @@ pub(super) fn complete(
     let new = complete.to_stored();
     let cx = present_context(context.call_context, node);
     let request = Request::exchange_settings(stored.unwrap_or_default(), &new, cx);
-    // It only selects links and counters, so clients may have the same.
+    // The number only selects links and counters, so clients may use the same number.
     let connection_number = 0;
     run_apart(node, connection_number, &mut [Job::new(node, None, request)]);
 }

@@ -1,4 +1,4 @@
-//! Measures what this server's databases take, and how full its disk and its memory are.
+//! Measures the size of this server's databases, and how full its disk and memory are.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use settings::Settings;
 
 use crate::context::server_context::ServerContext;
 
-/// Returns the slots whose primary a server is.
+/// Returns the slots whose primary is the server `id`.
 pub(super) fn primary_slots(map: &Map, id: ServerId) -> SlotSet {
     map.slots_like(|slot| map.slot(slot).primary_id() == Some(id))
 }
@@ -25,14 +25,15 @@ pub(super) fn digests(map: &Map) -> BTreeMap<u128, u64> {
     slots_of.into_iter().map(|(id, slots)| (id, digest_of(slots.into_iter()))).collect()
 }
 
-/// Returns this server's report. It reads no file.
+/// Returns this server's eviction report, without reading any file.
 pub(super) fn report(
     context: &ServerContext,
     node: &Node,
     map: &Map,
     settings: &Settings,
 ) -> Report {
-    // These come first. Totals that still have an evicted key must not meet a list that lacks it.
+    // Read the coldest keys before the totals. Otherwise the totals could still count an evicted
+    // key that the list already lacks.
     let coldest = Some(context.rounds.coldest());
     let (id, _) = node.identity();
     let slots = primary_slots(map, id);
@@ -40,7 +41,7 @@ pub(super) fn report(
         |slot: bitcask::SlotId| SlotId::new(slot.index()).is_some_and(|slot| slots.contains(slot));
     let usage = context.store.usage(map.version().0, is_primary);
     let primary = Amounts::of_usage(&usage.selected);
-    // Copies that are still being made count too, because they take the same space.
+    // Incomplete copies of slots count too, because they take space like any other.
     let held = Amounts::of_usage(&usage.all);
     let files_len = context.store.stats().disk_len;
     let disk = context
@@ -59,7 +60,8 @@ pub(super) fn report(
     Report { slots_digest, coldest, overruns, ..report }
 }
 
-/// Returns the data of the slots that this server leads, while it makes rounds.
+/// Returns the amount of data in the slots that this server leads. Valid only while eviction rounds
+/// run.
 pub(crate) fn primary_amounts(context: &ServerContext, node: &Node) -> Amounts {
     let map = node.map();
     let slots = primary_slots(&map, node.identity().0);

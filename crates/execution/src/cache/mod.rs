@@ -1,17 +1,17 @@
-//! Runs the rounds of eviction (R93), and ends the feed for clients' caches when nobody needs it.
-//! The crate `eviction` makes the decisions.
+//! Runs the eviction rounds (R93), and turns off the invalidation feed for client-side caches when
+//! no client needs it. The crate `eviction` makes the decisions.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `rounds` | the thread `evict`: reads the settings, and applies the plan of each round |
-//! | `application_events` | has the keyspace events announced that applications want |
-//! | `completion` | notes the pins and the events of plain databases in the settings |
+//! | `application_events` | enables the keyspace events that applications want |
+//! | `completion` | records the pins and events of the shared databases in the settings |
 //! | `holdings` | measures this server's data, disk and memory |
-//! | `sampling` | samples keys, and asks their other copies how they are used |
-//! | `questions` | what servers ask each other for all that |
-//! | `tracking` | switches the feed for clients' caches off |
+//! | `sampling` | samples keys, and asks their replicas how much the keys are used |
+//! | `questions` | the requests that servers exchange for these tasks |
+//! | `tracking` | turns off the invalidation feed for client-side caches |
 //!
-//! **Owns** the planner, and the settings by which this server measures.
+//! **Owns** the planner, and the settings that control what this server measures.
 //!
 //! **May call** `request/` to read keys, and `context/`.
 

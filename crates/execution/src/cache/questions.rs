@@ -1,14 +1,16 @@
-//! What a server asks all others about eviction and clients' caches.
+//! The requests that a server broadcasts about eviction and client-side caches.
 //!
-//! | words | the answer, as one string |
+//! A number after a field gives the field's size in bytes.
+//!
+//! | request | the answer, as one string |
 //! |---|---|
-//! | `eviction-report` | the server's report, or nothing while it makes no rounds. It then begins |
-//! | `eviction-changed` | nothing. The server reads the settings now |
-//! | `eviction-paused <time 8> <databases 8>` | nothing. The server evicts no key of these before that time, in milliseconds. Both are one word |
+//! | `eviction-report` | the server's report. Empty if the server runs no rounds; it then starts them |
+//! | `eviction-changed` | empty. The server rereads the settings now |
+//! | `eviction-paused <time 8> <databases 8>` | empty. The server evicts nothing from these databases before that time, in milliseconds. The two fields form one word |
 //! | `settings-confirmed` | the server's id 16, the revision 8 that it confirms (R117), and from format level 10 on the id 16 of each holder of a slot |
-//! | `coldness { <slot 2> <length 2> <name> } …` | four bytes for each: its coldness there, or all ones |
-//! | `hot-key` | nothing, or the share 1, the length of the server's address 1, that, and a name |
-//! | `tracking-used` | `1` if a client has lately tracked keys there |
+//! | `coldness { <slot 2> <length 2> <name> } …` | for each key, its coldness 4 on that server, or all ones if unknown |
+//! | `hot-key` | empty, or the key's percentage of requests 1, the length 1 of the server's address, the address, and the key's name |
+//! | `tracking-used` | `1` if a client of that server has tracked keys recently |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,10 +34,10 @@ const COLDNESS: &[u8] = b"coldness";
 const HOT_KEY: &[u8] = b"hot-key";
 const TRACKING_USED: &[u8] = b"tracking-used";
 
-/// The coldness of a key that a server does not have.
+/// The coldness that a server reports for a key that it does not hold.
 const UNKNOWN: u32 = u32::MAX;
 
-/// Returns the answers of the other servers that come in time.
+/// Broadcasts `words` to the other servers, and returns the answers that arrive in time.
 pub(crate) fn ask(node: &Arc<Node>, words: &[&[u8]]) -> Vec<Vec<u8>> {
     let have_messages = false;
     let text_of = |reply: Vec<u8>| match read_reply(&reply) {
@@ -45,13 +47,13 @@ pub(crate) fn ask(node: &Arc<Node>, words: &[&[u8]]) -> Vec<Vec<u8>> {
     node.broadcast(words, have_messages).into_iter().filter_map(text_of).collect()
 }
 
-/// Returns this server's answer, if the words are one of these questions.
+/// Returns this server's answer; `None` if `words` is not one of this file's requests.
 pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) -> Option<Vec<u8>> {
     let text = match (&**words.first()?, words) {
         (REPORT, [_]) => match context.rounds.measured_settings() {
             Some(settings) => holdings::report(context, node, &node.map(), &settings).to_bytes(),
             None => {
-                // The other server makes rounds, so this one has missed a change of the settings.
+                // The other server runs rounds, so this server has missed a change of the settings.
                 context.rounds.wake();
                 Vec::new()
             }
@@ -79,7 +81,7 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
     Some(answer)
 }
 
-/// Begins the pause that another server announces, unless its word is malformed.
+/// Starts the eviction pause that another server announces. Returns `None` if `word` is malformed.
 fn note_pause(context: &ServerContext, word: &[u8]) -> Option<()> {
     let (time, mask) = word.split_first_chunk()?;
     let mask = u64::from_be_bytes(*mask.first_chunk()?);
@@ -91,20 +93,20 @@ pub(super) fn ask_reports(node: &Arc<Node>) -> Vec<Report> {
     ask(node, &[REPORT]).iter().filter_map(|text| Report::from_bytes(text)).collect()
 }
 
-/// Has all servers read the settings now.
+/// Makes all servers reread the settings now.
 pub(crate) fn wake_all(context: &ServerContext, node: &Arc<Node>) {
     ask(node, &[CHANGED]);
     context.rounds.wake();
 }
 
-/// Returns whether the words are a question that passes the fence, because it is about the
-/// settings themselves (R177).
+/// Returns whether `words` is a request about the settings themselves. Such requests pass the fence
+/// (R177).
 pub(crate) fn is_about_settings(words: &[Arg<'_>]) -> bool {
     words.first().is_some_and(|word| [CHANGED, PAUSED, CONFIRMED].contains(&&**word))
 }
 
-/// Renews this server's stamp, and returns the revision of the settings that it confirms. No change
-/// has revision 0, so that stands for none.
+/// Renews this server's stamp, and returns the revision of the settings that the server confirms.
+/// Returns 0 for none, because no change gets revision 0.
 pub(super) fn confirm(context: &ServerContext, node: &Node) -> u64 {
     let revision = node.confirm_settings(|| context.redis.applications.confirmed_revision());
     // A server that would forget the closing of its site at a restart confirms nothing (R214).
@@ -122,13 +124,14 @@ fn holders_in(map: &Map) -> BTreeSet<ServerId> {
 struct Confirmed {
     server: ServerId,
     revision: u64,
-    /// The holders of slots in its map. The asker's map may lack a new learner (R178).
+    /// The holders of slots in the answering server's map. The requester's map may lack a new
+    /// learner (R178).
     holders: BTreeSet<ServerId>,
 }
 
 impl Confirmed {
     fn of_this_server(context: &ServerContext, node: &Node) -> Self {
-        // The map comes last, so that it is from after the read that is confirmed.
+        // Read the map last, so that it is no older than the confirmed read of the settings.
         let revision = confirm(context, node);
         Self { server: node.identity().0, revision, holders: holders_in(&node.map()) }
     }
@@ -157,7 +160,7 @@ pub(crate) fn unconfirmed(
     revision: u64,
     needed: Needed,
 ) -> Vec<String> {
-    // Collect what each server confirms, and whom it names as holders of its slots.
+    // Collect the revision that each server confirms, and the holders of slots in its map.
     let others = ask(node, &[CONFIRMED]);
     let mut answers: Vec<_> = others.iter().filter_map(|it| Confirmed::from_bytes(it)).collect();
     answers.push(Confirmed::of_this_server(context, node));
@@ -186,7 +189,7 @@ pub(crate) fn unconfirmed(
     listed.union(&holders).filter(is_behind).filter(|id| is_needed(id)).map(address_of).collect()
 }
 
-/// Has all servers evict nothing from these databases before `until_ms`.
+/// Pauses eviction from these databases on all servers, until `until_ms`.
 pub(crate) fn pause_all(
     context: &ServerContext,
     node: &Arc<Node>,
@@ -201,7 +204,7 @@ pub(super) fn is_tracking_used_elsewhere(node: &Arc<Node>) -> bool {
     ask(node, &[TRACKING_USED]).iter().any(|text| text == b"1")
 }
 
-/// Returns each other server's coldness of some keys, in their order.
+/// Returns, for each other server, the coldness of the keys in the order of `names`.
 pub(super) fn ask_coldness<'n>(
     node: &Arc<Node>,
     names: impl Iterator<Item = (u16, &'n [u8])>,
@@ -209,7 +212,7 @@ pub(super) fn ask_coldness<'n>(
     let mut bytes = Vec::new();
     for (slot, name) in names {
         bytes.extend(slot.to_be_bytes());
-        // No record has a longer name.
+        // No record's name exceeds `u16::MAX` bytes.
         bytes.extend(u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes());
         bytes.extend_from_slice(name);
     }
@@ -230,7 +233,7 @@ fn coldness_of_all(context: &ServerContext, mut names: &[u8]) -> Option<Vec<u8>>
     Some(answer)
 }
 
-/// Returns how little a key is used at all its copies, if any has a value.
+/// Returns a key's lowest coldness over all its copies; `None` if no copy holds a value.
 pub(crate) fn coldness(context: &ServerContext, node: &Arc<Node>, name: &[u8]) -> Option<u32> {
     let slot = node.slot_of(token_of(name));
     context.rounds.advance_use_time(&context.store);
@@ -257,7 +260,8 @@ fn decode_hot_key(bytes: &[u8]) -> Option<HotKey> {
     Some(HotKey { server, name: name.to_vec(), percent: percent.into() })
 }
 
-/// Returns the key that has most of its requests, for each server that has one.
+/// Returns the hot key of each server that reports one: the key that gets most of that server's
+/// requests.
 pub(crate) fn hot_keys(context: &ServerContext, node: &Arc<Node>) -> Vec<HotKey> {
     let answers = ask(node, &[HOT_KEY]);
     let others = answers.iter().filter_map(|text| decode_hot_key(text));

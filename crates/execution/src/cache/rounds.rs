@@ -1,7 +1,8 @@
 //! The thread `evict`.
 //!
-//! It reads the settings at least twice a second, and at once when another server wakes it. It gives
-//! them to the applications (R117), and makes rounds while any limit or policy is set.
+//! The thread reads the settings at least twice a second, and immediately when another server wakes
+//! it. It applies the settings to the applications (R117), and runs eviction rounds while any limit
+//! or policy is set.
 
 use std::io;
 use std::sync::Arc;
@@ -24,26 +25,28 @@ use crate::request::level::can_serve_by;
 use crate::request::reads::peek;
 
 /// The pause between two rounds, in a cluster of up to [`QUICK_SERVER_COUNT_MAX`] servers. Each
-/// server answers all others, so a larger cluster makes longer pauses.
+/// server answers all others in every round, so a larger cluster pauses longer.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 const QUICK_SERVER_COUNT_MAX: usize = 6;
 
-/// The pause while the other servers are about to report, after a change of the settings.
+/// The pause after a change of the settings, while other servers' first reports are still missing.
 const STARTING_PAUSE: Duration = Duration::from_millis(10);
 
-/// The pause while connections are being ended, for which an application's clients may wait.
+/// The pause while revoked connections are being closed. An application's clients may be waiting
+/// for that.
 const ENDING_PAUSE: Duration = Duration::from_millis(10);
 
-/// The pause without any limit or policy. A server that has missed a change learns of it so soon.
+/// The pause while no limit or policy is set. A server notices a missed change within this time.
 const DORMANT_PAUSE: Duration = Duration::from_millis(500);
 
-/// An eviction ends so long before its lease, because clocks run at slightly different speeds.
+/// Evictions stop this long before their lease expires, to allow for clock drift.
 const LEASE_MARGIN: Duration = Duration::from_millis(100);
 
-/// The key in which `kvclient import --follow` keeps the checkpoint of an unfinished move (R74).
+/// The key in which `kvclient import --follow` keeps the checkpoint of an unfinished migration
+/// (R74).
 const CHECKPOINT_KEY: &[u8] = b"ringcask:follow";
 
-/// The running thread.
+/// A handle to the running thread.
 #[derive(Debug)]
 pub struct Evictor {
     context: Arc<ServerContext>,
@@ -55,7 +58,7 @@ impl Evictor {
     /// Starts the thread.
     ///
     /// # Errors
-    /// The system has no thread left.
+    /// The operating system cannot create the thread.
     pub fn start(context: &Arc<ServerContext>, node: &Arc<Node>) -> io::Result<Self> {
         if context.site.is_closed() {
             node.assume_closed_site();
@@ -72,7 +75,8 @@ impl Evictor {
             tracking_checked_at: Instant::now(),
         };
         let woken = context.rounds.woken.clone();
-        // A backup that follows a change of form must have it.
+        // Wake the thread at each change of placement, so that a backup right after the change
+        // includes it.
         let weak = Arc::downgrade(context);
         node.on_form_change(move || weak.upgrade().iter().for_each(|it| it.rounds.wake()));
         let thread = thread::Builder::new().name("evict".into()).spawn(move || {
@@ -87,7 +91,7 @@ impl Evictor {
         Ok(Self { context: Arc::clone(context), stop, thread })
     }
 
-    /// Ends the thread, and waits for it.
+    /// Stops the thread, and waits for it to exit.
     pub fn stop(self) {
         drop(self.stop);
         self.context.rounds.wake();
@@ -104,15 +108,15 @@ struct Rounds {
     planner: Planner,
     application_events: ApplicationEvents,
     is_memory_short: bool,
-    /// Whether the last round has found keys to evict.
+    /// Whether the last round found keys to evict.
     can_evict: bool,
-    /// The databases that unfinished moves filled at the last look.
+    /// The target databases of unfinished migrations, as of the last check.
     moving: Databases,
     tracking_checked_at: Instant,
 }
 
 impl Rounds {
-    /// Does what is due, and returns the pause until the next time.
+    /// Does the work that is due, and returns the pause before the next step.
     fn step(&mut self) -> Duration {
         self.context.rounds.advance_use_time(&self.context.store);
         tracking::end_if_unused(&self.context, &self.node, &mut self.tracking_checked_at);
@@ -133,7 +137,8 @@ impl Rounds {
         if let (Some(settings), Ok(stored)) = (&settings, &stored) {
             self.apply_applications(settings, begun_at);
             if self.node.is_behind_fence() {
-                // Other servers refuse all else until the old connections have ended (R177).
+                // Other servers refuse all other requests until the revoked connections are closed
+                // (R177).
                 return ENDING_PAUSE;
             }
             let has_limit = settings.pools().iter().any(|pool| pool.rule.len_max > 0);
@@ -147,7 +152,8 @@ impl Rounds {
                 DORMANT_PAUSE
             }
             None => {
-                // Nothing is evicted by settings that may be old, so no write waits for that.
+                // Nothing is evicted under settings that may be stale, so no write must wait for
+                // eviction.
                 let refused = self.node.refused_databases();
                 self.node.set_admissions(Admissions { refused, ..Admissions::default() });
                 ROUND_PAUSE
@@ -155,7 +161,7 @@ impl Rounds {
         }
     }
 
-    /// Lets the applications, the channels and the durability of writes go by the settings.
+    /// Applies the settings to the applications, the channels and the durability of writes.
     fn apply_applications(&mut self, settings: &Settings, begun_at: Time) {
         // The mark, the events and the durability come first, because the server then confirms the
         // settings.
@@ -163,7 +169,7 @@ impl Rounds {
         self.application_events.follow(settings, &self.node);
         self.node.set_relaxed_databases(settings.relaxed_databases());
         self.node.set_disposable_databases(settings.disposable_databases());
-        // The stamp comes before the logins, so that no request of theirs leaves without it (R177).
+        // Update the stamp before admitting logins, so that all their requests carry it (R177).
         self.node.note_settings_read(SettingsRead {
             begun_at,
             revision: settings.revision,
@@ -185,7 +191,8 @@ impl Rounds {
         self.context.redis.cache.post(settings, None, Databases::default());
     }
 
-    /// Makes a round, whose evictions must happen before `until_ms`. Returns the next pause.
+    /// Runs one round, whose evictions must happen before `until_ms`. Returns the pause before the
+    /// next round.
     fn round(&mut self, stored: &Settings, until_ms: u64) -> Duration {
         let mut settings = stored.sparing(self.moving);
         let now_ms = wall_clock::now_ms();
@@ -233,7 +240,8 @@ impl Rounds {
         }
     }
 
-    /// Looks for the checkpoints of moves. Returns whether the plan may have missed one.
+    /// Looks for the checkpoints of migrations. Returns `true` if the plan may have overlooked a
+    /// migration.
     fn finds_new_move(&mut self, plan: &Plan, settings: &Settings) -> bool {
         let has_keys = |database: &u8| plan.totals.of(Databases(1 << database)).key_count > 0;
         let mut moving = Databases::default();
@@ -270,11 +278,11 @@ impl Rounds {
     }
 }
 
-/// Returns the stored databases that the move with a checkpoint in `database` fills. Without a choice,
-/// these are all that its connections can select.
+/// Returns the stored databases that a migration fills, given its checkpoint in `database`. If the
+/// checkpoint names no databases, these are all that the migration's connections can select.
 fn targets_of(checkpoint: &[u8], database: u8, settings: &Settings) -> Databases {
     let checkpoint: serde_json::Value = serde_json::from_slice(checkpoint).unwrap_or_default();
-    // Plain connections can write into an adopted database too.
+    // Connections without an application can write into an adopted database too.
     let is_of_application =
         checkpoint.get("application").is_some() || !Databases::PLAIN.has(database);
     let numbering = if is_of_application {

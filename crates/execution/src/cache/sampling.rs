@@ -1,4 +1,4 @@
-//! Takes a random sample of the keys that a task may evict, with their uses at all copies (R94).
+//! Takes a random sample of the keys that a task may evict, with their usage at all copies (R94).
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::holdings::primary_slots;
 use super::questions;
 use crate::context::server_context::ServerContext;
 
-/// Returns a sample from the slots whose primary this server is.
+/// Returns a sample from the slots that this server leads.
 pub(super) fn sample(context: &ServerContext, node: &Arc<Node>, task: &Task) -> Vec<Candidate> {
     let mut slots: Vec<_> = primary_slots(&node.map(), node.identity().0).iter().collect();
     fastrand::shuffle(&mut slots);

@@ -1,7 +1,8 @@
-//! Switches the feed for clients' caches off when no server has had such a client for a while.
+//! Turns off the invalidation feed for client-side caches when no server has had a tracking client
+//! for a while.
 //!
-//! A wrong guess does no harm: a server that learns of the change disconnects those clients, and
-//! their next `CLIENT TRACKING` switches the feed on again (R95).
+//! A wrong guess does no harm: a server that learns of the change disconnects its tracking clients,
+//! and their next `CLIENT TRACKING` turns the feed on again (R95).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,10 +13,10 @@ use node::Node;
 use super::questions;
 use crate::context::server_context::ServerContext;
 
-/// The pause between two looks.
+/// The interval between two checks.
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 
-/// Looks whether the feed is still needed, if `checked_at` is long enough ago.
+/// Turns off the feed if no server needs it. Does nothing if `checked_at` is recent.
 pub(super) fn end_if_unused(context: &ServerContext, node: &Arc<Node>, checked_at: &mut Instant) {
     if checked_at.elapsed() < CHECK_EVERY {
         return;

@@ -1,4 +1,4 @@
-//! The true limit of connections: `--max-connections` for each port, and what the memory allows
+//! The effective connection limit: `--max-connections` for each port, and what the memory allows
 //! for all ports together (R78).
 
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use redis::host::{ConnectionRoom, Ports};
 use super::facts::ServerFacts;
 use super::memory::MemoryGauge;
 
-/// Tells how many connections a server's ports for clients can still take.
+/// Computes how many more connections a server's client ports can accept.
 #[derive(Debug)]
 pub struct ConnectionLimit {
     /// The limit of each port.

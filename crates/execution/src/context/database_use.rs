@@ -1,4 +1,4 @@
-//! What this server keeps for its reports of each database: its share of the keys, and how it is written.
+//! This server's statistics for its reports on each database: key counts and write counts.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
@@ -8,16 +8,17 @@ use bitcask::KeyCounts;
 use names::STORED_DATABASE_COUNT;
 use node::Node;
 
-/// A count looks at all keys that lie near expired ones. One that took over 5 ms is used this
-/// many times as long, so that counts take half a percent of one processor.
+/// Counting examines all keys that lie near expired ones, and so can be slow. A count that took
+/// over 5 ms is cached for this multiple of its duration, so that counting uses half a percent of
+/// one CPU.
 const KEPT_FACTOR: u32 = 200;
 const KEPT_FROM: Duration = Duration::from_millis(5);
 
-/// The writes of this server's Redis clients, and the last count of its keys.
+/// The write counts of this server's Redis clients, and the server's last key counts.
 #[derive(Debug)]
 pub struct DatabaseUse {
     writes: Vec<Writes>,
-    /// The count, and until when it is used.
+    /// The cached key counts, and when they expire.
     key_counts: Mutex<Option<(Vec<KeyCounts>, Instant)>>,
 }
 
@@ -35,7 +36,8 @@ impl Default for DatabaseUse {
 }
 
 impl DatabaseUse {
-    /// Counts writes to a database, `batch_count` of which no single primary could execute.
+    /// Counts `count` writes to a database. `batch_count` of them ran as batches, because no single
+    /// primary could execute them.
     pub(crate) fn note_writes(&self, database: u8, count: u64, batch_count: u64) {
         let Some(writes) = self.writes.get(usize::from(database)) else { return };
         writes.count.fetch_add(count, Relaxed);
@@ -44,13 +46,14 @@ impl DatabaseUse {
         }
     }
 
-    /// Returns a database's writes, and those of them that no single primary could execute.
+    /// Returns the number of writes to a database, and how many of them no single primary could
+    /// execute.
     pub(crate) fn write_counts(&self, database: u8) -> (u64, u64) {
         let writes = self.writes.get(usize::from(database));
         writes.map_or((0, 0), |it| (it.count.load(Relaxed), it.batch_count.load(Relaxed)))
     }
 
-    /// Returns the keys of each database in the slots that this server leads.
+    /// Returns each database's key counts in the slots that this server leads.
     pub(crate) fn key_counts(&self, node: &Node) -> Vec<KeyCounts> {
         let mut kept = self.key_counts.lock().unwrap_or_else(PoisonError::into_inner);
         let begun_at = Instant::now();

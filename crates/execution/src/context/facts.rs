@@ -8,7 +8,7 @@ use std::time::Instant;
 use bitcask::SyncPolicy;
 use net::Counters;
 
-/// The file in the data folder with the time of the last backup, in seconds since 1970.
+/// The file in the data folder that holds the time of the last backup, in seconds since 1970.
 pub(crate) const LAST_BACKUP: &str = "LAST_BACKUP";
 
 /// Facts that do not change while a server runs.
@@ -30,18 +30,18 @@ pub struct ServerFacts {
     pub backup_dir: Option<PathBuf>,
     /// When writes are synced.
     pub sync: SyncPolicy,
-    /// The most connections of one port, if the memory allows them.
+    /// The connection limit of each port. The memory may allow fewer.
     pub connection_count_max: usize,
     /// The connections of the main port.
     pub connections: Arc<Counters>,
     /// The connections of `--redis-port`.
     pub redis_connections: Option<Arc<Counters>>,
-    /// The machine's memory in bytes, if the system tells it.
+    /// The machine's memory in bytes, if the system reports it.
     pub machine_memory_len: Option<u64>,
 }
 
 impl ServerFacts {
-    /// Returns the counters of the ports for clients.
+    /// Returns the counters of the client ports.
     #[must_use]
     pub fn listeners(&self) -> Vec<Arc<Counters>> {
         [&self.connections].into_iter().chain(&self.redis_connections).cloned().collect()
@@ -52,8 +52,9 @@ impl ServerFacts {
         std::fs::read_to_string(self.dir.join(LAST_BACKUP)).ok()?.trim().parse().ok()
     }
 
-    /// Checks whether a client may create a backup in `folder`. If only this machine can connect, any folder is
-    /// allowed, otherwise only those in `--backup-dir`.
+    /// Checks whether a client may create a backup in `folder`. If `--backup-dir` is set, the
+    /// folder must lie inside it. Otherwise any folder is allowed, but only if the server listens
+    /// on a loopback address.
     pub(crate) fn may_hold_backups(&self, folder: &Path) -> Result<(), &'static str> {
         let is_plain =
             |folder: &Path| !folder.components().any(|part| part == Component::ParentDir);

@@ -1,9 +1,10 @@
-//! Remembers the newest moment that a recorder has reported, so that a history that stops is noticed.
+//! Remembers the newest restore point that a recorder has reported, so that a stalled history is
+//! noticed.
 //!
-//! A recorder that is gone reports nothing, and a restart must not end that alarm. So the times are
-//! also in the file `LAST_MOMENT`: three numbers of 20 digits, with 0 for none. The file is
-//! overwritten in place, which needs no space on a full disk. It is not synced: after a power loss
-//! the moment only seems older.
+//! A dead recorder reports nothing, and a restart of the server must not clear that alarm. So the
+//! times are also stored in the file `LAST_MOMENT`: three numbers of 20 digits, with 0 for none.
+//! The file is overwritten in place, which works on a full disk. It is not synced: after a power
+//! loss the restore point merely seems older.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -14,10 +15,10 @@ use cluster::history::Status;
 
 const FILE_NAME: &str = "LAST_MOMENT";
 
-/// What a server knows of a history, in milliseconds since 1970.
+/// The times that a server knows of a history, in milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Times {
-    /// When a recorder first asked this server.
+    /// When a recorder first contacted this server.
     first_heard_at_ms: u64,
     told: Status,
 }
@@ -41,19 +42,20 @@ impl Times {
     }
 }
 
-/// Watches the history of this server's store, from a recorder's first request until an operator
-/// ends it.
+/// Monitors the history of this server's store, from a recorder's first request until an operator
+/// ends the history.
 #[derive(Debug)]
 pub struct HistoryWatch {
     path: PathBuf,
-    /// No reader waits for the disk, so the file has a lock of its own. It is taken first, and
-    /// holds whether the last write has failed.
+    /// Guards the file, separately from `times` so that readers never wait for the disk. Lock this
+    /// first. The flag records whether the last write failed.
     file_lock: Mutex<bool>,
     times: Mutex<Option<Times>>,
 }
 
 impl HistoryWatch {
-    /// Reads what the server knew before its start. If the file is damaged, the age counts from now.
+    /// Loads the times from before the server's start. If the file is damaged, the age counts from
+    /// now.
     #[must_use]
     pub fn open(dir: &Path) -> Self {
         let path = dir.join(FILE_NAME);
@@ -63,8 +65,8 @@ impl HistoryWatch {
         Self { path, file_lock: Mutex::new(false), times: Mutex::new(times) }
     }
 
-    /// Notes a recorder's report. A time that it lacks stays, so that a recorder which begins
-    /// again and again in an empty folder does not look healthy.
+    /// Records a recorder's report. A time that the report lacks keeps its old value, so that a
+    /// recorder that keeps restarting in an empty folder does not look healthy.
     pub(crate) fn note(&self, told: Status) {
         let mut has_failed = lock(&self.file_lock);
         let old = *lock(&self.times);
@@ -83,7 +85,7 @@ impl HistoryWatch {
         *has_failed = written.is_err();
     }
 
-    /// Forgets the history, until a recorder asks again.
+    /// Forgets the history, until a recorder contacts this server again.
     pub(crate) fn end(&self) -> io::Result<()> {
         let _file = lock(&self.file_lock);
         match fs::remove_file(&self.path) {
@@ -93,10 +95,11 @@ impl HistoryWatch {
         Ok(())
     }
 
-    /// Returns the fields of `info`. There are none without a history.
+    /// Returns the history's fields for `info`; none if no history is recorded.
     pub(crate) fn fields(&self, now_ms: u64) -> Vec<(&'static str, u64)> {
         let Some(Times { first_heard_at_ms, told }) = *lock(&self.times) else { return Vec::new() };
-        // A time in the future is that of a wrong clock, and must not silence the alarm until then.
+        // A time in the future comes from a wrong clock, and must not silence the alarm until that
+        // time.
         let age_s = |at_ms: u64| now_ms.abs_diff(at_ms) / 1000;
         let fields = [
             ("history_age_s", Some(age_s(told.restorable_at_ms.unwrap_or(first_heard_at_ms)))),

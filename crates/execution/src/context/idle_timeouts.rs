@@ -1,25 +1,25 @@
 //! How long the connections of each protocol may be idle.
 //!
-//! Redis never closes an idle connection, so its clients' pools do not expect that. Clients of the
-//! line protocol have always had a limit, and it frees the threads of connections that an
-//! application has forgotten. `--idle-timeout-s` sets both. Keepalive finds dead peers either way.
+//! Redis never closes an idle connection, so its clients' pools do not expect a timeout. Clients of
+//! the line protocol do expect one, which frees the threads of connections that an application has
+//! leaked. `--idle-timeout-s` sets both timeouts. TCP keepalive detects dead peers either way.
 
 use std::time::Duration;
 
-/// Default for the line protocol: longer than the pauses of connection pools.
+/// Default for the line protocol: longer than the idle periods of connection pools.
 const LINES_DEFAULT: Duration = Duration::from_secs(300);
 
-/// The limits; `None` is without limit.
+/// The idle timeouts; `None` means no timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IdleTimeouts {
     /// For clients of the line protocol.
     pub lines: Option<Duration>,
-    /// Also for a connection that has sent nothing yet, and may be that of a Redis client.
+    /// For Redis clients, and for a connection that has sent nothing yet and so may belong to one.
     pub redis: Option<Duration>,
 }
 
 impl IdleTimeouts {
-    /// Returns the limits for this value of `--idle-timeout-s`.
+    /// Returns the timeouts for this value of `--idle-timeout-s`.
     #[must_use]
     pub fn new(flag: Option<Duration>) -> Self {
         let redis = flag.filter(|timeout| !timeout.is_zero());

@@ -1,24 +1,26 @@
-//! Keeps the counts of keys for `INFO keyspace` for a second, if counting takes long.
+//! Caches the key counts of `INFO keyspace` for a second, if counting is slow.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bitcask::KeyCounts;
 
-/// With so many keys a count can take milliseconds, and many clients send `INFO` when they connect.
+/// Counts are cached from this many keys on. Counting can then take milliseconds, and many clients
+/// send `INFO` when they connect.
 const CACHED_KEY_COUNT_MIN: usize = 100_000;
 
-/// How long such a count is used: as long as another server's report.
+/// How long cached counts stay valid: as long as another server's report.
 const CACHE_AGE_MAX: Duration = Duration::from_secs(1);
 
-/// The last counts of a cluster with many keys, and when they were complete.
+/// The cached counts of a cluster with many keys, and when their counting finished.
 #[derive(Debug, Default)]
 pub struct KeyCountCache {
     last: Mutex<Option<(Vec<KeyCounts>, Instant)>>,
 }
 
 impl KeyCountCache {
-    /// Returns the last counts if they are recent, or new ones. Only one client counts at a time.
+    /// Returns the cached counts if they are recent, and otherwise counts again. Only one client
+    /// counts at a time.
     pub(crate) fn get(
         &self,
         now: impl Fn() -> Instant,

@@ -1,17 +1,18 @@
-//! The last reading of the memory, which `kvserver` takes and requests show.
+//! The last memory measurement, which `kvserver` takes and requests report.
 
 use std::sync::{Mutex, PoisonError};
 
-/// What `info` shows of the last reading, in bytes.
+/// The last memory measurement as `info` shows it, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MemoryFigures {
-    /// The limit of the process.
+    /// The memory limit of the process.
     pub limit_len: u64,
-    /// The memory of the keys.
+    /// The memory that the keys use.
     pub keys_len: u64,
-    /// The keys at which the server is full.
+    /// The value of `keys_len` at which the server is full.
     pub keys_len_max: u64,
-    /// The same without what a recent burst has taken. Eviction goes by it.
+    /// Like `keys_len_max`, but not reduced by a recent burst of memory use. Eviction uses this
+    /// limit.
     pub lasting_keys_len_max: u64,
     /// How many connections the memory allows, at all ports together.
     pub connection_count_max: usize,
@@ -20,24 +21,24 @@ pub struct MemoryFigures {
 }
 
 impl MemoryFigures {
-    /// Returns how full the server is, in hundredths.
+    /// Returns how full the server is, in percent.
     #[must_use]
     pub fn percent(&self) -> u64 {
         self.keys_len.saturating_mul(100).checked_div(self.keys_len_max).unwrap_or(100)
     }
 }
 
-/// The last reading, for all threads.
+/// Shares the last measurement among all threads.
 #[derive(Debug, Default)]
 pub struct MemoryGauge(Mutex<MemoryFigures>);
 
 impl MemoryGauge {
-    /// Returns the reading.
+    /// Returns the last measurement.
     pub fn read(&self) -> MemoryFigures {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces the reading.
+    /// Stores a new measurement.
     pub fn set(&self, figures: MemoryFigures) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = figures;
     }

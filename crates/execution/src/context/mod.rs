@@ -1,4 +1,4 @@
-//! What all connections of a server share. `kvserver` fills it in from its flags.
+//! The state that all connections of a server share. `kvserver` initializes it from its flags.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -8,11 +8,11 @@
 //! | `site_mark` | whether the site is closed, also after a restart |
 //! | `endpoints` | the handles that end a connection |
 //! | `idle_timeouts` | how long connections may be idle |
-//! | `memory` | the last reading of the memory |
+//! | `memory` | the last memory measurement |
 //! | `connection_limit` | how many more connections the flags and the memory allow |
-//! | `process_usage` | what the process uses of the machine |
-//! | `database_use` | what the ECS is told of each database |
-//! | `key_count_cache` | the last counts of keys |
+//! | `process_usage` | the process's memory and CPU usage |
+//! | `database_use` | the statistics of each database that the ECS receives |
+//! | `key_count_cache` | cached key counts |
 //! | `shared_rounds` | the state of eviction |
 //!
 //! **Owns** these values.

@@ -1,5 +1,5 @@
-//! What this process uses of the machine, as `/proc` tells it. Libraries send `INFO` whenever they
-//! connect, so these reads must be cheap.
+//! This process's memory and CPU usage, read from `/proc`. Client libraries send `INFO` whenever
+//! they connect, so these reads must be cheap.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -7,13 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The fields that are needed of a one-line file lie within so many bytes.
+/// The needed fields of a one-line file lie within this many bytes.
 const LINE_LEN_MAX: usize = 512;
 
-/// How often the system is asked for the peak. It writes some sixty lines for that.
+/// How often the peak is read from the kernel, which formats about sixty lines for each read.
 const PEAK_READ_EVERY: Duration = Duration::from_secs(1);
 
-/// The most memory that was seen or that the system has told, and when the system was last asked.
+/// The highest resident memory observed here or reported by the kernel, and when the kernel was
+/// last asked.
 static PEAK_LEN: AtomicU64 = AtomicU64::new(0);
 static PEAK_READ_AT: Mutex<Option<Instant>> = Mutex::new(None);
 
@@ -36,14 +37,14 @@ pub(crate) fn resident_len() -> Option<u64> {
 /// Returns the processor time that the process has used, on Linux.
 pub(crate) fn processor_times() -> Option<redis::ProcessorTimes> {
     let text = read_line("/proc/self/stat")?;
-    // The program's name may have spaces. The times are the 12th and 13th field behind it.
+    // The program's name may contain spaces. The times are the 12th and 13th field after the name.
     let mut fields = text.rsplit_once(')')?.1.split_whitespace().skip(11);
     let tick_rate = u32::try_from(rustix::param::clock_ticks_per_second()).ok()?;
     let mut next = || Duration::from_secs(fields.next()?.parse().ok()?).checked_div(tick_rate);
     Some(redis::ProcessorTimes { user: next()?, system: next()? })
 }
 
-/// Returns the most memory that the process has had, in bytes.
+/// Returns the peak resident memory of the process, in bytes.
 pub(crate) fn peak_resident_len() -> Option<u64> {
     let mut read_at = PEAK_READ_AT.lock().unwrap_or_else(PoisonError::into_inner);
     if read_at.is_none_or(|at| at.elapsed() >= PEAK_READ_EVERY) {

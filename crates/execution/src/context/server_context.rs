@@ -19,16 +19,16 @@ use super::shared_rounds::SharedRounds;
 use super::site_mark::SiteMark;
 use crate::indexes::registry::LocalIndexes;
 
-/// The shared state. It is the same for a standalone server and one in a cluster.
+/// The shared state. Standalone and clustered servers use the same struct.
 #[derive(Debug)]
 pub struct ServerContext {
     /// The server's data.
     pub store: Store,
     /// The dialect of the line protocol.
     pub dialect: Dialect,
-    /// The longest keys and values.
+    /// The size limits of keys and values.
     pub limits: Limits,
-    /// What each Redis connection begins with.
+    /// The initial context of each Redis connection.
     pub call_context: redis::CallContext,
     /// How long connections may be idle.
     pub idle_timeouts: IdleTimeouts,
@@ -36,23 +36,24 @@ pub struct ServerContext {
     pub redis: Arc<redis::Shared>,
     /// The indexes of this server's copies.
     pub indexes: Arc<LocalIndexes>,
-    /// The last counts for `INFO keyspace`.
+    /// The cached key counts for `INFO keyspace`.
     pub key_counts: KeyCountCache,
-    /// The keys that have expired, for `INFO stats`.
+    /// The number of keys that have expired, for `INFO stats`.
     pub expired_count: AtomicU64,
     /// How the databases are used.
     pub databases: DatabaseUse,
     /// The state of eviction.
     pub rounds: SharedRounds,
-    /// Whether the server has once had all the copies that the ring asks of it, since its start.
+    /// Whether the server has, at some time since its start, held all copies that the ring assigns
+    /// to it.
     pub has_caught_up: AtomicBool,
-    /// The requests so far, by kind.
+    /// The request counts, by kind.
     pub counts: Counts,
     /// How long requests have taken.
     pub latencies: Latencies,
-    /// What does not change while the server runs.
+    /// The values that stay constant while the server runs.
     pub facts: ServerFacts,
-    /// The newest moment that a recorder has reported.
+    /// The newest restore point that a recorder has reported.
     pub history: HistoryWatch,
     /// Whether the site is closed.
     pub site: SiteMark,
@@ -63,7 +64,8 @@ pub struct ServerContext {
 }
 
 impl ServerContext {
-    /// Returns the true limit of connections: that of the flag, or that of the memory if it is lower.
+    /// Returns the effective connection limit: the flag's value, or fewer if the memory allows
+    /// fewer.
     #[must_use]
     pub fn connection_count_max(&self) -> usize {
         self.redis.connection_room(None).count_max

@@ -9,19 +9,21 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use eviction::{ColdKeys, Databases};
 use settings::Settings;
 
-/// How long the feed for clients' caches stays on without a client. Applications restart in less.
+/// How long the invalidation feed stays on without a tracking client. Applications restart in less
+/// time.
 const TRACKING_UNUSED_MAX: Duration = Duration::from_secs(300);
 
-/// The state of the rounds of eviction.
+/// The shared state of the eviction rounds.
 #[derive(Debug)]
 pub struct SharedRounds {
     begun_at: Instant,
-    /// The settings by which all slots are measured; `None` while they are not.
+    /// The settings under which all slots are measured; `None` while no rounds run.
     measured: Mutex<Option<Arc<Settings>>>,
-    /// The coldest keys that the last round has left.
+    /// The coldest keys that remained after the last round.
     coldest: Mutex<ColdKeys>,
     tracking_used_at: Mutex<Instant>,
-    /// The end of the latest pause that was announced for each database. The stored settings may lack it.
+    /// When each database's latest announced eviction pause ends. The stored settings may not
+    /// record that pause.
     pauses: Mutex<BTreeMap<u8, u64>>,
     wake: Sender<()>,
     pub(crate) woken: Receiver<()>,
@@ -64,13 +66,13 @@ impl SharedRounds {
         Databases::of(|database| pauses.get(&database).is_some_and(|end_ms| now_ms < *end_ms))
     }
 
-    /// Has the thread read the settings now.
+    /// Makes the thread reread the settings now.
     pub(crate) fn wake(&self) {
-        // If the channel is full, the thread is being woken already.
+        // A full channel means that a wake-up is already pending.
         self.wake.try_send(()).unwrap_or_default();
     }
 
-    /// Sets the settings by which slots are measured, and returns the old ones.
+    /// Sets the settings under which slots are measured, and returns the old ones.
     pub(crate) fn replace_measured_settings(
         &self,
         new: Option<Arc<Settings>>,
@@ -95,7 +97,7 @@ impl SharedRounds {
             .set_use_time(u32::try_from(self.begun_at.elapsed().as_secs() + 1).unwrap_or(u32::MAX));
     }
 
-    /// Returns whether a client of this server has lately tracked keys, or may soon come back.
+    /// Returns whether a client of this server has tracked keys recently, and so may come back.
     pub(crate) fn is_tracking_used(&self, redis: &redis::Shared) -> bool {
         let mut used_at = lock(&self.tracking_used_at);
         if redis.take_tracking_use() {

@@ -1,7 +1,8 @@
-//! Answers a question about an index for the slots whose primary this server is (R176).
+//! Answers an index query for the slots that this server leads (R176).
 //!
-//! First the slots' published keys must be complete (R77). Then the index takes in all changes that
-//! were noted up to that moment, so it has every write that was acknowledged before the question.
+//! The query first waits until the slots' published keys are complete (R77). The index then applies
+//! all changes recorded up to that point, so it includes every write that was acknowledged before
+//! the query.
 
 use std::time::Duration;
 
@@ -19,31 +20,32 @@ use super::question::{IndexAnswer, IndexTask, QuestionHead};
 use super::registry::IndexState;
 use crate::context::server_context::ServerContext;
 
-/// A question takes changes in for so long. If more are left, it is asked again, so that the
-/// questions behind it on its link get their turns.
+/// How long a query may spend applying changes. If more remain, the requester repeats the query, so
+/// that the queries behind it on its link get their turn.
 const CATCH_UP_MAX: Duration = Duration::from_millis(100);
 
-/// A question works on added fields for so long, while all other searches of its index wait.
+/// How long a query may spend indexing added fields. All other searches of the index wait
+/// meanwhile.
 const COMPLETION_MAX: Duration = Duration::from_millis(10);
 
-/// The answer for an index that waits for memory comes so late, because it is asked again at once.
+/// Delays the answer for an index that waits for memory, because the requester retries at once.
 const EVICTION_PAUSE: Duration = Duration::from_millis(10);
 
-/// The time of one search at one primary: half of what the asking server waits.
+/// Time limit of one search at one primary: half of the requesting server's timeout.
 const SEARCH_MAX: Duration = Duration::from_secs(2);
 
-/// A question for an index that this server has.
+/// A query for an index that this server knows.
 struct Asked<'a> {
     head: &'a QuestionHead<'a>,
     definition: &'a Definition,
     state: IndexState,
     args: &'a [&'a [u8]],
     login: Option<Login>,
-    /// Whether all servers can read a hit with JSON's `null` (R48).
+    /// Whether all servers can read a hit that contains JSON's `null` (R48).
     may_send_nulls: bool,
 }
 
-/// Returns the bytes of the answer, unless the question is malformed.
+/// Returns the encoded answer; `None` if the query is malformed.
 pub(crate) fn answer(
     context: &ServerContext,
     node: &Node,
@@ -65,7 +67,7 @@ pub(crate) fn answer(
     let Some((definition, state)) = known() else {
         return Some(IndexAnswer::NotNow.to_bytes());
     };
-    // A server that has missed a change of form would leave out the other slots (R106).
+    // A requester that has missed a change of placement would skip the other slots (R106).
     let pinned = Pinned::from_iter([definition.database]);
     if head.is_pinned && !node.forms().admits(&pinned.name(definition.database, b"")) {
         return Some(IndexAnswer::NotNow.to_bytes());
@@ -96,7 +98,8 @@ pub(crate) fn answer(
 }
 
 impl Asked<'_> {
-    /// Returns the bytes of a part or a summary, unless the index has yet to take in these slots.
+    /// Returns an encoded partial result or summary; `None` if the index has not caught up with
+    /// these slots yet.
     fn look(
         &self,
         slots: &SlotSet,
@@ -104,7 +107,8 @@ impl Asked<'_> {
         records: IndexedCopies<'_>,
     ) -> redis::Outcome<Option<Vec<u8>>> {
         let Self { head, login, .. } = self;
-        // Leave out what the user may not read, and what its run has replaced.
+        // Hide the keys that the user may not read, and those that the transaction or script has
+        // overwritten.
         let has_key = |key: &[u8]| {
             login.as_ref().is_none_or(|login| login.may_read(key))
                 && head.hidden_keys.binary_search(&key).is_err()
@@ -115,7 +119,7 @@ impl Asked<'_> {
             has_key: if has_all_keys { None } else { Some(&has_key) },
             now_ms,
         };
-        // A summary needs no finished index, and a search does.
+        // A search needs a complete index, but a summary does not.
         let scope = match &head.task {
             IndexTask::Summary => return Ok(Some(self.summary(slots, &view, &records))),
             IndexTask::Whole if slots.count() == head.slots.count() => Scope::Whole,
@@ -148,7 +152,8 @@ impl Asked<'_> {
         let len_max = len_max.min(self.head.len_max.unwrap_or(usize::MAX));
         let search = Search { request, view, scope, is_late: &timer(SEARCH_MAX), len_max };
         let mut part = index.search(&search, &records.for_search(len_max))?;
-        // Their bytes need as much again. `RETURN` can make hits far larger than their documents.
+        // Encoding the hits needs the same memory again. `RETURN` can make hits far larger than
+        // their documents.
         if part.hits.iter().map(Hit::memory_len).sum::<usize>() > len_max / 2 {
             return Err(search::Error::TooLarge);
         }

@@ -1,9 +1,10 @@
 //! Reads the documents of an index from this server's published records, without a permit.
 //!
-//! A hash with pages is several records, which an atomic batch publishes one by one. So its head's
-//! version is noted before a moment between two batches, and checked again after another. A hash
-//! that has changed in between is read again in the same way. The last try reads while nothing is
-//! published. That stops all writes of the server, so it gives up on a large hash.
+//! A hash with pages consists of several records, which an atomic batch publishes one by one. So
+//! the read is optimistic: note the head's version, wait for a gap between batches, read, wait for
+//! another gap, and validate the version. A hash that changed meanwhile is read again in the same
+//! way. The last try blocks publishing while it reads. That stops all writes on the server, so the
+//! last try gives up on a large hash.
 
 use std::time::{Duration, Instant};
 
@@ -19,28 +20,29 @@ use search::{Document, Error, Place, Source};
 
 use crate::context::server_context::ServerContext;
 
-/// An expired key stays in its index for so long. That is longer than any search takes from its
-/// beginning, and far shorter than merges keep the value.
+/// How long an expired key stays in its index. This is longer than any search runs, and far shorter
+/// than merges keep the value.
 const EXPIRED_KEPT_MS: u64 = 10_000;
 
-/// The names of one step of a listing.
+/// The number of names in one step of a listing.
 const LISTED_COUNT: usize = 2000;
 
-/// One call reads documents until they have so many bytes, or until they are so many.
+/// One call reads documents until it reaches this size or this count.
 const READ_LEN_MAX: usize = 1 << 20;
 const READ_COUNT_MAX: usize = 256;
 
-/// So many times a hash that has changed is read again beside the writes. A hash that changes
-/// during each of them is written all the time.
+/// Maximum number of optimistic rereads of a hash that has changed. A hash that changes during all
+/// of them is being written continuously.
 const REREAD_COUNT_MAX: usize = 3;
 
-/// Most bytes of pages that are read while nothing is published: a few reads from the disk.
+/// Maximum bytes of pages to read while publishing is blocked: a few disk reads.
 const LOCKED_LEN_MAX: usize = 64 << 10;
 
-/// One step looks for the keys of changed pages for so long. The next step goes on with that.
+/// How long one step may look up the keys of changed pages. The next step continues the work.
 const PAGES_MAX: Duration = Duration::from_millis(10);
 
-/// A search is slow from this time on. Other searches of its index may wait for it until then.
+/// A search counts as slow after this time. Until then, the search may block other searches of its
+/// index.
 const QUICK_MAX: Duration = Duration::from_millis(50);
 
 /// This server's records of an index's database.
@@ -51,18 +53,18 @@ pub(super) struct IndexedCopies<'a> {
     key_type: KeyType,
     cx: CallContext,
     context: &'a ServerContext,
-    /// `None` unless the reads are those of a search's hits.
+    /// The search whose hits are being read; `None` for any other read.
     search: Option<RunningSearch>,
 }
 
 #[derive(Clone, Copy)]
 struct RunningSearch {
     begun_at: Instant,
-    /// The memory that it may use.
+    /// The search's memory limit.
     len_max: usize,
 }
 
-/// A document, and whether it has pages.
+/// A document, and whether it is stored in pages.
 type DocumentRead = search::Result<Option<(Document, bool)>>;
 
 /// The records of one hash.
@@ -73,23 +75,23 @@ struct HashRecords<'a> {
     buf: Vec<u8>,
     len_max: usize,
     is_too_large: bool,
-    /// The bytes of pages that may still be read. `None` once a page has not fitted.
+    /// How many more bytes of pages may be read. `None` once a page has exceeded that budget.
     left_len: Option<usize>,
 }
 
-/// Returns a function that tells whether `limit` has passed since now.
+/// Returns a function that reports whether `limit` has elapsed since this call.
 pub(super) fn timer(limit: Duration) -> impl Fn() -> bool {
     let begun_at = Instant::now();
     move || begun_at.elapsed() >= limit
 }
 
 impl<'a> IndexedCopies<'a> {
-    /// Returns them with the present time.
+    /// Returns a reader that expires fields by the current time.
     pub(super) fn now(context: &'a ServerContext, node: &'a Node, of: &Definition) -> Self {
         Self::at(wall_clock::now_ms(), context, node, of)
     }
 
-    /// Returns them with the time by which fields expire.
+    /// Returns a reader that expires fields as of `now_ms`.
     pub(super) fn at(
         now_ms: u64,
         context: &'a ServerContext,
@@ -109,13 +111,13 @@ impl<'a> IndexedCopies<'a> {
         }
     }
 
-    /// Returns them for the hits of a search that begins now, and may use `len_max` bytes. Its reads
-    /// count as uses of their keys, for eviction (R94).
+    /// Returns a reader for the hits of a search that starts now and may use `len_max` bytes.
+    /// Eviction counts its reads as uses of the keys (R94).
     pub(super) fn for_search(self, len_max: usize) -> Self {
         Self { search: Some(RunningSearch { begun_at: Instant::now(), len_max }), ..self }
     }
 
-    /// Calls `read`, for which the store has the keys that have just expired.
+    /// Calls `read`, during which the store still shows recently expired keys.
     fn with_store<T>(&self, read: impl FnOnce() -> T) -> T {
         wall_clock::as_of(self.forgotten_ms(), || {
             bitcask::counting_uses(self.search.is_some(), read)
@@ -127,7 +129,7 @@ impl<'a> IndexedCopies<'a> {
         Some(version)
     }
 
-    /// Reads a hash that has changed during a read.
+    /// Rereads a hash that changed during a read.
     fn read_again(
         &self,
         place: &Place,
@@ -146,7 +148,8 @@ impl<'a> IndexedCopies<'a> {
         self.node.between_batches(|| self.read_one(place, fields, LOCKED_LEN_MAX, buf))
     }
 
-    /// Reads a document. It is [`Error::Busy`] if that takes over `pages_len_max` bytes of pages.
+    /// Reads a document. Fails with [`Error::Busy`] if that needs more than `pages_len_max` bytes
+    /// of pages.
     fn read_one(
         &self,
         place: &Place,
@@ -155,7 +158,8 @@ impl<'a> IndexedCopies<'a> {
         buf: &mut Vec<u8>,
     ) -> DocumentRead {
         let Some(slot) = SlotId::new(place.slot) else { return Ok(None) };
-        // No request can read a key of its database's former form (R106).
+        // Skip a key left over from its database's former placement, which no request can read
+        // (R106).
         if self.node.forms().is_left_over(&place.name) {
             return Ok(None);
         }
@@ -223,7 +227,7 @@ impl Source for IndexedCopies<'_> {
         fields: Option<&[&[u8]]>,
     ) -> Vec<search::Result<Option<Document>>> {
         let places = places.get(..READ_COUNT_MAX).unwrap_or(places);
-        // Note the versions, and let the batches that have written them end.
+        // Note the versions, and wait for the batches that wrote them to finish.
         let mut versions = Vec::new();
         if self.key_type == KeyType::Hash {
             versions.extend(places.iter().map(|place| self.version(place)));
@@ -242,7 +246,7 @@ impl Source for IndexedCopies<'_> {
             }
         }
 
-        // A batch that has begun since has changed its hash's version when it ends.
+        // Validate: once a batch that began meanwhile has finished, its hash shows a new version.
         if reads.iter().any(may_be_torn) {
             self.node.between_batches(|| ());
             for ((read, place), version) in reads.iter_mut().zip(places).zip(versions) {
@@ -284,14 +288,14 @@ impl Source for IndexedCopies<'_> {
 }
 
 impl Keys for HashRecords<'_> {
-    /// The head has no expiry here, because a search judges that by its own time.
+    /// Reports the head without an expiry, because a search checks expiry against its own time.
     fn read(&mut self, _: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
         look(Some(PresentValue { value: self.head, expires_at_ms: None }));
         Ok(())
     }
 
     fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()> {
-        // One page may hold a long value, so its length is checked before it is read.
+        // One page may hold a long value, so check its length before reading it.
         let len = self.store.entry(self.slot, name).map_or(0, |entry| entry.record_len as usize);
         self.left_len = self.left_len.and_then(|left_len| left_len.checked_sub(len));
         if self.left_len.is_none() {

@@ -1,8 +1,9 @@
-//! Divides the memory for keys between indexes and caches, and meters indexing (R175).
+//! Divides the key memory between indexes and caches, and limits the memory of indexing (R175).
 //!
-//! Eviction counts an index as data of its database, so caches make room for it. Evicted keys free
-//! their memory only later, and an index may borrow against that meanwhile. A new index grows
-//! faster than a cache evicts, so its build pauses before it would be freed.
+//! Eviction counts an index as data of its database, so caches evict keys to make space for it.
+//! Evicted keys free their memory late, and meanwhile an index may borrow against that memory. A
+//! new index grows faster than a cache evicts, so its build pauses before the index would be
+//! unloaded.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
@@ -10,15 +11,16 @@ use std::sync::{Mutex, PoisonError};
 use eviction::{Amount, Holdings, Report, Rules};
 use spare::{Pool, SPARE};
 
-/// Indexes may take so many hundredths of the memory that the keys leave. The allocator wastes more
-/// on their small pieces than on keys, and keeps the pieces of a freed index.
+/// The percentage of the memory left by the keys that indexes may use. The allocator wastes more on
+/// their small allocations than on keys, and retains the memory of an unloaded index.
 const MEMORY_PERCENT: u64 = 75;
 
-/// A build pauses when less than this part of the memory for indexes and caches is free. Eviction
-/// keeps twice as much free, so the pause ends. Without a cache an index is freed before that.
+/// A build pauses when less than `1 / RESERVE_PART` of the memory for indexes and caches is free.
+/// Eviction keeps twice as much free, so the pause ends. Without a cache, an index is unloaded
+/// before memory gets that low.
 const RESERVE_PART: u64 = 8;
 
-/// A document whose parsed form is larger is indexed only while no other such document is.
+/// Documents whose parsed form exceeds this size are indexed one at a time.
 const PARALLEL_LEN_MAX: usize = 1 << 20;
 
 /// The memory of one index.
@@ -26,16 +28,16 @@ const PARALLEL_LEN_MAX: usize = 1 << 20;
 pub(super) struct IndexSize {
     pub(super) database: u8,
     pub(super) memory_len: u64,
-    /// The part of that which is not free for further documents.
+    /// The part of `memory_len` that is in use, and so unavailable for further documents.
     pub(super) used_len: u64,
 }
 
-/// What all indexes of a server share.
+/// The memory accounting that all indexes of a server share.
 #[derive(Debug)]
 pub(super) struct IndexMemory {
-    /// The memory of the keys that eviction must keep, by the last report.
+    /// The memory of the keys that cannot be evicted, as of the last report.
     kept_len: AtomicU64,
-    /// Whether a pool without a pause had keys to evict then.
+    /// Whether an unpaused pool held evictable keys at the last report.
     can_evict: AtomicBool,
     parse_turn: Mutex<()>,
 }
@@ -46,34 +48,35 @@ impl Default for IndexMemory {
     }
 }
 
-/// Returns how much of the memory for keys an index of `len` bytes needs.
+/// Returns how much key memory an index of `len` bytes needs.
 fn needed_len(len: u64) -> u64 {
     len.saturating_mul(100) / MEMORY_PERCENT
 }
 
 impl IndexMemory {
-    /// Returns what all indexes may hold while the keys have `keys_len` of `keys_len_max` bytes.
+    /// Returns the memory limit for all indexes, while the keys use `keys_len` of `keys_len_max`
+    /// bytes.
     pub(super) fn len_max(&self, keys_len: u64, keys_len_max: u64) -> u64 {
         let kept_len = self.kept_len.load(Relaxed).min(keys_len);
         let lasting_len = keys_len_max.saturating_sub(kept_len) / 100 * MEMORY_PERCENT;
         lasting_len.min(keys_len_max.saturating_sub(keys_len))
     }
 
-    /// Returns whether indexes of `len` bytes may grow before caches have evicted more.
+    /// Returns whether indexes of `len` bytes may grow without waiting for more evictions.
     pub(super) fn has_room(&self, len: u64, keys_len: u64, keys_len_max: u64) -> bool {
         let kept_len = self.kept_len.load(Relaxed).min(keys_len);
         let reserve_len = keys_len_max.saturating_sub(kept_len) / RESERVE_PART;
         len + reserve_len <= keys_len_max.saturating_sub(keys_len) || !self.can_evict.load(Relaxed)
     }
 
-    /// Notes that no policy evicts.
+    /// Records that no policy evicts.
     pub(super) fn forget_caches(&self) {
         self.kept_len.store(u64::MAX, Relaxed);
         self.can_evict.store(false, Relaxed);
     }
 
-    /// Returns a server's report for eviction, in which its indexes count. `sizes` are needed only
-    /// if a policy evicts.
+    /// Returns a server's eviction report, with its indexes counted as data. Reads `sizes` only if
+    /// a policy evicts.
     pub(super) fn report(
         &self,
         server: u128,
@@ -107,13 +110,13 @@ impl IndexMemory {
             space.used_len += used_len;
         }
         let mut report = Report::new(server, rules, &holdings);
-        // Writes compare this limit with the keys alone.
+        // Writes compare this limit with the keys' memory only, so subtract the indexes.
         report.crowded_memory_len = report.crowded_memory_len.saturating_sub(used_len);
         report
     }
 
-    /// Calls `work`, which needs `len` bytes to index a document. Each search may do that for its
-    /// own index, so large documents take turns, and count among the requests' memory (R78).
+    /// Calls `work`, which needs `len` bytes to index a document. Every search may do so for its
+    /// own index, so large documents take turns, and count towards the memory of requests (R78).
     pub(super) fn with_memory(&self, len: usize, work: &mut dyn FnMut()) {
         if len <= PARALLEL_LEN_MAX {
             return work();
@@ -134,7 +137,7 @@ mod tests {
     /// The memory for keys.
     const LEN_MAX: u64 = 1_000_000;
 
-    /// Returns the surplus of a cache in database 1 that has `cache_len` bytes.
+    /// Returns the surplus of a cache of `cache_len` bytes in database 1.
     fn surplus_ppm(memory: &IndexMemory, cache_len: u64, size: IndexSize) -> u64 {
         surplus_with_pause(memory, cache_len, size, Databases::default())
     }

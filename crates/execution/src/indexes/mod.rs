@@ -7,13 +7,13 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `registry` | has an index for each definition, tells them of changes, and frees one for memory |
-//! | `pages` | notes the collections whose pages were published |
+//! | `registry` | keeps an index per definition, passes changes to them, and unloads one if memory is short |
+//! | `pages` | records the collections whose pages were published |
 //! | `memory` | divides the memory between indexes and caches |
 //! | `thread` | reads the definitions, and builds and updates the indexes |
 //! | `copies` | reads documents from this server's copies |
-//! | `question` | the bytes of a question and of its answer |
-//! | `answering` | answers a question for this primary's slots |
+//! | `question` | the wire format of an index query and of its answer |
+//! | `answering` | answers a query for this primary's slots |
 //!
 //! **Owns** this server's indexes.
 //!

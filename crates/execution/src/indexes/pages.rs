@@ -1,8 +1,9 @@
-//! Notes the collections whose pages were published (R175).
+//! Records the collections whose pages were published (R175).
 //!
-//! A server that catches up gets the pages of a hash long before or after its head, so a page counts
-//! as a change of its key. But its name tells neither key nor database. So a write notes only the
-//! page's collection, once for all indexes, and another thread reads the key from the anchor.
+//! A server that is catching up may receive a hash's pages long before or after the hash's head, so
+//! a page counts as a change of its key. But a page's name reveals neither key nor database. So a
+//! write records only the page's collection, once for all indexes, and another thread later reads
+//! the key from the collection's anchor.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -11,7 +12,8 @@ use bitcask::SlotId;
 use names::PagesId;
 use search::Progress;
 
-/// Most collections that are noted: about 16 MiB. A slot with a further one is indexed anew.
+/// Maximum number of recorded collections: about 16 MiB. A slot whose collection does not fit is
+/// reindexed.
 const COUNT_MAX: usize = 1 << 18;
 
 type Collections = BTreeSet<(SlotId, PagesId)>;
@@ -20,12 +22,13 @@ type Collections = BTreeSet<(SlotId, PagesId)>;
 #[derive(Debug, Default)]
 pub(super) struct ChangedPages {
     noted: Mutex<Collections>,
-    /// Those whose keys are being read. A search waits for this lock, so it misses none of them.
+    /// The collections whose keys are being looked up. A search waits for this lock, and so misses
+    /// none of them.
     taken: Mutex<Collections>,
 }
 
 impl ChangedPages {
-    /// Notes a collection. Returns `false` if too many are noted.
+    /// Records a collection. Returns `false` if the limit is reached.
     pub(super) fn try_note(&self, slot: SlotId, id: PagesId) -> bool {
         let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
         if noted.len() >= COUNT_MAX {
@@ -35,7 +38,7 @@ impl ChangedPages {
         true
     }
 
-    /// Gives each noted collection to `visit`, until `is_late` returns `true`.
+    /// Passes each recorded collection to `visit`, until `is_late` returns `true`.
     pub(super) fn take(
         &self,
         is_late: &dyn Fn() -> bool,

@@ -1,4 +1,4 @@
-//! The bytes of a question about an index, and of its answer.
+//! The wire format of an index query (a *question*), and of its answer.
 //!
 //! ```text
 //! question: `search` head [argument of FT.SEARCH …]
@@ -8,7 +8,8 @@
 //! answer:   one string: 0 not now | 1 being built | 2 and an error | 3, slots, and a part or a summary
 //! ```
 //!
-//! Numbers are [varints](names::varint), bytes follow their length, and a list follows its count.
+//! Numbers are [varints](names::varint). Byte strings are prefixed with their length, and lists
+//! with their count.
 
 use cluster::SlotSet;
 use cluster::txn::Wire as _;
@@ -18,16 +19,16 @@ use search::Counts;
 /// The first word of a question.
 pub(crate) const SEARCH: &[u8] = b"search";
 
-/// The only word of the question that makes a server read the definitions.
+/// The one-word request that makes a server reread the definitions.
 pub(crate) const READ_DEFINITIONS: &[u8] = b"readindexes";
 
 /// What a primary is asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum IndexTask {
     Summary,
-    /// The whole answer if the primary has all slots, and otherwise a part.
+    /// The final result if the primary leads all requested slots, and otherwise a partial result.
     Whole,
-    /// A part, by the counts of all slots if these are known.
+    /// A partial result, scored with the counts of all slots if these are known.
     Partial(Option<Counts>),
 }
 
@@ -37,12 +38,12 @@ pub(crate) struct QuestionHead<'a> {
     pub(crate) id: u64,
     /// The revision of the index's schema that the asking server knows.
     pub(crate) revision: u64,
-    /// Whether the asking server takes the database for pinned, and so asks for only one slot.
+    /// Whether the requester believes that the database is pinned, and so queries only one slot.
     pub(crate) is_pinned: bool,
-    /// The slots that are not answered yet.
+    /// The slots that no primary has answered for yet.
     pub(crate) slots: SlotSet,
     pub(crate) rights: Option<&'a str>,
-    /// They are in order.
+    /// The keys to leave out of the result, sorted.
     pub(crate) hidden_keys: Vec<&'a [u8]>,
     pub(crate) task: IndexTask,
     /// The memory that the search may use, if that is less than a request's limit.
@@ -52,12 +53,13 @@ pub(crate) struct QuestionHead<'a> {
 /// A primary's answer.
 #[derive(Debug)]
 pub(crate) enum IndexAnswer {
-    /// It has none of the slots now, has yet to read the definition, or knows another form.
+    /// The server currently leads none of the slots, has not read the definition yet, or knows a
+    /// different placement.
     NotNow,
-    /// Its index lacks some documents of its slots.
+    /// The server's index still lacks some documents of its slots.
     Building,
     Failed(String),
-    /// The bytes of a part or a summary for these slots.
+    /// An encoded partial result or summary for these slots.
     Given(Box<SlotSet>, Vec<u8>),
 }
 

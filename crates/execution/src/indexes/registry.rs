@@ -1,4 +1,5 @@
-//! The indexes of this server: one for each definition, unless it was freed for memory (R175).
+//! This server's indexes: one for each definition, unless the index was unloaded for lack of memory
+//! (R175).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
@@ -16,17 +17,17 @@ use search::{LiveIndex, Progress, Summary, View};
 use super::memory::{IndexMemory, IndexSize};
 use super::pages::ChangedPages;
 
-/// A freed index is built again by the first search after this time. Each try takes a core for a
-/// while, and may end the same way.
+/// The first search after this delay rebuilds an unloaded index. Each rebuild occupies a core for a
+/// while, and may run out of memory again.
 const REBUILD_PAUSE: Duration = Duration::from_secs(30);
 
-/// What this server has of an index.
+/// The state of an index on this server.
 #[derive(Clone, Debug)]
 pub(super) enum IndexState {
     Live(Arc<LiveIndex>),
-    /// It was freed at this time.
+    /// The index was unloaded at this time.
     Freed(Instant),
-    /// Its definition has a flaw.
+    /// The index's definition cannot be parsed.
     Invalid,
 }
 
@@ -36,23 +37,23 @@ struct Kept {
     state: IndexState,
 }
 
-/// Whose the indexes of a database are.
+/// The owner of a database's indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Owner {
-    /// Whether it is a sibling, which has no clients (R159).
+    /// Whether the owner is a sibling, which serves no clients (R159).
     pub(super) is_sibling: bool,
-    /// The first stored database of its application. `None` for plain clients.
+    /// The first stored database of the owning application. `None` for the shared databases.
     pub(super) home: Option<u8>,
 }
 
-/// The indexes at one moment.
+/// A snapshot of the indexes.
 #[derive(Debug, Default)]
 struct Table {
-    /// By the ids of their definitions.
+    /// All indexes, by the ids of their definitions.
     by_id: BTreeMap<u64, Kept>,
-    /// The live ones by their databases, so that a write pays for no other database's.
+    /// The live indexes by database, so that a write pays only for its own database's indexes.
     by_database: BTreeMap<u8, Vec<Arc<LiveIndex>>>,
-    /// The live ones of hashes.
+    /// The live indexes of hashes.
     of_hashes: Vec<Arc<LiveIndex>>,
 }
 
@@ -83,11 +84,11 @@ impl Table {
 /// The indexes of a server.
 #[derive(Debug)]
 pub struct LocalIndexes {
-    /// A write holds this lock, so no index is dropped under it.
+    /// Every write takes this lock, so no index may be dropped while the lock is held.
     table: RwLock<Table>,
     pages: ChangedPages,
     pub(super) memory: IndexMemory,
-    /// The catalog that they follow. Whoever changes `table` holds this lock.
+    /// The catalog that `table` reflects. Hold this lock to change `table`.
     followed: Mutex<Arc<Catalog>>,
     wake: Sender<()>,
     pub(super) woken: Receiver<()>,
@@ -116,7 +117,7 @@ fn new_index(definition: &Definition) -> IndexState {
 }
 
 impl Kept {
-    /// Returns its state for the present definition with its id.
+    /// Returns the index's state under `definition`, the current definition with the same id.
     fn into_state(self, definition: &Definition) -> IndexState {
         if definition.args == self.definition.args {
             return self.state;
@@ -135,7 +136,7 @@ impl Kept {
 impl LocalIndexes {
     /// Makes the thread read the definitions now.
     pub(crate) fn wake(&self) {
-        // A full channel wakes it already.
+        // A full channel means that a wake-up is already pending.
         self.wake.try_send(()).unwrap_or_default();
     }
 
@@ -151,13 +152,13 @@ impl LocalIndexes {
         self.table().by_id.values().filter_map(live_in).collect()
     }
 
-    /// Returns about how many bytes of memory all indexes hold.
+    /// Returns the approximate memory use of all indexes, in bytes.
     #[must_use]
     pub fn memory_len(&self) -> u64 {
         self.table().by_database.values().flatten().map(|index| index.memory_len() as u64).sum()
     }
 
-    /// Describes a view's part of each index of a stored database, for operators.
+    /// Summarizes each index of a stored database for operators, restricted to `view`.
     pub(crate) fn summaries(
         &self,
         database: u8,
@@ -172,12 +173,12 @@ impl LocalIndexes {
         wanted.into_iter().map(describe).collect()
     }
 
-    /// Returns how many indexes are freed for lack of memory.
+    /// Returns the number of indexes that are unloaded for lack of memory.
     pub(crate) fn freed_count(&self) -> usize {
         self.table().by_id.values().filter(|it| matches!(it.state, IndexState::Freed(_))).count()
     }
 
-    /// Returns this server's report for eviction, in which the indexes count.
+    /// Returns this server's eviction report, with the indexes counted as data.
     pub(crate) fn report(&self, server: u128, rules: &Rules, holdings: Holdings) -> Report {
         let sizes = self.live().into_iter().map(|(definition, index)| IndexSize {
             database: definition.database,
@@ -187,12 +188,12 @@ impl LocalIndexes {
         self.memory.report(server, rules, holdings, sizes)
     }
 
-    /// Notes that no reports follow, because no policy evicts.
+    /// Records that no policy evicts, and so no more reports will follow.
     pub(crate) fn forget_caches(&self) {
         self.memory.forget_caches();
     }
 
-    /// Tells the indexes of the keys whose pages were published, until `is_late` returns `true`.
+    /// Notifies the indexes of the keys whose pages were published, until `is_late` returns `true`.
     pub(super) fn note_pages(&self, store: &Store, is_late: &dyn Fn() -> bool) -> Progress {
         let buf = &mut Vec::new();
         self.note_owners(is_late, |slot, anchor| {
@@ -200,22 +201,23 @@ impl LocalIndexes {
         })
     }
 
-    /// Does the same with a function that reads an anchor, whose value is the name of its key.
+    /// Notifies the indexes of the keys that own changed pages. `read` returns an anchor's value,
+    /// which is the name of its key.
     fn note_owners(
         &self,
         is_late: &dyn Fn() -> bool,
         mut read: impl FnMut(SlotId, &[u8]) -> Option<Vec<u8>>,
     ) -> Progress {
         self.pages.take(is_late, |slot, id| {
-            // An anchor that arrives later is noted like a page.
+            // An anchor that is still missing will be recorded like a page when it arrives.
             if let Some(name) = read(slot, &id.anchor()) {
                 self.table().note_key(slot, &name);
             }
         })
     }
 
-    /// Changes a copy of the indexes, and puts it in their place. Those that it lacks are dropped
-    /// after the lock, because that takes long.
+    /// Applies `change` to a copy of the table, and swaps the copy in. Removed indexes are dropped
+    /// after the locks are released, because dropping is slow.
     fn change(&self, change: impl FnOnce(&mut Arc<Catalog>, &mut BTreeMap<u64, Kept>)) {
         let mut followed = self.followed.lock().unwrap_or_else(PoisonError::into_inner);
         let mut kept = self.table().by_id.clone();
@@ -225,18 +227,19 @@ impl LocalIndexes {
         drop(followed);
     }
 
-    /// Begins an index for each new definition, gives the others their added fields, and drops
-    /// those whose definitions are gone.
+    /// Creates an index for each new definition, extends existing indexes by their added fields,
+    /// and drops the indexes whose definitions are gone.
     pub(super) fn follow(self: &Arc<Self>, known: &KnownIndexes, store: &Store) {
         self.change(|followed, kept| {
-            // It is taken under the lock, so it is no older than the one that was followed.
+            // Get the catalog under the lock, so that it is no older than `followed`.
             let catalog = known.get();
             if Arc::ptr_eq(followed, &catalog) {
                 return;
             }
             let mut old = std::mem::take(kept);
             for definition in &catalog.definitions {
-                // Until here a write of this server pays nothing.
+                // Observe the store only once an index exists, so that writes pay nothing before
+                // that.
                 store.observe(Arc::clone(self) as Arc<dyn Observer>);
                 let state = match old.remove(&definition.id) {
                     Some(known) => known.into_state(definition),
@@ -248,13 +251,13 @@ impl LocalIndexes {
         });
     }
 
-    /// Returns an index with its definition, if this server knows that.
+    /// Returns an index's definition and state; `None` if this server does not know the definition.
     pub(super) fn get(&self, id: u64) -> Option<(Arc<Definition>, IndexState)> {
         let kept = self.table().by_id.get(&id).cloned()?;
         Some((kept.definition, kept.state))
     }
 
-    /// Begins to build an index again, if it was freed long enough ago.
+    /// Starts to rebuild an index, if it was unloaded long enough ago.
     pub(super) fn revive(&self, id: u64) {
         let is_due = |state: &IndexState| matches!(state, IndexState::Freed(at) if at.elapsed() >= REBUILD_PAUSE);
         if self.get(id).is_some_and(|(_, state)| is_due(&state)) {
@@ -267,9 +270,9 @@ impl LocalIndexes {
         }
     }
 
-    /// Frees indexes until the others fit into `len_max` bytes. Siblings lose theirs first. Then the
-    /// owner whose indexes hold the most loses its largest, so no application can take another's
-    /// equal part.
+    /// Unloads indexes until the rest fit into `len_max` bytes. Siblings lose their indexes first.
+    /// Then the owner whose indexes use the most memory loses its largest, so that no application
+    /// can take another's fair share.
     pub(super) fn limit(&self, len_max: u64, owner_of: impl Fn(u8) -> Owner) {
         while self.memory_len() > len_max {
             let mut by_owner = BTreeMap::<Owner, Vec<_>>::new();

@@ -1,8 +1,9 @@
 //! The thread `index`: reads the definitions, builds and updates the indexes, and keeps them within
 //! the memory that the keys leave (R175).
 //!
-//! No write wakes it, because that would cost the write more than its note. No search depends on it
-//! either, but for a definition that this server has not read yet.
+//! Writes do not wake the thread, because a wake-up would cost a write more than recording its
+//! change does. Searches do not depend on the thread either, except to fetch a definition that this
+//! server has not read yet.
 
 use std::io;
 use std::sync::Arc;
@@ -19,22 +20,24 @@ use crate::context::server_context::ServerContext;
 use crate::request::level::{can_serve_by, present_context};
 use crate::servers::handle::ServerHandle;
 
-/// The pause when all indexes are up to date. A search takes in at most this much of the writes.
+/// The pause when all indexes are up to date. A search must catch up on at most this much time of
+/// writes.
 const IDLE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The pause that lets a waiting search take an index's lock.
 const TURN_PAUSE: Duration = Duration::from_micros(200);
 
-/// A change of the definitions wakes all primaries. Any other server learns of it so soon.
+/// The interval between reads of the definitions. A change wakes all primaries, and any other
+/// server notices the change within this time.
 const READ_PAUSE: Duration = Duration::from_secs(5);
 
-/// The pause after a read that has failed, or that the format level does not allow.
+/// The pause after a read that failed, or that the format level does not allow.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The time between two checks of the memory. An index grows by a few megabytes meanwhile.
 const MEMORY_PAUSE: Duration = Duration::from_millis(10);
 
-/// The running thread.
+/// A handle to the running thread.
 #[derive(Debug)]
 pub struct Indexer {
     context: Arc<ServerContext>,
@@ -53,10 +56,10 @@ impl Indexer {
     /// Starts the thread.
     ///
     /// # Errors
-    /// The system has no thread left.
+    /// The operating system cannot create the thread.
     pub fn start(context: &Arc<ServerContext>, node: &Arc<Node>) -> io::Result<Self> {
         let (stop, stopped) = bounded(0);
-        // It only selects links and counters, so clients may have the same.
+        // The number only selects links and counters, so clients may use the same number.
         let connection_number = 0;
         let server = ServerHandle::new(context, node, connection_number);
         let now = Instant::now();
@@ -78,7 +81,7 @@ impl Indexer {
         Ok(Self { context: Arc::clone(context), stop, thread })
     }
 
-    /// Ends the thread, and waits for it.
+    /// Stops the thread, and waits for it to exit.
     pub fn stop(self) {
         drop(self.stop);
         self.context.indexes.wake();
@@ -89,9 +92,9 @@ impl Indexer {
 }
 
 impl Work {
-    /// Does what is due, and returns the pause until the next time.
+    /// Does the work that is due, and returns the pause before the next step.
     fn step(&mut self) -> Duration {
-        // Follow the definitions.
+        // Refresh the definitions.
         if self.next_read_at <= Instant::now() {
             let pause = if self.read_definitions() { READ_PAUSE } else { RETRY_PAUSE };
             self.next_read_at = Instant::now() + pause;
@@ -113,7 +116,7 @@ impl Work {
             pause = pause.max(TURN_PAUSE);
         }
 
-        // Unload those that do not fit.
+        // Unload the indexes that do not fit into memory.
         if self.memory_checked_at.elapsed() >= MEMORY_PAUSE {
             self.memory_checked_at = Instant::now();
             let keys_len_max = context.memory.read().lasting_keys_len_max;
@@ -128,7 +131,8 @@ impl Work {
         pause
     }
 
-    /// Lets the indexes follow the cluster's definitions. Returns whether these could be read.
+    /// Reads the cluster's definitions, and updates the set of indexes. Returns whether the read
+    /// succeeded.
     fn read_definitions(&self) -> bool {
         let ServerHandle { context, node, .. } = &self.server;
         let cx = present_context(context.call_context, node);

@@ -1,20 +1,22 @@
 //! Logs who reads a whole store in the line protocol, and answers the request `announce` (R190).
 //!
-//! An export or a restore consists of ordinary reads and writes on several connections, so no server
-//! can recognize it. `kvclient` therefore announces it: `announce export|restore [<application>]`.
-//! What a server sees by itself is logged without that, such as `scan` and `APP USE`.
+//! An export or a restore consists of ordinary reads and writes on several connections, so no
+//! server can recognize it. `kvclient` therefore announces it:
+//! `announce export|restore [<application>]`. Actions that a server can recognize, such as `scan`
+//! and `APP USE`, are logged without an announcement.
 
 use access::{Act, Login, Need};
 use eviction::Databases;
 
 use crate::context::server_context::ServerContext;
 
-/// Begins the request with which a client says what it is about to do.
+/// The prefix of the request with which a client announces an export or a restore.
 pub(super) const ANNOUNCE_REQUEST: &[u8] = b"announce ";
 
 const USAGE: &str = "usage: announce export|restore [<application>]";
 
-/// The acts that a connection has in the log already. Each takes many requests, and gets one line.
+/// The actions already logged for a connection. Each action takes many requests, but gets one log
+/// line.
 #[derive(Debug, Default)]
 pub(super) struct LoggedActs {
     has_scan: bool,
@@ -29,7 +31,7 @@ impl LoggedActs {
         }
     }
 
-    /// Logs the connection's first request of a recorder.
+    /// Logs the connection's first recorder request.
     pub(super) fn note_recording(&mut self, login: &Login) {
         if !std::mem::replace(&mut self.has_recording, true) {
             login.log(Act::new("recording of a history"));
@@ -37,7 +39,7 @@ impl LoggedActs {
     }
 }
 
-/// Logs what the `words` behind `announce` say, and returns the reply.
+/// Logs the announcement in `words`, the arguments of `announce`, and returns the reply.
 pub(super) fn announce(
     words: &[u8],
     login: &Login,
@@ -58,7 +60,7 @@ pub(super) fn announce(
         Some(name) if context.redis.applications.by_name(name).is_some() => {
             act.then(format_args!("of the application {name}"))
         }
-        // A restore adds an application that is missing.
+        // The name may be unknown, because a restore adds a missing application.
         Some(name) => act.then("of the application").quoting(name.as_bytes()),
     });
     Ok("announce_success".into())

@@ -16,11 +16,11 @@ use super::pulls::{Pull, at_low_priority};
 use crate::context::facts::LAST_BACKUP;
 use crate::context::server_context::ServerContext;
 
-/// How long a cut waits for its client, which may wait ten minutes for another server's merge.
+/// Idle timeout of a cut. Its client may wait up to ten minutes for another server's merge.
 const CUT_IDLE_MAX: Duration = Duration::from_secs(11 * 60);
 
-/// By how much the lines of a cut may exceed the server's limit. The step `at` names all slots and
-/// committed attempts, whatever the limit of values is.
+/// How far the request lines of a cut may exceed the server's line limit. The step `at` lists all
+/// slots and committed attempts, regardless of the size limit of values.
 const CUT_LINE_EXTRA_LEN: usize = 16 << 20;
 
 /// Makes a backup in the folder `path` on this machine.
@@ -40,8 +40,9 @@ pub(super) fn back_up<'a>(
     }
 }
 
-/// Copies this server's data without the others. Only a standalone server's copy is a whole backup,
-/// so only that is checked and noted (R154).
+/// Copies this server's data without coordinating with other servers. Only a standalone server's
+/// copy is a complete backup, so only such a copy is verified and recorded as the last backup
+/// (R154).
 fn copy_alone(
     node: &Node,
     context: &ServerContext,
@@ -68,7 +69,7 @@ fn copy_alone(
     })
 }
 
-/// Deletes a copy that is damaged, or is part of a backup that has failed.
+/// Deletes a copy that is damaged, or belongs to a failed backup.
 fn discard(copy: &LinkedCopy) -> Result<(), String> {
     let folder = escaped(&copy.folder);
     fs::remove_dir_all(&copy.folder).map_err(|error| format!("cannot delete {folder}: {error}"))?;
@@ -76,8 +77,8 @@ fn discard(copy: &LinkedCopy) -> Result<(), String> {
     Ok(())
 }
 
-/// Gives a copy that is no whole backup a name that says so. Only a `kvclient` of 0.1.16 asks for
-/// that.
+/// Renames an incomplete backup, so that its name marks it as incomplete. Only a `kvclient` of
+/// 0.1.16 requests this.
 fn rename(copy: &mut LinkedCopy, to: PathBuf, context: &ServerContext) -> Result<(), String> {
     admit(context, &to)?;
     copy.rename(to)?;
@@ -85,7 +86,7 @@ fn rename(copy: &mut LinkedCopy, to: PathBuf, context: &ServerContext) -> Result
     Ok(())
 }
 
-/// A connection's part in a cluster's backup.
+/// A connection's state in a cluster-wide backup.
 #[derive(Debug, Default)]
 pub(super) enum Backup {
     #[default]
@@ -96,12 +97,12 @@ pub(super) enum Backup {
 }
 
 impl Backup {
-    /// Returns by how much the connection's next lines may exceed the server's limit.
+    /// Returns how far the connection's next lines may exceed the server's line limit.
     pub(super) fn line_extra_len(&self) -> usize {
         if matches!(self, Self::Cutting(_)) { CUT_LINE_EXTRA_LEN } else { 0 }
     }
 
-    /// Checks that a user may take a step. A backup that is pulled shows its user all keys.
+    /// Checks that a user may take a step. A pulled backup reveals all keys to its user.
     pub(super) fn check(&self, step: &[u8], login: &Login) -> Result<(), Denial> {
         login.check(Need::Admin)?;
         login.check(Need::Command("backup"))?;
@@ -113,7 +114,7 @@ impl Backup {
         Ok(())
     }
 
-    /// Takes a step (R49), and returns the JSON of its reply.
+    /// Executes a step of a backup (R49), and returns the JSON of its reply.
     pub(super) fn step(
         &mut self,
         step: &[u8],
@@ -143,7 +144,7 @@ impl Backup {
                 let progress = cut.step(step)?;
                 return Ok(self.advance(progress));
             }
-            // A folder that is made can still be checked, and deleted.
+            // A finished folder can still be verified or deleted.
             (b"verify", Self::Linked(copy)) => {
                 return at_low_priority(|| copy.check_next(&context.store))?
                     .map(|it| it.to_string());
@@ -161,7 +162,7 @@ impl Backup {
         Ok("null".into())
     }
 
-    /// Takes the result of a step of the cut, and returns it as JSON.
+    /// Applies the result of a step of the cut, and returns that result as JSON.
     fn advance(&mut self, progress: CutProgress) -> String {
         match progress {
             CutProgress::Done => "null".into(),
@@ -215,7 +216,8 @@ fn log_request(folder: &Path, login: &Login) {
     login.log(Act::new("backup requested in").quoting(folder.as_os_str().as_bytes()));
 }
 
-/// Returns a folder's path for the log. A client has chosen it, so it may have a line break.
+/// Escapes a folder's path for the log. The path comes from a client, and so may contain a line
+/// break.
 fn escaped(folder: &Path) -> String {
     folder.to_string_lossy().escape_debug().to_string()
 }

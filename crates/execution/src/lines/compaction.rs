@@ -1,5 +1,5 @@
-//! The request `compact`, with which `kvclient cluster compact` has a server erase what was deleted
-//! (R187). Both steps are answered by `compact_success` and a [`node::CompactionReport`] in JSON.
+//! The request `compact`, with which `kvclient cluster compact` makes a server erase deleted data
+//! (R187). The reply to both steps is `compact_success` and a [`node::CompactionReport`] in JSON.
 
 use access::{Act, Login, Need};
 use node::Node;

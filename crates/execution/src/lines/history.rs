@@ -1,4 +1,5 @@
-//! The request `history`, with which a recorder takes moments and reads records (R128 to R133).
+//! The request `history`, with which a recorder takes restore points and reads records (R128 to
+//! R133).
 
 use std::sync::Arc;
 
@@ -34,7 +35,7 @@ pub(super) fn answer(
     logged_acts: &mut LoggedActs,
 ) -> Result<String, String> {
     let request = Request::from_line(line);
-    // A recorder sees all keys, as a backup that is pulled does. A backup's moment shows no key.
+    // A recorder sees all keys, like a pulled backup. Taking a backup's snapshot reveals no key.
     let is_of_backup = matches!(request, Some(Request::Take(Take { recorder: None, .. })));
     let step: &[u8] = if is_of_backup { b"prepare" } else { b"pull" };
     Backup::None.check(step, login).map_err(|denial| denial.to_string())?;

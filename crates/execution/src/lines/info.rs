@@ -13,7 +13,7 @@ use crate::context::process_usage::resident_len;
 use crate::context::server_context::ServerContext;
 use node::request_counts::Kind;
 
-/// Returns all metrics. `more` are those that depend on whether the server is standalone.
+/// Returns all metrics. `more` holds the metrics that depend on whether the server is standalone.
 pub fn pairs(context: &ServerContext, more: Vec<InfoPair<'static>>) -> Vec<InfoPair<'static>> {
     let mut pairs = of_server(context);
     pairs.extend(more);
@@ -79,7 +79,8 @@ fn of_server(context: &ServerContext) -> Vec<InfoPair<'static>> {
     ]
 }
 
-/// Returns the limits, and what needs an operator's care. Times are seconds since 1970.
+/// Returns the limits, and the metrics that may need an operator's attention. Times are seconds
+/// since 1970.
 fn of_care(context: &ServerContext) -> [InfoPair<'static>; 9] {
     let (refused, unknown) = failed_requests::counts();
     let time = |at_s: Option<u64>| at_s.map_or("none".to_owned(), |at_s| at_s.to_string());

@@ -1,10 +1,10 @@
-//! The front end for Ringcask's own protocol of lines. Its clients route their requests themselves.
+//! The front end for Ringcask's own line protocol, whose clients route their requests themselves.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `session` | a connection: finds requests, and keeps their order |
-//! | `requests` | gives reads and writes to the node, and encodes their replies |
-//! | `read_replies`, `scan`, `backups` | replies to reads by a permit, to `scan` and to `backup` |
+//! | `session` | a connection: parses requests, and keeps them in order |
+//! | `requests` | passes reads and writes to the node, and encodes their replies |
+//! | `read_replies`, `scan`, `backups` | replies to reads under a permit, to `scan` and to `backup` |
 //! | `info` | the reply to `info` |
 //! | `pulls` | sends the keys of a backup that a client pulls |
 //! | `history` | answers a recorder |

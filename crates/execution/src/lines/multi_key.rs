@@ -1,4 +1,4 @@
-//! The requests `txn` and `snapshot`: finds them, and refuses those that must not run.
+//! The requests `txn` and `snapshot`: parses them, and refuses those that must not run.
 
 use access::{Denial, Login, Need};
 use bitcask::reserved::is_reserved;
@@ -7,7 +7,8 @@ use protocol::{Dialect, Limits, MultiKeyError, MultiKeyReply, Snapshot, Transact
 
 use super::permissions::{self, RESERVED, RESERVED_VALUE};
 
-/// Returns the request in `line`, or the reply that refuses it; `None` if it is neither of the two.
+/// Returns the request in `line`, or the reply that refuses it; `None` unless the line is a `txn`
+/// or a `snapshot`.
 pub(super) fn accept<'a>(
     line: &'a [u8],
     dialect: Dialect,
@@ -23,7 +24,7 @@ pub(super) fn accept<'a>(
         }
     };
 
-    // Check the permissions, and keep users away from what the store reserves.
+    // Check the permissions, and refuse the keys and values that the store reserves.
     match parsed {
         Err(MultiKeyError::Malformed(error)) => error.encode_into(dialect, &mut out),
         Err(error) => refusal(error.to_string().into()).encode_into(&mut out),
@@ -52,7 +53,7 @@ fn check(login: &Login, request: &MultiKey<'_>) -> Result<(), Denial> {
     };
     login.check(Need::Command("multi"))?;
     login.check(Need::Command("exec"))?;
-    // Whoever may write a key learns its version from `with if=` too.
+    // Write permission suffices, because a writer can learn a key's version from `with if=` anyway.
     let may_see = |key| login.check(Need::Write(key)).or_else(|_| login.check(Need::Read(key)));
     conditions.iter().try_for_each(|(key, _)| may_see(key))?;
     changes.iter().try_for_each(|change| {

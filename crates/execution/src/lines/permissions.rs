@@ -1,4 +1,4 @@
-//! The permissions that requests in lines need, and the line `auth`.
+//! The permissions that each request of the line protocol needs, and the request `auth`.
 
 use std::borrow::Cow;
 
@@ -9,11 +9,11 @@ use protocol::{AUTH_SUCCESS, Credentials, Dialect, Reply, Request, With};
 /// Why a key with the reserved prefix is refused.
 pub(super) const RESERVED: &str = "the key is reserved for the servers' own use";
 
-/// Why a value with that prefix is refused: it would pass for a collection.
+/// Why a value with the reserved prefix is refused: it would be mistaken for a collection.
 pub(super) const RESERVED_VALUE: &str =
     "the value begins with bytes that are reserved for collections";
 
-/// Answers `line` if it is an `auth`; `None` if it is not.
+/// Answers an `auth` request. Returns `None` for any other line.
 pub(super) fn answer_auth(
     login: &mut Login,
     line: &[u8],
@@ -35,7 +35,8 @@ pub(super) fn answer_auth(
     Some(if outcome == Ok(Err(LoginError::Unchecked)) { Next::Close } else { Next::Continue })
 }
 
-/// Returns the reply that refuses a request, if the connection lacks a permission or its key or value is reserved.
+/// Returns the reply that refuses a request, if the connection lacks a permission or the request
+/// uses a reserved key or value.
 pub(super) fn refusal<'a>(
     login: &Login,
     request: &Request<'a>,
@@ -97,7 +98,7 @@ fn has_reserved_value(request: &Request<'_>) -> bool {
         | Request::With(With { value: Some(value), .. }) if names::is_head(value))
 }
 
-/// Checks that a user is not denied Redis's command for the same work, nor database 0.
+/// Checks that the user may run the equivalent Redis command, and may use database 0.
 fn check_restrictions(login: &Login, request: &Request<'_>) -> Result<(), Denial> {
     let name = match request {
         Request::Get { .. } | Request::Read { .. } => "get",

@@ -1,13 +1,13 @@
 //! Sends the data of a held cut to the client that pulls it (R75).
 //!
-//! `keys` returns the next keys, and the values of the strings among them. `values` returns strings
-//! and small collections as the file of a backup has them. The client then reads the other collections
-//! with `read`, which executes Redis's commands on the copy. Requests and replies are in Redis's
-//! protocol, and travel in Base64.
+//! The step `values` returns the next keys. Strings and small collections come with their values,
+//! in the format of a backup file. The client then reads the other collections with `read`, which
+//! executes Redis commands on the copy. Requests and replies use Redis's protocol, encoded in
+//! Base64.
 //!
-//! Before it chooses its slots, a client reads the applications with `system`, and names the
-//! databases that it wants with `databases`. A client of a version without these steps would miss
-//! the applications' keys, so it is refused once there are any (R127).
+//! Before it chooses its slots, a client reads the applications with `system`, and selects its
+//! databases with `databases`. An older client that lacks these steps would miss the applications'
+//! keys, so it is refused (R127).
 
 use std::collections::BTreeSet;
 use std::{panic, thread};
@@ -31,7 +31,7 @@ use super::audit;
 use crate::context::process_usage::resident_len;
 use crate::context::server_context::ServerContext;
 
-/// Bytes after which an answer ends.
+/// An answer ends once it reaches this size.
 const ANSWER_LEN_GOAL: usize = 256 * 1024;
 
 const MALFORMED: &str = "the step's argument is malformed";
@@ -41,18 +41,19 @@ const OLD_CLIENT: &str = "the step `databases` comes first; use kvclient 0.1.15 
 const SOME_DATABASES: &str =
     "permission denied: a backup with applications needs a user without db= in its permissions";
 
-/// By how much the thread of a step lowers its priority. It then has a tenth of a client's weight.
+/// How far a step's thread lowers its priority. The thread then gets a tenth of the CPU weight of a
+/// client's thread.
 const NICE_INCREMENT: i32 = 10;
 
 /// A backup that is being pulled.
 #[derive(Debug)]
 pub(super) struct Pull {
     copy: HeldCopy,
-    /// The pass that has the keys of the last answer to `keys`.
+    /// The pass that holds the keys of the last answer to `values`.
     pass: Option<Pass>,
     cx: CallContext,
-    /// Whether the client has named its databases. One that does not would leave out those of
-    /// applications.
+    /// Whether the client has selected its databases. A client that skips that step would miss the
+    /// applications' databases.
     has_named_databases: bool,
 }
 
@@ -67,7 +68,7 @@ impl Pull {
         Self { copy, pass: None, cx, has_named_databases: false }
     }
 
-    /// Takes a step, and returns the JSON of its reply.
+    /// Executes a step, and returns the JSON of its reply.
     pub(super) fn step(
         &mut self,
         step: &[u8],
@@ -92,7 +93,7 @@ impl Pull {
         Ok(self.choose(&decode(bits)?, node, context).to_string())
     }
 
-    /// Takes a decimal number with a bit for each database whose keys the client wants.
+    /// Selects the databases to pull. `mask` is a decimal number with one bit for each database.
     fn name_databases(&mut self, mask: &[u8], login: &Login) -> Result<(), String> {
         let mask: u64 =
             str::from_utf8(mask).ok().and_then(|it| it.parse().ok()).ok_or(MALFORMED)?;
@@ -104,8 +105,8 @@ impl Pull {
         Ok(())
     }
 
-    /// Returns the values that the first of these system keys had at the cut, at least one. They are
-    /// a JSON array of Base64 or null.
+    /// Returns the values of system keys at the cut, as a JSON array of Base64 strings or nulls.
+    /// Covers as many of the leading keys as fit into one answer, and at least one.
     fn system_values(&self, keys: &[u8], login: &Login, node: &Node) -> Result<String, String> {
         let keys: Vec<&[u8]> = keys.split(|byte| *byte == b' ').collect();
         let name_of = |key| names::of_key(names::SYSTEM_DATABASE, key);
@@ -122,7 +123,7 @@ impl Pull {
             }
             let mut value = read.map_err(explain)?.and_then(|record| record.value);
             if let Some(database) = Databases::PLAIN.iter().find(|it| definitions_key(*it) == key) {
-                // A user's copy has only the indexes of its own databases.
+                // A user's copy includes only the indexes of that user's databases.
                 value = value.filter(|_| login.check(Need::Database(database)).is_ok());
             } else if !login.has_all_databases() && !is_without_applications(key, value.as_deref())
             {
@@ -137,7 +138,8 @@ impl Pull {
         Ok(serde_json::Value::from(values).to_string())
     }
 
-    /// Takes a step that reads the copy. It needs no lock that clients wait for, unless it meets damage.
+    /// Executes a step that reads the copy. Takes no lock that clients wait for, unless it finds
+    /// damage.
     fn send(&mut self, step: &[u8], node: &Node) -> Result<String, String> {
         let explain = |error| explain(&error, node);
         let answer = match step.strip_prefix(b"read ") {
@@ -152,13 +154,13 @@ impl Pull {
         Ok(format!("\"{}\"", BASE64.encode(answer)))
     }
 
-    /// Chooses the slots whose bits are set. Returns about how many keys they have.
+    /// Chooses the slots whose bits are set. Returns their approximate number of keys.
     fn choose(&mut self, bits: &[u8], node: &Node, context: &ServerContext) -> usize {
         let is_chosen = |slot: &hashring::SlotId| {
             let index = usize::from(slot.index());
             bits.get(index / 8).is_some_and(|byte| byte >> (index % 8) & 1 == 1)
         };
-        // On a ring of fewer slots, several bits stand for one slot. The first of them decides.
+        // On a ring of fewer slots, several bits map to one slot. The first of those bits decides.
         let own_slot = |slot: &hashring::SlotId| engine_slot(node.slot_of(slot.first_token()));
         let mut firsts: Vec<hashring::SlotId> = hashring::SlotId::all().collect();
         firsts.dedup_by_key(|slot| own_slot(slot));
@@ -174,7 +176,7 @@ impl Pull {
         key_count
     }
 
-    /// Returns the next keys, all of one pass. Only the answer after the last key is empty.
+    /// Returns the next keys, all from one pass. An empty answer means that no keys remain.
     fn keys(&mut self, node: &Node) -> bitcask::Result<Vec<u8>> {
         let mut out = Vec::new();
         let mut body = PieceBody::default();
@@ -185,7 +187,8 @@ impl Pull {
                         Ok(Some((_, record))) if self.copy.forms.is_left_over(&record.key) => {}
                         Ok(Some((slot, record))) => {
                             let record = with_whole_string(pass, slot, record, node)?;
-                            // The copy may be older than the map, so its names tell the forms.
+                            // The copy may be older than the map, so derive the placement from the
+                            // copy's key names.
                             self.cx.pinned = self.cx.pinned.matching(&record.key);
                             if encode(&record, &mut body) {
                                 Writer::new(&mut out, Protocol::Resp2).bulk(body.bytes());
@@ -209,8 +212,9 @@ impl Pull {
         }
     }
 
-    /// Executes the first requests, at least one. Each is an array of slot, database and a
-    /// command's words. Returns `None` if they are malformed.
+    /// Executes as many of the leading requests as fit into one answer, and at least one. Each
+    /// request is an array of slot, database and a command's words. Returns `None` if a request is
+    /// malformed.
     fn read(&self, mut requests: &[u8], node: &Node) -> Option<Vec<u8>> {
         let store = &self.pass.as_ref()?.store;
         let mut out = Vec::new();
@@ -241,13 +245,14 @@ impl Pull {
     }
 }
 
-/// Notes that the copy cannot be read, and returns why.
+/// Records that the copy cannot be read, and returns the error message.
 fn explain(error: &bitcask::Error, node: &Node) -> String {
     node.note_failed_backup(error);
     format!("{error}; try again, unless `kvclient cluster verify` says that this is lost")
 }
 
-/// Returns whether a system key has the plain clients' libraries, or settings without applications.
+/// Returns whether a system key is free of applications' data. That holds for the libraries of the
+/// shared databases, and for settings without applications.
 fn is_without_applications(key: &[u8], value: Option<&[u8]>) -> bool {
     if key == EVICTION_KEY {
         return Settings::from_stored(value).is_ok_and(|it| it.applications.is_empty());
@@ -259,11 +264,11 @@ fn decode(text: &[u8]) -> Result<Vec<u8>, &'static str> {
     BASE64.decode(text).or(Err(MALFORMED))
 }
 
-/// Does `work` on a thread that leaves the processors to clients. A thread cannot raise its priority
-/// again, so the connection's own would keep the low one.
+/// Runs `work` on a separate low-priority thread, so that clients get the CPU first. The
+/// connection's own thread cannot be used, because a thread cannot raise its priority again.
 pub(super) fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, String> {
     let lowered = || {
-        // It is only a matter of speed.
+        // Ignore a failure: the priority affects only speed.
         rustix::process::nice(NICE_INCREMENT).unwrap_or_default();
         work()
     };
@@ -274,8 +279,8 @@ pub(super) fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> Resul
     })
 }
 
-/// Returns a record with its whole value, if that is a string in pages (R91). It keeps its head if
-/// a page is missing.
+/// Replaces the head of a paged string by the string's whole value (R91). Returns the record
+/// unchanged if it holds anything else, or if a page is missing.
 fn with_whole_string(
     pass: &Pass,
     slot: SlotId,
@@ -295,7 +300,7 @@ fn with_whole_string(
     }
 }
 
-/// Encodes a string or a small collection as its only piece. Returns whether the record is one.
+/// Encodes a string or a small collection as a single piece. Returns `false` for any other record.
 fn encode(record: &Record, body: &mut PieceBody) -> bool {
     let Some((database, key)) = names::users_key_in(&record.key) else { return false };
     let Some(value) = &record.value else { return false };
@@ -308,12 +313,12 @@ fn encode(record: &Record, body: &mut PieceBody) -> bool {
     true
 }
 
-/// Appends an array of slot, database, key, expiry or -1, whether fields expire, and a string's value
-/// or the reply to `TYPE`.
+/// Appends a key as an array: slot, database, key, expiry or -1, whether any fields expire, and
+/// then a string's value or the reply to `TYPE`.
 fn write_key(pass: &Pass, slot: SlotId, record: &Record, mut cx: CallContext, out: &mut Vec<u8>) {
     let Some((database, key)) = names::users_key_in(&record.key) else { return };
     let Some(value) = &record.value else { return };
-    // The record of a hash may expire with its last field, which is not the key's own expiry.
+    // A hash's record may expire with its last field, which differs from the key's own expiry.
     let field_expiry = FieldExpiry::in_head(value);
     let end_ms = field_expiry.map_or(record.expires_at_ms, |expiry| expiry.key_ms);
     let mut writer = Writer::new(out, Protocol::Resp2);

@@ -6,7 +6,7 @@ use protocol::{Dialect, Reply};
 
 use super::requests::{Kind, refuse};
 
-/// Values of this length and more are sent without a copy, if they need no escapes.
+/// Values of at least this length are sent without copying, unless they need escaping.
 const LARGE_LEN: usize = 16 * 1024;
 
 /// The end of every reply.
@@ -60,7 +60,7 @@ fn answer_large(key: &[u8], value: &[u8], dialect: Dialect, replies: &mut Replie
     replies.push_value(value, LINE_END);
 }
 
-/// Returns whether `value` is large and needs no change in `dialect`.
+/// Returns whether `value` is large and needs no escaping in `dialect`.
 fn is_large_and_plain(value: &[u8], dialect: Dialect) -> bool {
     value.len() >= LARGE_LEN
         && match dialect {

@@ -1,8 +1,9 @@
-//! The reads and writes from one read of a client's socket: gives them to the node, and encodes their
-//! replies.
+//! The reads and writes from one read of a client's socket: submits them to the node, and encodes
+//! their replies.
 //!
-//! They refer to the bytes that were read. If outcomes are missing or not synced when the node returns,
-//! the keys are copied, and the thread that brings the last one replies.
+//! The requests borrow from the input buffer. If any outcome is still missing or unsynced when the
+//! node returns, the keys are copied, and the thread that delivers the last outcome sends the
+//! replies.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use spare::HeldValue;
 
 use crate::recycle::recycle;
 
-/// The kind of a request, as far as the reply needs it.
+/// The kind of a request, in as much detail as its reply needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Get,
@@ -43,23 +44,24 @@ pub(super) struct ClientRequest<'a> {
     pub(super) old: Option<Vec<u8>>,
 }
 
-/// Requests that the node does not have yet.
+/// Requests that have not been submitted to the node yet.
 #[derive(Debug, Default)]
 pub(super) struct ClientRequests<'a> {
     requests: Vec<ClientRequest<'a>>,
-    /// The keys of the writes.
+    /// The tokens of the keys that are written.
     pub(super) write_tokens: Vec<Token>,
-    /// The keys of the reads.
+    /// The tokens of the keys that are read.
     pub(super) read_tokens: Vec<Token>,
-    /// The memory of large values among the writes.
+    /// The memory reservations for the large values among the writes.
     pub(super) held: Vec<HeldValue>,
 }
 
-/// Tells whether a put or a delete of the present *pipeline* has failed: of the requests that the
-/// client has sent without waiting (R183). Any thread may bring an outcome.
+/// Tracks whether a put or a delete of the current *pipeline* has failed (R183). A pipeline
+/// consists of the requests that the client has sent without waiting for replies. Any thread may
+/// report an outcome.
 #[derive(Clone, Debug, Default)]
 pub(super) struct WriteFailures {
-    /// The number of the pipeline.
+    /// The number of the current pipeline.
     number: u64,
     /// The number of the last pipeline with a failure, plus one.
     failed_upto: Arc<AtomicU64>,
@@ -90,7 +92,8 @@ impl WriteFailures {
     }
 }
 
-/// What a reply repeats of its request: the kind, the key's name, and in some dialects the value.
+/// The parts of a request that its reply echoes: the kind, the key's name, and in some dialects the
+/// value.
 type Echo<'a> = (Kind, &'a [u8], Option<&'a [u8]>);
 
 impl<'a> ClientRequest<'a> {
@@ -129,7 +132,7 @@ impl<'a> ClientRequests<'a> {
         self.requests.push(request);
     }
 
-    /// Gives the requests to the node. Returns whether they are answered already.
+    /// Submits the requests to the node. Returns `true` if they are already answered.
     pub(super) fn submit(
         &mut self,
         (node, dialect): (&Arc<Node>, Dialect),
@@ -150,7 +153,7 @@ impl<'a> ClientRequests<'a> {
             });
             return true;
         }
-        // One buffer for all keys and values, and their lengths.
+        // Copy all keys and values into one buffer, and keep their lengths.
         let (mut bytes, node) = (Vec::new(), Arc::clone(node));
         let copy = |request: &ClientRequest<'_>| {
             let (kind, key, value) = request.echo(dialect);
@@ -184,7 +187,7 @@ impl<'a> ClientRequests<'a> {
         false
     }
 
-    /// Drops all requests, and keeps the memory for other lines.
+    /// Drops all requests, and keeps the allocations for later input.
     pub(super) fn into_empty<'b>(mut self) -> ClientRequests<'b> {
         self.clear();
         let Self { requests, write_tokens, read_tokens, held } = self;
@@ -200,7 +203,7 @@ impl<'a> ClientRequests<'a> {
     }
 }
 
-/// Appends the reply for an outcome, and counts it if it is a failure.
+/// Appends the reply for an outcome, and counts failures.
 pub(super) fn answer(
     node: &Node,
     (kind, name, value): Echo<'_>,
@@ -241,7 +244,7 @@ fn encode(
     let name = || key.into();
     let echo = echo.unwrap_or_default().into();
     let reply = match machine_reply {
-        // The string has moved into pages while the read waited. The next try finds it there.
+        // The string was split into pages while the read waited. A retry reads it from those pages.
         MachineReply::Value(Some((value, _))) if names::is_paged_string(value) => Reply::Stopped,
         MachineReply::Value(Some((value, _))) if names::is_head(value) => {
             return refuse(kind, key, node::COLLECTION_REASON, dialect, out);
@@ -293,7 +296,8 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
             Reply::WriteLock.encode_into(dialect, out);
             return;
         }
-        // The other members replace a server with a failed disk within two seconds, so a client that retries finds another.
+        // The other members replace a server with a failed disk within two seconds, so a client
+        // that retries reaches another server.
         Refusal::Stopped | Refusal::Failed | Refusal::Locked | Refusal::Occupied => {
             Reply::Stopped.encode_into(dialect, out);
             return;
@@ -320,7 +324,7 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
     refuse(kind, key, reason, dialect, out);
 }
 
-/// Appends a refusal with its reason: nothing was done.
+/// Appends a refusal with its reason. A refused request has had no effect.
 pub(super) fn refuse(kind: Kind, key: &[u8], reason: &str, dialect: Dialect, out: &mut Vec<u8>) {
     let (key, reason) = (key.into(), reason.into());
     let reply = match kind {

@@ -1,19 +1,21 @@
 //! `scan`: returns all strings of database 0 in parts, slot by slot.
 //!
-//! A cursor is the position of the next part: `<slot>-<epoch>-<key>`. The key is in hexadecimal digits, and empty at
-//! a slot's beginning. The engine returns a slot's keys in the order in which they were first put, which stays the
-//! same until the server restarts. The connection keeps its position, so continuing a scan costs nothing extra. For
-//! any other cursor the scan starts at the slot's beginning and skips to the key. If the key is gone, or the server
-//! has restarted (the epoch shows this), the slot is returned from its beginning.
+//! A cursor marks the position of the next part: `<slot>-<epoch>-<key>`. The key is in hexadecimal,
+//! and empty at the start of a slot. The engine returns a slot's keys in the order of their first
+//! put, which is stable until the server restarts. The connection remembers its position, so
+//! continuing a scan costs nothing extra. For any other cursor, the scan restarts the slot and
+//! skips to the key. If the key is gone, or the epoch shows that the server has restarted, the slot
+//! is returned from its start.
 //!
-//! So a key that has a value during the whole scan is returned at least once, usually exactly once. A key that is put
-//! or deleted meanwhile may or may not be returned. An answer has at most the requested number of entries, and about
-//! [`ANSWER_LEN_MAX`] bytes.
+//! So a key that exists throughout the scan is returned at least once, and usually exactly once. A
+//! key that is put or deleted meanwhile may or may not be returned. An answer holds at most the
+//! requested number of entries, and about [`ANSWER_LEN_MAX`] bytes.
 //!
-//! A server in a cluster returns a slot only while it may serve reads of it. A server that was
-//! replaced without noticing answers `server_stopped` instead of old data.
+//! A server in a cluster returns a slot only while it may serve reads of that slot. A server that
+//! was replaced without noticing answers `server_stopped` instead of stale data.
 //!
-//! If a record cannot be read, the answer ends with an error that names the cursor after it.
+//! If a record cannot be read, the answer ends with an error that names the cursor after that
+//! record.
 
 use std::sync::Arc;
 
@@ -25,16 +27,16 @@ use net::Replies;
 use node::{Node, Pipeline, engine_slot};
 use protocol::{Dialect, Reply};
 
-/// Bytes of entries after which an answer ends, even if more were requested.
+/// An answer ends once its entries reach this size, even if more entries were requested.
 const ANSWER_LEN_MAX: usize = 1024 * 1024;
 
 /// The data to scan.
 pub(crate) struct Source<'a> {
     pub(crate) store: &'a Store,
-    /// A number that differs for each run of the server.
+    /// A number that changes with each start of the server.
     pub(crate) epoch: u32,
     pub(crate) dialect: Dialect,
-    /// It returns the entries of the slots whose primary it is. Other slots are skipped.
+    /// The scan covers only the slots that this node leads.
     pub(crate) node: &'a Arc<Node>,
     /// The connection's number.
     pub(crate) number: u64,
@@ -45,7 +47,7 @@ pub(crate) struct Source<'a> {
 /// Why an answer ends early.
 #[derive(Debug)]
 enum ScanEnd {
-    /// The slot is not served now, so the data here may be old or incomplete.
+    /// The slot is not being served now, so the local data may be stale or incomplete.
     Stopped,
     /// The text for `scan_error`.
     Error(String),
@@ -58,12 +60,13 @@ impl From<String> for ScanEnd {
 }
 
 impl Source<'_> {
-    /// Returns the first slot from number `index` on that this server returns.
+    /// Returns the first slot from `index` on that this server leads.
     fn own_slot(&self, index: u16) -> Option<SlotId> {
         (index..).map_while(SlotId::new).find(|slot| self.node.is_primary(*slot))
     }
 
-    /// Returns whether the key of a name may be shown. The line protocol has no empty key.
+    /// Returns whether the key with this stored name may be shown. The line protocol cannot express
+    /// an empty key.
     fn may_show(&self, name: &[u8]) -> bool {
         let key = key_of(name);
         !key.is_empty() && self.login.may_read(key) && !self.node.forms().is_left_over(name)
@@ -75,8 +78,8 @@ impl Source<'_> {
         self.node.begin_lists(slot.as_slice()).pop().ok_or(ScanEnd::Stopped)
     }
 
-    /// Returns a record, or its key's newest if it has expired. A walk reads ahead, so it may have
-    /// missed the renewal.
+    /// Returns `record`, or its key's newest record if `record` has expired. A walk reads ahead, so
+    /// it may have missed a write that extended the expiry.
     fn renewed(&self, record: Record, mark: &ListMark) -> bitcask::Result<Record> {
         let slot = engine_slot(mark.slot);
         let has_expired = record.expires_at_ms.is_some_and(|at_ms| at_ms <= mark.now_ms);
@@ -87,8 +90,8 @@ impl Source<'_> {
         Ok(record)
     }
 
-    /// Returns a record as its key is now, with a string in pages as one value (R91). The error
-    /// says whether another try may succeed.
+    /// Replaces the head of a paged string by the key's current, whole value (R91). The error tells
+    /// whether a retry may succeed.
     fn whole(&self, record: Record, replies: &mut Replies) -> Result<Record, ScanEnd> {
         let has_pages = record.value.as_deref().is_some_and(names::is_paged_string);
         if !has_pages || !self.may_show(&record.key) {
@@ -125,7 +128,7 @@ impl Source<'_> {
 /// The scan of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct Scanner {
-    /// The position at which the scan continues for this cursor.
+    /// The paused walk, and the cursor for which it continues.
     paused_walk: Option<(Cursor, Records)>,
 }
 
@@ -167,7 +170,7 @@ fn parse_byte(digits: &[u8]) -> Option<u8> {
 }
 
 impl Scanner {
-    /// Answers with at most `count` entries from `cursor` on, and then the end of the reply.
+    /// Sends at most `count` entries from `cursor` on, and then the reply's final line.
     pub(crate) fn scan(
         &mut self,
         source: &Source<'_>,
@@ -186,7 +189,8 @@ impl Scanner {
         reply.encode_into(source.dialect, replies.buffer());
     }
 
-    /// Appends the entries. Returns the next cursor, if there are more, and the number of entries.
+    /// Appends the entries. Returns the next cursor, if entries remain, and the number of entries
+    /// sent.
     fn answer_items(
         &mut self,
         source: &Source<'_>,
@@ -210,7 +214,8 @@ impl Scanner {
                 Some(Ok(Record { key, value, .. })) if !source.may_show(&key) => {
                     hidden_len += key.len() + value.map_or(0, |value| value.len());
                 }
-                // A collection counts as if it were returned, so a large slot takes many answers.
+                // Count a skipped collection towards the size limit, so that a large slot is split
+                // over many answers.
                 Some(Ok(Record { key, value: Some(head), .. })) if names::is_head(&head) => {
                     len += key.len() + head.len();
                     at.key = key;
@@ -227,7 +232,7 @@ impl Scanner {
                     at.key = key;
                 }
                 Some(Ok(Record { key, value: None, .. })) => at.key = key,
-                // The entries so far are valid, and the next answer begins behind them.
+                // The entries so far are valid, and the next answer starts after them.
                 Some(Err(ScanEnd::Stopped)) if given > 0 => {
                     return Ok((Some(at.to_string()), given));
                 }
@@ -251,7 +256,7 @@ impl Scanner {
                         return Ok((None, given));
                     };
                     at = Cursor::beginning(slot, epoch);
-                    // An answer must come in time, also if nearly all keys are hidden.
+                    // Answer in time even if nearly all keys are hidden.
                     if hidden_len >= ANSWER_LEN_MAX {
                         return Ok((Some(at.to_string()), given));
                     }

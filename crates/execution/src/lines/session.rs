@@ -1,7 +1,8 @@
-//! The connection of a client that sends lines.
+//! A client connection of the line protocol.
 //!
-//! A client's requests are executed in order. The state machine gets all requests of one read of the socket under one lock. A read of a
-//! key that this connection has written waits for the outcome of that write, so that clients see their own writes.
+//! A client's requests execute in order. All requests from one read of the socket reach the state
+//! machine under one acquisition of its lock. A read of a key that this connection has written
+//! waits for the outcome of that write, so that clients see their own writes.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -39,14 +40,15 @@ use crate::activity::{write_applications, write_databases};
 use crate::context::server_context::ServerContext;
 use crate::recycle::recycle;
 
-/// Bytes of values that may wait in a connection for the outcomes of earlier writes. A read that would exceed this
-/// waits for them.
+/// Maximum bytes of values that a connection buffers while it waits for the outcomes of earlier
+/// writes. A read that would exceed this limit waits for those outcomes first.
 const WAITING_VALUES_LEN_MAX: usize = 256 * 1024;
 
-/// A read of so many bytes may be a part of a pipeline. Clients write a shorter one in one piece.
+/// A socket read of at least this size may be only part of a pipeline. Clients send shorter
+/// pipelines in one write.
 const PIPELINE_PART_LEN: usize = 4096;
 
-/// Buffer for reading values that a connection keeps.
+/// Maximum capacity of the value buffer that a connection keeps between reads.
 const RECORD_LEN_KEPT: usize = 16 * 1024;
 
 /// The request for the newest map; `ecs rebuild` uses it.
@@ -55,19 +57,19 @@ const MAP_REQUEST: &[u8] = b"map";
 /// The request to ignore the ECS's groups below a generation; `ecs rebuild` uses it.
 const PROMISE_REQUEST: &[u8] = b"promise ";
 
-/// A step of a cluster's backup.
+/// The prefix of a step of a cluster-wide backup.
 const CUT_REQUEST: &[u8] = b"cut ";
 
-/// Begins a request of a recorder.
+/// The prefix of a recorder's requests.
 const HISTORY_REQUEST: &[u8] = cluster::history::REQUEST_PREFIX.as_bytes();
 
-/// The beginnings of the requests that must state their client's format level.
+/// The prefixes of the requests that must state their client's format level.
 const SAVING_REQUESTS: [&[u8]; 4] = [b"cut pull", b"cut prepare ", b"cut saved", HISTORY_REQUEST];
 
-/// Begins the request for a step of `kvclient cluster verify`.
+/// The prefix of a step of `kvclient cluster verify`.
 const VERIFY_REQUEST: &[u8] = b"verify ";
 
-/// Begins the request for a step of `kvclient cluster compact`.
+/// The prefix of a step of `kvclient cluster compact`.
 const COMPACT_REQUEST: &[u8] = b"compact ";
 
 /// The request for this server's view of the others; operators use it while the ECS is down.
@@ -79,16 +81,16 @@ const COPIES_REQUEST: &[u8] = b"copies";
 /// The request for the number of keys in each database; the ECS's page shows them.
 const KEY_COUNTS_REQUEST: &[u8] = b"keycounts";
 
-/// The request for this server's share of each database; the status of the cluster adds them up.
+/// The request for this server's statistics of each database; the cluster's status adds them up.
 const DATABASES_REQUEST: &[u8] = b"databases";
 
-/// The request for this server's part of each application.
+/// The request for this server's statistics of each application.
 const APPLICATIONS_REQUEST: &[u8] = b"applications";
 
-/// What a browser is told.
+/// The reply to a browser.
 const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for browsers";
 
-/// Reads that follow each other. Their keys are looked up together.
+/// Consecutive reads, whose keys are looked up together.
 type Reads<'a> = Vec<(Kind, Token, Cow<'a, [u8]>)>;
 
 /// Writes a report of a cluster's server.
@@ -126,18 +128,18 @@ pub struct LineSession {
     logged_acts: LoggedActs,
     unsettled_writes: UnsettledKeys,
     unsettled_reads: UnsettledKeys,
-    /// The last batch, which is reused when it is answered.
+    /// The last batch, which is reused once it is answered.
     batch: Arc<Outcomes>,
     /// A buffer for reading values.
     record: Vec<u8>,
     /// Bytes of values in replies that wait for earlier outcomes.
     waiting_values_len: usize,
-    /// Whether a put of this read of the socket has waited for eviction.
+    /// Whether a put from the current read of the socket has waited for eviction.
     has_waited: bool,
-    /// Runs the multi-key requests that were sent together, which share its time limit.
+    /// Runs multi-key requests. Those that were sent together share one time limit.
     pipeline: Option<Box<Pipeline>>,
     write_failures: WriteFailures,
-    /// Memory for the operations of the next read.
+    /// Reusable allocations for the requests of the next socket read.
     spare_requests: ClientRequests<'static>,
     spare_reads: Reads<'static>,
     /// Set from its first request for keys. It is the last field, so that it is dropped last.
@@ -158,7 +160,7 @@ impl LineSession {
         replies.limit_stranger(login.is_pending());
         replies.mark_client();
 
-        // Buffers are made when a request needs them.
+        // Buffers are allocated when a request first needs them.
         Self {
             context: Arc::clone(context),
             node: Arc::clone(node),
@@ -190,11 +192,11 @@ impl net::Session for LineSession {
     fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
         replies.count_received(lines.len());
 
-        // Take up what has changed since the last lines.
+        // Pick up the changes of permissions and placement since the last call.
         self.login.refresh();
         self.pinned = self.node.forms().pinned;
 
-        // Answer each line. Reads and writes are collected.
+        // Answer each line. Reads and writes are only collected, and executed together.
         let context = Arc::clone(&self.context);
         let mut framer = Framer::new(context.limits.line_len_max() + self.backup.line_extra_len());
         let mut requests = std::mem::take(&mut self.spare_requests).into_empty();
@@ -215,7 +217,7 @@ impl net::Session for LineSession {
             replies.end_reply();
         }
 
-        // Carry out what is still collected, and keep the buffers.
+        // Execute the remaining collected requests, and keep the buffers.
         self.read_all(&mut reads, &mut requests, replies);
         self.submit(&mut requests, replies);
         self.end_pipeline_unless_continued(lines.len(), replies);
@@ -229,8 +231,8 @@ impl net::Session for LineSession {
 }
 
 impl LineSession {
-    /// Returns the limits of requests. The name of a pinned key has a prefix, and must fit into a
-    /// record with it.
+    /// Returns the size limits of requests. A pinned key is stored with a prefix, and both must fit
+    /// into a record.
     fn limits(&self) -> Limits {
         let mut limits = self.context.limits;
         if self.pinned.has(0) {
@@ -240,11 +242,13 @@ impl LineSession {
         limits
     }
 
-    /// Forgets the failures of the requests so far, unless the client has sent more behind them.
+    /// Forgets the failures of the requests so far, unless the client has already sent more
+    /// requests after them.
     fn end_pipeline_unless_continued(&mut self, read_len: usize, replies: &Replies) {
         let has_failed = self.write_failures.has_any()
             || self.pipeline.as_ref().is_some_and(|pipeline| pipeline.halt() != Halt::None);
-        // Asking the socket costs a system call, so it is left out after a short read.
+        // Checking the socket costs a system call, so skip the check after a short read without
+        // failures.
         let may_go_on = has_failed || read_len >= PIPELINE_PART_LEN;
         let goes_on = may_go_on && replies.has_more_input();
         if !goes_on {
@@ -255,7 +259,8 @@ impl LineSession {
         }
     }
 
-    /// Returns the name of a key. From here on a request has that name, and its reply the key again.
+    /// Returns a key's stored name. From here on the request carries that name, and its reply shows
+    /// the key again.
     fn name<'a>(&self, key: Cow<'a, [u8]>) -> Cow<'a, [u8]> {
         if self.pinned.has(0) { self.pinned.name(0, &key).into_owned().into() } else { key }
     }
@@ -390,7 +395,7 @@ impl LineSession {
     }
 
     /// Executes `txn` or `snapshot` after all earlier requests, and before all later ones. A `txn`
-    /// is refused behind a write that has failed (R183).
+    /// that follows a failed write is refused (R183).
     fn answer_multi_key(&mut self, request: MultiKey<'_>, replies: &mut Replies) {
         replies.wait_completed();
         let new = || Box::new(Pipeline::new(&self.node, self.number));
@@ -401,8 +406,9 @@ impl LineSession {
         request.answer(&self.node, pipeline, replies);
     }
 
-    /// Checks that a client knows the store's format level, before it begins or confirms a backup,
-    /// or records a history. An older one would leave out what it does not know (R191).
+    /// Checks that a client knows the store's format level, before the client begins or confirms a
+    /// backup, or records a history. An older client would omit the data that it does not know
+    /// (R191).
     fn admit(&self, line: &[u8], stated: Option<Level>) -> Result<(), String> {
         if !SAVING_REQUESTS.iter().any(|request| line.starts_with(request)) {
             return Ok(());
@@ -471,7 +477,8 @@ impl LineSession {
         let keys = reads.iter().map(|(_, token, key)| (self.node.slot_of(*token), &**key));
         let begun_at = self.node.begin_reads(keys);
         for read in reads.drain(..) {
-            // The connection must free its memory soon, and nobody would get the values.
+            // Stop early: the dead connection must free its memory soon, and nobody would receive
+            // the values.
             if replies.is_dead() {
                 break;
             }
@@ -490,7 +497,7 @@ impl LineSession {
         self.context.counts.add(self.number, request_counts::Kind::Get);
         self.node.note_request(&key);
         let read = KeyRead { slot: self.node.slot_of(token), key: &key, begun_at };
-        // There is no earlier request whose outcome it would have to wait for.
+        // Fast path: the read need not wait for the outcome of any earlier request.
         if requests.is_empty() && replies.is_idle() && self.read_by_permit(kind, read, replies) {
             return;
         }
@@ -518,13 +525,14 @@ impl LineSession {
         let request = ClientRequest::read(kind, self.node.slot_of(token), key);
         self.gather(request, requests, replies);
         if is_large {
-            // Submit it now, because its memory must not be held until later writes are answered.
+            // Submit the read now, so that it does not hold its memory until later writes are
+            // answered.
             self.submit(requests, replies);
         }
     }
 
-    /// Answers a read that needs the primary or pages, after all earlier requests. A refusal would
-    /// not do: plain clients ask the same replica again.
+    /// Answers a read that needs the primary or pages, after all earlier requests. Refusing the
+    /// read would not help, because simple clients retry at the same replica.
     fn read_by_snapshot(&mut self, kind: Kind, key: &[u8], replies: &mut Replies) {
         replies.wait_completed();
         let new = || Box::new(Pipeline::new(&self.node, self.number));
@@ -535,7 +543,8 @@ impl LineSession {
         }
     }
 
-    /// Answers a read without the state machine, if the state machine has permitted that.
+    /// Answers a read without the state machine, if a permit allows that. Returns whether the read
+    /// was answered.
     fn read_by_permit(&mut self, kind: Kind, read: KeyRead<'_>, replies: &mut Replies) -> bool {
         let (key, dialect) = (key_of(read.key), self.context.dialect);
         // A large value must wait for memory first.
@@ -563,8 +572,8 @@ impl LineSession {
         is_answered
     }
 
-    /// Limits the values that wait in memory for the outcome of earlier writes, and claims memory for a large value. Returns whether
-    /// the value is large.
+    /// Limits the values that are buffered until earlier writes have outcomes, and reserves memory
+    /// for a large value. Returns whether the value is large.
     fn claim_for_value(
         &mut self,
         len: usize,
@@ -584,7 +593,8 @@ impl LineSession {
         is_large
     }
 
-    /// Counts a value of `len` bytes that waits for its reply. If there are too many bytes, waits for the earlier replies.
+    /// Counts a buffered value of `len` bytes. If that exceeds the limit, waits for the earlier
+    /// replies first.
     fn limit_waiting_values(
         &mut self,
         len: usize,
@@ -625,7 +635,8 @@ impl LineSession {
         let held = if len < LARGE_REPLY_LEN {
             None
         } else {
-            // The memory of this connection's earlier values is free when they are answered.
+            // If memory is short, wait for this connection's earlier writes, which release theirs
+            // when they are answered.
             let hold = || SPARE.hold(LargeValue::Received(len));
             let held = hold().or_else(|| {
                 self.submit(requests, replies);
@@ -648,7 +659,7 @@ impl LineSession {
             Condition::Absent => cluster::Condition::Absent,
             Condition::Version(version) => cluster::Condition::Version(cluster::Lsn(version)),
         });
-        // An earlier read must not see it.
+        // An earlier read of the key must not see this write.
         if requests.read_tokens.contains(&token) {
             self.submit(requests, replies);
         }
@@ -660,7 +671,7 @@ impl LineSession {
         self.gather(request, requests, replies);
     }
 
-    /// Lets a put wait until eviction has made space, or refuses it at the limit of data (R93).
+    /// Makes a put wait until eviction has freed space, or refuses the put at the data limit (R93).
     #[inline]
     fn is_admitted(
         &mut self,
@@ -714,7 +725,8 @@ impl LineSession {
         let slot = engine_slot(slot);
         let found = self.context.store.get(slot, key, &mut buf).ok()??;
         if names::is_paged_string(found.value) {
-            // An edit may come between two pages, but the value is only a guess anyway.
+            // An edit may happen between the reads of two pages, but the value is only a guess
+            // anyway.
             return copies::read_paged_string(&self.context.store, slot, found.value).ok()?;
         }
         (!names::is_head(found.value)).then(|| found.value.to_vec())
@@ -732,7 +744,8 @@ impl LineSession {
         }
     }
 
-    /// Gives the collected requests to the node, and replies. If outcomes are missing, the thread that brings the last one replies.
+    /// Submits the collected requests to the node, and replies. If outcomes are still missing, the
+    /// thread that delivers the last one replies.
     fn submit(&mut self, requests: &mut ClientRequests<'_>, replies: &mut Replies) {
         if requests.is_empty() {
             return;
@@ -789,7 +802,7 @@ impl LineSession {
                 return Next::Continue;
             }
             Ok(Request::Backup { path }) => {
-                // The backup would wait for it for ever.
+                // End this connection's cut first, or the backup would wait for it forever.
                 self.backup = Backup::None;
                 replies.wait_completed();
                 backups::back_up(&self.login, &self.node, &context, &path)

@@ -1,21 +1,24 @@
-//! The keys that a connection has written or read and whose outcomes may be unknown so far.
+//! Tracks the keys that a connection has written or read, while their outcomes may still be
+//! unknown.
 
 use hashring::Token;
 use net::Replies;
 
-/// Most keys. With one more, the connection waits until all outcomes are known.
+/// Maximum number of tracked keys. Beyond this limit, the connection waits until all outcomes are
+/// known.
 const KEY_COUNT_MAX: usize = 4096;
 
-/// The keys of a connection's writes or reads whose outcomes may be unknown. Each is stored as half of its token.
+/// The keys of a connection's writes or reads whose outcomes may be unknown. Each key is stored as
+/// the lower half of its token.
 ///
-/// If two keys have the same half, the connection only waits once without need.
+/// A collision between two keys costs only one needless wait.
 #[derive(Debug, Default)]
 pub(crate) struct UnsettledKeys {
     keys: Vec<u64>,
 }
 
 impl UnsettledKeys {
-    /// Adds the keys at `tokens`, whose outcomes other threads deliver.
+    /// Adds the keys with these `tokens`, whose outcomes other threads deliver.
     pub(crate) fn note(&mut self, tokens: &[Token], replies: &Replies) {
         if self.keys.len() >= KEY_COUNT_MAX {
             replies.wait_completed();
@@ -27,7 +30,8 @@ impl UnsettledKeys {
         }
     }
 
-    /// Waits until the outcomes of this connection's requests for the key at `token` are known.
+    /// Waits until the outcomes of this connection's requests for the key with this `token` are
+    /// known.
     pub(crate) fn wait_for(&mut self, token: Token, replies: &Replies) {
         if self.keys.is_empty() {
             return;

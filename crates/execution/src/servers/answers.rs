@@ -8,13 +8,13 @@
 //! | `slotsizes [database]` | the [counts](super::exact_count) of single slots |
 //! | `syncedterms <ms>` | the [digest](super::relaxed_writes) of its terms, once its early replies are committed |
 //! | `replicacount` | the [fewest replicas](super::copy_counts) of any slot |
-//! | `search <head> [argument …]` | what [its indexes](crate::indexes) have |
-//! | `readindexes` | `OK`, and it reads the definitions of indexes |
+//! | `search <head> [argument …]` | the result from [its indexes](crate::indexes) |
+//! | `readindexes` | `OK`; the server then rereads the index definitions |
 //! | `script\|load <source> [application]` | `OK` |
 //!
-//! Database 0 is not named.
+//! A question about database 0 omits the database.
 //!
-//! A set of slots has 512 bytes, and slot 0 is the lowest bit of the first.
+//! A set of slots is a bitmap of 512 bytes, in which slot 0 is the lowest bit of the first byte.
 
 use cluster::txn::Wire as _;
 use cluster::{SlotId, SlotSet};
@@ -28,17 +28,17 @@ use crate::context::server_context::ServerContext;
 use crate::indexes::answering;
 use crate::indexes::question::{READ_DEFINITIONS, SEARCH};
 
-/// The answer to `slotsizes`: the counted slots, and the counts of those that may have keys.
+/// The answer to `slotsizes`: the counted slots, and the counts of those that may hold keys.
 pub(super) type SlotCounts = (SlotSet, Vec<(SlotId, u64)>);
 
 /// This server's answer to a question.
 pub(crate) enum PeerAnswer {
     Given(Vec<u8>),
-    /// It is not the slot's primary, or may not read it now.
+    /// This server is not the slot's primary, or may not read the slot now.
     NotReady,
 }
 
-/// Returns this server's answer, if the words are a question.
+/// Returns this server's answer; `None` if `words` is not a valid question.
 pub(crate) fn answer_question(
     context: &ServerContext,
     node: &Node,

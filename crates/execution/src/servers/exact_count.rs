@@ -1,8 +1,8 @@
 //! Counts the keys of the whole cluster for `DBSIZE` and the flushes (R77).
 //!
-//! While slots change their primaries, no set of servers has each slot exactly once. So primaries
-//! answer slot by slot, and are asked until each slot has a count. An answer is one string, with
-//! the set of the counted slots, and the counts of those that may have keys.
+//! While slots change primaries, no set of servers covers each slot exactly once. So primaries
+//! answer slot by slot, and are asked until every slot is counted. An answer is one string: the set
+//! of counted slots, and the counts of those that may hold keys.
 
 use std::time::Instant;
 
@@ -14,7 +14,7 @@ use super::handle::ServerHandle;
 use super::questions::{about, ask, read_binary};
 use crate::wire::errors::CHANGING;
 
-/// Returns how many keys a database has.
+/// Returns the number of keys in a database.
 pub(crate) fn count(server: &ServerHandle, database: u8) -> redis::Outcome<usize> {
     let node = &server.node;
     let map = node.map();

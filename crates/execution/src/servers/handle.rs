@@ -8,8 +8,8 @@ use redis::{Exchange, Request};
 use super::relaxed_writes::RelaxedWrites;
 use crate::context::server_context::ServerContext;
 
-/// The node and the subscribers, as one connection sees them. Its scripts use them on any thread
-/// (R88).
+/// One connection's view of the node and the subscribers. The connection's scripts may use this
+/// handle from any thread (R88).
 #[derive(Debug)]
 pub(crate) struct ServerHandle {
     pub(crate) context: Arc<ServerContext>,
@@ -32,8 +32,8 @@ impl ServerHandle {
         }
     }
 
-    /// Tells this server's caching clients of a write, before its client gets the reply (R95).
-    /// Returns what must follow that reply.
+    /// Sends a write's invalidations to this server's tracking clients, before the writer gets its
+    /// reply (R95). Returns the bytes that must follow that reply.
     #[inline]
     pub(crate) fn invalidate_written(&self, request: &Request<'_>) -> Vec<u8> {
         let redis = &self.context.redis;
@@ -44,7 +44,7 @@ impl ServerHandle {
     }
 }
 
-/// Returns a way to the subscribers of all servers.
+/// Returns a handle for reaching the subscribers on all servers.
 pub fn exchange_of(context: &ServerContext, node: &Arc<Node>) -> Exchange {
     Exchange::new(&context.redis, Peers(Arc::clone(node)))
 }

@@ -1,26 +1,26 @@
-//! Decides whether a connection's relaxed writes have outlived the changes of the map since them
-//! (R145). It has no I/O.
+//! Decides whether a connection's relaxed writes have survived the later changes of the map (R145).
+//! This file does no I/O.
 //!
-//! Every member of a slot has given such a write to its kernel, and the next primary adopts every
-//! record that any member has. So the write is lost only if all these members fail. A member that
+//! Every member of a slot has passed such a write to its kernel, and the next primary adopts every
+//! record that any member holds. So the write is lost only if all these members fail. A member that
 //! still holds slots in the same incarnation has not failed.
 //!
-//! After a new term of any slot, the newest write is in doubt if any server has failed or left
-//! since. Older writes are in doubt only if as many servers have as a slot had copies. Slots of the
-//! connection's own server do not count, because that server has not failed. Otherwise one restart
-//! would fail the next `WAITAOF` of every connection in a pool. A doubt lasts until the connection
-//! writes again.
+//! Once any slot has begun a new term, the newest write is in doubt if any server has failed or
+//! left since that write. Older writes are in doubt only if the number of such servers reaches a
+//! slot's number of copies. The slots of the connection's own server do not count, because that
+//! server has not failed. Otherwise one restart would fail the next `WAITAOF` of every connection
+//! in a pool. A doubt lasts until the connection writes again.
 
 use std::collections::BTreeSet;
 
 use cluster::{Incarnation, Map, ServerId};
 
-/// The processes that hold slots in one map, or in any of several.
+/// The server processes that hold slots in one map, or in any of several maps.
 #[derive(Clone, Debug)]
 pub(super) struct Holders {
     processes: BTreeSet<(ServerId, Incarnation)>,
-    /// The fewest members of a slot that the connection's own server does not hold. That server has
-    /// run for as long as the connection has.
+    /// The lowest member count among the slots that the connection's own server does not hold. That
+    /// server cannot have failed while the connection lasts.
     copy_count_min: usize,
 }
 
@@ -34,7 +34,7 @@ impl Holders {
 
     fn of_slots(slots: impl Iterator<Item = Vec<(ServerId, Incarnation)>>, own: ServerId) -> Self {
         let mut holders = Self { processes: BTreeSet::new(), copy_count_min: usize::MAX };
-        // A slot without members takes no writes.
+        // A slot without members accepts no writes.
         for members in slots.filter(|members| !members.is_empty()) {
             if members.iter().all(|(id, _)| *id != own) {
                 holders.copy_count_min = holders.copy_count_min.min(members.len());
@@ -50,12 +50,12 @@ impl Holders {
         self.copy_count_min = self.copy_count_min.min(later.copy_count_min);
     }
 
-    /// Returns whether none of them has failed or left.
+    /// Returns whether none of these holders has failed or left.
     pub(super) fn are_all_among(&self, present: &Self) -> bool {
         self.processes.is_subset(&present.processes)
     }
 
-    /// Returns whether each slot has kept one of them.
+    /// Returns whether every slot is certain to have kept at least one of these holders.
     pub(super) fn have_survivors_among(&self, present: &Self) -> bool {
         self.processes.difference(&present.processes).count() < self.copy_count_min
     }
@@ -65,8 +65,8 @@ impl Holders {
 mod tests {
     use super::*;
 
-    /// Each word is a slot, and each letter a member. A capital one has restarted. The connection's
-    /// server is `a`.
+    /// Parses a map: each word is a slot, and each letter a member. An upper-case member has
+    /// restarted. The connection's server is `a`.
     fn holders(slots: &str) -> Holders {
         let id = |letter: u8| ServerId(letter.to_ascii_lowercase().into());
         let process = |letter: u8| (id(letter), Incarnation(letter.is_ascii_uppercase().into()));

@@ -243,7 +243,7 @@ impl Caches for ServerHandle {
 
     fn set_event_letters(&self, letters: &[u8]) -> redis::Outcome<()> {
         let changed = self.node.change_notifications(Classes::of(letters.iter().copied()));
-        // The primary of the settings notes the letters there.
+        // Wake the primary of the settings' slot, which records the letters in the settings.
         self.wake_evictors();
         changed.map_err(|error| format!("ERR {error}").into())
     }

@@ -1,7 +1,7 @@
 //! Counts the keys of the whole cluster for `INFO keyspace`, without waiting for another server.
 //!
-//! A server that has a copy of every slot counts these. Any other adds the reports of the other
-//! primaries to its own count. So nothing is reported while all servers have all slots.
+//! A server that holds a copy of every slot counts its own copies. Any other server adds the other
+//! primaries' reports to its own count. So no reports are sent while every server holds every slot.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -19,11 +19,11 @@ use crate::context::server_context::ServerContext;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// A count reads all keys of a slot in which some have expired. The pause is this many times as
-/// long, so reports take half a percent of one processor.
+/// Counting reads all keys of each slot in which any key has expired. The pause lasts this multiple
+/// of the count's CPU time, so reports use half a percent of one CPU.
 const PAUSE_FACTOR: u32 = 200;
 
-/// Returns whether a server has a copy of every slot.
+/// Returns whether a server holds a copy of every slot.
 fn has_all_slots(map: &Map, server: ServerId) -> bool {
     map.replica_sets().iter().all(|set| map.slot(set.newest).is_member(server))
 }
@@ -36,7 +36,8 @@ fn primary_counts(node: &Node) -> Vec<KeyCounts> {
     for_all_databases(node.own_key_counts_by_database())
 }
 
-/// Adds the plain databases that the counts lack. Higher ones are listed only once they are used.
+/// Pads the counts to cover all shared databases. Higher databases are listed only once they are
+/// used.
 fn for_all_databases(mut counts: Vec<KeyCounts>) -> Vec<KeyCounts> {
     counts.resize(counts.len().max(DATABASE_COUNT.into()), KeyCounts::default());
     counts
@@ -51,9 +52,9 @@ pub(crate) fn recent(context: &ServerContext, node: &Node) -> Vec<KeyCounts> {
 }
 
 /// Returns how many keys have expired in the slots that this server has led. Only primaries count,
-/// so that the sum of all servers has each key once.
+/// so that the sum over all servers includes each key once.
 pub(crate) fn expired(context: &ServerContext, node: &Node) -> u64 {
-    // Counting the keys is what finds the expired ones.
+    // Count the keys first, because counting discovers the expired ones.
     recent(context, node);
     let map = node.map();
     let (own, _) = node.identity();

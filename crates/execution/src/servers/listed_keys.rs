@@ -1,5 +1,5 @@
-//! The keys that primaries list for a [scan](super::scans): how they travel, and how they become a
-//! page.
+//! The keys that primaries list for a [scan](super::scans): their wire format, and how they are
+//! merged into a page.
 //!
 //! ```text
 //! an answer  | the listed slots 512 | slot | slot | … |              numbers are LEB128
@@ -12,7 +12,7 @@ use names::varint::{put_bytes, put_number, take_bytes, take_len, take_number};
 use node::{CURSOR_END, KeyQuery, Listed, Node, SlotKeys};
 use redis::KeyPage;
 
-/// What primaries have listed.
+/// The keys that one or more primaries have listed.
 #[derive(Default)]
 pub(super) struct ListedKeys(pub(super) Listed<SlotKeys>);
 
@@ -41,15 +41,16 @@ impl Wire for ListedKeys {
 }
 
 impl ListedKeys {
-    /// Returns about `count` keys from a cursor on, as far as there is no gap between the listed
-    /// slots. `None`: the cursor's own slot is not listed.
+    /// Returns about `count` keys from `cursor` on, and stops at the first slot that is not listed.
+    /// Returns `None` if the cursor's own slot is not listed.
     pub(super) fn into_page(self, node: &Node, cursor: u64, count: usize) -> Option<KeyPage> {
         let Listed { slots, mut found } = self.0;
         let mut next = node.skip_slots(cursor, &slots);
         if next == cursor {
             return None;
         }
-        // A slot that was handed over during the round may be in two answers, and both are right.
+        // A slot that was handed over during the round may appear in two answers, and both are
+        // correct.
         found.sort_by_key(|(slot, _)| *slot);
         found.dedup_by_key(|(slot, _)| *slot);
         let mut keys = Vec::new();
@@ -73,15 +74,15 @@ impl ListedKeys {
     }
 }
 
-/// Returns about `count` keys of this primary's arc from a cursor on, unless it cannot list the
-/// cursor's slot.
+/// Returns about `count` keys of this primary's arc from `cursor` on; `None` if this primary cannot
+/// list the cursor's slot.
 pub(super) fn arc_page(node: &Node, database: u8, cursor: u64, count: usize) -> Option<KeyPage> {
     let end = node.skip_slots(cursor, &node.map().slots_led_by(node.identity().0));
     let query = KeyQuery { database, cursors: cursor..end, count, needle: b"" };
     ListedKeys(node.led_keys(&query)).into_page(node, cursor, count)
 }
 
-/// Returns the slot that has all keys of a database while that is pinned.
+/// Returns the slot that holds all keys of a database while the database is pinned.
 pub(super) fn pinned_slot(node: &Node, database: u8) -> SlotId {
     node.slot_of(names::pinned_slot(database).first_token())
 }

@@ -1,22 +1,23 @@
-//! What commands such as `SCAN` and `INFO` ask of this server and of the others.
+//! The queries that commands such as `SCAN` and `INFO` make to this server and to the others.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `handle` | a connection's handle to its server |
-//! | `host` | implements the traits that Redis's commands ask through |
-//! | `questions` | asks primaries |
-//! | `answers` | answers the questions of other servers |
+//! | `host` | implements the traits through which Redis commands query the servers |
+//! | `questions` | sends queries (*questions*) to primaries |
+//! | `answers` | answers the queries of other servers |
 //! | `exact_count` | counts the keys of all servers |
-//! | `scans`, `listed_keys` | list them; what a primary answers for that |
+//! | `scans`, `listed_keys` | list the keys of all servers; encode a primary's part of the list |
 //! | `searches`, `search_rounds` | search the indexes of all primaries; decide which answers count |
-//! | `relaxed_writes`, `sync_waits` | remember a connection's relaxed writes, and wait for their syncs |
-//! | `holders` | decides whether relaxed writes have outlived a change of the map |
-//! | `copy_counts` | counts the copies that have a connection's writes |
-//! | `key_counts` | keeps `INFO keyspace` recent |
+//! | `relaxed_writes`, `sync_waits` | track a connection's relaxed writes; wait for their syncs |
+//! | `holders` | decides whether relaxed writes have survived a change of the map |
+//! | `copy_counts` | counts the copies that hold a connection's writes |
+//! | `key_counts` | keeps `INFO keyspace` up to date |
 //!
-//! **Owns** the form of these questions and answers.
+//! **Owns** the wire format of these queries and answers.
 //!
-//! **May call** `activity/` for reports, `request/` to execute reads, `cache/` for eviction, `indexes/` for searches, `wire/` and `context/`.
+//! **May call** `activity/` for reports, `request/` to execute reads, `cache/` for eviction,
+//! `indexes/` for searches, `wire/` and `context/`.
 
 pub(crate) mod answers;
 mod copy_counts;

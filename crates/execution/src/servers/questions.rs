@@ -1,5 +1,5 @@
-//! The questions that servers ask each other for commands such as `SCAN`. A question is routed like a
-//! read, to the primary of a slot.
+//! The queries (*questions*) that servers send each other for commands such as `SCAN`. A question
+//! is routed like a read, to the primary of a slot.
 
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ use crate::wire::reply_codes::read_outcome;
 
 pub(super) const UNREADABLE: &str = "ERR another server's answer cannot be read";
 
-/// The shortest time limit of a question. A server that works answers well within it, so even a
-/// client's time-out of a millisecond gets true answers.
+/// Minimum timeout of a question. A healthy server answers much faster, so even a client with a
+/// timeout of one millisecond gets correct answers.
 const ANSWER_WAIT_MIN: Duration = Duration::from_millis(50);
 
 /// A question for the primary of a slot.
@@ -111,7 +111,8 @@ impl BatchRequest for Question<'_> {
     }
 }
 
-/// Asks the primaries of these slots, all at once, and returns their answers in that order.
+/// Asks the primaries of these slots in parallel, and returns their answers in the order of
+/// `slots`.
 pub(crate) fn ask(
     server: &ServerHandle,
     slots: impl IntoIterator<Item = SlotId>,
@@ -120,7 +121,7 @@ pub(crate) fn ask(
     ask_within(server, slots, words, None)
 }
 
-/// Like [`ask`]. The answers that have not come within `limit` are errors.
+/// Like [`ask`], but an answer that does not arrive within `limit` becomes an error.
 pub(super) fn ask_within(
     server: &ServerHandle,
     slots: impl IntoIterator<Item = SlotId>,
@@ -151,13 +152,13 @@ pub(crate) fn read_key_page(answer: &[u8]) -> redis::Outcome<KeyPage> {
     Ok(KeyPage { keys, skipped_count: 0, next: number(next).ok_or(UNREADABLE)? })
 }
 
-/// Returns the string that an answer is, if it is one.
+/// Parses an answer that consists of one bulk string.
 pub(crate) fn read_string(answer: &[u8]) -> Option<Vec<u8>> {
     let Ok(Some((resp::Reply::Bulk(bytes), _))) = read_reply(answer) else { return None };
     Some(bytes.to_vec())
 }
 
-/// Parses an answer that is one string in the servers' binary form.
+/// Parses an answer that consists of one string in the servers' binary format.
 pub(crate) fn read_binary<T: Wire>(answer: &[u8]) -> redis::Outcome<T> {
     let Ok(Some((resp::Reply::Bulk(bytes), _))) = read_reply(answer) else {
         return Err(UNREADABLE.into());

@@ -1,9 +1,10 @@
-//! Remembers a connection's writes to relaxed databases, so that `WAITAOF` confirms none that is
-//! unsynced or lost (R145).
+//! Tracks a connection's writes to relaxed databases, so that `WAITAOF` never confirms an unsynced
+//! or lost write (R145).
 //!
-//! Such a write is answered before its sync, and can be lost only when its slot begins a new term. So
-//! the connection notes the terms and the [holders](super::holders) of all slots before it writes. The
-//! writes are synced when none can have been lost, and each primary has committed what it has answered.
+//! A relaxed write is answered before its sync, and can be lost only when its slot begins a new
+//! term. So the connection records the terms and the [holders](super::holders) of all slots before
+//! it writes. The writes count as synced when none can have been lost, and each primary has
+//! committed every write that it has answered.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,15 +17,16 @@ use node::server::ServerView as _;
 
 use super::holders::Holders;
 
-/// How long a primary waits before it answers, because its link waits too. That is longer than two
-/// of the slowest syncs beside which it answers writes early (R143).
+/// Limits how long a primary waits for its commits before it answers, because the wait blocks its
+/// link. The limit exceeds two of the slowest syncs at which a primary still answers writes early
+/// (R143).
 pub(super) const QUESTION_WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// A connection's writes to relaxed databases since its last `WAITAOF`.
 #[derive(Debug, Default)]
 pub(crate) struct RelaxedWrites {
-    /// The version of the map at the newest one, or zero unless they are open. Each write asks that,
-    /// so it needs no lock.
+    /// The map's version at the newest write, or zero unless the state is `Open`. Atomic, so that
+    /// every write can check it without a lock.
     map_version: AtomicU64,
     state: Mutex<State>,
 }
@@ -34,24 +36,24 @@ enum State {
     #[default]
     Synced,
     Open(OpenWrites),
-    /// Some may be lost. `WAITAOF` says so until the connection writes again.
+    /// Some writes may be lost. `WAITAOF` reports that until the connection writes again.
     InDoubt,
 }
 
-/// What is known of the maps in which a connection has written.
+/// A summary of the maps under which a connection has written.
 #[derive(Debug)]
 struct OpenWrites {
     /// The digest of all terms at the first write.
     first_terms: u64,
     holders: Holders,
-    /// The same at the newest write.
+    /// The digest of all terms at the newest write.
     newest_terms: u64,
     newest_holders: Holders,
 }
 
 impl OpenWrites {
-    /// Returns whether the servers of a map have all the writes. Only the newest can still be on its
-    /// way to the disks, so no failure at all may have begun a term since then.
+    /// Returns whether the servers in `map` still hold all the writes. Only the newest write may
+    /// not have reached the disks yet, so that write tolerates no new term that follows a failure.
     fn are_kept_in(&self, map: &Map, own: ServerId) -> bool {
         let terms = digest_of_map(map);
         if terms == self.first_terms {
@@ -63,9 +65,10 @@ impl OpenWrites {
     }
 }
 
-/// Returns a digest of slots with their terms. The digests of parts add up to that of the whole.
+/// Returns a digest of slots with their terms. The digests of disjoint parts add up to the digest
+/// of the whole.
 pub(super) fn digest_of(terms: impl IntoIterator<Item = (SlotId, Epoch)>) -> u64 {
-    // The finalizer of SplitMix64, because servers of all versions must agree.
+    // Use the finalizer of SplitMix64, a fixed hash, because servers of all versions must agree.
     let hash = |(slot, term): (SlotId, Epoch)| {
         let mut bits = u64::from(slot.index()) << 32 | u64::from(term.0);
         bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -79,15 +82,15 @@ fn digest_of_map(map: &Map) -> u64 {
     digest_of(map.slots().map(|(slot, listed)| (slot, listed.term)))
 }
 
-/// Returns this server's answer to `syncedterms`: the digest of the slots that it leads, once it has
-/// committed what it has answered.
+/// Returns this server's answer to `syncedterms`: the digest of the slots that it leads, once it
+/// has committed every write that it has answered.
 pub(super) fn answer(node: &Node, wait_ms: u64) -> Vec<u8> {
     let limit = Duration::from_millis(wait_ms).min(QUESTION_WAIT_MAX);
     node.await_early_replies(limit).map(digest_of).to_bytes()
 }
 
 impl RelaxedWrites {
-    /// Notes a write, before it is sent.
+    /// Records a write, before the write is sent.
     #[inline]
     pub(crate) fn note_write(&self, node: &Node) {
         if self.map_version.load(Relaxed) != node.borrow_map().version().0 {
@@ -121,7 +124,8 @@ impl RelaxedWrites {
         matches!(*self.lock(), State::Synced)
     }
 
-    /// Returns whether no write can have been lost up to this map. A doubt lasts until the next write.
+    /// Returns `true` if no write can have been lost as of this map. A doubt lasts until the next
+    /// write.
     pub(super) fn check_against(&self, map: &Map, own: ServerId) -> bool {
         let are_kept = match &*self.lock() {
             State::Synced => true,
@@ -134,7 +138,7 @@ impl RelaxedWrites {
         are_kept
     }
 
-    /// Notes that all primaries have committed the writes.
+    /// Records that all primaries have committed the writes.
     pub(super) fn note_synced(&self) {
         self.close(State::Synced);
     }

@@ -1,12 +1,13 @@
-//! Fetches a page of keys from the primaries, for `SCAN`, `KEYS` and their like (R98).
+//! Fetches a page of keys from the primaries, for `SCAN`, `KEYS` and similar commands (R98).
 //!
-//! This server estimates from its own copies how many slots have the keys that are wanted. It asks
-//! the primaries of those slots at once, and joins their answers in the order of the ring. So a page
-//! takes about one round. In a large database that is one question, and in a small one it is one to
-//! each primary.
+//! This server estimates from its own copies how many slots hold the requested number of keys. It
+//! asks the primaries of those slots in parallel, and joins their answers in ring order. So a page
+//! takes about one round: a single question in a large database, and one question to each primary
+//! in a small one.
 //!
-//! A slot that no answer covers is changing its primary. Then the next question is for one *arc*,
-//! the successive slots of one primary, which the router repeats until a primary answers.
+//! A slot that no answer covers is changing its primary. The next question then asks for one *arc*,
+//! the consecutive slots of one primary, and the router repeats that question until a primary
+//! answers.
 
 use cluster::SlotId;
 use names::cursors::scan_hash_in;
@@ -17,14 +18,15 @@ use super::handle::ServerHandle;
 use super::listed_keys::{ListedKeys, pinned_slot};
 use super::questions::{about, ask, read_binary, read_key_page, read_string};
 
-/// A round that has found too few keys is followed by one that expects this many times fewer.
+/// After a round that found too few keys, the estimate of the database's size is divided by this.
 const WIDENING: u64 = 4;
 
-/// All primaries together look at no more than this many times the wanted keys, however wrong the
+/// All primaries together examine at most this multiple of the requested keys, however wrong the
 /// estimate is.
 const EXCESS_MAX: usize = 4;
 
-/// Returns about as many keys as a search asks for, unless they end or a large slot's page does.
+/// Returns about `search.count` keys. Returns fewer at the end of the database, or if the page ends
+/// inside a large slot.
 pub(crate) fn page(server: &ServerHandle, mut search: KeySearch<'_>) -> redis::Outcome<KeyPage> {
     let node = &server.node;
     let mut key_count = node.estimate_key_count(search.database);
@@ -45,8 +47,8 @@ pub(crate) fn page(server: &ServerHandle, mut search: KeySearch<'_>) -> redis::O
     Ok(page)
 }
 
-/// Returns the cursor before which a search will probably have its keys. `slot` is that of its
-/// cursor, and the database has about `key_count` keys.
+/// Returns the cursor before which a search will probably find enough keys. `slot` is the slot of
+/// the search's cursor, and the database holds about `key_count` keys.
 fn expected_end(node: &Node, search: KeySearch<'_>, slot: SlotId, key_count: u64) -> u64 {
     let slot_count = u64::from(node.map().slot_count());
     let span = if scan_hash_in(search.cursor).is_some() {
@@ -54,7 +56,8 @@ fn expected_end(node: &Node, search: KeySearch<'_>, slot: SlotId, key_count: u64
     } else if node.forms().pinned.has(search.database) {
         slot_count
     } else {
-        // Keys lie at random, so two standard deviations more are nearly always enough.
+        // Keys are distributed randomly, so a margin of two standard deviations is nearly always
+        // enough.
         let count = search.count as u64;
         let count = count.saturating_add(2 * count.isqrt());
         count.saturating_mul(slot_count).div_ceil(key_count.max(1)).clamp(1, slot_count)
@@ -62,7 +65,8 @@ fn expected_end(node: &Node, search: KeySearch<'_>, slot: SlotId, key_count: u64
     node.slot_start(u64::from(slot.index()) + span)
 }
 
-/// Asks all primaries that probably have keys of a search. `None`: none has listed its first slot.
+/// Asks all primaries that probably hold keys for a search. Returns `None` if no primary listed the
+/// search's first slot.
 fn ask_all(
     server: &ServerHandle,
     search: KeySearch<'_>,

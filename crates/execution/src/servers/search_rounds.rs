@@ -1,8 +1,8 @@
-//! Decides which answers of a search count, and when it asks again (R176).
+//! Decides which answers to a search count, and when to ask again (R176).
 //!
-//! A search asks the primaries in rounds, until each slot is in exactly one answer. While slots
-//! change their primaries, two answers may have the same slot. An answer cannot be split, so the
-//! second is dropped, and its other slots are asked for again.
+//! A search asks the primaries in rounds, until exactly one answer covers each slot. While slots
+//! change primaries, two answers may cover the same slot. An answer cannot be split, so the second
+//! is dropped, and its other slots are requested again.
 
 use std::time::Duration;
 
@@ -11,34 +11,34 @@ use cluster::router::Router;
 
 use crate::indexes::question::{IndexAnswer, IndexTask};
 
-/// Where a database lies, as the asking server knows it.
+/// A database's placement, as the requesting server knows it.
 #[derive(Clone, Debug)]
 pub(super) struct Placement {
     pub(super) is_pinned: bool,
-    /// The slots that may have its keys.
+    /// The slots that may hold the database's keys.
     pub(super) slots: SlotSet,
 }
 
 /// What the host does after a round.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// Use these answers, which have each slot once.
+    /// Use these answers, which cover each slot exactly once.
     Finish(Vec<Vec<u8>>),
-    /// Ask at once: a primary has spent its time on the index.
+    /// Ask again at once: a primary has used up its time on building the index.
     Ask,
     /// Ask after a pause, if the index still exists.
     AskLater,
     GiveUp(SearchFailure),
 }
 
-/// Why a search has no answer.
+/// Why a search has failed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SearchFailure {
     /// A primary has sent this error.
     Failed(String),
     /// A primary is still building the index.
     Building,
-    /// A slot has had no primary that answers.
+    /// No primary has answered for some slot.
     Changing,
 }
 
@@ -46,7 +46,7 @@ pub(super) enum SearchFailure {
 #[derive(Debug)]
 pub(super) struct SearchRounds {
     task: IndexTask,
-    /// Its slots are those that no answer has yet.
+    /// The placement, reduced to the slots that no answer covers yet.
     unanswered: Placement,
     answers: Vec<Vec<u8>>,
 }
@@ -61,8 +61,8 @@ impl SearchRounds {
         &self.unanswered
     }
 
-    /// Returns what the next round asks. A primary that has all slots that are left must not take
-    /// them for the whole database.
+    /// Returns the task for the next round. After a first answer the task is partial, so that a
+    /// primary that leads all remaining slots does not mistake them for the whole database.
     pub(super) fn task(&self) -> IndexTask {
         match &self.task {
             IndexTask::Whole if !self.answers.is_empty() => IndexTask::Partial(None),
@@ -70,8 +70,8 @@ impl SearchRounds {
         }
     }
 
-    /// Takes the answers of a round. `elapsed` counts from the search's beginning, and `present`
-    /// tells where the database lies now.
+    /// Processes the answers of a round. `elapsed` counts from the start of the search, and
+    /// `present` returns the database's current placement.
     pub(super) fn step(
         &mut self,
         elapsed: Duration,
@@ -95,7 +95,7 @@ impl SearchRounds {
             return Next::Finish(std::mem::take(&mut self.answers));
         }
 
-        // A database that has changed its form lies in other slots.
+        // Start over if the placement has changed, because the database now lives in other slots.
         let present = present();
         if present.is_pinned != self.unanswered.is_pinned {
             self.unanswered = present;

@@ -17,10 +17,11 @@ use crate::indexes::question::{IndexAnswer, IndexTask, QuestionHead, READ_DEFINI
 use crate::request::level::present_context;
 use crate::wire::errors::CHANGING;
 
-/// Each primary may use so much memory, however many share a search's. That is a usual page.
+/// Minimum memory allowance of each primary, however many primaries share a search's memory. This
+/// fits a typical page.
 const SHARE_LEN_MIN: usize = 64 << 10;
 
-/// An answer is in memory twice: as its bytes, and as hits.
+/// An answer takes memory twice: as bytes, and as parsed hits.
 const ANSWER_FACTOR: usize = 2;
 
 impl Indexes for ServerHandle {
@@ -52,7 +53,7 @@ impl Indexes for ServerHandle {
     }
 }
 
-/// Returns where a database lies now.
+/// Returns a database's current placement.
 fn placement_of(server: &ServerHandle, database: u8) -> Placement {
     let is_pinned = server.node.forms().pinned.has(database);
     let map = server.node.map();
@@ -64,7 +65,8 @@ fn placement_of(server: &ServerHandle, database: u8) -> Placement {
     Placement { is_pinned, slots }
 }
 
-/// Returns what each primary of these slots gets of `len` bytes, if all servers can be told (R48).
+/// Divides `len` bytes among the primaries of these slots. Returns `None` if the format level
+/// cannot carry such a limit yet (R48).
 fn share_of(server: &ServerHandle, len: usize, slots: &SlotSet) -> Option<usize> {
     let map = server.node.map();
     let share_len = len / map.primaries_of(slots).len().max(1);
@@ -75,7 +77,8 @@ fn share_of(server: &ServerHandle, len: usize, slots: &SlotSet) -> Option<usize>
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Turns {
     Together,
-    /// Each answer may have a request's memory, so the round ends when those so far have too much.
+    /// Each answer may use a request's full memory limit, so the round fails once the answers so
+    /// far are too large.
     OneByOne,
 }
 
@@ -111,7 +114,8 @@ fn ask_round(
     Ok(answers)
 }
 
-/// Returns answers that have each slot of the index's database once. `take` parses one.
+/// Returns answers that cover each slot of the index's database exactly once. `take` parses one
+/// answer.
 fn gather<T>(
     server: &ServerHandle,
     question: IndexQuestion<'_>,
@@ -150,7 +154,8 @@ fn gather<T>(
             Next::Ask => {}
             Next::AskLater => {
                 std::thread::sleep(Router::RETRY_PAUSE);
-                // The primaries will never know an index that was dropped meanwhile.
+                // Stop if the index was dropped meanwhile, because the primaries would never answer
+                // for it.
                 let cx = present_context(server.context.call_context, &server.node);
                 let catalog = server.context.redis.indexes.read(server, cx)?;
                 if !catalog.definitions.iter().any(|other| other.id == definition.id) {

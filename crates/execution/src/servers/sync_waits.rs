@@ -11,8 +11,8 @@ use super::handle::ServerHandle;
 use super::questions::{about, ask_within, read_binary};
 use super::relaxed_writes::{QUESTION_WAIT_MAX, digest_of};
 
-/// Waits until the writes are synced at all members, at most for `limit` if there is one. Returns
-/// whether they are.
+/// Waits until the writes are synced on all members, or until `limit`, if any, has passed. Returns
+/// whether they are synced.
 pub(super) fn await_syncs(server: &ServerHandle, limit: Option<Duration>) -> bool {
     let writes = &server.relaxed_writes;
     if writes.are_synced() {
@@ -36,8 +36,8 @@ pub(super) fn await_syncs(server: &ServerHandle, limit: Option<Duration>) -> boo
     }
 }
 
-/// Asks all primaries once, and waits for `limit` at most. Returns whether each has committed what
-/// it had answered, and has the terms of this map.
+/// Asks all primaries once, and waits no longer than `limit`. Returns whether each primary has
+/// committed the writes that it had answered, and agrees with this map's terms.
 fn have_all_synced(server: &ServerHandle, map: &Map, limit: Option<Duration>) -> bool {
     let mut led = BTreeMap::<ServerId, Vec<(SlotId, Epoch)>>::new();
     for (slot, listed) in map.slots() {

@@ -1,8 +1,8 @@
-//! The node's replies in Redis's form.
+//! Converts the node's replies into Redis replies.
 //!
-//! Clients repeat a command or its whole pipeline by themselves after `TRYAGAIN`, so that word says
-//! that nothing of the pipeline was done (R31). Everything else gets a plain `ERR`: an `INCR` that is
-//! repeated could count twice.
+//! After `TRYAGAIN`, clients automatically repeat the command or its whole pipeline. So that code
+//! is used only if no part of the pipeline was executed (R31). All other failures get a plain
+//! `ERR`, because a repeated `INCR` could count twice.
 
 use std::borrow::Cow;
 
@@ -16,11 +16,11 @@ use redis::{NOT_EXECUTED, RESULT_GONE, Request, Tally};
 pub(crate) const UNKNOWN: &str =
     "ERR the command may or may not have been carried out, because servers or the disk failed";
 
-/// The reply to a command about all keys that some primary has not answered.
+/// The reply to a command on all keys when some primary has not answered.
 pub(crate) const CHANGING: &str = "ERR the servers of some keys are changing";
 
-/// Returns the reply for the client, and counts it if it is a failure. `may_repeat` says that the
-/// client may send its pipeline again, as far as the router knows.
+/// Returns the reply for the client, and counts failures. `may_repeat` says that the client can
+/// safely resend its pipeline, as far as the router knows.
 pub(crate) fn final_reply<'r>(
     request: &Request<'_>,
     reply: &'r Reply,
@@ -28,7 +28,7 @@ pub(crate) fn final_reply<'r>(
     replies: &Replies,
 ) -> Cow<'r, [u8]> {
     failed_requests::note(reply);
-    // What has not been read yet is a part of the pipeline too, and may be executed.
+    // Unread input belongs to the pipeline too, and may still be executed.
     encode(request, reply, may_repeat && !replies.has_more_input())
 }
 
@@ -53,7 +53,7 @@ fn encode<'r>(request: &Request<'_>, reply: &'r Reply, may_repeat: bool) -> Cow<
     }
 }
 
-/// Returns an error as a reply.
+/// Encodes an error reply.
 pub(crate) fn error(text: &str) -> Vec<u8> {
     let mut reply = Vec::new();
     resp::Writer::new(&mut reply, resp::Protocol::Resp2).error(text);

@@ -1,26 +1,27 @@
-//! What a primary tells the server that has forwarded a request, whatever its form on the link.
+//! A primary's reply to a forwarded request, independent of its encoding on the link.
 
 use cluster::router::{self, Access};
 use cluster::ways::Exit;
 use cluster::{Refusal, Reply};
 
-/// How all errors with a code begin.
+/// The prefix of all coded errors.
 pub(crate) const MARK: &[u8] = b"-!";
 
-/// What a primary tells the server that has forwarded a request.
+/// A primary's reply to the server that forwarded a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkReply<'r> {
     /// A reply in the client's protocol.
     ForClient(&'r [u8]),
-    /// Nothing was done. Another try follows only if the key is occupied.
+    /// The request had no effect, and is retried only if the key is occupied.
     Refused(Refusal),
     /// The request has been executed before, and its reply is no longer known.
     ResultGone,
-    /// Nothing was done, for a reason that passes. The request is tried again.
+    /// The request had no effect for a transient reason, and is retried.
     Again,
-    /// The request must run as a batch, for this reason if a run has given one.
+    /// The request must run as a batch. Carries the exit that a run took, if any.
     NeedsLocks(Option<Exit>),
-    /// Nothing was done, because the values have this many bytes and no memory is claimed for them.
+    /// The request had no effect, because its values need this many bytes and no memory is reserved
+    /// for them.
     Large(usize),
     /// The primary does not know whether the request has taken effect.
     Lost,
@@ -56,8 +57,8 @@ impl<'r> LinkReply<'r> {
     }
 }
 
-/// Returns a reply that another server has worded for the client.
+/// Wraps a reply that another server has already encoded for the client.
 pub(crate) fn for_client(reply: Vec<u8>, access: Access) -> Reply {
-    // Another server does not say whether it has written, so every write counts as having done so.
+    // The other server does not report whether it wrote anything, so assume that every write did.
     Reply::Updated { reply: reply.into(), has_written: access == Access::Write }
 }

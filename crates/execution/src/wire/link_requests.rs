@@ -4,7 +4,7 @@
 //! @<RESP version>:<client>:<number>:<must be small>:<is not first>:<is retry>:<capabilities>:<quota>:<share>
 //! ```
 //!
-//! A request to a relaxed database has that database as a further field (R137).
+//! A request to a relaxed database carries that database as an extra field (R137).
 //!
 //! Further fields are ignored, so that a later version can add some.
 
@@ -19,18 +19,19 @@ const TAG_LEN_MAX: usize = 80;
 /// The value of a field that receivers ignore.
 const CAPABILITIES: u64 = 0b11;
 
-/// What a server says about a request that it forwards.
+/// The metadata that a server attaches to a forwarded request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tag {
     /// The client's protocol.
     pub(crate) protocol: Protocol,
-    /// Its `is_update` is not set: that follows from the command.
+    /// The attempt. Its `is_update` is left unset, because the receiver derives that from the
+    /// command.
     pub attempt: Attempt,
     /// When the request's writes may be answered.
     pub durability: Durability,
 }
 
-/// Most requests have fewer bytes, with their tag.
+/// Most requests fit into this many bytes, including their tag.
 const USUAL_REQUEST_LEN: usize = 256;
 
 /// Appends a request for another server.
@@ -45,7 +46,7 @@ pub(crate) fn write_request(tag: Tag, args: &[Arg<'_>], out: &mut Vec<u8>) {
     }
 }
 
-/// Returns the field for a limit in bytes, which is zero for none.
+/// Encodes a limit in bytes as a field. Zero means no limit.
 fn limit_field(len: usize) -> u64 {
     u32::try_from(len).unwrap_or(0).into()
 }

@@ -1,13 +1,14 @@
-//! The bytes of errors for Redis clients, and of the requests and replies that servers forward.
+//! The wire format of errors for Redis clients, and of the requests and replies that servers
+//! forward.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `errors` | words the node's replies for a Redis client |
-//! | `link_requests` | writes and reads a forwarded request |
-//! | `link_reply` | what the reply to such a request can mean |
-//! | `reply_codes` | writes and reads that reply |
+//! | `errors` | converts the node's replies into replies for a Redis client |
+//! | `link_requests` | encodes and decodes a forwarded request |
+//! | `link_reply` | the possible meanings of the reply to a forwarded request |
+//! | `reply_codes` | encodes and decodes that reply |
 //!
-//! **Owns** these forms.
+//! **Owns** these formats.
 //!
 //! **May call** no other folder.
 

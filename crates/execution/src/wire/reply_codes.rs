@@ -1,32 +1,33 @@
-//! A reply on a link between servers. One that is no error is for the client.
+//! The encoding of a reply on a link between servers. Any reply that is not an error goes to the
+//! client unchanged.
 //!
 //! | meaning | form |
 //! |---|---|
 //! | an error for the client | `-!ERROR <text>` |
-//! | refused for good | `-!REFUSED <code>` |
+//! | refused permanently | `-!REFUSED <code>` |
 //! | executed earlier, result unknown | `-!GONE` |
 //! | try again | `-!AGAIN` |
 //! | run it as a batch | `-!LOCKS`, or `-!LEFT <code of the exit>` |
 //! | claim memory first | `-!LARGE <bytes>` |
 //! | outcome unknown | `-!LOST` |
 //!
-//! Every error of a request begins with a word of this table, so no text of a script can pass for
-//! another row. Any other error is about the link itself, and goes to the client.
+//! Every error of a request begins with a word from this table, so no text from a script can be
+//! mistaken for another row. Any other error concerns the link itself, and goes to the client.
 //!
-//! `-!LARGE 0` tells a sender of a quota to send the request in the next round. After `-!REFUSED`,
-//! the sender tries again only if the key is occupied (R61), and otherwise words the error for its
-//! client. Replies to a transaction's steps use the same codes:
+//! `-!LARGE 0` tells a sender that specified a quota to resend the request in the next round. After
+//! `-!REFUSED`, the sender retries only if the key is occupied (R61), and otherwise builds the
+//! error message for its client. Replies to a transaction's steps use the same codes:
 //!
 //! | code | refusal |
 //! |---|---|
 //! | 4 | fewer complete copies than a write needs |
 //! | 5 | a member's disk is full |
-//! | 7 | the disk has failed, and no other server has the slot |
+//! | 7 | the disk has failed, and no other server holds the slot |
 //! | 8 | the values are too large to be read together |
 //! | 12 | the keys are in several slots, and the run cannot leave for a batch |
 //! | 14 | too many bytes change together |
-//! | 15 | a long transaction has the key, or a pop waits for a merge |
-//! | 16 | the keys and their values have over 1 GiB |
+//! | 15 | a long transaction holds the key, or a pop waits for a merge |
+//! | 16 | the keys and their values exceed 1 GiB |
 //! | 17 | too many bytes change in one slot |
 
 use std::str::FromStr;
@@ -51,8 +52,8 @@ const LEFT: &[u8] = b"-!LEFT ";
 const REFUSED: &[u8] = b"-!REFUSED ";
 
 impl<'r> LinkReply<'r> {
-    /// Appends the reply's beginning, and returns the rest. That may be a large value, which the
-    /// caller can send without a copy.
+    /// Appends the start of the reply, and returns the rest. The rest may be a large value, which
+    /// the caller can send without copying.
     pub fn write_head(self, out: &mut Vec<u8>) -> &'r [u8] {
         match self {
             Self::ForClient(reply) => {
@@ -92,7 +93,7 @@ fn case_after<T: Wire>(word: &[u8], reply: &[u8]) -> Option<T> {
     T::from_bytes(&[number_after(word, reply)?])
 }
 
-/// Returns what an outcome means for the router.
+/// Converts an operation's outcome into an outcome for the router.
 pub(crate) fn read_outcome(outcome: OperationOutcome, access: Access) -> router::TryOutcome {
     let reply = match outcome {
         OperationOutcome::Replied(reply) => reply,
@@ -107,10 +108,10 @@ pub(crate) fn read_outcome(outcome: OperationOutcome, access: Access) -> router:
     router::TryOutcome::Replied(reply)
 }
 
-/// Returns what an error from another server means.
+/// Decodes an error from another server.
 fn read_error(mut reply: Vec<u8>, access: Access) -> Reply {
     if reply.starts_with(ERROR) {
-        // The `-` stays.
+        // Remove the marker, but keep the leading `-`.
         reply.drain(1..ERROR.len());
         return for_client(reply, access);
     }
