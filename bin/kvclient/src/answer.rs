@@ -50,7 +50,8 @@ impl Answer {
         Self::failed(Status::Unknown, message)
     }
 
-    /// Writes the answer for a prompt, or its short form for a pipe. `error` stands before each error.
+    /// Writes the answer for a prompt, or its short form for a pipe. `error` is the prefix of each
+    /// error line.
     pub(crate) fn write(
         &self,
         out: &mut impl Write,
@@ -71,25 +72,25 @@ impl Answer {
 }
 
 impl From<Error> for Answer {
-    /// Returns the message for a certain failure.
+    /// Returns the answer for a request that definitely failed.
     fn from(error: Error) -> Self {
         Self::failed(Status::Refused, explain(&error))
     }
 }
 
 impl From<io::Error> for Answer {
-    /// Returns the message for a certain failure in Redis's protocol.
+    /// Returns the answer for a request in Redis's protocol that definitely failed.
     fn from(error: io::Error) -> Self {
         Self::failed(Status::Refused, printable(&error.to_string()))
     }
 }
 
-/// Returns text from elsewhere in a form that is safe for a terminal.
+/// Replaces control characters by spaces, so that untrusted text is safe to print on a terminal.
 pub(crate) fn printable(text: &str) -> String {
     text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
 }
 
-/// Returns a message with advice, which may name another command of the prompt.
+/// Returns an error's message with advice, which may suggest another command of the prompt.
 pub(crate) fn explain(error: &Error) -> String {
     if error.to_string().ends_with(node::COLLECTION_REASON) {
         return format!("{error}; `show` shows it");

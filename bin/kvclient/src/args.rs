@@ -25,10 +25,10 @@ use terminal::server_address::{join, parse_server};
 use transfer::connections::redis_address::RedisOptions;
 use units::{Bare, DurationError, parse_duration_within};
 
-/// The longest time limit of an operation: a day. A longer one is probably a mistake.
+/// Maximum value of `--timeout`: a day. A longer timeout is probably a mistake.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The variable with the servers, for a command line that names none.
+/// The environment variable that lists the servers, used if the command line names none.
 const SERVERS: &str = "RINGCASK_SERVERS";
 
 /// A prompt and one-shot commands for Ringcask servers.
@@ -264,8 +264,8 @@ pub(crate) enum OneShot {
 }
 
 impl OneShot {
-    /// Returns whether the command can work inside an application. Any other refuses `--app`, so
-    /// that it never uses the keys of plain clients instead.
+    /// Returns whether the command can work inside an application. Other commands refuse `--app`,
+    /// so that they never use the shared databases by mistake.
     pub(crate) fn takes_application(&self) -> bool {
         match self {
             Self::Put { .. } | Self::Get { .. } | Self::Delete { .. } | Self::Ping => true,
@@ -279,7 +279,7 @@ impl OneShot {
         }
     }
 
-    /// Returns the options for the source that it reads into Ringcask, or compares with it.
+    /// Returns the options for the source that the command imports from or compares with.
     pub(crate) fn redis_options(&mut self) -> Option<&mut RedisOptions> {
         match self {
             Self::Import(args) => Some(&mut args.redis),
@@ -288,7 +288,7 @@ impl OneShot {
         }
     }
 
-    /// Returns whether it connects to the servers that the command line names.
+    /// Returns whether the command connects to the servers that the command line names.
     pub(crate) fn uses_servers(&self) -> bool {
         match self {
             Self::Local { .. } | Self::Verify { .. } | Self::Passwd { .. } => false,
@@ -300,8 +300,8 @@ impl OneShot {
 }
 
 impl Args {
-    /// Checks that a command line without a login does not drop one that the environment has. Its
-    /// keys would go to the plain database 0.
+    /// Checks that a command line without a login does not override an application's address in the
+    /// environment. The command's keys would then go to the shared database 0.
     pub(crate) fn check_no_login_is_dropped() -> Result<(), String> {
         if std::env::var(SERVERS).is_ok_and(|listed| is_address(&listed)) {
             return Err(format!(
@@ -327,8 +327,8 @@ impl Args {
     }
 }
 
-/// Reads a server. An application's address is checked later, because the parser's error would
-/// repeat its password.
+/// Parses a server's address. An application's address is checked later, because the parser's error
+/// message would print its password.
 fn parse_server_or_address(text: &str) -> Result<String, String> {
     if is_address(text) { Ok(text.to_owned()) } else { parse_server(text) }
 }

@@ -1,4 +1,4 @@
-//! The requests to servers, with their answers as text.
+//! Sends the user's requests to servers, and formats their answers as text.
 
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ pub(crate) enum Ask<'l> {
         key: Cow<'l, [u8]>,
         /// The value.
         value: Cow<'l, [u8]>,
-        /// Its time to live.
+        /// The value's time to live.
         ttl: Option<Duration>,
     },
     /// Fetch a key's value.
@@ -34,7 +34,7 @@ pub(crate) enum Ask<'l> {
     Keys { database: u8, prefix: Cow<'l, [u8]> },
     /// Show a key of any type.
     Show { database: u8, key: Cow<'l, [u8]> },
-    /// Show how long a key's value has left.
+    /// Show a key's remaining time to live.
     Ttl(Cow<'l, [u8]>),
     /// Check that the server answers.
     Ping,
@@ -48,7 +48,7 @@ pub(crate) enum Ask<'l> {
     Backup(String),
 }
 
-/// How to find out the outcome of a write.
+/// Advice for a write whose outcome is unknown.
 const LOOK: &str = "`get` shows whether it did";
 
 impl Ask<'_> {
@@ -161,7 +161,7 @@ fn ranges(ranges: &[Range]) -> Answer {
 fn info(pairs: &[(String, String)]) -> Answer {
     let width = pairs.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
     let line = |(name, value): &(String, String)| {
-        // Text from a server is shown on a terminal only without control characters.
+        // Escape control characters in a server's text before it reaches a terminal.
         let (name, value) = (show::value(name.as_bytes()), show::value(value.as_bytes()));
         format!("{name:<width$}  {value}")
     };

@@ -1,6 +1,7 @@
 //! `bench`: measures the servers under load, with the program `kvbench` from the same folder.
 //!
-//! At the prompt and on the command line its table is shown as it arrives. In a pipe the answer is the line of `kvbench --json`.
+//! At the prompt and on the command line, the table of `kvbench` is shown as it arrives. In a pipe,
+//! the answer is the line that `kvbench --json` prints.
 
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
@@ -13,7 +14,7 @@ use terminal::exit_status::Status;
 /// The program's name.
 const PROGRAM: &str = "kvbench";
 
-/// Runs it with this process's input and output. It reports its own errors.
+/// Runs `kvbench` with this process's standard input and output. `kvbench` reports its own errors.
 pub(crate) fn run(flags: &[OsString], session: &mut Session) -> Result<Status, Answer> {
     let status = command(flags, session)?.status().map_err(|error| not_started(&error))?;
     Ok(match status.code() {
@@ -23,7 +24,7 @@ pub(crate) fn run(flags: &[OsString], session: &mut Session) -> Result<Status, A
     })
 }
 
-/// Runs it and returns its result in one line.
+/// Runs `kvbench`, and returns its result as one line.
 pub(crate) fn answer(flags: &[OsString], session: &mut Session) -> Answer {
     let json = (!flags.iter().any(|flag| flag == "--json")).then_some("--json");
     let output = command(flags, session)
@@ -35,7 +36,8 @@ pub(crate) fn answer(flags: &[OsString], session: &mut Session) -> Answer {
     }
 }
 
-/// Returns the command. The server comes after the flags, because subcommands accept it there too.
+/// Builds the `kvbench` command. The server comes after the flags, because subcommands accept `-s`
+/// there too.
 fn command(flags: &[OsString], session: &mut Session) -> Result<Command, Answer> {
     let mut command = Command::new(program());
     command.args(flags).envs(session.flags.environment(session.config().login().as_ref()));
@@ -46,7 +48,8 @@ fn command(flags: &[OsString], session: &mut Session) -> Result<Command, Answer>
     Ok(command)
 }
 
-/// Returns the program in the same folder, or else only its name, so that it is found on PATH.
+/// Returns the path of `kvbench` in this program's folder, or else its bare name, for a lookup on
+/// PATH.
 fn program() -> PathBuf {
     let here = std::env::current_exe().ok();
     let beside = here.and_then(|here| Some(here.parent()?.join(PROGRAM)));

@@ -1,4 +1,5 @@
-//! An authority, and the certificates that it signs, for `local certs` and `deploy`.
+//! A certificate authority (CA), and the certificates that it signs, for `local certs` and
+//! `deploy`.
 
 use std::time::{Duration, SystemTime};
 
@@ -10,13 +11,13 @@ use rcgen::{
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// How long a certificate of a server or a client holds.
+/// How long a server's or a client's certificate is valid.
 pub(crate) const YEAR: Duration = Duration::from_hours(365 * 24);
 
-/// The names by which a machine reaches itself, or the end of a tunnel or a proxy on it.
+/// The names under which a machine reaches itself, including the local end of a tunnel or proxy.
 pub(crate) const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// A name and a key that sign certificates. The same name and key are the same authority.
+/// A CA: a name and a key that sign certificates. The same name and key always form the same CA.
 pub(crate) struct Authority {
     params: CertificateParams,
     key: KeyPair,
@@ -25,7 +26,8 @@ pub(crate) struct Authority {
 /// Whom a certificate is for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Holder<'a> {
-    /// A server or a node of the ECS with these host names and addresses. It connects to others too.
+    /// A server or an ECS node with these host names and addresses. Its certificate is also valid
+    /// for connecting to others.
     Server(&'a [String]),
     Client,
 }
@@ -39,12 +41,12 @@ impl Authority {
         Self { params, key }
     }
 
-    /// Returns the certificate that others trust, as PEM.
+    /// Returns the CA's self-signed certificate, which others trust, as PEM.
     pub(crate) fn own_certificate(&self, lifetime: Duration) -> Result<String, Error> {
         Ok(from_now(self.params.clone(), lifetime).self_signed(&self.key)?.pem())
     }
 
-    /// Returns a certificate for `key` that holds for a year, as PEM.
+    /// Returns a certificate for `key` that is valid for a year, as PEM.
     pub(crate) fn sign(
         &self,
         name: &str,
@@ -63,13 +65,15 @@ impl Authority {
     }
 }
 
-/// Lets a certificate hold for `lifetime`, and from yesterday, because clocks differ.
+/// Makes a certificate valid for `lifetime` from now, and backdates it by a day to allow for clock
+/// skew.
 fn from_now(mut params: CertificateParams, lifetime: Duration) -> CertificateParams {
     let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let now = rcgen::date_time_ymd(1970, 1, 1) + since_1970;
     params.not_before = now - DAY;
     params.not_after = now + lifetime;
-    // By default the number comes from the key, and browsers refuse a renewal with the old number.
+    // By default the serial number derives from the key, and browsers refuse a renewed certificate
+    // with the old number.
     params.serial_number = Some(SerialNumber::from_slice(&since_1970.as_nanos().to_be_bytes()));
     params.use_authority_key_identifier_extension = true;
     params

@@ -1,4 +1,5 @@
-//! `keys` and `ttl`. They use Redis's protocol, which the same port speaks: it sends no values along.
+//! `keys` and `ttl`. Both use Redis's protocol, which the same port speaks, because it can answer
+//! them without sending values.
 
 use std::io::{self, Write};
 
@@ -11,7 +12,7 @@ use terminal::exit_status::Status;
 use terminal::show;
 use transfer::connections::redis_connection::prefix_pattern;
 
-/// The most keys that the prompt and a pipe show.
+/// Maximum number of keys that the prompt and a pipe show.
 const SHOWN_COUNT_MAX: usize = 10_000;
 
 /// Parses the number of a database.
@@ -20,7 +21,7 @@ pub(crate) fn parse_database(text: &str) -> Result<u8, String> {
     number.ok_or_else(|| format!("the databases are 0 to {}", DATABASE_COUNT - 1))
 }
 
-/// Writes the keys that begin with `prefix`, one in each line, as they arrive.
+/// Writes the keys that begin with `prefix`, one per line, as they arrive.
 pub(crate) fn write(
     session: &mut Session,
     database: u8,
@@ -56,7 +57,7 @@ pub(crate) fn answer(session: &mut Session, database: u8, prefix: &[u8]) -> Resu
     Ok(Answer::table(if lines.is_empty() { vec!["no such keys".to_owned()] } else { lines }, short))
 }
 
-/// Returns the seconds that a key's value has left, rounded up.
+/// Returns a key's remaining time to live in seconds, rounded up.
 pub(crate) fn ttl(session: &mut Session, key: &[u8]) -> Result<Answer, Answer> {
     let number = |reply: &Reply<'_>| if let Reply::Integer(ms) = reply { Some(*ms) } else { None };
     let asked = session.redis().and_then(|mut own| own.call(&[b"PTTL", key], number));

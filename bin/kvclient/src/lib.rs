@@ -15,9 +15,10 @@
 //!     backup, restore                    data ──▶ transfer
 //! ```
 //!
-//! `options` finds the options among a command's words. `transaction` queues the lines between `begin` and `commit`.
-//! `answer` turns results and errors into text. The crate `terminal` parses what is typed, shows stored bytes so that they
-//! can be typed again, has the exit codes, and handles Ctrl-C.
+//! `options` finds the options among a command's words. `transaction` queues the lines between
+//! `begin` and `commit`. `answer` turns results and errors into text. The crate `terminal` parses
+//! typed input, prints stored bytes so that they can be typed again, defines the exit codes, and
+//! handles Ctrl-C.
 //!
 //! No input causes a panic. Writing to a closed pipe (`kvclient export - | head`) ends the program without a message,
 //! and with exit code 1 if work was left.
@@ -98,7 +99,7 @@ fn run(args: Args) -> io::Result<Status> {
     if uses_servers {
         match args.access.load() {
             Ok(access) => (config.tls, config.credentials) = (access.tls, access.credentials),
-            // It asks a server for its limits only if it can.
+            // A dry run continues without a login: it asks a server for its limits only if it can.
             Err(_) if matches!(&args.command, Some(OneShot::Import(import)) if import.dry_run) => {}
             Err(error) => {
                 complain(&error);
@@ -141,7 +142,8 @@ fn run(args: Args) -> io::Result<Status> {
     shell::pipe::run(session, &mut BufReader::new(io::stdin().lock()), &mut output)
 }
 
-/// Sends the log of this program and the library to standard error, at first only warnings.
+/// Sends the log of this program and the library to standard error. The initial level shows only
+/// warnings and errors.
 fn start_log() {
     let mut builder = env_logger::Builder::new();
     for name in ["access", "client", "kvclient"] {

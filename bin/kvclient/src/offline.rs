@@ -1,8 +1,9 @@
 //! Commands that need no server: checking a folder, and creating a server's folder from a backup.
 //!
-//! `restore` first checks every byte of the backup. Then it copies the files into a folder with a temporary name and syncs them. It
-//! does not link them, because a server may cut off a torn tail, and the backup must not change. The copy is a new server, so it
-//! gets a new id. The folder gets its final name last, so that it is always complete.
+//! `restore` first verifies every byte of the backup. It then copies the files into a folder with a
+//! temporary name, and syncs them. It does not hard-link them, because a server may truncate a torn
+//! tail, and the backup must not change. The copy is a new server, and so gets a new id. The folder
+//! gets its final name last, so that a folder of that name is always complete.
 
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File};
@@ -26,8 +27,8 @@ use transfer::sources::cluster::stored;
 /// The file that a process locks while it uses a folder. It is not part of the data.
 const LOCK_NAME: &str = "LOCK";
 
-/// Checks every checksum in `folder` and reads the collections whose names are wanted. Returns the report as lines, and
-/// whether nothing is damaged.
+/// Verifies every checksum in `folder`, and reads the collections whose names pass `is_wanted`.
+/// Returns the report as lines, and `true` if nothing is damaged.
 pub(crate) fn examine(
     folder: &Path,
     is_wanted: impl Fn(&[u8]) -> bool,
@@ -48,7 +49,7 @@ pub(crate) fn check(folder: &Path) -> bitcask::Result<VerifyReport> {
     })
 }
 
-/// Returns what a check has found, as lines. `broken` says why collections cannot be read.
+/// Formats a check's findings as lines. `broken` holds the reason for each unreadable collection.
 fn shown(report: &VerifyReport, broken: &[String]) -> String {
     let damage = report.damage.iter().map(|damage| {
         let path = damage.path.display();
@@ -111,7 +112,8 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
     })
 }
 
-/// Says which share of its cluster's keys a server's copy lacks, if it lacks any.
+/// Returns a message on the fraction of its cluster's keys that a server's copy lacks; `None` if
+/// the copy is complete.
 pub(crate) fn missing_share(copy: &Path) -> Option<String> {
     let all_count = all_slots().len();
     let missing_count = all_count.saturating_sub(label_of(copy)?.slots.len());
@@ -135,7 +137,8 @@ fn check_target(target: &Path) -> Result<(), String> {
     }
 }
 
-/// Copies the files of `source` into a new folder, which is then renamed to `target`. Returns their count and length.
+/// Copies the files of `source` into a new folder, which is then renamed to `target`. Returns the
+/// number of files and their total size.
 fn copy_folder(source: &Path, target: &Path, interrupt: &Interrupt) -> io::Result<(usize, u64)> {
     let files = files_of(source)?;
     let all_len = files.iter().map(|(_, len)| len).sum();
@@ -144,7 +147,7 @@ fn copy_folder(source: &Path, target: &Path, interrupt: &Interrupt) -> io::Resul
     let mut done_len = 0_u64;
     for (name, len) in &files {
         let copy = part.path.join(name);
-        // Not with the mode of the backup's files, which may be read-only.
+        // Create the file with a fresh mode, because the backup's files may be read-only.
         let mut file = File::create_new(&copy)?;
         io::copy(&mut File::open(source.join(name))?, &mut file)?;
         file.sync_all()?;
@@ -155,7 +158,8 @@ fn copy_folder(source: &Path, target: &Path, interrupt: &Interrupt) -> io::Resul
         progress.set_position(done_len);
     }
     File::open(&part.path)?.sync_all()?;
-    // Only the label tells which keys are left over, and the new folder has none.
+    // Delete the keys left over from a change of placement now: only the backup's label identifies
+    // them, and the new folder gets no label.
     if let Some(forms) = label_of(source).and_then(|label| label.forms)
         && forms.change_count > 0
     {
@@ -166,7 +170,7 @@ fn copy_folder(source: &Path, target: &Path, interrupt: &Interrupt) -> io::Resul
     Ok((files.len(), done_len))
 }
 
-/// Returns the names and lengths of the plain files in a folder.
+/// Returns the names and sizes of the regular files in a folder, except the lock and the label.
 fn files_of(folder: &Path) -> io::Result<Vec<(OsString, u64)>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {

@@ -3,8 +3,8 @@
 //! Results go to standard output, and errors to standard error. Keys and values are the arguments, byte for byte. `get` also
 //! returns the value byte for byte, unless it writes to a terminal.
 //!
-//! Ctrl-C gives up a waiting request. The program reports the outcome, and ends by the signal. Commands that write files or can be
-//! continued do the same for SIGTERM and SIGHUP.
+//! Ctrl-C cancels a waiting request. The program reports the outcome, and then terminates by that
+//! signal. Commands that write files or can be resumed treat SIGTERM and SIGHUP the same way.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -105,7 +105,7 @@ pub(crate) fn run(
     Signals::take(interrupt)?.finish(|| write(&ask.answer(session)))
 }
 
-/// Runs a command that reads or writes files of data.
+/// Runs a command that reads or writes data files.
 fn run_with_files(
     mut command: OneShot,
     session: &mut Session,
@@ -145,7 +145,8 @@ fn run_with_files(
             let mut work = || {
                 with_client(session, |client| Ok(export::run(client, &args, application).tell()))
             };
-            // A pipe may block for ever, and leaves nothing to clean up.
+            // Handle signals only for a file: a pipe may block forever, and leaves nothing to clean
+            // up.
             if args.is_to_file() { Signals::take_all(interrupt)?.finish(work) } else { work() }
         }
         other => unreachable!("{other:?} is run by the caller"),
@@ -258,7 +259,7 @@ fn read_backup(
     }
 }
 
-/// Warns if a backup that ended with `status` has the keys of an unfinished move.
+/// Warns if a successful backup includes the keys of an unfinished migration.
 fn note_moves(session: &mut Session, status: Status) -> Status {
     const EFFECT: &str =
         "A restore into running servers sets the expiry times that --finish will set";
@@ -269,7 +270,7 @@ fn note_moves(session: &mut Session, status: Status) -> Status {
         let mut scopes = [vec![Scope::PLAIN], Scope::of_all_applications(client)].concat();
         scopes.retain(|scope| application.is_none() || scope.name() == application.as_deref());
         let notes = scopes.iter().flat_map(|scope| Unfinished::find(client, scope).notes(EFFECT));
-        // The move into an adopted database is found twice.
+        // Deduplicate, because a migration into an adopted database is found twice.
         for note in notes.collect::<BTreeSet<_>>() {
             complain(&note);
         }
@@ -284,7 +285,7 @@ fn with_client(
     session.client().map_or_else(|answer| write(&answer), work)
 }
 
-/// Runs work that writes any number of lines to standard output, and may return a failure.
+/// Runs `work`, which writes any number of lines to standard output, and may return a failure.
 fn stream(
     work: impl FnOnce(&mut dyn io::Write) -> io::Result<Option<Answer>>,
 ) -> io::Result<Status> {
@@ -306,7 +307,7 @@ fn get(key: &[u8], session: &mut Session) -> io::Result<Status> {
     }
 }
 
-/// Writes an answer to the right output.
+/// Writes a result to standard output, or an error to standard error.
 fn write(answer: &Answer) -> io::Result<Status> {
     let text = answer.lines.join("\n");
     answer.complaint.iter().for_each(|complaint| complain(complaint));
@@ -329,7 +330,8 @@ fn read_value(session: &mut Session) -> io::Result<Vec<u8>> {
     };
     let len_max = session.config().limits.value_len_max;
     if read(&mut value, len_max)? > len_max {
-        // If the limit stays unknown, all is read: a part of the input must never be stored.
+        // If the server's limit stays unknown, read everything: truncated input must never be
+        // stored.
         let is_known = !session.is_inside()
             && session.client().is_ok_and(|client| server_info::adopt_limits(client).is_ok());
         let limits = if is_known { session.config().limits } else { server_info::CEILINGS };

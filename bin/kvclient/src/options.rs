@@ -5,14 +5,15 @@
 //!   kvclient -p 27012 put -- greeting hello   kvclient -p 27012 get k
 //! ```
 //!
-//! The first line is converted into the second before it is parsed. A value may begin with a hyphen (`put k -5`), so the parser
-//! accepts any word in a value. It would therefore store an option that was meant to name the server. Here a word of a value counts
-//! as an option if the command knows it. After `--` no word does. A `--` in the middle of a value ends the options and stays part
-//! of the value, because people use it as a dash. The words of `bench` and `local` are not changed, because these commands have
-//! their own options.
+//! Each command in the first line is converted into the one below it before parsing. A value may
+//! begin with a hyphen (`put k -5`), so the parser accepts any word in a value, and would store an
+//! option that was meant to name the server. This file therefore treats a word in a value as an
+//! option if the command knows that option. No word after `--` is an option. A `--` in the middle
+//! of a value ends the options but stays in the value, because people use it as a dash. The words
+//! of `bench` and `local` pass through unchanged, because these commands parse their own options.
 //!
-//! In a value, an unknown long option such as `--database` is an error: storing it would hide that
-//! it has no effect.
+//! In a value, an unknown long option such as `--database` is an error: storing it would hide from
+//! the user that the option had no effect.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -26,10 +27,11 @@ use terminal::server_address::parse_server;
 /// Ends the options.
 const END: &str = "--";
 
-/// Returns the arguments, with the program's name first and all options where the parser accepts them.
+/// Reorders the arguments, so that the program's name comes first and all options stand where the
+/// parser accepts them.
 ///
 /// # Errors
-/// The value of `put` has an unknown long option, or the last option lacks its value.
+/// The value of `put` contains an unknown long option, or the last option lacks its value.
 pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Result<Vec<OsString>, clap::Error> {
     let program = Args::command();
     let mut words = args.into_iter().peekable();
@@ -50,14 +52,14 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Result<Vec<OsStr
     let (mut plain, is_put) = (Vec::new(), command.get_name() == "put");
     while let Some(word) = words.next() {
         if word == END {
-            // Between two words of a value it is part of the value.
+            // Between two words of a value, `--` stays part of the value.
             if !is_put || plain.len() > 1 {
                 plain.push(word);
             }
             plain.extend(words);
             break;
         }
-        // `app add` has a `--password-file` of its own, and `app list` has the program's.
+        // `app add` defines its own `--password-file`, whereas `app list` uses the program's.
         let own = match back.iter().skip(1).find_map(|name| command.find_subcommand(name)) {
             Some(verb) => takes_next_of(command, &word).or_else(|| takes_next(verb, &word)),
             None => takes_next(command, &word),
@@ -65,7 +67,8 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Result<Vec<OsStr
         let option = own.or_else(|| takes_next_of(&program, &word));
         let to = match option {
             Some(_) if own.is_none() => &mut front,
-            // Before the value, these words ask for help. `put usage df -h` stores them.
+            // Before the value, these words ask for help. Inside a value, as in `put usage df -h`,
+            // they are stored.
             None if plain.len() < 2 && (word == "-h" || word == "--help") => &mut back,
             None if is_put && !plain.is_empty() && looks_like_long_option(&program, &word) => {
                 return Err(unknown_option_in_value(&word));
@@ -93,8 +96,8 @@ fn unknown_option_in_value(word: &OsString) -> clap::Error {
     clap::Error::raw(ErrorKind::UnknownArgument, message)
 }
 
-/// Returns whether a word is probably meant as a long option, such as `--database` or `-app`. A word
-/// with white space is a quoted text.
+/// Returns whether a word is probably meant as a long option, such as `--database` or `-app`. A
+/// word that contains white space is quoted text.
 fn looks_like_long_option(program: &Command, word: &OsString) -> bool {
     let bytes = word.as_encoded_bytes();
     if let [b'-', b'-', letter, ..] = bytes {
@@ -109,20 +112,22 @@ fn looks_like_option(word: &OsString) -> bool {
     word.as_encoded_bytes().starts_with(b"-") && word.len() > 1
 }
 
-/// Returns whether the value of the option `word` is the next word, or `None` if neither a command nor its subcommands have such an
-/// option.
+/// Returns whether the option `word` takes the next word as its value; `None` if neither `command`
+/// nor its subcommands define that option.
 fn takes_next(command: &Command, word: &OsString) -> Option<bool> {
     let of_command = takes_next_of(command, word);
     of_command.or_else(|| command.get_subcommands().find_map(|inner| takes_next(inner, word)))
 }
 
-/// Returns the same for the options of the command alone.
+/// Returns whether the option `word` takes the next word as its value; `None` unless `command`
+/// itself defines that option.
 fn takes_next_of(command: &Command, word: &OsString) -> Option<bool> {
     let text = word.to_str()?;
     command.get_arguments().find_map(|arg| read(arg, text))
 }
 
-/// Returns the same for one option, by its long name or its letter, with or without a joined value.
+/// Matches `text` against one option, by long name or letter, with or without an attached value.
+/// Returns whether the option takes the next word; `None` if `text` does not match.
 fn read(arg: &Arg, text: &str) -> Option<bool> {
     let takes_value = arg.get_action().takes_values();
     let (rest, is_long) = match text.strip_prefix("--") {

@@ -1,6 +1,7 @@
 //! `passwd`: sets a user's password in a file of users.
 //!
-//! The file is replaced as a whole, so a server never reads half of it. It keeps its owner and mode; a new one is for its owner only.
+//! The file is replaced atomically, so a server never reads half of it. An existing file keeps its
+//! owner and mode. A new file is accessible only to its owner.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -15,12 +16,12 @@ use transfer::formats::part::Part;
 
 /// Asks for the password, and writes the file.
 pub(crate) fn run(path: &Path, name: &str, rights: &[String]) -> Answer {
-    // A link stays a link.
+    // Replace a symbolic link's target, not the link.
     let target = path.canonicalize().or_else(|_| std::path::absolute(path)).unwrap_or(path.into());
     let cannot = |error| format!("cannot write {}: {error}", path.display());
     let set = || {
         let new = NewPassword::ask(name, rights).map_err(|error| error.to_string())?;
-        // Of two commands at the same time, neither may lose the other's user.
+        // Lock the folder, so that two concurrent commands cannot lose each other's change.
         let folder = File::open(target.parent().unwrap_or(&target)).map_err(cannot)?;
         folder.lock().map_err(cannot)?;
         replace(&target, &new.apply_to(path).map_err(|error| error.to_string())?).map_err(cannot)
@@ -33,7 +34,7 @@ pub(crate) fn run(path: &Path, name: &str, rights: &[String]) -> Answer {
 
 fn replace(path: &Path, text: &str) -> io::Result<()> {
     let (part, mut file) = Part::create_file(path, 0o600)?;
-    // With another owner, the server might no longer be able to read it.
+    // Keep the owner, or the server might no longer be able to read the file.
     if let Ok(old) = fs::metadata(path) {
         fchown(&file, Some(old.uid()), Some(old.gid()))?;
     }

@@ -1,7 +1,8 @@
 //! The connection that the commands of a prompt or a pipe share.
 //!
-//! The client connects at the first request. If the server cannot be reached then, this is reported at once, because a person may
-//! be waiting. If the connection is lost later, the library connects again until the operation's deadline.
+//! The client connects at the first request. If the server is unreachable then, the error is
+//! reported at once, because a person may be waiting. If the connection is lost later, the library
+//! reconnects until the operation's deadline.
 //!
 //! A session may work inside an application. Its requests for keys then go through a [`Link`].
 
@@ -29,11 +30,11 @@ pub(crate) struct Session {
     client: Client,
     /// The servers of the command line.
     pub(crate) servers: Vec<String>,
-    /// The way into the application, if the command line means one.
+    /// The connection to the application, if the command line selects one.
     link: Option<Link>,
     /// Whether commands may connect. After `disconnect` they may not.
     may_connect: bool,
-    /// The flags for TLS and the user, for programs that it starts.
+    /// The flags for TLS and the user, for the programs that the session starts.
     pub(crate) flags: ClientFlags,
     /// The transaction that `begin` has opened.
     pub(crate) transaction: Option<Open>,
@@ -62,12 +63,13 @@ impl Session {
         self.link.is_some()
     }
 
-    /// Returns the name of that application, if it was given.
+    /// Returns the name of the session's application, if the name was given.
     pub(crate) fn application(&self) -> Option<&str> {
         self.link.as_ref()?.entry.name()
     }
 
-    /// Checks that a command may run. `takes_application` says whether it can work inside one.
+    /// Checks that a command may run. `takes_application` says whether the command can work inside
+    /// an application.
     pub(crate) fn admit(&self, takes_application: bool) -> Result<(), Answer> {
         let message = match self.link.as_ref().map(|link| &link.entry) {
             Some(Entry::Administrator(_)) if !takes_application => {
@@ -84,7 +86,7 @@ impl Session {
         self.link.as_ref().map_or_else(|| self.client.server(), Link::server)
     }
 
-    /// Connects, and names the server.
+    /// Connects, and returns a greeting that names the server.
     pub(crate) fn greet(&mut self) -> Answer {
         let connected = match &mut self.link {
             Some(link) => link.run(&mut self.client, |_| Ok(())),
@@ -107,7 +109,8 @@ impl Session {
         format!("{inside}{}{state}> ", self.server().unwrap_or("not connected"))
     }
 
-    /// Returns the client of the line protocol, connected. It is never inside an application.
+    /// Returns the connected client of the line protocol. That client never works inside an
+    /// application.
     pub(crate) fn client(&mut self) -> Result<&mut Client, Answer> {
         if !self.may_connect {
             return Err(Answer::failed(Status::Refused, NOT_CONNECTED));
@@ -121,7 +124,7 @@ impl Session {
         Ok(&mut self.client)
     }
 
-    /// Returns a new connection in Redis's protocol, inside the application if there is one.
+    /// Returns a new connection in Redis's protocol, inside the session's application, if any.
     pub(crate) fn redis(&mut self) -> io::Result<RedisConnection> {
         if let Some(link) = self.link.as_mut().filter(|_| self.may_connect) {
             return link.open(&mut self.client);

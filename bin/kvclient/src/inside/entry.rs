@@ -1,8 +1,8 @@
-//! Finds out whether a command line means an application, and how `kvclient` gets in.
+//! Determines whether a command line selects an application, and how `kvclient` enters it.
 //!
-//! | given | way in |
+//! | given | `kvclient` enters with |
 //! |---|---|
-//! | `--app NAME` | as an administrator, with `APP USE` |
+//! | `--app NAME` | `APP USE`, as an administrator |
 //! | an application's address in `-s` or `RINGCASK_SERVERS` | its password |
 //! | an application's password, with or without `--user` | that password |
 
@@ -12,15 +12,15 @@ use client::{Config, Credentials};
 
 use terminal::server_address::parse_server;
 
-/// What is wrong with an address that is no application's.
+/// The error for an address that is not a valid application address.
 const EXPECTED: &str = "expected <address>:<port>, or an application's address as `kvclient app add` prints it: redis://NAME:rca_…@HOST:PORT";
 
-/// How `kvclient` gets into an application.
+/// How `kvclient` enters an application.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Entry {
     /// As an administrator, into the application with this name.
     Administrator(String),
-    /// With the application's password, which the session's settings have. The name is optional.
+    /// With the application's password, which is in the session's settings. The name is optional.
     Password(Option<String>),
 }
 
@@ -33,11 +33,12 @@ struct Address {
 }
 
 impl Entry {
-    /// Returns the way into the application that is meant, if one is. Each application's address
-    /// in `servers` is replaced by its server, and `config` gets the password.
+    /// Returns how to enter the selected application; `None` if none is selected. Replaces each
+    /// application address in `servers` by its server, and puts the password into `config`.
     ///
     /// # Errors
-    /// Says what is wrong or does not fit together. The message never has a password.
+    /// An address is invalid, or the addresses and options contradict each other. The message never
+    /// includes a password.
     pub(crate) fn find(
         app: Option<String>,
         servers: &mut [String],
@@ -66,7 +67,7 @@ impl Entry {
         {
             return Err(format!("--app names {app}, but the login is that of {user}"));
         }
-        // With a name, the server refuses the password of another application.
+        // Send the name too, so that the server refuses another application's password.
         let name = app.or(user);
         own.user = name.clone().unwrap_or_default();
         Ok(Some(Self::Password(name)))

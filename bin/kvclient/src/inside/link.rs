@@ -10,11 +10,11 @@ use crate::answer::Answer;
 
 use transfer::connections::redis_connection::RedisConnection;
 
-/// A connection that has been idle for longer is checked before its next request. Otherwise the
-/// first write after a server's restart would have an unknown outcome.
+/// A connection that has been idle for longer than this is pinged before its next request.
+/// Otherwise the first write after a server's restart would have an unknown outcome.
 const IDLE_MAX: Duration = Duration::from_millis(100);
 
-/// Opens connections of one application, and keeps one of them.
+/// Opens connections to one application, and keeps one of them for reuse.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) entry: Entry,
@@ -54,7 +54,7 @@ impl Link {
         self.servers = servers;
     }
 
-    /// Returns a new connection of the application.
+    /// Opens a new connection inside the application.
     pub(crate) fn open(&mut self, client: &mut Client) -> io::Result<RedisConnection> {
         self.server = None;
         let (connection, server) = match &self.entry {
@@ -78,7 +78,7 @@ impl Link {
                 Ok(connection) => return Ok((connection, server.clone())),
                 Err(error) => error,
             };
-            // The other servers would count the same failure.
+            // Do not try the other servers, which would only count the same failed login.
             if error.to_string().starts_with("WRONGPASS") {
                 let whose = self.entry.name().unwrap_or("any application");
                 return Err(io::Error::other(format!(
@@ -97,8 +97,8 @@ impl Link {
         Err(io::Error::other(first_error.unwrap_or_default()))
     }
 
-    /// Runs `work` on the kept connection. After an error the next request gets a new one, so
-    /// that no watch or unread reply is left over.
+    /// Runs `work` on the kept connection. After an error the next request gets a new connection,
+    /// so that no watch or unread reply is left over.
     pub(crate) fn run<T>(
         &mut self,
         client: &mut Client,
@@ -119,7 +119,7 @@ impl Link {
     }
 }
 
-/// Returns an error of the command `APP` in words for the operator.
+/// Rewords an error of the command `APP` for the operator.
 pub(crate) fn explain(error: io::Error) -> io::Error {
     let text = error.to_string();
     let message = if text.starts_with("NOPERM") {

@@ -1,13 +1,13 @@
 //! Reading and writing an application's keys: with `--app`, or with the application's password.
 //!
-//! The line protocol reaches only the stored database 0. So these requests use Redis's protocol,
-//! on a connection that is one of the application.
+//! The line protocol reaches only the stored database 0. So these requests use Redis's protocol, on
+//! a connection that has entered the application.
 //!
-//! In a transaction of the prompt, a key that `get` has shown must still have that value at the
-//! commit, and `expect` takes no version. A command that cannot work inside an application refuses
-//! `--app` with exit code 2.
+//! In a transaction at the prompt, a key that `get` has shown must still hold that value at the
+//! commit, and `expect` accepts no version. A command that cannot work inside an application
+//! refuses `--app` with exit code 2.
 //!
-//! **Owns** that connection.
+//! **Owns** the connection to the application.
 //!
 //! **May call** no other folder.
 

@@ -1,4 +1,5 @@
-//! `put`, `get`, `delete` and `commit` in an application's database 0, as commands of Redis.
+//! `put`, `get`, `delete` and `commit` in an application's database 0, implemented with Redis
+//! commands.
 
 use std::io;
 use std::time::Duration;
@@ -20,7 +21,7 @@ pub(crate) enum Condition {
     Present,
     /// The key does not exist.
     Absent,
-    /// The key has this value.
+    /// The key holds this value.
     Value(Vec<u8>),
 }
 
@@ -53,14 +54,14 @@ pub(crate) fn change(
     Ok(numbers.first() == Some(&1))
 }
 
-/// Makes all `changes` at one moment if all `conditions` hold, and otherwise none.
+/// Applies all `changes` atomically if all `conditions` hold, and otherwise none.
 pub(crate) fn commit<'c>(
     connection: &mut RedisConnection,
     conditions: &[(Vec<u8>, Condition)],
     changes: impl ExactSizeIterator<Item = (&'c [u8], Change<'c>)>,
 ) -> Result<(), Answer> {
     for (key, condition) in conditions {
-        // The watch keeps the condition true from its check until the commit.
+        // `WATCH` aborts the commit if the key changes after this check.
         connection.call(&[b"WATCH", key], |_| Some(()))?;
         if !holds(connection, key, condition)? {
             let message = format!("{}: it is not as expected; nothing was done", show::key(key));
@@ -96,9 +97,10 @@ fn queue(connection: &mut RedisConnection, key: &[u8], change: Change<'_>) {
     };
 }
 
-/// Sends the queued commands, and then `EXEC`. Returns the numbers among their replies.
+/// Sends the queued commands, and then `EXEC`. Returns the integers among their replies.
 fn execute(connection: &mut RedisConnection, queued_count: usize) -> Result<Vec<i64>, Answer> {
-    // A server that refuses a long value says why before it closes the connection.
+    // Read the replies even if sending fails: a server that refuses a long value says why before it
+    // closes the connection.
     let sent = connection.send();
     for _ in 0..queued_count {
         if let Some(error) = connection.reply(error_in)? {
@@ -106,7 +108,7 @@ fn execute(connection: &mut RedisConnection, queued_count: usize) -> Result<Vec<
         }
     }
     sent?;
-    // Only from here on can anything take effect.
+    // Nothing takes effect before this point.
     let executed = connection.call(&[b"EXEC"], |reply| match reply {
         Reply::Array(replies) => {
             let numbers: Vec<i64> = replies.iter().filter_map(number).collect();
@@ -129,7 +131,7 @@ fn execute(connection: &mut RedisConnection, queued_count: usize) -> Result<Vec<
     }
 }
 
-/// Returns whether a request that has ended with this error may have been executed.
+/// Returns whether a request that failed with this error may still have been executed.
 pub(crate) fn is_in_doubt(error: &io::Error) -> bool {
     error.kind() != io::ErrorKind::Other || error.to_string().contains("may or may not")
 }

@@ -1,4 +1,5 @@
-//! What `up` says besides: commands to try next, and requests that have no effect on a running cluster.
+//! The extra output of `up`: commands to try next, and the options that have no effect on a running
+//! cluster.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -13,8 +14,9 @@ use super::start::{port_at, port_of};
 use super::{Local, certs, ecs_nodes, say};
 use terminal::show::count;
 
-/// Shows commands to try next with a cluster that runs the programs in `binaries`. They work with the servers' dialect: `kvbench`
-/// speaks only the native one, and only servers with that one tell the address of the ECS.
+/// Shows commands to try next with a cluster that runs the programs in `binaries`. The commands
+/// suit the servers' dialect: `kvbench` speaks only the native one, and only servers in that
+/// dialect report the address of the ECS.
 pub(super) fn show_examples(local: &Local, binaries: &Path) {
     let folder = &local.folder;
     let programs = [Some(binaries.to_owned()), own_folder()];
@@ -56,7 +58,8 @@ fn dialect(flags: &[OsString]) -> Dialect {
     chosen.and_then(|name| name.parse().ok()).unwrap_or_default()
 }
 
-/// Returns a line for each request without effect. Call this before anything is started.
+/// Returns a note for each requested option that will have no effect. Call this before anything is
+/// started.
 pub(super) fn ignored_requests(local: &Local, wish: &Wish) -> Vec<String> {
     let folder = &local.folder;
     let command = |words: &str| local.caller.command(words);
@@ -110,7 +113,7 @@ pub(super) fn ignored_requests(local: &Local, wish: &Wish) -> Vec<String> {
     notes
 }
 
-/// Returns the same for requests about the ECS.
+/// Returns a note for each requested option of the ECS that will have no effect.
 fn ignored_by_ecs(local: &Local, wish: &Wish) -> Vec<String> {
     let (folder, nodes, mut notes) = (&local.folder, local.folder.ecs_nodes(), Vec::new());
     if wish.ecs.is_some_and(|wanted| usize::from(wanted) < nodes.len()) {

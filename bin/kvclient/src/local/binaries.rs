@@ -1,13 +1,14 @@
 //! Finds the programs `ecs` and `kvserver`.
 //!
-//! | command | where, the first that applies |
+//! | command | location; the first row that applies wins |
 //! |---|---|
 //! | any | the folder that `RINGCASK_BINARIES` names |
 //! | `up` and `demo`, called by a checkout's script | the programs that the script builds now |
 //! | others | the folder that the last `up` used |
 //! | any | the folder of this program, or a folder on PATH |
 //!
-//! After a build the new `kvclient` takes over the command, so that an old one never starts new servers.
+//! After a build, the new `kvclient` takes over the command, so that an old `kvclient` never starts
+//! new servers.
 
 use std::env;
 use std::ffi::OsStr;
@@ -20,14 +21,15 @@ use super::caller::{has, own_folder};
 use super::folder::{first_line, write};
 use super::{Failure, Local, Result, refused};
 
-/// Names a folder with the programs to start.
+/// The environment variable that names a folder with the programs to start.
 const GIVEN: &str = "RINGCASK_BINARIES";
 
 /// The programs that a cluster needs.
 const PROGRAMS: [&str; 2] = ["ecs", "kvserver"];
 
-/// Returns the folder of the programs to start, and checks the servers' flags with them. For a new cluster it is saved. If the
-/// programs are built first, the new `kvclient` carries out the command, and this function does not return.
+/// Returns the folder of the programs to start, and checks the servers' flags with its `kvserver`.
+/// Saves the folder's path for a new cluster. If the programs are built first, the new `kvclient`
+/// executes the command, and this function does not return.
 pub(super) fn find(local: &Local, is_new: bool) -> Result<PathBuf> {
     let saved = local.folder.root.join("bin");
     let used_before =
@@ -53,7 +55,8 @@ pub(super) fn find(local: &Local, is_new: bool) -> Result<PathBuf> {
     }
 }
 
-/// Returns the folder of the programs for a command without a local cluster, or why there is none.
+/// Returns the folder of the programs for a command without a local cluster, or the reason why none
+/// was found.
 pub(crate) fn find_installed() -> std::result::Result<PathBuf, String> {
     let found = given().and_then(|given| given.map_or_else(installed, Ok));
     found.map_err(|failure| match failure {
@@ -72,7 +75,7 @@ fn given() -> Result<Option<PathBuf>> {
     }
 }
 
-/// Returns the folder beside this program, or on PATH, that has all programs.
+/// Returns the first folder that holds all programs: this program's own, or one on PATH.
 fn installed() -> Result<PathBuf> {
     let beside = own_folder();
     let path = env::var_os("PATH").unwrap_or_default();
@@ -96,7 +99,7 @@ fn installed() -> Result<PathBuf> {
     })
 }
 
-/// Returns the programs that `folder` does not have.
+/// Returns the programs that `folder` lacks.
 fn missing(folder: &Path) -> Vec<&'static str> {
     PROGRAMS.into_iter().filter(|program| !has(folder, program)).collect()
 }

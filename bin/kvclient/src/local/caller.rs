@@ -6,15 +6,15 @@
 //! | default folder | `ringcask-local` in the current folder | `target/cluster` in the checkout |
 //! | programs | in the same folder as this one, or on PATH | built when needed |
 //!
-//! The script identifies itself with its checkout in `RINGCASK_CHECKOUT`. Commands, paths and programs are shown as the caller can
-//! type them.
+//! The script identifies itself by putting its checkout into `RINGCASK_CHECKOUT`. Messages show
+//! commands, paths and programs in a form that the caller can type.
 
 use std::env;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
 
-/// Names the checkout whose script is the caller.
+/// The environment variable that names the checkout whose script is the caller.
 const CHECKOUT: &str = "RINGCASK_CHECKOUT";
 
 /// The script, as typed in the checkout.
@@ -25,7 +25,7 @@ const SCRIPT: &str = "scripts/cluster.sh";
 pub(super) struct Caller {
     /// The checkout, if its script is the caller.
     pub(super) checkout: Option<PathBuf>,
-    /// The command for this program.
+    /// The command that the caller types to run this program.
     program: String,
     /// The option that suggested commands need, if the folder is not the default one.
     at: String,
@@ -103,13 +103,14 @@ pub(super) fn own_folder() -> Option<PathBuf> {
     env::current_exe().ok()?.parent().map(Path::to_owned)
 }
 
-/// Returns whether `folder` has an executable `program`.
+/// Returns whether `folder` contains an executable `program`.
 pub(super) fn has(folder: &Path, program: &str) -> bool {
     let path = folder.join(program);
     path.is_file() && access(&path, Access::EXEC_OK).is_ok()
 }
 
-/// Returns the command for a program in the first folder that has it: only its name if the shell finds that one.
+/// Returns the command that runs `program` from the first folder that contains it. That is the bare
+/// name if the shell would find the same file.
 pub(super) fn typed(folders: &[Option<PathBuf>], program: &str) -> Option<String> {
     let folder = folders.iter().flatten().find(|folder| has(folder, program))?;
     let path = env::var_os("PATH").unwrap_or_default();

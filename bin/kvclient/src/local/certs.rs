@@ -1,8 +1,9 @@
-//! `certs`: makes certificates for trying TLS. The cluster of a folder that has them uses them.
+//! `certs`: creates certificates for trying TLS. A local cluster uses them if they exist in its
+//! folder.
 //!
 //! | file in `certs/` | for |
 //! |---|---|
-//! | `ca.pem` | everybody: the authority to trust. Its key is thrown away, so it can sign nothing else |
+//! | `ca.pem` | everybody: the CA to trust. Its key is discarded, so it can sign nothing else |
 //! | `server.pem`, `server.key` | servers and the ECS, also when they connect to each other |
 //! | `client.pem`, `client.key` | clients |
 
@@ -34,7 +35,8 @@ pub(super) fn server_flags(folder: &Folder) -> Vec<OsString> {
     all.into_iter().flat_map(|(flag, file)| [flag.into(), certs.join(file).into()]).collect()
 }
 
-/// Returns what encrypts a client's connections. If the files are unusable, the servers say so when they start.
+/// Returns the TLS settings for a client. Returns `None` for unusable files too, which the servers
+/// report when they start.
 pub(super) fn client_tls(folder: &Folder) -> Option<Tls> {
     let certs = folder_of(folder)?;
     let own = Identity { certificate: certs.join("client.pem"), key: certs.join("client.key") };
@@ -92,7 +94,7 @@ fn save(certs: &Path, files: &[(String, String)]) -> io::Result<()> {
     fs::set_permissions(&part.path, Permissions::from_mode(0o755))?;
     for (name, text) in files {
         let mut file = File::create_new(part.path.join(name))?;
-        // Certificates are public, and clients of other users need the authority's.
+        // Certificates are public, and clients that run as other users need the CA's.
         if !name.ends_with(".key") {
             file.set_permissions(Permissions::from_mode(0o644))?;
         }

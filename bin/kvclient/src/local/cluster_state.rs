@@ -18,7 +18,7 @@ pub(super) const COPIES_MAX: Duration = Duration::from_secs(300);
 /// The time between two progress messages.
 const SAY_EVERY: Duration = Duration::from_secs(5);
 
-/// Requests JSON of a type from the ECS of this folder, if it runs.
+/// Sends a request to this folder's ECS, if it runs, and parses the JSON reply.
 pub(super) fn ask<T: DeserializeOwned>(local: &Local, line: &str) -> Option<T> {
     ecs_nodes::request(local, ecs_nodes::list(local)?, line)
 }
@@ -32,7 +32,7 @@ pub(super) fn ecs_absence(local: &Local) -> Option<&'static str> {
     (!is_single && !ecs_nodes::has_majority(local)).then_some("the ECS has no majority")
 }
 
-/// Returns the entry of a server.
+/// Returns a server's entry in the cluster's status.
 pub(super) fn entry<'a>(
     local: &Local,
     status: &'a Status,
@@ -44,8 +44,8 @@ pub(super) fn entry<'a>(
     entries.max_by_key(|server| server.is_seen)
 }
 
-/// Returns whether every slot has its copies, and every running server has its share and is connected. Before that, a new ECS does
-/// not let a server leave. The nodes of the ECS must have joined too.
+/// Returns whether all slots have their copies, every running server is connected and owns its part
+/// of the ring, and all ECS nodes have joined. Until then, a new ECS lets no server leave.
 pub(super) fn is_settled(local: &Local, status: &Status) -> bool {
     let is_running =
         |name: &Name| find(&local.folder, name).is_some_and(|process| !is_paused(process));
@@ -60,7 +60,7 @@ pub(super) fn is_settled(local: &Local, status: &Status) -> bool {
         && local.folder.servers().iter().all(|name| !is_running(name) || has_share(name))
 }
 
-/// Asks for the status until `found` returns something, for at most [`COPIES_MAX`]. Then returns `None`.
+/// Polls the status until `found` returns a value. Returns `None` after [`COPIES_MAX`].
 pub(super) fn until<T>(
     local: &Local,
     mut found: impl FnMut(&Status) -> Option<T>,
@@ -71,14 +71,15 @@ pub(super) fn until<T>(
 /// Waits until every slot has its copies, and reports the progress.
 ///
 /// # Errors
-/// If one of the processes in `started` ends, or the slots take too long.
+/// One of the processes in `started` exits, or copying the slots takes too long.
 pub(super) fn wait(local: &Local, started: &[Name]) -> Result<Status> {
     let mut said_at = Instant::now();
     let mut progress = "the ECS has not answered".to_owned();
     let outcome = local.wait.until(COPIES_MAX, || {
         let status = ask::<Status>(local, "status");
         let is_settled = status.as_ref().is_some_and(|status| is_settled(local, status));
-        // Only now: a process that has ended does not keep the others from being settled.
+        // Check the processes after the status, because the others can look settled even if one has
+        // exited.
         let is_gone = |name: &&Name| find(&local.folder, name).is_none();
         if let Some(ended) = started.iter().find(is_gone) {
             return Some(Err(not_running(local, ended, "has ended")));

@@ -7,7 +7,7 @@ use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, V
 
 use super::folder::{Name, SERVER_COUNT_MAX};
 
-/// Ends the options; flags of kvserver follow.
+/// Ends the options. The flags for `kvserver` follow.
 const END: &str = "--";
 
 /// Start a cluster on this machine, cause the failures that clusters meet, and stop it again. Unix only.
@@ -141,7 +141,7 @@ pub(super) enum DemoKind {
     Elastic,
 }
 
-/// Reads the words behind `local`; `program` is what the help calls it.
+/// Parses the words after `local`. `program` is the name that the help shows.
 pub(super) fn parse(mut words: Vec<OsString>, program: &str) -> Result<Options, clap::Error> {
     let end = words.iter().position(|word| word == END);
     let flags = end.map(|end| words.split_off(end).into_iter().skip(1).collect());
@@ -151,7 +151,7 @@ pub(super) fn parse(mut words: Vec<OsString>, program: &str) -> Result<Options, 
     Ok(Options { flags, ..options })
 }
 
-/// Makes one word of `ecs 2`, unless `ecs` is the value of `--dir`.
+/// Joins `ecs 2` into one word, unless `ecs` is the value of `--dir`.
 fn join_node_name(words: &mut Vec<OsString>) {
     let is_number = |word: &OsString| word.to_str().is_some_and(|word| word.parse::<u8>().is_ok());
     let is_name = |three: &[OsString]| match three {
@@ -165,13 +165,13 @@ fn join_node_name(words: &mut Vec<OsString>) {
     }
 }
 
-/// Reads the number of the ECS's nodes.
+/// Parses the number of ECS nodes.
 fn node_count(text: &str) -> Result<u8, &'static str> {
     let count = text.parse().ok().filter(|count| matches!(count, 1 | 3 | 5));
     count.ok_or("expected 1, 3 or 5: an even number bears no more failures than one less")
 }
 
-/// Reads a name for a certificate.
+/// Parses a host name for a certificate.
 fn host(text: &str) -> Result<String, &'static str> {
     let is_name =
         !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.*".contains(c));
@@ -179,7 +179,7 @@ fn host(text: &str) -> Result<String, &'static str> {
     is_host.then(|| text.to_owned()).ok_or("expected a host name or an IP address, without a port")
 }
 
-/// Reads the number of a server.
+/// Parses the number of a server.
 fn server(text: &str) -> Result<Name, String> {
     match text.parse()? {
         Name::Ecs | Name::Node(_) => Err("this command is for servers".to_owned()),

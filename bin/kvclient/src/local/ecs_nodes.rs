@@ -1,4 +1,4 @@
-//! The processes of the ECS: which of them can answer, and whether they are enough to decide.
+//! The processes of the ECS: which of them can answer, and whether they form a majority.
 
 use std::time::Duration;
 
@@ -14,18 +14,18 @@ use crate::cluster::request_json;
 /// How long the ECS may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
-/// Requests JSON of a type from the nodes in `list`.
+/// Sends a request to the nodes in `list`, and parses the JSON reply.
 pub(super) fn request<T: DeserializeOwned>(local: &Local, list: String, line: &str) -> Option<T> {
     let config = Config { timeout: ANSWER_MAX, ..local.client_config() };
     request_json(&mut Coordinator::new(list, config), line).ok()
 }
 
-/// Returns whether any node runs, even paused.
+/// Returns whether any node's process exists, even if it is paused.
 pub(super) fn is_any_running(local: &Local) -> bool {
     local.folder.ecs_nodes().iter().any(|name| find(&local.folder, name).is_some())
 }
 
-/// Returns the nodes that are worth asking. A single ECS is asked even while it is paused.
+/// Returns the running nodes that are not paused. A single ECS is included even while it is paused.
 pub(super) fn awake(local: &Local) -> Vec<Name> {
     let mut names = local.folder.ecs_nodes();
     names.retain(|name| {
@@ -34,20 +34,20 @@ pub(super) fn awake(local: &Local) -> Vec<Name> {
     names
 }
 
-/// Returns their addresses as a list, if there are any.
+/// Returns the addresses of the awake nodes, separated by commas; `None` if no node is awake.
 pub(super) fn list(local: &Local) -> Option<String> {
     Some(local.folder.list(&awake(local))).filter(|list| !list.is_empty())
 }
 
-/// Returns the entry of a running node. It is asked for its id, because a node that it replaces
-/// has the same address.
+/// Returns a running node's entry in `group`. Asks the node for its id, because a replaced node may
+/// be listed under the same address.
 fn entry<'g>(local: &Local, group: &'g GroupStatus, name: &Name) -> Option<&'g NodeStatus> {
     let own: GroupStatus = request(local, local.folder.address(name)?, "nodes")?;
     group.nodes.iter().find(|node| node.id == own.node)
 }
 
-/// Returns whether the leader hears every node that is awake, and all have the vote that they can
-/// get: learners are promoted only to an odd number of voters.
+/// Returns whether the leader hears every awake node, and every learner that can be promoted has
+/// become a voter. Learners are promoted only up to an odd number of voters.
 pub(super) fn is_settled(local: &Local, group: Option<&GroupStatus>) -> bool {
     let (count, awake) = (local.folder.ecs_nodes().len(), awake(local));
     let must_vote = count % 2 == 1 && awake.len() == count;
@@ -58,7 +58,8 @@ pub(super) fn is_settled(local: &Local, group: Option<&GroupStatus>) -> bool {
     count == 1 || awake.iter().all(is_ready)
 }
 
-/// Returns whether the nodes that are awake are more than half of the voters, or cannot tell.
+/// Returns whether the awake nodes form a majority of the voters. Also returns `true` if none
+/// answers.
 pub(super) fn has_majority(local: &Local) -> bool {
     let ask = |name: &Name| request::<GroupStatus>(local, local.folder.address(name)?, "nodes");
     let views: Vec<_> = awake(local).iter().filter_map(ask).collect();
@@ -68,7 +69,7 @@ pub(super) fn has_majority(local: &Local) -> bool {
     awake.count() * 2 > voters.count()
 }
 
-/// Returns the command that brings back a node which is not awake, and what it does.
+/// Returns advice that names the command to bring back a stopped or paused node.
 pub(super) fn remedy(local: &Local) -> String {
     let (nodes, awake) = (local.folder.ecs_nodes(), awake(local));
     let name = nodes.into_iter().find(|name| !awake.contains(name)).unwrap_or(Name::Ecs);

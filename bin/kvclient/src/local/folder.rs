@@ -27,16 +27,16 @@ use std::str::FromStr;
 
 use super::{Failure, Result};
 
-/// The most servers in a folder. More make no sense on one machine.
+/// Maximum number of servers in a folder. More make no sense on one machine.
 pub(super) const SERVER_COUNT_MAX: u8 = 32;
 
 /// The text before the address in `out`.
 const LISTENING: &str = "listening ";
 
-/// The most nodes of the ECS in a folder: as many as can vote.
+/// Maximum number of ECS nodes in a folder: as many as can vote.
 const NODE_COUNT_MAX: u8 = 5;
 
-/// The folder of the servers that a node of the ECS started, in that node's folder.
+/// The subfolder of an ECS node that holds the servers which that node has started.
 const SPAWNED: &str = "data/spawned";
 
 /// A process of the cluster.
@@ -46,24 +46,24 @@ pub(super) enum Name {
     Server(u8),
     /// A server that the ECS started, by the number of the node and the name of its folder.
     Spawned(u8, String),
-    /// The configuration service, if it is one process.
+    /// The configuration service, if it runs as a single process.
     Ecs,
-    /// One of its several nodes, by its number. Node 1 has the folder of a single ECS.
+    /// One of several ECS nodes, by its number. Node 1 uses the same folder as a single ECS.
     Node(u8),
 }
 
 impl Name {
-    /// Returns whether it is the ECS or one of its nodes.
+    /// Returns whether the process is the ECS or one of its nodes.
     pub(super) fn is_ecs(&self) -> bool {
         matches!(self, Self::Ecs | Self::Node(_))
     }
 
-    /// Returns the name of its program.
+    /// Returns the name of the process's program.
     pub(super) fn program(&self) -> &'static str {
         if self.is_ecs() { "ecs" } else { "kvserver" }
     }
 
-    /// Returns its name in commands.
+    /// Returns the name by which commands refer to the process.
     pub(super) fn word(&self) -> String {
         match self {
             Self::Ecs => "ecs".to_owned(),
@@ -161,7 +161,7 @@ impl Folder {
         names.filter(|name| self.has(name) && !self.is_marked(name, "left")).collect()
     }
 
-    /// Returns how many of them were started on standby.
+    /// Returns how many servers were started on standby.
     pub(super) fn standby_count(&self) -> usize {
         self.servers().iter().filter(|name| self.is_marked(name, "standby")).count()
     }

@@ -11,8 +11,9 @@
 //!                       └──▶ folder                     the files
 //! ```
 //!
-//! All files of a cluster are in one folder ([`folder`]). So a command only needs the folder, the processes whose ids it contains,
-//! and the answers of the ECS. `scripts/cluster.sh` builds the programs and calls this one ([`caller`]).
+//! All files of a cluster live in one folder ([`folder`]). So a command needs only the folder, the
+//! processes whose ids are stored there, and the answers of the ECS. `scripts/cluster.sh` builds
+//! the programs and calls this one ([`caller`]).
 //!
 //! Unix only: it needs signals and process groups.
 //!
@@ -46,13 +47,13 @@ use wait::Wait;
 
 use terminal::exit_status::Status;
 
-/// Contains flags for the ECS.
+/// The environment variable with extra flags for the ECS.
 const ECS_FLAGS: &str = "RINGCASK_ECS_FLAGS";
 
 /// Why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Failure {
-    /// The command line is invalid here.
+    /// The command line is invalid for this cluster.
     Usage(String),
     /// The step was not possible. The message says why, and what to do.
     Refused(String),
@@ -73,7 +74,7 @@ struct Local {
     wait: Wait,
     /// The port of server 1, if given.
     port: Option<u16>,
-    /// The port of server 1 for Redis clients only, if given.
+    /// Server 1's port for Redis clients only, if given.
     redis_port: Option<u16>,
     /// Flags for the servers to start, if given.
     flags: Option<Vec<OsString>>,
@@ -101,7 +102,7 @@ impl Local {
     }
 }
 
-/// Carries out the command in the words after `local`.
+/// Executes the command in the words after `local`.
 pub(crate) fn run(words: Vec<OsString>) -> io::Result<Status> {
     let caller = Caller::of_process();
     let options = match command_line::parse(words, caller.name()) {

@@ -1,4 +1,5 @@
-//! Shows how the cluster stands: the processes as a table, the ring as a line of letters, and for `status` what the ECS says.
+//! Shows the state of the cluster: the processes as a table, the ring as a line of letters, and for
+//! `status` the report of the ECS.
 
 use cluster::coordinator::Status as ClusterStatus;
 
@@ -13,10 +14,11 @@ use crate::cluster::{ClusterArgs, Verb};
 use crate::session::Session;
 use terminal::exit_status::Status;
 
-/// Letters of the line. Each stands for a 64th of the ring.
+/// The number of letters in the ring's line. Each stands for a 64th of the ring.
 const RING_WIDTH: usize = 64;
 
-/// Shows the processes, the ring, and what the ECS says; [`Status::Refused`] if nothing runs.
+/// Shows the processes, the ring, and the report of the ECS. Returns [`Status::Refused`] if nothing
+/// runs.
 pub(super) fn status(local: &Local) -> Result<Status> {
     let folder = &local.folder;
     let is_running = |name: &Name| find(folder, name).is_some();
@@ -42,7 +44,7 @@ pub(super) fn status(local: &Local) -> Result<Status> {
     answer.complaint.map_or(Ok(Status::Done), refused)
 }
 
-/// Has `kvclient cluster` ask the ECS of this folder.
+/// Runs a `kvclient cluster` command against the ECS of this folder.
 pub(super) fn ask_ecs(local: &Local, verb: Verb) -> Result<Answer> {
     let ecs = ecs_nodes::list(local);
     if ecs.is_none() {
@@ -92,7 +94,8 @@ fn row(local: &Local, name: &Name, status: Option<&ClusterStatus>) -> Vec<String
     row
 }
 
-/// Shows whose each part of the ring is: `a` is server 1, `b` server 2 and so on; `1` is the first server that the ECS started.
+/// Shows the owner of each part of the ring: `a` is server 1, `b` server 2 and so on; `1` is the
+/// first server that the ECS started.
 fn show_ring(local: &Local, names: &[Name], ring: &Ring) {
     let letter = |name: &Name| match name {
         Name::Server(number) => ('a'..='z').chain('A'..='Z').nth(usize::from(*number) - 1),

@@ -1,7 +1,7 @@
-//! The processes of a folder: which run, and signals for them.
+//! Finds the running processes of a folder, and sends them signals.
 //!
-//! A saved process id is used only if that process runs the right program with this folder. So ids from before a reboot do no harm,
-//! and no other process ever gets a signal.
+//! A saved process id is used only if that process runs the right program with this folder. So ids
+//! from before a reboot do no harm, and no other process ever gets a signal.
 
 use std::fs::{self, File, TryLockError};
 use std::os::unix::ffi::OsStrExt as _;
@@ -19,7 +19,7 @@ use super::{Local, Result, refused, say};
 /// How long a process may take to stop.
 const END_MAX: Duration = Duration::from_secs(120);
 
-/// Linux's flag of a thread that has begun to exit.
+/// Linux's flag for a thread that has begun to exit.
 const PF_EXITING: u64 = 4;
 
 /// Returns the process id of `name`, if it runs.
@@ -29,13 +29,13 @@ pub(super) fn find(folder: &Folder, name: &Name) -> Option<Pid> {
 }
 
 fn saved_pid(folder: &Folder, name: &Name) -> Option<Pid> {
-    // A number below one would mean a group of processes.
+    // A number below one would address a process group.
     let written = first_line(&folder.home(name).join("pid"))?.parse().ok();
     written.filter(|pid: &i32| *pid > 0).and_then(Pid::from_raw)
 }
 
-/// Returns whether `/proc/PID/stat` is that of a process whose threads are still ending. It has no
-/// command line any more, but it holds its ports and locks.
+/// Returns whether `stat`, the text of `/proc/PID/stat`, shows a process whose threads are still
+/// exiting. Such a process has lost its command line, but still holds its ports and locks.
 fn is_exiting(stat: &str) -> bool {
     let Some((_, fields)) = stat.rsplit_once(") ") else { return false };
     let number = |index| fields.split(' ').nth(index)?.parse::<u64>().ok();
@@ -106,7 +106,7 @@ pub(super) fn wait_ended(local: &Local, name: &Name) -> Result<()> {
     remove(&folder.home(name).join("pid"))
 }
 
-/// Stops processes cleanly, even paused ones, all at once. Returns those that ran.
+/// Stops processes cleanly and in parallel, even paused ones. Returns those that were running.
 pub(super) fn end(local: &Local, names: &[Name]) -> Result<Vec<Name>> {
     let mut ended = Vec::new();
     for name in names {
@@ -119,8 +119,8 @@ pub(super) fn end(local: &Local, names: &[Name]) -> Result<Vec<Name>> {
     Ok(ended)
 }
 
-/// Waits until no other command starts or stops processes of the folder. The lock ends when the file is dropped, or with this
-/// process.
+/// Locks the folder, after waiting for any other command that starts or stops its processes. The
+/// lock is released when the file is dropped or this process exits.
 pub(super) fn lock(local: &Local) -> Result<File> {
     let path = local.folder.root.join("turn");
     let file = File::options().create(true).append(true).open(&path);

@@ -2,15 +2,17 @@
 //!
 //! | given | port |
 //! |---|---|
-//! | `--port P` | P + its place, even if the port is taken: the process then reports the error |
+//! | `--port P` | P + the process's offset, even if the port is taken: the process then reports the error |
 //! | `--port 0` | its last port if that is free, otherwise any |
 //! | nothing | its last port, or the one that follows from the last `up`, if that is free; otherwise any |
 //!
-//! Server 1 has place 0, server 2 place 1 and so on. The ECS has the place before them, and its further
-//! nodes the places before that. A node of several always keeps its last port, because the others look for it there.
+//! Server 1 gets offset 0, server 2 offset 1, and so on. The ECS gets offset -1, and its further
+//! nodes count down from there. A node of a multi-node ECS always keeps its last port, because the
+//! other nodes look for it there.
 //!
-//! If a process does not begin to listen, or its start is interrupted, it is stopped, and only its log remains. Its flags are saved
-//! only when it runs with them, so that invalid flags are not used for the next start.
+//! If a process fails to listen, or its start is interrupted, the process is stopped, and only its
+//! log remains. Flags are saved only once the process runs with them, so that invalid flags are not
+//! used for the next start.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -75,7 +77,7 @@ fn start_ecs(local: &Local, binaries: &Path, name: &Name) -> Result<String> {
     Ok(address)
 }
 
-/// Returns the flags of the ECS for one node: the ports for HTTP are raised by its place.
+/// Returns the ECS flags for one node. The HTTP ports are raised by the node's number minus one.
 fn with_own_ports<'w>(words: impl Iterator<Item = &'w str>, name: &Name) -> Vec<OsString> {
     let place = if let Name::Node(number) = name { u16::from(*number) - 1 } else { 0 };
     let is_port = |flag: &str| matches!(flag, "--page-port" | "--metrics-port");
@@ -93,7 +95,8 @@ fn with_own_ports<'w>(words: impl Iterator<Item = &'w str>, name: &Name) -> Vec<
 }
 
 /// Returns the flags with which a node joins the others. Only the first node founds a cluster, and
-/// only while no other has data: so a node whose data was deleted replaces its former self.
+/// only while no other node holds data. So a node whose data was deleted joins as a replacement for
+/// itself.
 fn join_flags(local: &Local, name: &Name) -> Result<Vec<OsString>> {
     let folder = &local.folder;
     let mut others = folder.ecs_nodes();
@@ -110,13 +113,13 @@ fn join_flags(local: &Local, name: &Name) -> Result<Vec<OsString>> {
     }
 }
 
-/// Returns `text` as one word of `--spawn-command`: in quotation marks.
+/// Quotes `text` as one word of `--spawn-command`.
 pub(super) fn spawn_word(text: &OsStr) -> Vec<u8> {
     let mark: &[u8] = if text.as_bytes().contains(&b'\'') { b"\"" } else { b"'" };
     [mark, text.as_bytes(), mark].concat()
 }
 
-/// Restarts running servers, because they keep the old address of the ECS.
+/// Restarts the running servers after the ECS has moved, because they still use its old address.
 fn follow(local: &Local, binaries: &Path, before: &str, address: &str) -> Result<()> {
     say(&format!(
         "{before} is taken, so the ECS is at {address} now, and running servers are restarted"
@@ -153,7 +156,7 @@ fn start_server(local: &Local, binaries: &Path, name: &Name) -> Result<String> {
     Ok(address)
 }
 
-/// Starts a program with `flags` and those that all processes have, and waits until it listens.
+/// Starts a program with `flags` and the flags common to all processes, and waits until it listens.
 fn launch(local: &Local, binaries: &Path, name: &Name, flags: Vec<OsString>) -> Result<String> {
     let folder = &local.folder;
     let before = folder.address(name);
@@ -171,16 +174,17 @@ fn launch(local: &Local, binaries: &Path, name: &Name, flags: Vec<OsString>) -> 
     let started = write(&pid, format!("{}\n", child.id()))
         .and_then(|()| wait_listening(local, name, &mut child));
     if started.is_err() {
-        // It may have ended already.
+        // The process may have exited already.
         child.kill().and_then(|()| child.wait()).map(drop).unwrap_or_default();
         remove(&pid)?;
-        // Clients still know its last address.
+        // Restore the last address, which clients still know.
         before.map_or(Ok(()), |before| folder.set_address(name, &before))?;
     }
     started
 }
 
-/// Returns the port for `name`; 0 lets the system choose. `asked` was given now, and `of_up` to the last `up`.
+/// Returns the port for `name`; 0 lets the system choose. `asked` is this command's `--port`, and
+/// `of_up` is that of the last `up`.
 fn choose_port(
     name: &Name,
     asked: Option<u16>,
@@ -200,7 +204,7 @@ fn choose_port(
     Ok(before.or_else(usual).filter(|port| is_free(*port)).unwrap_or_default())
 }
 
-/// Returns the port of `name` if server 1 has the port `first`.
+/// Returns the port of `name` if server 1 uses the port `first`.
 pub(super) fn port_at(first: u16, name: &Name) -> Option<u16> {
     match name {
         Name::Server(number) => first.checked_add(u16::from(*number) - 1),
@@ -243,7 +247,8 @@ fn wait_listening(local: &Local, name: &Name, child: &mut Child) -> Result<Strin
     }
 }
 
-/// Shows the end of the log of a process that should run. Returns the failure; `what` says what happened.
+/// Shows the last log lines of a process that should be running, and returns the failure. `what`
+/// says what happened.
 pub(super) fn not_running(local: &Local, name: &Name, what: &str) -> Failure {
     let log = local.folder.log(name);
     let text = fs::read(&log).unwrap_or_default();

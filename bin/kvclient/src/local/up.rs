@@ -1,7 +1,8 @@
-//! `up`: starts what does not run of a cluster, and waits until every slot has its copies.
+//! `up`: starts the processes of a cluster that are not running, and waits until every slot has its
+//! copies.
 //!
-//! If a process does not start, or a signal arrives, all started processes are stopped again. If only the copies take too long, the
-//! cluster keeps running.
+//! If a process fails to start, or a signal arrives, all newly started processes are stopped again.
+//! If only the copying takes too long, the cluster keeps running.
 
 use std::ffi::OsString;
 use std::fs;
@@ -21,7 +22,7 @@ use super::{
 use terminal::exit_status::Status;
 use terminal::show::count;
 
-/// How many servers a new cluster has by default: one for each copy.
+/// The default number of servers in a new cluster: one for each copy.
 const SERVER_COUNT_USUAL: usize = 3;
 
 /// The flags for `--elastic`: limits that a laptop can reach, and a cool-down of seconds.
@@ -69,7 +70,7 @@ pub(super) fn run(local: &Local, wish: &Wish) -> Result<Status> {
     Ok(Status::Done)
 }
 
-/// Shows where the page is. Only the leader's shows the servers.
+/// Shows the addresses of the status pages. Only the leader's page shows the servers.
 fn show_pages(local: &Local, group: Option<&GroupStatus>) {
     let (folder, leader) = (&local.folder, group.and_then(|group| group.leader.clone()));
     let mut nodes = folder.ecs_nodes();
@@ -83,7 +84,7 @@ fn show_pages(local: &Local, group: Option<&GroupStatus>) {
     }
 }
 
-/// Returns the address of the page that an ECS with this log shows.
+/// Finds the address of an ECS's status page in its log.
 fn page(log: &Path) -> Option<String> {
     let text = fs::read(log).ok()?;
     let text = String::from_utf8_lossy(&text);
@@ -91,8 +92,8 @@ fn page(log: &Path) -> Option<String> {
     addresses.next().map(|(_, address)| address.to_owned())
 }
 
-/// Returns how many servers there should be, including those on standby, in a folder that has `all_count`, of them `standby_count`
-/// on standby.
+/// Returns how many servers the cluster should have, including those on standby. The folder now
+/// holds `all_count` servers, `standby_count` of them on standby.
 fn count_all(wish: &Wish, all_count: usize, standby_count: usize) -> Result<usize> {
     // Without a number, the cluster keeps its servers.
     let on_ring = Some(all_count.saturating_sub(standby_count)).filter(|count| *count > 0);
@@ -121,7 +122,7 @@ pub(super) fn start_all(
     make_servers(local, wish)?;
     let servers = folder.servers();
     start_missing(local, binaries, &servers, started)?;
-    // Servers that are added later get the same.
+    // Save the ports and flags for servers that are added later.
     if let Some(port) = local.port {
         write(&folder.root.join("port"), format!("{port}\n"))?;
     }
@@ -191,7 +192,7 @@ fn make_servers(local: &Local, wish: &Wish) -> Result<()> {
     Ok(())
 }
 
-/// Stops what this command started, if the cluster is incomplete.
+/// Stops the processes that this command started, unless the only failure was slow copying.
 fn take_back(local: &Local, failure: &Failure, started: &[Name]) {
     if matches!(failure, Failure::Late(_)) || started.is_empty() {
         return;
@@ -200,7 +201,8 @@ fn take_back(local: &Local, failure: &Failure, started: &[Name]) {
     local.wait.interrupt.clear();
     let ended = lock(local).and_then(|_lock| {
         end(local, started)?;
-        // Without their ECS nothing would restart these servers.
+        // Also stop the servers that the ECS has spawned, because nothing would restart them
+        // without it.
         let is_ecs_new = !ecs_nodes::is_any_running(local) && started.iter().any(Name::is_ecs);
         let spawned = if is_ecs_new { local.running_spawned() } else { Vec::new() };
         end(local, &spawned)

@@ -1,4 +1,4 @@
-//! The commands about single processes, and `down`.
+//! The commands for single processes, and `down`.
 
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
@@ -18,7 +18,8 @@ use crate::cluster::Verb;
 /// The number of lines that `logs` shows, for all logs together.
 const LOG_LINE_COUNT: usize = 60;
 
-/// Checks that a process was ever started in this folder. Returns the name that it has there.
+/// Checks that a process was ever started in this folder. Returns the folder's name for that
+/// process.
 fn check_known(local: &Local, name: &Name) -> Result<Name> {
     let is_single = local.folder.ecs_nodes() == [Name::Ecs];
     match name {
@@ -96,7 +97,8 @@ pub(super) fn add(local: &Local) -> Result<()> {
     let lock = lock(local)?;
     let name = take_in(folder)?;
     let address = start(local, &binaries, &name).inspect_err(|_| {
-        // So that `up` does not count it, and the next `add` tries it again.
+        // Mark the server as left, so that `up` does not count it, and the next `add` tries it
+        // again.
         drop(write(&folder.home(&name).join("left"), ""));
     })?;
     drop(lock);
@@ -106,7 +108,8 @@ pub(super) fn add(local: &Local) -> Result<()> {
     Ok(())
 }
 
-/// Gives the next server a folder. A new one gets the flags of the last `up`, or if that had none, those of server 1.
+/// Prepares a folder for the next server. A new server gets the flags of the last `up`, or else
+/// those of server 1.
 pub(super) fn take_in(folder: &Folder) -> Result<Name> {
     let full = || Failure::Refused(format!("there are {SERVER_COUNT_MAX} servers already"));
     let name = folder.next_server().ok_or_else(full)?;
@@ -125,7 +128,7 @@ pub(super) fn take_in(folder: &Folder) -> Result<Name> {
     Ok(name)
 }
 
-/// Has a server hand everything over, leave the ring, and end.
+/// Makes a server hand over its slots, leave the ring, and exit.
 pub(super) fn remove(local: &Local, name: &Name) -> Result<()> {
     let folder = &local.folder;
     check_known(local, name)?;
@@ -201,7 +204,8 @@ pub(super) fn stop(local: &Local) -> Result<usize> {
     }
     let _lock = lock(local)?;
     let end_ecs = || end(local, &nodes);
-    // The ECS stops last, so that the servers do not miss it, but first if it would start servers again.
+    // Stop the ECS last, so that the servers do not lose it while they stop. But stop it first if
+    // it would restart servers.
     let is_spawning = local.folder.is_marked(&Name::Ecs, "spawn");
     let first = if is_spawning { end_ecs()? } else { Vec::new() };
     let servers = end(local, &local.all_servers())?;

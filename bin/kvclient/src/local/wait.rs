@@ -1,9 +1,9 @@
-//! Waits that a signal can end.
+//! Waits that a signal can interrupt.
 //!
 //! | signal | effect |
 //! |---|---|
-//! | the first SIGINT, SIGTERM or SIGHUP | stop waiting, clean up, and end by that signal |
-//! | a second one during the cleaning up | end at once |
+//! | the first SIGINT, SIGTERM or SIGHUP | stop waiting, clean up, and terminate by that signal |
+//! | a second one during the cleanup | terminate at once |
 //! | a signal that was ignored when this process started, as with `nohup` | none |
 
 use std::io;
@@ -21,7 +21,7 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The signals that end a wait early.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wait {
-    /// Raised by the first signal. When it is cleared, waits are allowed again, for cleaning up.
+    /// Raised by the first signal. Clearing the flag allows waits again, for the cleanup.
     pub(super) interrupt: Interrupt,
     signals: Signals,
 }
@@ -33,7 +33,7 @@ impl Wait {
         Ok(Self { signals: Signals::take_for_good(interrupt.clone())?, interrupt })
     }
 
-    /// Ends this process by the signal that arrived.
+    /// Terminates this process by the signal that arrived.
     pub(super) fn end_by_signal(&self) -> io::Result<()> {
         self.signals.end_by_signal()
     }
@@ -53,7 +53,7 @@ impl Wait {
         }
     }
 
-    /// Calls `found` until it returns something, for at most `time`. Then returns `None`.
+    /// Polls `found` until it returns a value. Returns `None` after `time`.
     pub(super) fn until<T>(
         &self,
         time: Duration,

@@ -1,8 +1,10 @@
-//! Commands of the prompt and of pipes: parses one typed line into one [`Command`], and carries it out.
+//! Commands of the prompt and of pipes: parses one typed line into one [`Command`], and executes
+//! it.
 //!
-//! A line is a verb, in upper or lower case, and its words (see [`words`](terminal::words)). `put` without a value deletes the key, as
-//! in similar stores. For an empty value type `put k ""`, or `put k` with a space at its end. Blank lines and lines that begin with
-//! `#` are ignored.
+//! A line consists of a command name, in upper or lower case, and its words (see
+//! [`words`](terminal::words)). `put` without a value deletes the key, as in similar stores. For an
+//! empty value type `put k ""`, or `put k` with a trailing space. Blank lines and lines that begin
+//! with `#` are ignored.
 
 use std::borrow::Cow;
 use std::ffi::OsString;
@@ -51,8 +53,8 @@ pub(crate) enum Command<'l> {
 }
 
 impl Command<'_> {
-    /// Returns whether the command can run inside an application. No other may, because it would
-    /// use the keys of plain clients.
+    /// Returns whether the command can run inside an application. Other commands are refused there,
+    /// because they would use the shared databases.
     pub(crate) fn takes_application(&self) -> bool {
         match self {
             Self::Ask(ask) => ask.takes_application(),
@@ -63,7 +65,7 @@ impl Command<'_> {
         }
     }
 
-    /// Carries out the command.
+    /// Executes the command.
     pub(crate) fn answer(self, session: &mut Session) -> Answer {
         if let Err(answer) = session.admit(self.takes_application()) {
             return answer;
@@ -108,12 +110,12 @@ pub(crate) fn parse(line: &[u8]) -> Result<Option<Command<'_>>, String> {
     }
     let verb_len = text.iter().position(|&byte| byte == b' ').unwrap_or(text.len());
     let (verb, rest) = text.split_at_checked(verb_len).unwrap_or((text, &[]));
-    // The text after the verb and one space, or `None` if the line ends with the verb.
+    // The text after the name and one space, or `None` if the line ends with the name.
     let words = Words { line, topic: topic(verb)?, rest: rest.strip_prefix(b" ") };
     words.command().map(Some)
 }
 
-/// Returns the command with this name, or the message that there is none.
+/// Returns the command with this name, or the error message for an unknown command.
 fn topic(name: &[u8]) -> Result<&'static Topic, String> {
     help::topic(name).or_else(|| foreign_commands::understood(name)).ok_or_else(|| {
         let name = text(name).escape_debug().to_string();
@@ -122,7 +124,7 @@ fn topic(name: &[u8]) -> Result<&'static Topic, String> {
     })
 }
 
-/// The words after a verb.
+/// The words after a command's name.
 struct Words<'l> {
     line: &'l [u8],
     topic: &'static Topic,
@@ -165,7 +167,7 @@ impl<'l> Words<'l> {
         if self.is_at_end() { Ok(command) } else { Err(self.usage()) }
     }
 
-    /// Returns the message that the command does not accept its words.
+    /// Returns the error message for wrong arguments.
     fn usage(&self) -> String {
         format!("usage: {}; `help {}` explains it", self.topic.usage, self.topic.name)
     }

@@ -13,10 +13,10 @@ use transfer::keys::entry::End;
 use transfer::keys::piece::{Part, Row, shown_key};
 use transfer::keys::walk::Walk;
 
-/// The most elements that the prompt and a pipe show.
+/// Maximum number of elements that the prompt and a pipe show.
 const SHOWN_COUNT_MAX: usize = 1000;
 
-/// Writes all lines of a key as they arrive. Returns the answer if that fails.
+/// Writes all lines of a key as they arrive. Returns an answer only on failure.
 pub(crate) fn write(
     session: &mut Session,
     database: u8,
@@ -47,7 +47,7 @@ pub(crate) fn answer(session: &mut Session, database: u8, key: &[u8]) -> Result<
 }
 
 fn failed(error: &io::Error) -> Answer {
-    // As for `get`, a missing key is a result.
+    // As with `get`, a missing key is a result and not an error.
     let is_error = error.kind() != io::ErrorKind::NotFound;
     Answer { is_error, ..Answer::failed(Status::Refused, error.to_string()) }
 }
@@ -98,7 +98,7 @@ fn read(
     }
 }
 
-/// Returns the line of an element. The words about a stream's groups and its last id get their names.
+/// Formats an element as a line. Labels each value that describes a stream's groups or its last id.
 fn line_of(part: Part, row: &Row) -> String {
     let words = row.iter().map(|word| show::key(word));
     match (part, row.as_slice()) {

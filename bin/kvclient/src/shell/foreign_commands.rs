@@ -1,11 +1,12 @@
 //! Commands that people type out of habit from other programs.
 //!
-//! Words for leaving and for help are accepted. Other programs' commands are not carried out, because their words may mean
-//! something else (`set k v ex 10`). Instead, the answer names the right command.
+//! Other programs' words for quitting and for help are accepted. Their other commands are not
+//! executed, because the arguments may mean something else (`set k v ex 10`). Instead, the answer
+//! names the right command.
 
 use crate::shell::help::{self, Topic};
 
-/// Words for leaving.
+/// Words for quitting.
 const QUIT: &[&str] =
     &["exit", "q", r"\q", r"\quit", ".quit", ".exit", ":q", ":q!", ":wq", ":x", "bye", "logout"];
 
@@ -13,7 +14,7 @@ const QUIT: &[&str] =
 const HELP: &[&str] =
     &["?", r"\?", r"\h", "h", r"\help", ".help", ":help", "-h", "--help", "/?", "man", "commands"];
 
-/// Commands of other programs, with ours.
+/// Commands of other programs, each group with a hint at our equivalent.
 const ELSEWHERE: &[(&[&str], &str)] = &[
     (
         &["set", "insert", "store", "add", "update", "upsert", "write", "save"],
@@ -53,7 +54,7 @@ const ELSEWHERE: &[(&[&str], &str)] = &[
     (&["history"], "arrow up and Ctrl-R bring back earlier lines"),
 ];
 
-/// Returns the command that a habit means, if this is certain.
+/// Returns our command for another program's word, if the meaning is certain.
 pub(crate) fn understood(verb: &[u8]) -> Option<&'static Topic> {
     let text = std::str::from_utf8(verb).ok()?;
     let text = text.trim_end_matches(';').trim_end_matches("()");

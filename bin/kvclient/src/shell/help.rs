@@ -3,11 +3,11 @@
 /// A command, for `help` and completion.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Topic {
-    /// The verb.
+    /// The command's name.
     pub(crate) name: &'static str,
-    /// The verb with its arguments.
+    /// The command's name with its arguments.
     pub(crate) usage: &'static str,
-    /// What it does, in a few words.
+    /// What the command does, in a few words.
     summary: &'static str,
     /// The details.
     detail: &'static str,
@@ -215,10 +215,11 @@ The names ALL and FATAL are accepted too. The default is warn.",
     },
 ];
 
-/// The commands that the list names in the line of another, so that it fits a screen.
+/// The commands that the overview mentions only in another command's line, so that the overview
+/// fits on a screen.
 const WITHOUT_LINE: [&str; 4] = ["expect", "commit", "rollback", "disconnect"];
 
-/// Returns the topic of a verb, in any case.
+/// Returns the topic of a command name, ignoring case.
 pub(crate) fn topic(verb: &[u8]) -> Option<&'static Topic> {
     TOPICS.iter().find(|topic| topic.name.as_bytes().eq_ignore_ascii_case(verb))
 }

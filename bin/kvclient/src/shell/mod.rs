@@ -2,7 +2,8 @@
 //!
 //! **Owns** the prompt's history, and the commands of an open transaction.
 //!
-//! **May call** `cluster/`, `data/`, `inside/` and `transfer/` for their commands, and the session for the others.
+//! **May call** `cluster/`, `data/`, `inside/` and the crate `transfer` for their commands, and the
+//! session for the others.
 
 pub(crate) mod command;
 pub(crate) mod contents;

@@ -1,8 +1,9 @@
 //! Commands from a pipe: one per line, each answered with one line, without prompt or colours.
 //!
-//! If a person would see a table, a program gets the line that the server sent. Only `help` has several lines. Errors are answers
-//! too, and begin with `error: `. Each answer is written before the next command is read, so that a program at both ends of the
-//! pipes can hold a conversation.
+//! Where a person would see a table, a program gets the line that the server sent. Only `help`
+//! answers with several lines. Errors are answers too, and begin with `error: `. Each answer is
+//! written before the next command is read, so that a program at both ends of the pipes can hold a
+//! conversation.
 
 use std::io::{self, BufReader, Read, Write};
 

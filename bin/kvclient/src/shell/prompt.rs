@@ -4,13 +4,14 @@
 //! |---|---|
 //! | Tab | completes a command, and the words of `help`, `logLevel` and `cluster` |
 //! | arrow up, Ctrl-R | bring back earlier lines |
-//! | Ctrl-C | drops the line being typed, or gives up the waiting request and any lines pasted after it |
-//! | Ctrl-D | leaves |
+//! | Ctrl-C | drops the line being typed, or cancels the waiting request and any lines pasted after it |
+//! | Ctrl-D | quits |
 //!
 //! Several pasted lines are run one after the other. Lines that are typed while a command runs wait for their turn.
 //!
-//! The history is kept in `$XDG_STATE_HOME/ringcask/history`, by default `~/.local/state/ringcask/history`. It has at most
-//! [`HISTORY_COUNT_MAX`] lines, and only its owner can read it. If it cannot be read or written, the prompt works without it.
+//! The history is kept in `$XDG_STATE_HOME/ringcask/history`, by default
+//! `~/.local/state/ringcask/history`. The file holds at most [`HISTORY_COUNT_MAX`] lines, and only
+//! its owner can read it. If it cannot be read or written, the prompt works without a history.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal as _, Write as _};
@@ -89,7 +90,7 @@ pub(crate) fn run(mut session: Session, signals: &Signals) -> io::Result<Status>
     }
 }
 
-/// Ends the prompt, and says so if that drops a transaction.
+/// Ends the prompt, and warns if that drops an open transaction.
 fn leave(session: &mut Session, is_colored: bool) -> io::Result<Status> {
     transaction::abandon(session).iter().try_for_each(|answer| show(answer, is_colored))?;
     Ok(Status::Done)
@@ -167,7 +168,7 @@ fn remember(editor: &mut Editor<LineHelper, FileHistory>, path: Option<&PathBuf>
     }
     let Some(path) = path else { return };
     if let Some(folder) = path.parent() {
-        // If this fails, so does the next line, which is allowed to.
+        // Ignore a failure: the append below then fails too, which is harmless.
         drop(std::fs::create_dir_all(folder));
     }
     drop(editor.append_history(path));
@@ -184,7 +185,8 @@ fn history_path() -> Option<PathBuf> {
 
 /// Completes and hints at commands.
 struct LineHelper {
-    /// Only their colour tells hints from typed text, so there are none without colours.
+    /// Whether hints are shown. They need colours, because only colour distinguishes them from
+    /// typed text.
     has_hints: bool,
 }
 
@@ -217,7 +219,7 @@ fn complete(typed: &str) -> (usize, Vec<String>) {
     };
     let is_match =
         |name: &&str| name.get(..word.len()).is_some_and(|head| head.eq_ignore_ascii_case(word));
-    // A command is completed with a space after it, unless it has no arguments.
+    // Complete a command with a trailing space, unless it takes no arguments.
     let finished = |name: &str| {
         let takes_words = before.trim().is_empty()
             && help::topic(name.as_bytes()).is_some_and(|topic| topic.usage != topic.name);
@@ -247,7 +249,7 @@ impl Hinter for LineHelper {
     }
 }
 
-/// Returns the arguments of a verb, after the verb and a space have been typed.
+/// Returns the arguments of a command, after its name and a space have been typed.
 fn hint(line: &str) -> Option<&'static str> {
     let verb = line.trim_start().strip_suffix(' ')?;
     help::topic(verb.as_bytes())?.usage.split_once(' ').map(|(_, words)| words)

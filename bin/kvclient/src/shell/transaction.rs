@@ -1,10 +1,11 @@
 //! `begin` … `commit` at the prompt and in pipes.
 //!
-//! Changes are queued here, and `commit` sends them as one transaction. A `get` adds the condition that
-//! its key stays as it was read. After any error the transaction has *failed*: it takes no more
+//! Changes are queued here, and `commit` sends them as one transaction. A `get` adds the condition
+//! that its key stays unchanged. After any error the transaction has *failed*: it accepts no more
 //! lines, and `commit` sends nothing. So a script with one bad line changes nothing.
 //!
-//! Redis's protocol has no versions. So inside an application, `get` expects the value that it read.
+//! Redis's protocol knows no versions. So inside an application, the condition of a `get` compares
+//! the value instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,19 +21,19 @@ use terminal::exit_status::Status;
 use terminal::show;
 use transfer::connections::server_info;
 
-/// Most bytes that are queued: about as many as the line to a server may have by default.
+/// Maximum number of queued bytes: about a server's default limit for one request line.
 const QUEUED_LEN_MAX: usize = 64 << 20;
 
 /// A command for transactions only.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Verb {
-    /// Open one.
+    /// Open a transaction.
     Begin,
     /// Add a condition on this key.
     Expect(Vec<u8>, Expected),
-    /// Send it.
+    /// Send the transaction.
     Commit,
-    /// Drop it.
+    /// Drop the transaction.
     Rollback,
 }
 
@@ -78,7 +79,7 @@ impl Verb {
     }
 }
 
-/// Answers a request, as a part of the open transaction if there is one.
+/// Answers a request, as part of the open transaction, if any.
 pub(crate) fn ask(ask: Ask<'_>, session: &mut Session) -> Answer {
     let Some(mut open) = session.transaction.take() else { return ask.answer(session) };
     let answer = match ask {
@@ -91,9 +92,10 @@ pub(crate) fn ask(ask: Ask<'_>, session: &mut Session) -> Answer {
     answer.unwrap_or_else(|answer| answer)
 }
 
-/// Lets the open transaction fail if `line` was answered with an error.
+/// Marks the open transaction as failed if `line` was answered with an error.
 pub(crate) fn note(line: &[u8], answer: &Answer, session: &mut Session) {
-    // The lines after `begin;` or `begin work` are meant to be a transaction, and must not run one by one.
+    // The lines after a mistyped `begin;` or `begin work` are meant as a transaction, and must not
+    // run one by one.
     let start = line.trim_ascii_start().get(..b"begin".len());
     let is_meant = start.is_some_and(|start| start.eq_ignore_ascii_case(b"begin"));
     if answer.is_error && (is_meant || session.transaction.is_some()) {
@@ -111,7 +113,7 @@ fn refused(message: impl Into<String>) -> Answer {
 }
 
 impl Open {
-    /// Checks that it takes another clause with this many bytes.
+    /// Checks that the transaction accepts another clause of `len` bytes.
     fn admit(&mut self, len: usize) -> Result<(), Answer> {
         self.len += len;
         if self.has_failed {
@@ -139,7 +141,7 @@ impl Open {
         Ok(answer)
     }
 
-    /// Shows a key's queued value, or reads it and expects it to stay.
+    /// Shows a key's queued value, or reads the key and adds the condition that it stays unchanged.
     fn get(&mut self, session: &mut Session, key: &[u8]) -> Result<Answer, Answer> {
         self.admit(key.len())?;
         let value = match self.changes.get(key) {

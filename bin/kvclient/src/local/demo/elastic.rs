@@ -1,4 +1,5 @@
-//! The demonstration of growing and shrinking: large values are written and deleted again, and the number of servers follows.
+//! The demonstration of elastic scaling: writes large values and deletes them again, while the
+//! number of servers follows the data.
 
 use std::fs;
 use std::path::Path;
@@ -19,14 +20,14 @@ use super::tell;
 const VALUE_COUNT: usize = 480;
 const VALUE_LEN: usize = 49_152;
 
-/// When servers join and leave.
+/// The thresholds at which servers join and leave.
 const ECS_FLAGS: &str =
     "--elastic on --scale-up-bytes 10485760 --scale-down-bytes 5242880 --cool-down-s 3";
 
 /// Few slots, so that each step takes only seconds.
 const SLOTS: &str = "--slots 256";
 
-/// The stored bytes for each cell of a bar, and the most cells of a bar.
+/// The stored bytes that one cell of a bar stands for, and the maximum number of cells.
 const CELL_LEN: u64 = 512 * 1024;
 const CELL_COUNT_MAX: u64 = 60;
 

@@ -1,4 +1,5 @@
-//! Clients for the demonstrations: one writes during the events, and one reads everything back.
+//! Clients for the demonstrations: one writes while the cluster changes, and one reads everything
+//! back.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -16,7 +17,8 @@ pub(super) fn client(local: &Local) -> Client {
     Client::new(local.folder.addresses(), local.client_config())
 }
 
-/// Does `work` while a client writes `live-0`, `live-1` and so on. Returns how many keys were written.
+/// Runs `work` while a client writes `live-0`, `live-1` and so on. Returns how many keys were
+/// written.
 pub(super) fn while_writing(local: &Local, work: impl FnOnce() -> Result<()>) -> Result<usize> {
     let (mut client, has_ended) = (client(local), AtomicBool::new(false));
     let (mut count, mut failed, mut longest) = (0, 0, Duration::ZERO);
@@ -47,7 +49,7 @@ pub(super) fn put(client: &mut Client, prefix: &str, number: usize) -> bool {
     client.put(key.as_bytes(), value.as_bytes()).is_done()
 }
 
-/// Reads `count` keys back. Fails unless all have the values that were written.
+/// Reads `count` keys back. Fails unless all hold the values that were written.
 pub(super) fn read_back(local: &Local, prefix: &str, count: usize) -> Result<()> {
     let mut client = client(local);
     let mut is_right = |number: &usize| {

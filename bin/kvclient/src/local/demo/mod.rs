@@ -20,7 +20,7 @@ use super::folder::{Name, SERVER_COUNT_MAX, cannot, make, remove, write};
 use super::{Local, Result, binaries, cluster_state, picture, process, refused, say, up, verbs};
 use load::{client, put, read_back, while_writing};
 
-/// The contents of a demonstration's folder, except the folders of servers.
+/// The entries of a demonstration's folder, apart from the servers' folders.
 const ENTRIES: [&str; 6] = ["ecs", "bin", "port", "flags", "turn", "demo"];
 
 /// How many keys are written first.
@@ -84,7 +84,7 @@ fn clear(local: &Local) -> Result<()> {
             remove(&path)?;
         }
     }
-    // If it has other files by now, the folder stays.
+    // The folder stays if it holds other files by now.
     fs::remove_dir(root).unwrap_or_default();
     Ok(())
 }
