@@ -76,7 +76,9 @@ fn flag_sections(
     let mut arguments = Vec::new();
     for paragraph in rest.split("\n\n") {
         match paragraph.lines().next().unwrap_or_default() {
-            "Commands:" => subcommands.extend(entries(paragraph).into_iter().map(|it| it.0)),
+            heading if heading.starts_with("Commands") => {
+                subcommands.extend(entries(paragraph).into_iter().map(|it| it.0));
+            }
             "Examples:" | "Environment:" => {}
             heading if heading.ends_with(':') => arguments.extend(entries(paragraph)),
             _ => {}

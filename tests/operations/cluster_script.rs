@@ -106,7 +106,11 @@ fn a_folder_with_certificates_has_a_cluster_with_tls_and_the_suggested_commands_
     let said = cluster.said(&["up", "2", "--port", "0"]);
     let put = said.lines().find(|line| line.contains(" put greeting ")).unwrap();
     assert!(put.contains("--tls-ca") && said.contains("https://"), "{said}");
-    run(Command::new("sh").args(["-c", put]).current_dir("/")).succeeded();
+    let add = said.lines().skip_while(|line| *line != "Try:").nth(1).unwrap();
+    assert!(add.ends_with(" app add shop --queue"), "{said}");
+    for suggested in [add, put] {
+        run(Command::new("sh").args(["-c", suggested]).current_dir("/")).succeeded();
+    }
     assert!(cluster.client(&["info"]).stderr.contains("requires TLS"));
     cluster.said(&["status"]);
 }

@@ -96,8 +96,9 @@ fn kvclient(secrets: &Secrets, cluster: &Cluster, words: &str) -> Command {
 
 /// Returns the commands that a help lists.
 fn listed(help: &Ended, before: &str) -> Vec<String> {
-    let lines = help.stdout.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let names = lines.map_while(|line| line.split_whitespace().next());
+    let paragraphs = help.stdout.split("\n\n").filter(|it| it.starts_with("Commands"));
+    let lines = paragraphs.flat_map(|paragraph| paragraph.lines().skip(1));
+    let names = lines.filter_map(|line| line.split_whitespace().next());
     names.filter(|name| *name != "help").map(|name| format!("{before}{name}")).collect()
 }
 

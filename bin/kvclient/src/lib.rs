@@ -33,6 +33,7 @@ mod certificates;
 mod cluster;
 mod data;
 mod deploy;
+mod guidance;
 mod inside;
 mod keys;
 mod local;
@@ -48,7 +49,7 @@ mod timed_log;
 use std::io::{self, BufReader, IsTerminal as _, Write as _};
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, Parser as _};
+use clap::CommandFactory as _;
 use client::{Config, Interrupt, RenewedPassword};
 use log::LevelFilter;
 use terminal::exit_status::{Status, complain};
@@ -67,7 +68,7 @@ pub fn main() -> ExitCode {
     }
     process::keep_new_files_private();
     data::restore_history::join_time(&mut argv);
-    let args = match options::sort(argv).and_then(Args::try_parse_from) {
+    let args = match options::sort(argv).and_then(guidance::parse) {
         Ok(args) => args,
         Err(error) => {
             // If help is piped into a pager that was closed, the user has seen enough.

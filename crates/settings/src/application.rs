@@ -25,6 +25,16 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// Returns the kind's name, as in the flag that chooses it.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Queue => "queue",
+            Self::Store => "store",
+            Self::Cache => "cache",
+        }
+    }
+
     /// Returns whether an application of this kind is pinned, unless an operator says otherwise.
     #[must_use]
     pub fn is_pinned(self) -> bool {

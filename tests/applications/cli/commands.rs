@@ -64,7 +64,7 @@ impl Site<'_> {
         assert!(addresses.any(|it| it == lines[1]), "{lines:?}");
         assert!(lines[2].starts_with("  by Sentinel: the name shop, at "), "{lines:?}");
         assert!(self.servers.iter().all(|it| lines[2].contains(&it.to_string())), "{lines:?}");
-        assert_eq!(added.stderr.contains("safe only from accidents"), self.secrets.is_none());
+        assert_eq!(added.stderr.contains("anybody can enter"), self.secrets.is_none());
         password
     }
 
@@ -86,11 +86,11 @@ impl Site<'_> {
         assert_eq!(self.ask(&old, "CONFIG GET maxmemory"), "maxmemory 4294967296");
         let listed = self.run("app list").succeeded().stdout;
         let rows: Vec<Vec<_>> = listed.lines().map(|it| it.split_whitespace().collect()).collect();
-        let heads = "name form policy durability data connections requests/s errors/s slow/s";
+        let heads = "name kind form policy durability data connections requests/s errors/s slow/s";
         let form = if self.servers.len() > 1 { "pinned" } else { "spread" };
         assert_eq!(rows[0].join(" "), heads);
-        assert_eq!(rows[1][..4], ["pages", form, "allkeys-lfu", "relaxed"]);
-        assert_eq!(rows[2][..4], ["shop", form, "noeviction", "synced"]);
+        assert_eq!(rows[1][..5], ["pages", "cache", form, "allkeys-lfu", "relaxed"]);
+        assert_eq!(rows[2][..5], ["shop", "queue", form, "noeviction", "synced"]);
         assert!(listed.contains(" of 4 GiB"), "{listed}");
         assert_eq!(json(self.run("app list --json"))[1]["name"], "shop");
         eventually("the keys are counted", || json(self.run("app show shop --json"))["keys"] == 2);
@@ -194,10 +194,7 @@ fn a_cluster_prints_its_one_address_or_says_that_the_address_depends_on_one_serv
         assert!(ended.stdout.contains("@ring.test:6379\n"), "{ended:?}");
         assert!(!ended.stderr.contains("one server"), "{ended:?}");
         let ended = run(&untold.servers[1], words).succeeded();
-        assert!(
-            ended.stderr.contains("depends on one server. Clients that use Sentinel"),
-            "{ended:?}"
-        );
+        assert!(ended.stderr.contains("is one server's; for failover, use Sentinel"), "{ended:?}");
     }
     let standalone = run(&Server::start(&[]), "app add shop --queue").succeeded();
     assert!(!standalone.stderr.contains("one server"), "{standalone:?}");

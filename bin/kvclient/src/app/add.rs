@@ -14,7 +14,7 @@ use super::{change, forms, refused, serving};
 use crate::answer::Answer;
 use terminal::exit_status::Status;
 
-const WITHOUT_USERS: &str = "the servers ask for no login, so anybody who reaches them may change or enter any application: applications are safe only from accidents until the servers have --users";
+const WITHOUT_USERS: &str = "without kvserver --users, anybody can enter any application";
 
 const SHARED_CHANNELS: &str = "the clients of the adopted databases, also those with the old address, no longer share channels with other databases";
 

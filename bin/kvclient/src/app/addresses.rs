@@ -26,7 +26,8 @@ use transfer::connections::server_info;
 
 const ONLY_LOCAL: &str = "the server listens on all addresses, so clients on other machines need this machine's name in the address; kvserver --redis-advertise sets it";
 
-const ONE_SERVER: &str = "this address depends on one server. Clients that use Sentinel outlive it, as redis-py, ioredis, go-redis, Celery and Sidekiq can. Others need a load balancer; kvserver --one-address names it";
+const ONE_SERVER: &str =
+    "this address is one server's; for failover, use Sentinel or --one-address";
 
 /// How long the ECS and the primary may each take to answer. It is longer than an election, and
 /// commands that work without the ECS should not wait longer for it.

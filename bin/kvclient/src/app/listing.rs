@@ -130,6 +130,7 @@ fn overview<'a>(
         };
         vec![
             printable(&application.name),
+            application.kind.name().to_owned(),
             cell(|it| it.form().to_owned()),
             application.rule.policy.name().to_owned(),
             application.durability.name().to_owned(),
@@ -140,7 +141,8 @@ fn overview<'a>(
             cell(|it| rate(it.recent.slow_commands)),
         ]
     });
-    let heads = "<name <form <policy <durability <data >connections >requests/s >errors/s >slow/s";
+    let heads =
+        "<name <kind <form <policy <durability <data >connections >requests/s >errors/s >slow/s";
     table(&heads.split(' ').collect::<Vec<_>>(), rows)
 }
 

@@ -31,6 +31,9 @@ pub(super) fn show_examples(local: &Local, binaries: &Path) {
     let ecs = if is_native { None } else { Some(folder.list(&folder.ecs_nodes())) };
     let ecs = ecs.map(|ecs| format!("--ecs {ecs} ")).unwrap_or_default();
     say("\nTry:");
+    if is_native {
+        say(&format!("  {client} app add shop --queue"));
+    }
     say(&format!("  {client} put greeting 'Hello, ring!'"));
     say(&format!("  {client} get greeting"));
     if let Some(port) = servers.first().and_then(|first| port_of(first)).filter(|_| is_native) {

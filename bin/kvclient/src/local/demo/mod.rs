@@ -21,7 +21,7 @@ use super::{Local, Result, binaries, cluster_state, picture, process, refused, s
 use load::{client, put, read_back, while_writing};
 
 /// The entries of a demonstration's folder, apart from the servers' folders.
-const ENTRIES: [&str; 6] = ["ecs", "bin", "port", "flags", "turn", "demo"];
+const ENTRIES: [&str; 7] = ["ecs", "bin", "port", "redis-port", "flags", "turn", "demo"];
 
 /// How many keys are written first.
 const KEY_COUNT: usize = 1000;
