@@ -1,4 +1,4 @@
-//! The bytes of transactions: of their steps between servers, and of their records.
+//! The binary encoding of transaction steps and records.
 //!
 //! | type | bytes |
 //! |---|---|
@@ -7,30 +7,30 @@
 //! | an option, an enum | one byte for the case, then its fields |
 //! | a struct, a pair | its fields in order |
 //!
-//! Records of these types are on disk, so their forms must stay readable.
+//! These types are also stored on disk, so their encodings must stay readable.
 
 use crate::map::slot_set::SlotSet;
 use crate::types::{Bytes, Lsn, SlotId};
 
-/// Most steps and votes have fewer bytes, so their buffers need not grow.
+/// Initial buffer size. Most steps and votes fit without a reallocation.
 const USUAL_LEN: usize = 256;
 
-/// A type with a form in bytes.
+/// A type with a binary encoding.
 pub trait Wire: Sized {
-    /// Appends its bytes.
+    /// Appends the encoded value to `out`.
     fn put(&self, out: &mut Vec<u8>);
 
-    /// Takes one from the front of `input`; `None` if that is none.
+    /// Decodes a value from the front of `input`. Returns `None` if the bytes are invalid.
     fn take(input: &mut &[u8]) -> Option<Self>;
 
-    /// Returns its bytes.
+    /// Returns the encoded value.
     fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(USUAL_LEN);
         self.put(&mut out);
         out
     }
 
-    /// Returns the one that is all of `input`.
+    /// Decodes a value that fills all of `input`.
     fn from_bytes(mut input: &[u8]) -> Option<Self> {
         Self::take(&mut input).filter(|_| input.is_empty())
     }
@@ -147,7 +147,7 @@ impl<T: Wire> Wire for Option<T> {
     }
 }
 
-/// A list gets room for at most so many items before they are read, because its count may be false.
+/// Most items that a list preallocates before decoding, because its count may be false.
 const RESERVED_COUNT_MAX: u64 = 256;
 
 impl<T: Wire> Wire for Vec<T> {
@@ -156,7 +156,7 @@ impl<T: Wire> Wire for Vec<T> {
         self.iter().for_each(|item| item.put(out));
     }
 
-    /// Every item has a byte at least, so a false count ends with the input.
+    /// Every item takes at least one byte, so a false count fails at the end of the input.
     fn take(input: &mut &[u8]) -> Option<Self> {
         let count = u64::take(input)?;
         let mut items = Self::with_capacity(usize::try_from(count.min(RESERVED_COUNT_MAX)).ok()?);

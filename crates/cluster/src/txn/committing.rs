@@ -1,5 +1,5 @@
-//! The second half of an attempt: the run that counts is checked, or staged, voted on and committed
-//! (R40, R41, R45).
+//! The second half of an attempt. A validated run without changes is only checked. Changes are
+//! staged, voted on and committed (R40, R41, R45).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,32 +25,33 @@ use crate::rules::pages;
 use crate::types::{Bytes, SlotId};
 use crate::write::Durability;
 
-/// Smaller differences between the changes of two slots do not decide which is the home.
+/// The choice of the home slot compares the sizes of changes in units of this many bytes.
 const HOME_LEN_UNIT: usize = 4096;
 
-/// Most bytes that a key takes in a vote besides its name, if it does not change.
+/// Most bytes that an unchanged key adds to a vote, besides its name.
 const READ_KEY_HEAD_LEN: usize = 3;
 
-/// What an attempt has in a slot that it has used.
+/// An attempt's work in one slot.
 #[derive(Debug, Default)]
 pub(super) struct Share {
     edits: Vec<Edit>,
-    /// It counts for no limit, so notifications make no request fail.
+    /// The events to announce. They count towards no limit, so they never make a request fail.
     announcement: Option<Announcement>,
-    /// Its keys there, and the bytes of its changes.
+    /// The number of keys used in the slot, and the bytes of their changes.
     weight: Weight,
-    /// Whether its vote has parts (R69, R110).
+    /// Whether the slot's vote is split into parts (R69, R110).
     has_parts: bool,
-    /// The same as `weight` for each part of its vote.
+    /// The weight of each part of the vote.
     part_weights: SmallVec<Weight, 1>,
 }
 
 /// Which slot records the decision.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum HomeChoice {
-    /// The one with the most changes, because those of the home are written only once.
+    /// The slot with the most changes, because the home's changes are written only once.
     Largest,
-    /// The one with the fewest, usually none, because those of the home are one step.
+    /// The slot with the fewest changes, usually none, because the home's changes must fit one
+    /// step.
     Smallest,
 }
 
@@ -59,7 +60,7 @@ fn len_of(edits: &[Edit]) -> usize {
 }
 
 impl Share {
-    /// Returns its changes and the keys that were only `read` as the parts of a vote.
+    /// Splits the slot's changes, and the keys that were only `read`, into the parts of a vote.
     fn take_parts(&mut self, read: Vec<Bytes>, budget: &Budget) -> Vec<(VotePart, Weight)> {
         let announcement = self.announcement.take();
         let weigh = |mut part: VotePart| {
@@ -76,7 +77,7 @@ impl Share {
 }
 
 impl Transaction {
-    /// Takes the run that counts: all its guesses were right.
+    /// Accepts the final run, whose guesses were all validated, and starts to commit its results.
     pub(super) fn conclude(&mut self, results: Results, cx: &mut TxnContext<'_>) {
         let Results {
             reply,
@@ -96,7 +97,8 @@ impl Transaction {
             && self.attempt.keys.has_unconfirmed_expiry(self.attempt.run_ms)
             && !mutant!("a snapshot that lets a value expire")
         {
-            // A renewal may have run since the key was read. Locks wait for it (R76).
+            // The expiry may have been extended since the key was read. A lock waits for that write
+            // (R76).
             self.needs_locks = true;
             return self.begin_attempt(cx);
         }
@@ -104,7 +106,7 @@ impl Transaction {
             self.attempt.keys.note_expired_fields(cx.view.now_ms);
         }
         if self.changes_an_expired_value(&edits) {
-            // Readers may have seen that value go, so it must not come back (R40).
+            // Readers may have seen the value expire, so it must not come back (R40).
             let expired = self.attempt.keys.used().filter(|key| key.has_expired);
             self.early_keys.extend(expired.map(|key| key.name.clone()));
             return self.begin_attempt(cx);
@@ -152,7 +154,8 @@ impl Transaction {
         }
     }
 
-    /// Returns whether what is not staged is too much for one step of a standalone server (R69).
+    /// Returns whether the unstaged changes are too large for one step of a standalone server
+    /// (R69).
     fn is_large_commit(&self) -> bool {
         let shares = self.attempt.shares.values();
         let key_count = shares.clone().map(|share| share.weight.count).sum();
@@ -160,7 +163,7 @@ impl Transaction {
         self.budget.is_large_commit(key_count, lens)
     }
 
-    /// Decides which slots vote in parts. If any do, it chooses the home and has that locked.
+    /// Decides which slots vote in parts. If any do, chooses the home slot and queues its lock.
     fn plan_parts(&mut self, cx: &mut TxnContext<'_>) {
         let slots = match self.setting {
             Setting::Standalone if self.attempt.has_votes => {
@@ -185,8 +188,8 @@ impl Transaction {
         }
         self.become_long(cx);
         self.attempt.locked_home = Some(home);
-        // A home without the attempt's lock says that it has failed (R41). A slot that heard this
-        // before the lock would drop its first part, and still take the others.
+        // A home slot without the attempt's lock reports the attempt as aborted (R41). A slot that
+        // asked before the lock would drop its first part, and still accept the others.
         if !mutant!("parts cast before the home is locked") {
             self.round.push_read(home, Piece::default(), 1);
         }
@@ -196,7 +199,8 @@ impl Transaction {
         let keys = &self.attempt.keys;
         let is_forbidden = |edit: &Edit| {
             let Some(key) = keys.get(&edit.key) else { return false };
-            // Among many keys some always expire, so a long clean-up would never end otherwise.
+            // Some of many keys always expire. Without this exception, a long clean-up would never
+            // finish.
             let is_unread_delete = edit.value.is_none() && key.used < KeyNeed::Outline;
             key.has_expired && !(is_unread_delete && self.is_long)
         };
@@ -216,8 +220,8 @@ impl Transaction {
         }
     }
 
-    /// Returns whether the commit is one change. That may be as large as any value, unless the record
-    /// of the reply shares its batch.
+    /// Returns whether the commit consists of one change. Such a change may be as large as any
+    /// value, unless the reply's record shares its batch.
     fn is_one_record(&self) -> bool {
         self.attempt.keys.used().nth(1).is_none()
             && !self.attempt.must_check_listings
@@ -252,8 +256,8 @@ impl Transaction {
         shares.iter().filter(is_beyond).map(|(slot, _)| *slot).collect()
     }
 
-    /// Reads the versions of a run's keys again. One key is a moment by itself, because each of its
-    /// pages was read together with its version.
+    /// Validates a snapshot by reading its keys' versions again. A single key needs no validation,
+    /// because each of its pages was read together with its version.
     fn check_snapshot(&mut self, cx: &mut TxnContext<'_>) {
         let keys = &self.attempt.keys;
         if keys.used().nth(1).is_some() && !mutant!("a snapshot of one round") {
@@ -282,7 +286,7 @@ impl Transaction {
         {
             return Some(map.ring().slot_of(token_of(first)));
         }
-        // A home at this server saves two messages.
+        // A home on this server saves two messages.
         let merit = |(slot, share): &(&SlotId, &Share)| {
             (share.weight.len / HOME_LEN_UNIT, map.slot(**slot).primary_id() == self.plan.own)
         };
@@ -291,7 +295,7 @@ impl Transaction {
         if choice == HomeChoice::Largest {
             return Some(best);
         }
-        // With the primary of the largest slot, the transaction needs no further server.
+        // Prefer the primary of the largest slot, so that the transaction needs no further server.
         let primary = map.slot(best).primary_id();
         let demerit = |(slot, listed): &(SlotId, &Slot)| {
             let len = self.attempt.shares.get(slot).map(|share| share.weight.len);
@@ -300,7 +304,8 @@ impl Transaction {
         map.slots().min_by_key(demerit).map(|(slot, _)| slot)
     }
 
-    /// Has all slots but the home vote. The home votes too if listings are checked before the commit.
+    /// Requests the votes of all slots but the home. The home votes too if listings are checked
+    /// before the commit.
     pub(super) fn ask_for_votes(&mut self, cx: &mut TxnContext<'_>) {
         let name = self.name();
         let home = self.attempt.locked_home.or_else(|| self.choose_home(HomeChoice::Largest, cx));
@@ -353,8 +358,9 @@ impl Transaction {
         self.begin_round(Phase::Voting, cx);
     }
 
-    /// Returns the keys that the run has only read, in the slots whose votes have parts. They must
-    /// stay locked after a failover too. No attempt commits after the restart of a standalone server.
+    /// Returns the keys that the run has only read, in the slots that vote in parts. These keys
+    /// must stay locked after a failover. A standalone server needs none: no attempt survives its
+    /// restart.
     fn only_read_in_parts(&self) -> BTreeMap<SlotId, Vec<Bytes>> {
         let mut read = BTreeMap::<SlotId, Vec<Bytes>>::new();
         if self.attempt.locked_home.is_none()
@@ -377,8 +383,8 @@ impl Transaction {
         read
     }
 
-    /// Waits until what a run without changes has read is committed. Until then others read the
-    /// value before it, so no lock may end sooner.
+    /// Waits until the values that a run without changes has read are committed. Until then other
+    /// readers see the previous values, so no lock may be released sooner.
     fn confirm_reads(&mut self, cx: &mut TxnContext<'_>) {
         let may_be_pending = self.attempt.shares.len() > 1 && self.setting != Setting::Standalone;
         if may_be_pending && !mutant!("locks ended while a read is pending") {
@@ -390,7 +396,8 @@ impl Transaction {
         self.begin_round(Phase::Confirming, cx);
     }
 
-    /// Ends the locks of a run without changes. The answers say whether they have stood until now.
+    /// Releases the locks of a run without changes. The answers say whether the locks were still
+    /// held.
     pub(super) fn check_locks(&mut self, cx: &mut TxnContext<'_>) {
         let step = Step::Resolve(self.name(), false);
         for (slot, share) in &self.attempt.shares {
@@ -417,8 +424,8 @@ impl Transaction {
         self.begin_round(Phase::Committing { lost_at }, cx);
     }
 
-    /// Goes on after the commit. A long attempt resolves its votes itself, wave by wave: all at
-    /// once they would flood the replicas, because a resolution waits for no credit.
+    /// Continues after the commit. A long attempt resolves its own votes, wave by wave. Resolutions
+    /// bypass flow control, so sending all at once would flood the replicas.
     pub(super) fn resolve_votes(&mut self, cx: &mut TxnContext<'_>) {
         let Some((_, Commit { name, .. })) = self.attempt.commit else {
             unreachable!("it was sent")
@@ -454,8 +461,9 @@ impl Transaction {
         self.end_with_run(cx);
     }
 
-    /// Ends a request that the home slot has executed before, and of which it keeps no commit record.
-    /// So either this attempt is resolved everywhere, or it was another, and this one never commits.
+    /// Ends a request that the home slot has executed before, and whose commit record is gone.
+    /// Either this attempt committed and is resolved everywhere, or another one did, and this one
+    /// never will.
     pub(super) fn end_repeated(&mut self, kept: Option<Bytes>, cx: &mut TxnContext<'_>) {
         let reply = match kept {
             Some(reply) => Reply::Updated { reply: reply[..].into(), has_written: true },

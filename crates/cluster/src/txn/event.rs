@@ -1,4 +1,4 @@
-//! What a [`Transaction`](super::Transaction) is told, and what it asks of its host.
+//! The events that a [`Transaction`](super::Transaction) handles, and the actions that it returns.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,32 +14,34 @@ use crate::types::{Bytes, ServerId, SlotId, Time};
 use crate::update::Extent;
 use crate::write::Durability;
 
-/// What must be known of a request before it runs.
+/// What the coordinator must know about a request before running it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The keys that it names. It may use others too.
+    /// The keys that the request declares. It may use others too.
     pub keys: Vec<Bytes>,
-    /// Whether it needs to know only whether keys have values.
+    /// Whether the request only needs to know if its keys exist.
     pub is_blind: bool,
-    /// Those of its keys for which the outline of a long string will probably do, sorted.
+    /// The declared keys for which the outline of a long string is probably enough, sorted.
     pub outline_keys: Vec<Bytes>,
-    /// Whether it may change keys.
+    /// Whether the request may change keys.
     pub is_write: bool,
     /// The client's id and number (R24). Without them, a lost commit has an unknown outcome.
     pub request: Option<(u64, u64)>,
-    /// If the client may send it again, to any server: until when its reply is kept, in milliseconds
-    /// since 1970. Its home is then the slot of its first key, also if it changes nothing (R47).
+    /// When the stored reply expires, in milliseconds since 1970. Set if the client may retry the
+    /// request at any server. The home is then the first key's slot, even if that is unchanged
+    /// (R47).
     pub reply_until_ms: Option<u64>,
-    /// Most bytes of values that it may read unless memory is claimed for more; `None` if it is.
+    /// Most bytes of values that the request may read without claiming memory; `None` after a
+    /// claim.
     pub small_len_max: Option<usize>,
     /// The bytes of memory that are claimed.
     pub claimed_len: usize,
-    /// This server, whose slots make the better homes.
+    /// This server. Its slots are preferred as the home.
     pub own: Option<ServerId>,
-    /// Whether this server has all slots. It then has no limits of keys and bytes, and only a large
+    /// Whether this server holds all slots. If so, keys and bytes are not limited, and only a large
     /// transaction needs votes (R69).
     pub is_standalone: bool,
-    /// When its commit may be answered, if that needs no votes (R138).
+    /// When a commit without votes may be acknowledged (R138).
     pub durability: Durability,
 }
 
@@ -51,7 +53,7 @@ pub struct Names {
 }
 
 impl Names {
-    /// Returns the names of the process with this random number.
+    /// Creates the name generator of the process whose random id is `run`.
     #[must_use]
     pub fn new(run: u64) -> Self {
         Self { run, last: AtomicU64::new(0) }
@@ -63,7 +65,7 @@ impl Names {
 
     /// Makes later attempts younger than one of this age.
     pub(super) fn see(&self, age: u64) {
-        // No clock gets this far, so nonsense cannot make it wrap round.
+        // No real clock gets this far. The cap keeps a bad age from making the counter wrap around.
         self.last.fetch_max(age.min(u64::MAX / 2), Ordering::Relaxed);
     }
 }
@@ -71,20 +73,20 @@ impl Names {
 /// What the server knows now.
 #[derive(Clone, Copy, Debug)]
 pub struct TxnView<'a> {
-    /// Its map.
+    /// The server's cluster map.
     pub map: &'a Map,
-    /// When it and all its peers last made progress.
+    /// When the server and all its peers last made progress.
     pub well_at: Time,
-    /// Its time of day, in milliseconds since 1970-01-01 UTC.
+    /// The wall-clock time, in milliseconds since 1970-01-01 UTC.
     pub now_ms: u64,
-    /// The names of its attempts.
+    /// The generator of attempt names.
     pub names: &'a Names,
 }
 
 /// Names a step that was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StepId {
-    /// Its slot.
+    /// The slot that the step was sent to.
     pub slot: SlotId,
     pub(super) round: u64,
 }
@@ -92,7 +94,7 @@ pub struct StepId {
 /// What a run waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// A key, and pages of it at the same moment. Those after the first may be left out.
+    /// A key and some of its pages, read atomically. Pages after the first may be omitted.
     Records {
         /// The key's slot.
         slot: SlotId,
@@ -105,15 +107,15 @@ pub enum Need {
         /// The bytes of memory that the run holds while it waits.
         held_len: usize,
     },
-    /// The lock on keys that it is about to list or count (R193).
+    /// A lock on the keys that the run is about to list or count (R193).
     Listing(Pattern),
-    /// This many bytes in all.
+    /// A memory claim of this many bytes in total.
     Memory(usize),
-    /// Its locks for longer, because it has much to do.
+    /// Longer-lasting locks, because the run has much work left.
     Time,
 }
 
-/// What a run gets when it has waited.
+/// The data and memory with which a waiting run resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Supply {
     pub(super) found: Vec<(Bytes, Found)>,
@@ -125,19 +127,20 @@ pub struct Supply {
 /// An event for a transaction.
 #[derive(Debug)]
 pub enum TxnEvent {
-    /// It begins, or the time of [`TxnAction::WakeAt`] has come.
+    /// The transaction starts, or the time of [`TxnAction::WakeAt`] has come.
     Tick,
-    /// A step has ended. One that was never sent is refused; one whose connection broke is unknown.
+    /// A step has ended. An unsent step counts as refused. After a broken connection, the outcome
+    /// is unknown.
     Replied(StepId, Reply),
     /// The result of [`TxnAction::Run`].
     Ran(Ran),
     /// The run waits until [`TxnAction::Resume`].
     Needs(Need),
-    /// The memory of [`TxnAction::Claim`] is there.
+    /// The memory of [`TxnAction::Claim`] was granted.
     Claimed,
-    /// That memory is not free.
+    /// The requested memory is not free.
     NotClaimed,
-    /// The run has proved long by itself, and goes on (R61).
+    /// The run has turned out to be long, and continues (R61).
     ProvedLong,
     /// The answer to [`TxnAction::Gather`].
     Gathered(Gathered),
@@ -154,10 +157,10 @@ pub enum TxnAction {
     Run {
         /// The time of day for the update. It stays the same once the attempt has read a key.
         now_ms: u64,
-        /// Whether it gets the long time limit.
+        /// Whether the run gets the long time limit.
         is_long: bool,
     },
-    /// Let the run go on that waits. Without a supply it is abandoned, and must still be reported.
+    /// Resume the waiting run. Without a supply the run is abandoned, but must still be reported.
     Resume(Option<Supply>),
     /// Raise the request's claim to this many bytes without waiting, and report whether that worked.
     Claim(usize),
@@ -165,8 +168,9 @@ pub enum TxnAction {
     Gather,
     /// Settle an attempt in the background.
     Settle(Settlement),
-    /// Send [`TxnEvent::Tick`] at this time, in place of any earlier wish.
+    /// Send [`TxnEvent::Tick`] at this time. This replaces any earlier timer.
     WakeAt(Time),
-    /// The transaction has ended. One whose outcome is unknown must not be tried again with another id.
+    /// The transaction has ended. If its outcome is unknown, it must not be retried with another
+    /// id.
     End(TryOutcome),
 }

@@ -1,5 +1,5 @@
-//! The transaction of a [group](crate::ways::batch). Each attempt locks the hot key first, and
-//! learns its other keys when it has that lock (R66).
+//! The transaction of a [group](crate::ways::batch). Each attempt locks the hot key first, and only
+//! then collects the keys of the group's members (R66).
 
 use budget::Budget;
 use names::token_of;
@@ -19,17 +19,17 @@ const ATTEMPT_COUNT_MAX: u32 = 8;
 /// A group that needs more memory is broken up, because some of its keys have large values.
 pub(super) const MEMORY_LEN_MAX: usize = 16 << 20;
 
-/// A group's waves, and its reads before it is long, are this many times those of one request. Long
-/// work would send other servers' groups away instead of letting them queue (R61).
+/// A group's waves, and the reads that it may make before it counts as long, are this many times
+/// those of one request. Other servers' groups would be refused by a long group, not queued (R61).
 const SIZE_FACTOR: usize = 4;
 
 /// The keys of a group's members. They may repeat.
 #[derive(Clone, Debug, Default)]
 pub struct Gathered {
     pub(crate) keys: Vec<Bytes>,
-    /// Those for which an outline will probably do.
+    /// The keys for which an outline is probably enough.
     pub(crate) outline_keys: Vec<Bytes>,
-    /// Those whose values are not needed.
+    /// The keys whose values are not needed.
     pub(crate) blind_keys: Vec<Bytes>,
     pub(crate) connection_count: usize,
     pub(crate) has_blocked_client: bool,
@@ -38,10 +38,10 @@ pub struct Gathered {
 }
 
 impl Transaction {
-    /// Returns the transaction of a group. The plan has its hot key, or no key.
+    /// Creates the transaction of a group. `plan` names only the hot key, or no key.
     pub(crate) fn of_group(plan: Plan, usual: Budget) -> Self {
         let budget = Budget {
-            // Nothing is staged: members that large have left.
+            // Nothing is staged, because members that large have left the group.
             piece_len: CHANGES_LEN_MAX,
             wave_count: SIZE_FACTOR * usual.wave_count,
             wave_len: SIZE_FACTOR * usual.wave_len,
@@ -50,17 +50,17 @@ impl Transaction {
         };
         let mut transaction = Self::with_budget(plan, budget);
         transaction.is_group = true;
-        // A blocked client may join. The others are tried again within their own time limits.
+        // A blocked client may join. Other members are retried within their own time limits.
         transaction.is_brief = true;
         transaction
     }
 
-    /// Makes sure that late replies to the steps of an ended transaction are not taken for its own.
+    /// Continues the wave numbers of `ended`, so that late replies to its steps are ignored.
     pub(crate) fn succeed(&mut self, ended: &Self) {
         self.round.wave = ended.round.wave;
     }
 
-    /// Returns the slots whose refusal or silence has ended it.
+    /// Returns the slots whose refusal or timeout ended the transaction.
     #[must_use]
     pub fn failed_slots(&self) -> &[SlotId] {
         &self.failed_slots

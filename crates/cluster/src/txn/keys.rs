@@ -1,4 +1,4 @@
-//! The keys of an attempt: what it knows of each, and how its last run has used it (R60).
+//! The keys of an attempt: the known state of each key, and how the last run used it (R60).
 
 use std::hash::BuildHasher as _;
 
@@ -10,13 +10,13 @@ use super::steps::Found;
 use crate::rules::expiry;
 use crate::types::{Bytes, SlotId};
 
-/// So many keys are freed together: about a millisecond of the allocator.
+/// Number of keys that are freed together. That takes the allocator about a millisecond.
 const FREED_COUNT: usize = 4096;
 
 /// Where the state of a key comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// Nowhere: it has only been written.
+    /// The key was only written, never read.
     Unread,
     /// From this server's own copy, which may be old or missing.
     Guessed,
@@ -42,13 +42,13 @@ pub(super) struct Key {
     pub(super) found: Found,
     pub(super) origin: Origin,
     pub(super) used: KeyNeed,
-    /// Whether its value was live at the time of the runs, and had expired when it was fetched.
+    /// Whether the value was live at the runs' time, but had expired when it was fetched.
     pub(super) has_expired: bool,
-    /// Whether it was first fetched after the time of the runs was taken.
+    /// Whether the key was first fetched after the runs' time was fixed.
     is_late: bool,
 }
 
-/// Where a key is. With its hash the table grows without reading a million names.
+/// A key's index. The cached hash lets the table grow without reading a million names.
 #[derive(Clone, Copy, Debug)]
 struct KeyPlace {
     hash: u64,
@@ -63,19 +63,19 @@ pub(super) struct Keys {
     hasher: RandomState,
     pub(super) keys_len: usize,
     pub(super) values_len: usize,
-    /// The time of the attempt's runs, from when it has fetched its first keys.
+    /// The time that all runs of the attempt use. It is fixed once the first keys are fetched.
     pub(super) now_ms: Option<u64>,
-    /// Whether the last run has seen a key in another state than a step has then found.
+    /// Whether the last run saw a key in a different state than a step later found.
     pub(super) has_wrong_guess: bool,
     pub(super) has_locks: bool,
-    /// Whether guesses come from the primary's own copy. Those of other copies may give an absent
-    /// key another version, because each removes tombstones in its own time.
+    /// Whether guesses come from the primary's own copy. Other copies may give an absent key a
+    /// different version, because each removes tombstones independently.
     pub(super) has_exact_versions: bool,
 }
 
-/// glibc joins all small blocks that were freed when a large one is next needed, under a lock that
-/// other threads share. After a million names that takes over 100 ms. So they go in pieces, and
-/// each piece needs such a large block.
+/// glibc coalesces all freed small blocks at the next large allocation, under a lock that other
+/// threads share. After a million names that takes over 100 ms. So the keys are freed in pieces,
+/// and each piece makes one large allocation.
 impl Drop for Keys {
     fn drop(&mut self) {
         while let Some(kept_count) = self.all.len().checked_sub(FREED_COUNT) {
@@ -89,7 +89,7 @@ impl Found {
         self.value.as_ref().map_or(0, |value| value.len())
     }
 
-    /// Returns whether it has less of a live value than a run needs.
+    /// Returns whether the key is live, and the run needs more of its value than was read.
     pub(super) fn lacks_value_for(&self, used: KeyNeed) -> bool {
         let has_enough = match (used, &self.value) {
             (KeyNeed::Value, Some(value)) => names::outlined_len(value).is_none(),
@@ -138,7 +138,7 @@ impl Keys {
         key
     }
 
-    /// Returns the index of a key, which it adds if it is new.
+    /// Returns the index of a key, adding the key if it is new.
     pub(super) fn add(&mut self, slot: SlotId, name: &[u8]) -> usize {
         let hash = self.hasher.hash_one(name);
         if let Some(index) = self.index_of(hash, name) {
@@ -173,8 +173,8 @@ impl Keys {
         }
     }
 
-    /// Keeps what a step has found, as it was at the time of the runs, and compares it with what
-    /// the run has seen.
+    /// Stores the state that a step found, as of the runs' time, and validates the run's guess
+    /// against it.
     pub(super) fn keep(&mut self, slot: SlotId, name: &[u8], mut found: Found) {
         let index = self.add(slot, name);
         if !found.is_live {
@@ -193,16 +193,16 @@ impl Keys {
         self.set(index, found);
     }
 
-    /// Marks the hashes that the run has read before they were locked, and that have an expired
-    /// field by now. Readers may have seen that field go.
+    /// Marks the hashes that the run read before they were locked, and in which a field has expired
+    /// since. Readers may have seen that field expire.
     pub(super) fn note_expired_fields(&mut self, now_ms: u64) {
         for key in self.all.iter_mut().filter(|key| key.is_late && key.used >= KeyNeed::Outline) {
             key.has_expired |= key.found.has_expired_field(now_ms);
         }
     }
 
-    /// Returns whether the run has seen a value or a field expire by its own time, which no primary
-    /// has confirmed.
+    /// Returns whether the run treated a value or a field as expired by its own clock, without a
+    /// primary's confirmation.
     pub(super) fn has_unconfirmed_expiry(&self, run_ms: u64) -> bool {
         let mut live = self.used().map(|key| &key.found).filter(|found| found.is_live);
         live.any(|found| !found.is_live_at(run_ms) || found.has_expired_field(run_ms))

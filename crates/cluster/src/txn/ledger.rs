@@ -7,9 +7,9 @@
 //! | `c`, a place | an attempt that is committed, and the other slots that took part |
 //! | `r`, a client, its number modulo 128 | the number, and the reply to that request. It expires |
 //!
-//! Places count from zero without a gap, so a new primary finds them without a search, and a slot has
-//! an open vote if and only if place zero has a record. They are used again, so that transactions
-//! leave no tombstones behind.
+//! Places are numbered from zero without gaps, so a new primary finds them without a search, and a
+//! slot has an open vote if and only if place zero has a record. Places are reused, so that
+//! transactions leave no tombstones behind.
 
 use std::sync::LazyLock;
 
@@ -23,7 +23,7 @@ use crate::types::{Bytes, SlotId};
 /// Most open votes of a slot, and most commits that it must remember.
 pub(crate) const PLACE_COUNT_MAX: usize = 1024;
 
-/// How many replies to one client a slot keeps: those of one round of its router.
+/// Replies that a slot keeps for each client: enough for one round of the client's router.
 pub(crate) const REPLY_COUNT: u64 = 128;
 
 /// The longest reply that is kept.
@@ -60,12 +60,12 @@ pub(crate) struct Vote {
 wire!(struct Vote { name, home, read, edits });
 
 impl Vote {
-    /// Returns the keys that it reads or writes.
+    /// Returns the keys that the vote reads or writes.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.read.iter().chain(self.records().map(|edit| &edit.key))
     }
 
-    /// Returns its changes without their announcement.
+    /// Returns the vote's changes, without their announcement.
     pub(crate) fn records(&self) -> impl Iterator<Item = &Edit> + Clone {
         self.edits.iter().filter(|edit| edit.is_record())
     }
@@ -97,7 +97,7 @@ pub(crate) fn reply_key(request: RequestId) -> Bytes {
     key.into()
 }
 
-/// Returns whether a name is that of a reply's record.
+/// Returns whether `name` is the key of a reply record.
 #[must_use]
 pub fn is_reply(name: &[u8]) -> bool {
     matches!(name.strip_prefix(&PREFIX), Some([REPLY, ..]))
@@ -109,7 +109,7 @@ pub(crate) fn reply_record(request: RequestId, reply: &[u8], expires_at_ms: u64)
     Edit { key: reply_key(request), value: Some(value), expires_at_ms: Some(expires_at_ms) }
 }
 
-/// Returns the reply in a record, if it is that to the request of this number.
+/// Returns the reply in a record, if the record belongs to request `number`.
 pub(crate) fn reply_in(value: &[u8], number: u64) -> Option<&[u8]> {
     value.strip_prefix(&number.to_le_bytes())
 }

@@ -1,4 +1,4 @@
-//! Locks what a run lists or counts, so that no key appears there or vanishes before the attempt
+//! Locks the keys that a run lists or counts, so that none appears or vanishes before the attempt
 //! commits (R193). These are the *predicate locks* of two-phase locking. The primaries' side is
 //! `server/txn/listing_locks.rs`.
 //!
@@ -6,7 +6,7 @@
 //! each primary gets one lock for all its slots. The lock belongs to the attempt's locks in one of
 //! those slots, its *anchor*, and is renewed, revoked and released with them.
 //!
-//! A failover ends such a lock even after a vote. So it is checked at the last possible time:
+//! A failover releases such a lock, even after a vote. So the lock is checked as late as possible:
 //!
 //! | the attempt | its listings are checked |
 //! |---|---|
@@ -36,13 +36,13 @@ use crate::types::{Bytes, SlotId, millis};
 /// each write at a primary is compared with every pattern.
 const PATTERN_COUNT_MAX: usize = 16;
 
-/// The keys of a database that contain some bytes. That includes all keys which match a glob
-/// pattern with this literal, and takes linear time to decide under a server's lock.
+/// The keys of a database that contain a substring. They include all matches of a glob pattern with
+/// that literal, and the test takes only linear time under the server's lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pattern {
     /// The stored number of the database.
     pub database: u8,
-    /// The bytes. Every key contains the empty needle.
+    /// The substring. Every key contains the empty needle.
     pub needle: Bytes,
 }
 
@@ -135,8 +135,8 @@ impl Transaction {
         if unlocked.is_empty() { Ok(()) } else { Err(Refusal::Stopped) }
     }
 
-    /// Decides how the listings of the run that counts are checked. Those that the commit checks
-    /// become slots that the run has read.
+    /// Decides how the final run's listings are checked. If the commit checks them, their anchors
+    /// count as slots that the run has read.
     pub(super) fn plan_listing_checks(&mut self) {
         let Some(listings) = &self.attempt.listings else { return };
         let mut slots = listings.slots.clone();
@@ -150,7 +150,8 @@ impl Transaction {
         }
     }
 
-    /// Asks each primary whether the attempt's listings are still locked, if the commit does not.
+    /// Asks each primary whether the attempt's listings are still locked, unless the commit checks
+    /// that.
     pub(super) fn check_listings(&mut self, cx: &mut TxnContext<'_>) {
         if self.attempt.must_check_listings
             && let (Some(name), Some(listings)) = (self.attempt.name, &self.attempt.listings)

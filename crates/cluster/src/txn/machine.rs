@@ -1,8 +1,8 @@
 //! The coordinator of one transaction: its attempts, their phases, and time limits.
 //!
-//! An attempt that loses its locks is followed by another at once. One that meets a refusal ends the
-//! transaction, and the caller tries again later. Only a commit is sent again here, because only its
-//! answer says what has happened.
+//! If an attempt loses its locks, the next one starts at once. A refusal ends the transaction, and
+//! the caller retries later. Only a commit is resent here, because only its answer reveals the
+//! outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,14 +27,15 @@ use crate::update::Purpose;
 /// How often the map is checked while steps are under way.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
-/// Attempts that read without locks, and attempts that have an age of their own. An attempt with the age
-/// of the first takes the locks of others, who would do the same in turn.
+/// Number of attempts that may read without locks, and that get a fresh age. Later attempts keep
+/// the first one's age, and so abort other transactions, which would then do the same.
 const OPTIMIST_COUNT: u32 = 3;
 
 /// No attempt begins after this time.
 const ATTEMPTS_FOR: Duration = Duration::from_secs(20);
 
-/// A small value takes this many times its bytes: as it was fetched, and in the reply and its copy.
+/// A small value takes this many times its size in memory: as fetched, in the reply, and in the
+/// reply's copy.
 const VALUE_COST: usize = 3;
 
 /// The coordinator of one transaction.
@@ -47,21 +48,21 @@ pub struct Transaction {
     begun_at: Time,
     pub(super) attempt_count: u32,
     pub(super) is_group: bool,
-    /// Whether its request has waited long enough for blocked clients (R90).
+    /// Whether the request has yielded to blocked clients long enough, and now ignores them (R90).
     ignores_waits: bool,
-    /// Whether it gives up soon if a server does not answer before the votes (R57).
+    /// Whether a short timeout applies when a server does not answer before the votes (R57).
     pub(super) is_brief: bool,
-    /// Whether it has a blocked client's pop, whose element is lost if the outcome stays unknown.
+    /// Whether a blocked client's pop takes part. Its element is lost if the outcome stays unknown.
     pub(super) has_blocked_client: bool,
     pub(super) failed_slots: Vec<SlotId>,
     /// The age of the first attempt.
     first_age: u64,
     pub(super) needs_locks: bool,
-    /// Whether it has proved to take tens of milliseconds or more (R61).
+    /// Whether the transaction has turned out to take tens of milliseconds or more (R61).
     pub(super) is_long: bool,
-    /// The bytes of memory that it may use.
+    /// Bytes of memory that the transaction may use.
     pub(super) claimed_len: usize,
-    /// How often it names one key at most.
+    /// Most times that the request names the same key.
     pub(super) use_count_max: usize,
     /// Undeclared keys that each attempt reads at its start.
     pub(super) early_keys: BTreeSet<Bytes>,
@@ -74,72 +75,73 @@ pub struct Transaction {
 
 #[derive(Debug, Default)]
 pub(super) struct TxnAttempt {
-    /// Its name, if it takes locks.
+    /// The attempt's name, if it takes locks.
     pub(super) name: Option<Name>,
     pub(super) age: u64,
-    /// The slots in which it may have locks or a vote.
+    /// The slots in which the attempt may hold locks or a vote.
     pub(super) slots: BTreeSet<SlotId>,
     renewed_at: Time,
-    /// Empty while a run has them.
+    /// Empty while a run borrows the keys.
     pub(super) keys: Keys,
-    /// How many of them, the first ones, the request names.
+    /// Number of keys that the request declares. They come first in `keys`.
     declared_count: usize,
     pub(super) listings: Option<Box<LockedListings>>,
     /// Whether the listings are checked in a round of their own, and not by the commit (R193).
     pub(super) must_check_listings: bool,
-    /// Whether it has been told the keys of its group's members.
+    /// Whether the keys of the group's members have been gathered.
     pub(super) has_members: bool,
     pub(super) run_count: u32,
-    /// The time of day of the last run, and whether that was taken for it.
+    /// The wall-clock time of the last run, and whether the clock was read for that run.
     pub(super) run_ms: u64,
     pub(super) has_new_time: bool,
-    /// The latest time in its grants, and the latest that its own run has shown (R89).
+    /// The latest time that the grants reported, and the latest that the run has shown (R89).
     granted_us: u64,
     pub(super) shown_us: Option<u64>,
-    /// What blocked clients want of its keys, and whether the last run has lacked some of that.
+    /// The conditions of clients that are blocked on the keys, and whether the last run missed
+    /// some.
     pub(super) awaited: BTreeMap<Bytes, Vec<Bytes>>,
     pub(super) has_unseen_waits: bool,
-    /// The memory of the run that waits, and what has been read for it.
+    /// The memory that the waiting run holds, and the records fetched for it.
     pub(super) held_len: usize,
     pub(super) supplied: Vec<(Bytes, Found)>,
     /// The run whose guesses are being validated.
     pub(super) results: Option<Box<Results>>,
-    /// The reply and the changes of the run that counts.
+    /// The reply and the changes of the final run.
     pub(super) reply: Vec<u8>,
     pub(super) shares: BTreeMap<SlotId, Share>,
     pub(super) purpose: Purpose,
-    /// Whether the slots vote. Otherwise the commit has the changes of all.
+    /// Whether the slots vote. Otherwise the commit carries the changes of all slots.
     pub(super) has_votes: bool,
-    /// Its home slot, if that was locked early because a vote has parts.
+    /// The home slot, if it was locked early because a vote is split into parts.
     pub(super) locked_home: Option<SlotId>,
     pub(super) commit: Option<(SlotId, Commit)>,
-    /// When the commit was first sent. The home slot's memory of it may count from then (R24).
+    /// When the commit was first sent. The home slot's deduplication window may start then (R24).
     pub(super) commit_sent_at: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     New,
-    /// It reads keys before a run, for a run that waits, or to validate a run's guesses.
+    /// Reading keys: before a run, for a waiting run, or to validate a run's guesses.
     Reading,
-    /// It needs more memory before it reads on.
+    /// Waiting for memory, before reading more.
     Claiming,
-    /// It waits for the keys of its group's members.
+    /// Waiting for the keys of the group's members.
     Gathering,
     Running,
-    /// It waits until what a run without changes has read is committed.
+    /// Waiting until the values that a run without changes has read are committed.
     Confirming,
-    /// It makes sure that a run without changes saw one moment.
+    /// Validating that a run without changes saw a consistent snapshot.
     Checking,
     Staging,
     Voting,
-    /// It makes sure that its listings are still locked, after its votes if it has any (R193).
+    /// Checking that the listings are still locked, after any votes (R193).
     CheckingListings,
     /// `lost_at` is when a try of the commit first got no answer.
     Committing {
         lost_at: Option<Time>,
     },
-    /// It is committed, and resolves its votes.
+    /// Resolving the votes, after the commit.
     Resolving,
     Ended,
 }
@@ -179,24 +181,24 @@ impl Transaction {
             .max()
     }
 
-    /// Lets the request take what blocked clients wait for.
+    /// Lets the request take elements that blocked clients wait for.
     pub(crate) fn ignore_waits(&mut self) {
         self.ignores_waits = true;
     }
 
-    /// Returns the latest time that earlier writers of its keys have shown (R89).
+    /// Returns the latest time that earlier writers of the transaction's keys have shown (R89).
     pub(crate) fn granted_us(&self) -> u64 {
         self.attempt.granted_us
     }
 
-    /// Returns whether the last [`TxnAction::Run`] has the present time, and not an earlier run's.
+    /// Returns whether the last [`TxnAction::Run`] carries the current time, not an earlier run's.
     #[must_use]
     pub fn has_new_time(&self) -> bool {
         self.attempt.has_new_time
     }
 
-    /// Returns the steps that renew its locks. While the host is too busy to step it, the host
-    /// sends them by itself.
+    /// Returns the steps that renew the locks. The host sends them itself while it is too busy to
+    /// call `step`.
     pub fn renewals(&self) -> impl Iterator<Item = (SlotId, Step)> {
         let step =
             if self.is_long { self.long_renewal() } else { self.attempt.name.map(Step::Renew) };
@@ -257,7 +259,7 @@ impl Transaction {
         }
     }
 
-    /// Keeps what a primary has told with its locks.
+    /// Records the time and the blocked clients that a primary reported with its locks.
     fn take_grant(&mut self, grant: Grant) {
         self.attempt.granted_us = self.attempt.granted_us.max(grant.shown_us);
         if self.ignores_waits {
@@ -334,7 +336,8 @@ impl Transaction {
         }
     }
 
-    /// Makes it the oldest attempt, and tells the primaries that its keys will stay locked (R61).
+    /// Gives the attempt the highest priority, and tells the primaries that its keys will stay
+    /// locked (R61).
     pub(super) fn become_long(&mut self, cx: &mut TxnContext<'_>) {
         if std::mem::replace(&mut self.is_long, true) {
             return;
@@ -401,7 +404,7 @@ impl Transaction {
         cx.actions.push(TxnAction::WakeAt(cx.now + CHECK_EVERY));
     }
 
-    /// Stops waiting for a server that has been replaced, and for all when the time is over.
+    /// Fails the wave if one of its primaries was replaced, or if it has timed out.
     fn check_wave(&mut self, cx: &mut TxnContext<'_>) {
         let TxnView { map, well_at, .. } = cx.view;
         let is_replaced = self
@@ -449,11 +452,11 @@ impl Transaction {
             (Answer::Large(len), Phase::Reading) => {
                 self.take_large(slot, sent, usize::try_from(len).unwrap_or(usize::MAX));
             }
-            // It has the lock of its home, or a vote has more parts (R69).
+            // The home slot has granted its lock, or a vote has more parts (R69).
             (Answer::Found(..), Phase::Staging | Phase::Voting)
                 if self.attempt.locked_home == Some(slot) => {}
             (Answer::Undecided, Phase::Resolving) => {}
-            // The slot has nothing of the attempt any more.
+            // The slot holds no more locks or votes of the attempt.
             (Answer::Yes, Phase::Checking) | (_, Phase::Resolving) => {
                 self.attempt.slots.remove(&slot);
             }
@@ -491,8 +494,8 @@ impl Transaction {
         cx.actions.push(TxnAction::WakeAt(cx.now + Router::RETRY_PAUSE));
     }
 
-    /// Sends a lost commit again, unless the home slot may have forgotten it (R24). That is checked
-    /// here, because this server may have stood still since the loss.
+    /// Resends a lost commit, unless the home slot may have forgotten it (R24). The check comes
+    /// here, because this server may have been paused since the loss.
     fn repeat_commit(&mut self, cx: &mut TxnContext<'_>) {
         if Router::may_be_forgotten(cx.now, self.attempt.commit_sent_at) {
             return self.give_up_commit(cx);
@@ -506,7 +509,7 @@ impl Transaction {
         self.end(TryOutcome::Replied(Reply::Unknown), cx);
     }
 
-    /// Goes on, since all steps of the round have succeeded.
+    /// Starts the next phase, after all steps of the round have succeeded.
     fn end_round(&mut self, cx: &mut TxnContext<'_>) {
         match self.phase {
             Phase::Reading => self.end_reading(cx),
@@ -521,7 +524,7 @@ impl Transaction {
         }
     }
 
-    /// Makes the run that waits fail. It must have ended before anything else can begin.
+    /// Aborts the waiting run. `then` takes effect only after the run has ended.
     fn abandon_run(&mut self, then: Interruption, cx: &mut TxnContext<'_>) {
         self.interruption = Some(then);
         self.phase = Phase::Running;
@@ -541,7 +544,8 @@ impl Transaction {
         cx.actions.push(TxnAction::End(outcome));
     }
 
-    /// Ends the locks and votes that the attempt may still have. It must not be committed in their slots.
+    /// Releases the locks and aborts the votes in the attempt's remaining slots. The attempt must
+    /// not be committed in these slots.
     fn release(&mut self, cx: &mut TxnContext<'_>) {
         self.round.clear();
         let slots: Vec<_> = std::mem::take(&mut self.attempt.slots).into_iter().collect();
@@ -555,14 +559,14 @@ impl Transaction {
 }
 
 impl Transaction {
-    /// Returns one with other thresholds.
+    /// Creates a transaction with the thresholds of `budget`.
     #[must_use]
     pub fn with_budget(plan: Plan, budget: Budget) -> Self {
         let mut keys: Vec<_> = plan.keys.iter().collect();
         keys.sort_unstable();
         let claimed_len = match plan.small_len_max {
             Some(len) => len.saturating_mul(VALUE_COST),
-            // Its host does not count memory.
+            // The host does not count memory.
             None if plan.claimed_len == 0 => usize::MAX,
             None => plan.claimed_len,
         };
@@ -591,7 +595,7 @@ impl Transaction {
         }
     }
 
-    /// Has these keys read at the start of each attempt, as if the request named them.
+    /// Makes each attempt read these keys at its start, as if the request declared them.
     pub fn lock_early(&mut self, keys: impl IntoIterator<Item = Bytes>) {
         self.early_keys.extend(keys);
     }
@@ -602,14 +606,14 @@ impl Transaction {
         undeclared.filter(|key| key.used == KeyNeed::Value).map(|key| &key.name)
     }
 
-    /// Gives it the time limits of a blocked client's try: a short one for reads and locks, and a
-    /// long one for a commit that may have been done (R57).
+    /// Applies the time limits of a blocked client's try: a short one for reads and locks, and a
+    /// long one for a commit that may have succeeded (R57).
     pub fn mark_blocked(&mut self) {
         self.is_brief = true;
         self.has_blocked_client = true;
     }
 
-    /// Returns the step that renews its locks once it is long.
+    /// Returns the step that renews the locks of a long transaction.
     #[must_use]
     pub fn long_renewal(&self) -> Option<Step> {
         self.attempt.name.map(Step::Prolong)

@@ -1,7 +1,8 @@
-//! Transactions: an update over keys of any slots, all or nothing, at one moment and once.
+//! Transactions: updates over keys of any slots that are atomic, isolated and executed only once.
 //!
-//! The server that a client has asked is the *coordinator*. Each *attempt* is a two-phase commit whose
-//! decision is a record in one of its slots, the *home*. So there is no server that must come back.
+//! The server that receives the client's request is the *coordinator*. Each *attempt* is a
+//! two-phase commit. Its decision is a replicated record in one slot, the *home*, so the outcome
+//! never depends on the return of a failed server.
 //!
 //! ```text
 //! lock ───▶ all slots of its keys: locks in memory, and the values                  one round trip
@@ -12,10 +13,9 @@
 //! resolve ▶ the other slots apply their votes, and the home forgets the commit      in the background
 //! ```
 //!
-//! An update that changes nothing is answered when what it has read is committed, and then all its locks
-//! are found standing. One that cannot
-//! change anything takes no locks: it reads all keys twice, and equal versions are the state of the
-//! moment between (R45).
+//! An update that changes nothing waits until the values it read are committed, checks that it
+//! still holds all its locks, and replies. A read-only update takes no locks: it reads all keys
+//! twice, and equal versions prove that the values form a snapshot (R45).
 //!
 //! | file | what it does |
 //! |---|---|

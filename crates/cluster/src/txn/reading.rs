@@ -7,10 +7,10 @@
 //! expired since, the next attempt locks it at its start. A collection that a sweep has taken
 //! meanwhile counts as deleted.
 //!
-//! A run on guesses may see a state that never was. So its reply, its errors, its messages and the
-//! end of its time count only after validation, and each run has the whole time limit. A key that
-//! is only deleted or overwritten needs no value. A standalone server also compares the versions of
-//! absent keys, so a guess fails there when its slot's tombstone floor rises during the run.
+//! A run on guesses may see a state that never existed. So its reply, errors, messages and timeout
+//! count only after validation, and each run gets the full time limit. A key that is only deleted
+//! or overwritten needs no value. A standalone server also compares the versions of absent keys, so
+//! a guess fails there when its slot's tombstone floor rises during the run.
 
 use std::collections::BTreeMap;
 
@@ -26,11 +26,11 @@ use crate::router::TryOutcome;
 use crate::types::{SlotId, millis};
 use crate::update::Extent;
 
-/// Runs of an attempt that may guess. The next one locks each key when it meets it.
+/// Runs of an attempt that may guess. The next run locks each key at its first use.
 const GUESSING_RUN_COUNT: u32 = 2;
 
-/// Bytes of values that a step may return before their size is known: for its whole wave, for
-/// itself, and for each of its keys, whichever is most.
+/// Bytes of values that a step may return before their size is known. The largest of three
+/// allowances applies: its share of the wave's, the step's own, and the sum for its keys.
 const WAVE_VALUES_LEN: usize = 256 << 10;
 const STEP_VALUES_LEN: usize = 4096;
 const KEY_VALUE_LEN: usize = 1024;
@@ -88,7 +88,7 @@ impl Transaction {
         let len_max = (WAVE_VALUES_LEN / self.use_count_max / step_count)
             .max(STEP_VALUES_LEN)
             .max(piece.keys.len() * KEY_VALUE_LEN)
-            // The values may have grown since their size was told.
+            // The values may have grown since their size was reported.
             .max(piece.known_len.saturating_mul(CLAIM_FACTOR));
         let is_for_a_run = self.attempt.run_count > 0 && self.phase != Phase::Checking;
         let len_max = if piece.has_outline {
@@ -120,7 +120,7 @@ impl Transaction {
         }
     }
 
-    /// Queues a piece again whose values have `len` bytes, which is more than was allowed.
+    /// Requeues a piece whose values, `len` bytes in total, exceeded the step's limit.
     pub(super) fn take_large(&mut self, slot: SlotId, sent: Sent, len: usize) {
         if sent.is_first_lock {
             // Nothing was locked, so the next request is the first again.
@@ -138,13 +138,13 @@ impl Transaction {
         self.round.push_read(slot, piece, count_max);
     }
 
-    /// Returns whether the next wave of reads may leave. Otherwise the transaction is refused, or
+    /// Returns whether the next wave of reads may be sent. If not, the transaction is refused or
     /// waits for memory.
     pub(super) fn may_read_on(&mut self, cx: &mut TxnContext<'_>) -> bool {
         let Keys { keys_len, values_len, .. } = self.attempt.keys;
         let coming_len = self.round.known_len();
         let held_len = if self.is_running { self.attempt.held_len } else { keys_len + values_len };
-        // After a run, what comes mostly takes the place of a guess.
+        // After a run, fetched values mostly replace guesses.
         let new_len = if self.attempt.run_count == 0 { coming_len } else { 0 };
         let checked =
             self.setting.check(&self.budget, keys_len, values_len.saturating_add(new_len));
@@ -152,7 +152,7 @@ impl Transaction {
             self.refuse(refusal, cx);
             return false;
         }
-        // A reply may have a declared key's value as often as the key is named.
+        // A reply may repeat a key's value as often as the request names the key.
         let len =
             held_len.saturating_add(coming_len.max(new_len.saturating_mul(self.use_count_max)));
         if len <= self.claimed_len {
@@ -169,14 +169,15 @@ impl Transaction {
         false
     }
 
-    /// Ends the transaction, because the memory is not free. To wait for it with locks could
-    /// deadlock, so its router waits. Nobody knows how much a run will need, so that asks for more.
+    /// Ends the transaction because the memory is not free. Waiting with locks could deadlock, so
+    /// the router waits instead. A running update asks for extra, because its final need is
+    /// unknown.
     pub(super) fn end_without_memory(&mut self, cx: &mut TxnContext<'_>) {
         let factor = if self.is_running { CLAIM_FACTOR } else { 1 };
         self.end(TryOutcome::Large(self.claimed_len.saturating_mul(factor)), cx);
     }
 
-    /// Gets what the run waits for.
+    /// Fetches or claims what the run waits for.
     pub(super) fn take_need(&mut self, need: Need, cx: &mut TxnContext<'_>) {
         self.attempt.held_len = 0;
         match need {
@@ -198,7 +199,7 @@ impl Transaction {
         self.begin_round(Phase::Reading, cx);
     }
 
-    /// Goes on, since all keys of the round have been read.
+    /// Continues after all keys of the round have been read.
     pub(super) fn end_reading(&mut self, cx: &mut TxnContext<'_>) {
         if self.is_running {
             self.phase = Phase::Running;
@@ -223,8 +224,8 @@ impl Transaction {
         }
     }
 
-    /// The time of the runs is fixed after the first locks, so that requests for one key get their
-    /// times in the order of their commits.
+    /// Asks the host for a run. The runs' time is fixed after the first locks, so that requests for
+    /// one key get their times in commit order.
     fn ask_for_run(&mut self, cx: &mut TxnContext<'_>) {
         let attempt = &mut self.attempt;
         attempt.has_new_time = attempt.keys.now_ms.is_none();
@@ -249,7 +250,7 @@ impl Transaction {
         }
         let keys = &mut self.attempt.keys;
         if let Some(Need::Records { key, pages, .. }) = results.unmet.take() {
-            // Its host cannot wait.
+            // The host cannot suspend the run, so the next attempt reads these records first.
             self.lock_early(pages.into_iter().chain([key]));
             self.begin_attempt(cx);
         } else if let Some(
@@ -258,7 +259,7 @@ impl Transaction {
         {
             self.refuse(refusal, cx);
         } else if let Some(len) = results.wanted_claim_len {
-            // To wait for memory with locks could deadlock, so its router waits.
+            // Waiting for memory with locks could deadlock, so the router waits instead.
             self.end(TryOutcome::Large(len), cx);
         } else if results.wants_time {
             self.is_long = true;

@@ -1,5 +1,5 @@
-//! A round: the steps of one phase. They leave in *waves*, each when the one before is answered, so
-//! that a large transaction fills no queue and holds no server's lock for long (R62).
+//! A round: the steps of one phase. They are sent in *waves*, each after the previous one is
+//! answered, so that a large transaction fills no queue and holds no server's lock for long (R62).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,7 +9,7 @@ use super::steps::Step;
 use crate::map::slot_set::SlotSet;
 use crate::types::{Bytes, ServerId, SlotId, Time};
 
-/// A step takes as long as so many keys, even if it has fewer.
+/// A step costs at least as much as this many keys.
 const STEP_KEY_COUNT: usize = 2;
 
 /// Keys of one slot that one step reads.
@@ -17,10 +17,10 @@ const STEP_KEY_COUNT: usize = 2;
 pub(super) struct Piece {
     pub(super) keys: Vec<Bytes>,
     pub(super) wants_values: bool,
-    /// Whether a long string must not be read for one of the keys. A run that needs another one of
-    /// the piece whole then fetches that, so no slot needs two steps.
+    /// If set, long strings return only their outlines. A run that needs the bytes of one fetches
+    /// them later, so no slot needs two steps.
     pub(super) has_outline: bool,
-    /// The bytes of the values, if an answer has told them. Otherwise 0.
+    /// The size of the values, if an answer has reported it. Otherwise 0.
     pub(super) known_len: usize,
 }
 
@@ -42,9 +42,9 @@ pub(super) enum RoundTask {
 #[derive(Debug)]
 pub(super) struct Sent {
     pub(super) to: ServerId,
-    /// Empty unless it reads keys.
+    /// Empty unless the step reads keys.
     pub(super) piece: Piece,
-    /// Whether it asks for the attempt's first locks in its slot.
+    /// Whether the step requests the attempt's first locks in its slot.
     pub(super) is_first_lock: bool,
 }
 
@@ -94,7 +94,8 @@ impl Round {
         self.queue.iter().fold(0, |sum, (_, task)| sum.saturating_add(task.weight().len))
     }
 
-    /// Takes the steps of the next wave. Each has another slot, which keeps a slot's steps in order.
+    /// Removes the next wave from the queue. A wave has at most one step for each slot, which keeps
+    /// a slot's steps in order.
     pub(super) fn take_wave(&mut self, budget: &Budget) -> Vec<(SlotId, RoundTask)> {
         let mut slots = SlotSet::default();
         let mut step_count = 0;

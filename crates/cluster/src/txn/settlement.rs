@@ -1,17 +1,18 @@
-//! What is left of an attempt when its client is answered, or its coordinator is gone.
+//! Cleans up an attempt after its client is answered, or after its coordinator is gone.
 //!
 //! ```text
 //! a slot with an old vote ─▶ Decide, at home ─▶ Resolve, at that slot
 //! a coordinator, or a home slot with an old commit record ─▶ Resolve, at all others ─▶ Forget, at home
 //! ```
 //!
-//! A settlement that fails is dropped. Whoever still has a record of the attempt begins another.
+//! A failed settlement is dropped. Any slot that still holds a record of the attempt starts
+//! another.
 
 use crate::event::Reply;
 use crate::txn::steps::{Answer, Name, Step};
 use crate::types::SlotId;
 
-/// The next round of an attempt's end.
+/// The next round of an attempt's clean-up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Settlement {
     /// Ask the home slot about the vote of another slot.
@@ -31,7 +32,7 @@ pub enum Settlement {
         slots: Vec<SlotId>,
         /// The outcome.
         is_committed: bool,
-        /// Its home slot, if these are all that have voted and it is committed.
+        /// The home slot, if the attempt is committed and `slots` lists all its voters.
         home: Option<SlotId>,
     },
     /// Let the home slot forget the commit.
@@ -66,7 +67,8 @@ impl Settlement {
             }
             (again @ Self::Resolve { .. }, _) if replies.iter().any(has_open_parts) => Some(again),
             (Self::Resolve { name, home: Some(home), .. }, _) => {
-                // A slot that asks after this is told that the attempt has failed (R43).
+                // After `Forget`, the home slot reports the attempt as aborted, so all votes must
+                // be resolved first (R43).
                 let are_resolved = replies.iter().all(|reply| reply.answer().is_some());
                 (are_resolved || mutant!("a commit forgotten early"))
                     .then_some(Self::Forget(name, home))

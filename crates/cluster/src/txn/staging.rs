@@ -1,6 +1,6 @@
 //! Takes the pages of new collections out of a slot's changes, to be written before its vote (R63).
 //!
-//! No head leads to them until the commit, so they need not be written at one moment.
+//! No head points to these pages until the commit, so they need not be written atomically.
 //!
 //! Each run draws new ids, and the primary checks the owner's lock for each batch. Otherwise a
 //! batch of an aborted attempt would never be swept. The sweep spares staged pages while their
@@ -16,7 +16,7 @@ use crate::types::Bytes;
 
 /// Pages that one step writes.
 pub(super) struct StagedEdits {
-    /// The key whose head will lead to them.
+    /// The key whose head will point to the pages.
     pub(super) owner: Bytes,
     pub(super) pages: Vec<Edit>,
 }
@@ -45,7 +45,7 @@ pub(super) fn take_batches(
             *lens.entry(id).or_default() += edit.byte_len();
         }
     }
-    // Each batch takes a sync, which a small collection is not worth while the vote has room.
+    // Each batch costs a sync, so small collections stay in the vote if they fit.
     if edits.iter().map(Edit::byte_len).sum::<usize>() <= CHANGES_LEN_MAX {
         collections.retain(|id, _| lens.get(id).is_some_and(|len| *len > budget.piece_len / 16));
     }

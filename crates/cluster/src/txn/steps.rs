@@ -15,27 +15,29 @@ use crate::txn::listings::Pattern;
 use crate::types::{Bytes, Lsn, SlotId};
 use crate::update::{Extent, Purpose};
 
-/// Most keys of a request that its primary executes in one step, or that shares a batch with others.
+/// Most keys of a request that its primary executes in one step, or that shares a batch with other
+/// requests.
 pub const KEY_COUNT_MAX: usize = 1024;
 
-/// Most bytes of one atomic batch in a cluster. They are sent in one message of up to 16 MiB, and
-/// may have others beside them.
+/// Most bytes of one atomic batch in a cluster. The batch must fit into a message of 16 MiB, which
+/// may carry other records too.
 pub const CHANGES_LEN_MAX: usize = 15 << 20;
 
-/// Most bytes of the values that an update reads at its primary, where leases wait meanwhile.
+/// Most bytes of values that an update reads at its primary. Leases must wait during that read.
 pub const READ_LEN_MAX: usize = 64 << 20;
 
 /// How long locks outlast a coordinator that is gone.
 pub(crate) const LOCK_LIFETIME: Duration = Duration::from_millis(800);
 
-/// The age of an attempt whose run has proved long. It is the oldest, because too much work would be
-/// lost with its locks.
+/// The age of a long attempt. It counts as the oldest, because losing its locks would waste too
+/// much work.
 pub(crate) const LONG_AGE: u64 = 0;
 
 /// Names one attempt of a transaction. No two have the same name (R40).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name {
-    /// Rises within its coordinator's process. Of two attempts of one age, the lower number goes first.
+    /// Increases within the coordinator's process. Of two attempts of one age, the lower number
+    /// wins.
     pub number: u64,
     /// The random number of that process.
     pub run: u64,
@@ -46,24 +48,24 @@ pub struct Name {
 pub struct Read {
     /// The keys.
     pub keys: Vec<Bytes>,
-    /// Most bytes of their values; `None` if only their versions are wanted. Zero
-    /// asks for short values, and for the outlines of long strings.
+    /// Most bytes of values to return; `None` asks for versions only. Zero asks for short values,
+    /// and for the outlines of long strings.
     pub len_max: Option<u64>,
-    /// The coordinator's time of day, by which values that are not committed yet expire.
+    /// The coordinator's wall-clock time. It decides the expiry of uncommitted values.
     pub now_ms: u64,
 }
 
 /// The state of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Found {
-    /// The lsn of its newest record. Without one, the lsn below which records may have vanished.
+    /// The lsn of the key's newest record. Without one, the lsn below which records may have
+    /// vanished.
     pub version: Lsn,
-    /// Whether it has a value that has not expired.
+    /// Whether the key has an unexpired value.
     pub is_live: bool,
-    /// That value, if it was wanted. Also one that has expired after
-    /// [`Read::now_ms`].
+    /// The value, if requested. A value that expired after [`Read::now_ms`] is included.
     pub value: Option<Bytes>,
-    /// When that expires, in milliseconds since 1970-01-01 UTC.
+    /// When the value expires, in milliseconds since 1970-01-01 UTC.
     pub expires_at_ms: Option<u64>,
 }
 
@@ -74,7 +76,7 @@ pub struct Edit {
     pub key: Bytes,
     /// Its value. `None` deletes it.
     pub value: Option<Bytes>,
-    /// When that expires, in milliseconds since 1970-01-01 UTC.
+    /// When the value expires, in milliseconds since 1970-01-01 UTC.
     pub expires_at_ms: Option<u64>,
 }
 
@@ -83,11 +85,12 @@ pub struct Edit {
 pub struct Lock {
     /// The attempt.
     pub name: Name,
-    /// Its time on a Lamport clock. The lower one goes first (R44).
+    /// The attempt's Lamport timestamp. The lower one has priority (R44).
     pub age: u64,
     /// How long the locks last unless they are renewed.
     pub lifetime_ms: u64,
-    /// Whether the attempt has no locks in this slot yet. Otherwise it must still have them.
+    /// Whether these are the attempt's first locks in the slot. If not, it must still hold the
+    /// earlier ones.
     pub is_first: bool,
     /// The keys, which are read when all of them are locked.
     pub read: Read,
@@ -120,8 +123,8 @@ pub struct Commit {
     pub request: Option<(u64, u64)>,
     /// The other slots that take part, and the home slot if it has voted (R193).
     pub others: Vec<SlotId>,
-    /// The changes of the home slot. If the others have not voted, as is usual on a standalone
-    /// server, those of all slots in their order.
+    /// The changes of the home slot. If the other slots have not voted, as is usual on a standalone
+    /// server, the changes of all slots, in slot order.
     pub edits: Vec<(SlotId, Edit)>,
     /// The reply, if a client may repeat the request, and until when it is kept (R47).
     pub reply: Option<(Bytes, u64)>,
@@ -134,11 +137,11 @@ pub struct WaitReport {
     pub run: u64,
     /// The key.
     pub key: Bytes,
-    /// What the key must have, in the front end's own form.
+    /// The condition that the clients wait for, in the front end's own encoding.
     pub condition: Bytes,
 }
 
-/// What comes with locks, besides the states of their keys.
+/// What a primary reports with its locks, besides the states of the keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Grant {
     /// The latest time that earlier writers have shown, in microseconds since 1970 (R89).
@@ -147,33 +150,33 @@ pub struct Grant {
     pub awaited: Vec<(Bytes, Vec<Bytes>)>,
 }
 
-/// What is asked of a slot's primary.
+/// A request to a slot's primary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Reads keys without locks. Any member with a permit may answer it too.
     Look(Read),
     /// Locks keys, and reads them.
     Lock(Lock),
-    /// Makes an attempt's locks, and its request that waits for some, last for another lifetime. The answer
-    /// says that all which it has read in the slot is committed.
+    /// Renews an attempt's locks and its waiting lock request. The answer confirms that everything
+    /// the attempt has read in the slot is committed.
     Renew(Name),
     /// Makes an attempt's locks and these changes durable, until the home slot has decided.
     Vote(Name, SlotId, Vec<Edit>),
-    /// Commits an attempt, if it still has its locks in this slot, its home.
+    /// Commits an attempt, if it still holds its locks in this slot, its home.
     Commit(Commit),
-    /// Ends an attempt's locks in its home slot, and answers like a `Commit` that comes too late. A
-    /// receiver puts it in the place of a commit from behind the fence (R177).
+    /// Releases an attempt's locks in its home slot, and answers like a late `Commit`. The receiver
+    /// substitutes this step for a commit from behind the fence (R177).
     Recall(Commit),
-    /// Ends an attempt's locks, and applies its vote if it is committed. *Yes* says that it had locks.
-    /// Of a vote in parts it ends the next one.
+    /// Releases an attempt's locks, and applies its vote if it is committed. *Yes* says that the
+    /// locks were still held. A vote in parts is resolved one part at a time.
     Resolve(Name, bool),
     /// Asks the home slot whether an attempt is committed.
     Decide(Name),
     /// Tells the home slot that no slot has an open vote of a committed attempt.
     Forget(Name),
-    /// Renews all that a long attempt has in the slot, its vote too, and makes it the oldest (R61).
+    /// Renews a long attempt's locks and vote in the slot, and makes the attempt the oldest (R61).
     Prolong(Name),
-    /// Writes pages to which no head leads yet, if the attempt has the lock of their owner (R63).
+    /// Writes pages that no head points to yet, if the attempt holds the lock of their owner (R63).
     Stage(Name, Bytes, Vec<Edit>),
     /// A vote, a commit or staged pages that may use a share of a full disk's reserve (R65).
     Drain(Box<Step>),
@@ -185,8 +188,8 @@ pub enum Step {
     EndWait(WaitReport),
     /// Adds a part to an attempt's vote (R69, R110). The attempt must have its lock in the home slot.
     VotePart(Name, SlotId, VotePart),
-    /// A commit without votes whose requests all use this relaxed database (R138). It has what
-    /// [`Timed`](Self::Timed) adds.
+    /// A commit without votes whose requests all use this relaxed database (R138). It also carries
+    /// the time and the purpose, like [`Timed`](Self::Timed).
     RelaxedCommit(u8, Option<u64>, Purpose, Commit),
     /// Locks the keys of a listing in many slots, as a part of the attempt's locks in this one.
     LockListing(Lock, Box<ListingLock>),
@@ -201,7 +204,7 @@ pub enum Answer {
     Found(Vec<Found>, u64),
     /// The values have this many bytes, which is more than was allowed.
     Large(u64),
-    /// It is done, or committed.
+    /// The step succeeded, or the attempt is committed.
     Yes,
     /// The attempt has lost its locks, and will never commit.
     No,
@@ -209,7 +212,7 @@ pub enum Answer {
     Undecided,
     /// The request was executed before, with this reply if that is known.
     Repeated(Option<Bytes>),
-    /// [`Found`](Self::Found), with what else the new holder of the locks must know.
+    /// Like [`Found`](Self::Found), with a grant for the new holder of the locks.
     Granted(Vec<Found>, u64, Grant),
 }
 
@@ -244,7 +247,7 @@ impl Wire for Box<Step> {
         Step::put(self, out);
     }
 
-    /// Takes only votes, `Commit` and `Stage`, so that no input nests steps without end.
+    /// Accepts only votes, `Commit` and `Stage`, so that no input nests steps without end.
     fn take(input: &mut &[u8]) -> Option<Self> {
         if matches!(input.first()?, 3 | 4 | 9 | 14) {
             Step::take(input).map(Self::new)
@@ -268,7 +271,7 @@ impl Read {
     /// The [`len_max`](Self::len_max) that asks for outlines.
     pub const OUTLINES: Option<u64> = Some(0);
 
-    /// Returns how much of long strings it wants; `None` if it wants no values.
+    /// Returns how much of a long string is requested; `None` if no values are.
     #[must_use]
     pub fn extent(&self) -> Option<Extent> {
         match self.len_max {
@@ -278,7 +281,7 @@ impl Read {
         }
     }
 
-    /// Returns the bytes of its values, if they are more than it allows.
+    /// Returns the total size of the values, if it exceeds `len_max`.
     pub fn len_above_limit(&self, len_of: impl Fn(&[u8]) -> usize) -> Option<u64> {
         if self.extent() != Some(Extent::Whole) {
             return None;
@@ -289,15 +292,15 @@ impl Read {
 }
 
 impl Edit {
-    /// What a change takes besides its key and value.
+    /// The bytes that a change counts besides its key and value.
     pub(crate) const HEAD_LEN: usize = 64;
 
-    /// Returns whether it becomes a record. The carrier of an announcement does not.
+    /// Returns whether the edit becomes a record. An edit that carries an announcement does not.
     pub(crate) fn is_record(&self) -> bool {
         !crate::feed::is_announcement(&self.key)
     }
 
-    /// Returns its bytes, as [`CHANGES_LEN_MAX`] counts them.
+    /// Returns the edit's size, as [`CHANGES_LEN_MAX`] counts it.
     #[must_use]
     pub fn byte_len(&self) -> usize {
         Self::HEAD_LEN + self.key.len() + self.value.as_ref().map_or(0, |value| value.len())
@@ -322,7 +325,7 @@ impl Step {
         }
     }
 
-    /// Returns a step that writes, with the mark of its purpose.
+    /// Marks a writing step with its purpose.
     pub(super) fn with(self, purpose: Purpose) -> Self {
         match purpose {
             Purpose::Any => self,
@@ -338,7 +341,7 @@ impl Step {
         }
     }
 
-    /// Returns the bytes of the keys and values that it brings to be written.
+    /// Returns the bytes of the keys and values that the step writes.
     #[must_use]
     pub fn byte_len(&self) -> usize {
         match self {
@@ -354,13 +357,14 @@ impl Step {
         }
     }
 
-    /// Returns whether its answer waits for a sync, so that it loses no time behind a running one.
+    /// Returns whether the step's answer waits for a sync. Such a step loses no time by queueing
+    /// behind a running sync.
     #[must_use]
     pub fn needs_sync(&self) -> bool {
         self.is_write() && !matches!(self, Self::RelaxedCommit(..))
     }
 
-    /// Returns whether it brings records, and so needs credit (R26).
+    /// Returns whether the step writes records, and so needs flow-control credit (R26).
     #[must_use]
     pub fn is_write(&self) -> bool {
         matches!(

@@ -1,5 +1,5 @@
-//! Decides when a member begins its next sync, so that no transaction waits for two in place of one
-//! (R92).
+//! Group-commit delay: holds a member's next sync briefly, so that a transaction waits for one sync
+//! instead of two (R92).
 //!
 //! | the most urgent record that waits | the sync begins after | because |
 //! |---|---|---|
@@ -14,13 +14,13 @@ use bitcask::reserved::PREFIX;
 use super::ledger::{COMMIT, VOTE};
 use crate::types::{Record, Time};
 
-/// A faster sync is not worth the wake-up that a wait costs.
+/// Syncs faster than this are never delayed, because the extra wake-up would cost more.
 const SLOW_SYNC: Duration = Duration::from_millis(1);
 
-/// The longest wait of a resolution. A read of its keys waits for it.
+/// The longest delay of a resolution. Reads of its keys wait that long too.
 const RESOLUTION_WAIT_MAX: Duration = Duration::from_millis(3);
 
-/// The longest wait of a vote: more than the votes of one round are apart.
+/// The longest delay of a vote. The votes of one round arrive closer together than this.
 const VOTE_WAIT_MAX: Duration = Duration::from_millis(1);
 
 /// How soon records need their sync.
@@ -53,7 +53,7 @@ impl Urgency {
 /// When the next sync is due.
 #[derive(Debug, Default)]
 pub struct SyncPace {
-    /// That of the most urgent record which the next sync covers.
+    /// The urgency of the most urgent record that the next sync covers.
     urgency: Option<Urgency>,
     due_at: Time,
     /// How long the last two syncs took. One slow sync alone does not count.
@@ -61,7 +61,8 @@ pub struct SyncPace {
 }
 
 impl SyncPace {
-    /// Notes records that the next sync must cover. Later ones of the same urgency do not put it off.
+    /// Notes records that the next sync must cover. Later records of the same urgency do not
+    /// postpone it.
     pub fn note_records(&mut self, now: Time, urgency: Urgency) {
         if self.urgency >= Some(urgency) {
             return;

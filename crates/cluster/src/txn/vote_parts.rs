@@ -1,17 +1,17 @@
 //! Cuts a slot's changes into the parts of its vote (R69, R110).
 //!
-//! Each part is a record of its own. It is cast in one step and resolved in another, which frees
-//! its keys. Pages come first, then anchors and cuts, and heads last. So neither a reader nor the
-//! sweep finds a way to a page that is still to change. A reader that has the old head must wait
-//! for the last part.
+//! Each part is a record of its own. One step writes it, and another resolves it and unlocks its
+//! keys. Pages come first, then anchors and cuts, and heads last. So neither a reader nor the sweep
+//! can reach a page that has yet to change. A reader that holds the old head must wait for the last
+//! part.
 //!
 //! A part has about 1,024 changes or 1 MiB, or a 128th of the slot's changes. It ends with the
 //! change that fills it, so one large value never shares a message with another. On a standalone
 //! server the home is the slot with the fewest changes, and each wave waits up to 100 ms for a
 //! sync, so that other clients' syncs stay short.
 //!
-//! Votes write the changes twice. So a standalone server commits in one step if it lacks three
-//! times their bytes beside the reserve, or if a value has over 64 MiB.
+//! Votes write the changes twice. So a standalone server commits in one step if its free space, not
+//! counting the reserve, is under three times their size, or if a value exceeds 64 MiB.
 
 use budget::Budget;
 use names::PagesId;
@@ -26,7 +26,8 @@ const FRACTION_MIN: usize = 128;
 /// A larger change might not fit into one record with the rest of its part.
 pub(super) const EDIT_LEN_MAX: usize = bitcask::Config::VALUE_LEN_CEILING / 2;
 
-/// Changes are written twice, and other clients go on writing meanwhile.
+/// Votes need this many times their size in free space: changes are written twice, and other
+/// clients keep writing.
 const SPACE_FACTOR: u64 = 3;
 
 /// The order in which changes are resolved.
@@ -51,8 +52,8 @@ pub(super) fn fit(mut lens: impl Iterator<Item = usize> + Clone, free_len: u64) 
     total_len.saturating_mul(SPACE_FACTOR) <= free_len && lens.all(|len| len <= EDIT_LEN_MAX)
 }
 
-/// Returns the parts in their order: first the keys that were only read, then the changes. A slot
-/// without either has an empty one.
+/// Returns the parts in order: first the keys that were only read, then the changes. A slot with
+/// neither gets one empty part.
 pub(super) fn split(read: Vec<Bytes>, mut edits: Vec<Edit>, budget: &Budget) -> Vec<VotePart> {
     edits.sort_by_cached_key(kind_of);
     let read = cut(read, |key| key.len(), budget).map(|read| VotePart { read, edits: Vec::new() });
@@ -89,7 +90,7 @@ fn cut<T>(
     })
 }
 
-/// Returns what sorts stored parts back into that order. Their places do not tell it.
+/// Returns a sort key that restores the order of stored parts. Their places do not preserve it.
 pub(crate) fn rank(part: &[Edit]) -> impl Ord + use<> {
     let kinds = part.iter().filter(|edit| edit.is_record()).map(kind_of);
     (kinds.clone().min(), kinds.max())
