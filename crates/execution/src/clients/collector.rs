@@ -1,5 +1,5 @@
-//! Executes requests whose replies are parts of another command's work, and do not go to the client
-//! as they are.
+//! Executes requests on behalf of another command. Their replies go to that command, not to the
+//! client.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use crate::request::job::{EndWatch, Job};
 use crate::servers::handle::ServerHandle;
 use crate::wire::errors::final_reply;
 
-/// Executes requests, and gives their replies to `take` in order. Those of different slots may
-/// overlap. The connection's earlier requests must have ended. If `take` breaks, it still gets the
-/// rest of its batch, but no further batch is executed.
+/// Executes requests, and passes their replies to `take` in order. Requests for different slots may
+/// run concurrently. The connection's earlier requests must have ended. If `take` breaks, it still
+/// gets the rest of the current batch, but no further batch is executed.
 pub(super) fn collect<'r>(
     connection: &mut ClientConnection,
     replies: &mut Replies,
@@ -43,7 +43,7 @@ pub(super) fn collect<'r>(
     }
 }
 
-/// Gives replies to a function, when they are as durable as `--sync` says.
+/// Passes replies to a function, once they are as durable as `--sync` requires.
 struct Collector<'w, F> {
     server: &'w ServerHandle,
     replies: &'w mut Replies,

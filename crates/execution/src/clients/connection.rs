@@ -20,7 +20,7 @@ pub(super) struct ClientConnection {
     pub(super) pipeline: Pipeline,
     pub(super) meter: Meter,
     pub(super) no_op_writes: NoOpWrites,
-    /// Whether a halted pipeline has ended with the last command that was read.
+    /// Whether no more input was waiting when a halted pipeline sent its last reply.
     pub(super) was_input_over: bool,
 }
 
@@ -42,7 +42,8 @@ impl ClientConnection {
         }
     }
 
-    /// Chooses the way of one of the client's requests, and marks it if its database is relaxed.
+    /// Chooses the execution path of a client's request, and marks the job if its database is
+    /// relaxed.
     #[inline]
     pub(super) fn job_of<'a>(&self, request: Request<'a>) -> Job<'a> {
         let node = &self.server.node;

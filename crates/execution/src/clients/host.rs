@@ -89,7 +89,7 @@ impl Connection for Window<'_, '_> {
     }
 }
 
-/// The way to a subscriber.
+/// Delivers pushed messages to a subscriber's connection.
 #[derive(Debug)]
 struct Subscriber(Pusher);
 

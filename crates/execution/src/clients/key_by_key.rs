@@ -1,5 +1,5 @@
-//! Executes `MGET`, `DEL` and their like key by key, if a transaction cannot take them. That is not
-//! atomic. The first error is the reply to the whole command.
+//! Executes `MGET`, `DEL` and similar commands key by key, if they do not fit a transaction. This
+//! is not atomic. The first error becomes the reply to the whole command.
 
 use std::ops::ControlFlow;
 
@@ -15,10 +15,11 @@ use crate::wire::errors::error;
 /// Redis's code for a key of another type. The sentence after it may come from another server.
 const WRONG_TYPE_CODE: &[u8] = b"-WRONGTYPE ";
 
-/// The reply to a command, put together from those for its keys.
+/// The reply to a command, merged from the replies for its keys.
 #[derive(Default)]
 struct Merged {
-    /// What is held back of an array, within the quota, so that a failure can replace all of it.
+    /// The start of an array reply. It is held back, within the quota, so that an error can replace
+    /// it.
     held: Vec<u8>,
     /// Whether a part of the array has been sent.
     has_begun: bool,
@@ -38,7 +39,8 @@ impl Merged {
         let part = if part.starts_with(WRONG_TYPE_CODE) { &self.null } else { part };
         let is_long = part.len() >= LARGE_REPLY_LEN || self.held.len() >= replies.quota_len();
         match read_reply(part) {
-            // Deletes behind a failure count too: the error says whether there were any.
+            // Count deletes after a failure too, because the error says whether any key was
+            // deleted.
             Ok(Some((Reply::Integer(count), _))) => self.sum += count,
             _ if self.failure.is_some() => {}
             Ok(Some((Reply::Error(text), _))) => {

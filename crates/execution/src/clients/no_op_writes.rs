@@ -1,22 +1,23 @@
 //! Decides which writes of a connection are first tried as reads (R87).
 //!
 //! Many writes change nothing: a `DEL` of missing keys, a `SETNX` of a taken lock, an `LPOP` of an
-//! empty list. Such a write is a read, so any member with a permit may answer it, without a message
-//! or a lock. Only a run shows whether it is one, and that run is wasted if it is not. So each
-//! command backs off exponentially while its tries fail.
+//! empty list. Such a write is really a read, so any member with a permit may answer it, without a
+//! message or a lock. Only a run shows whether a write changes nothing, and that run is wasted
+//! otherwise. So each command backs off exponentially while its tries fail.
 
-/// Commands with the same remainder of their shapes share their state. Few connections send more.
+/// Number of backoff states, indexed by a command's shape. Few connections send more kinds of
+/// commands.
 const COMMAND_COUNT: usize = 11;
 
 /// Most writes of a command that are skipped between two tries.
 const PAUSE_MAX: u8 = 63;
 
-/// The last tries of one command.
+/// The backoff state of one command.
 #[derive(Clone, Copy, Debug, Default)]
 struct Backoff {
     /// How many writes are skipped before the next try.
     pause: u8,
-    /// How many of them are still to come.
+    /// How many writes are still to be skipped.
     left_count: u8,
 }
 
@@ -38,7 +39,7 @@ impl NoOpWrites {
         is_due
     }
 
-    /// Notes whether such a try has answered its write.
+    /// Notes whether a write that was tried as a read was answered that way.
     pub(super) fn end(&mut self, shape: u64, is_answered: bool) {
         let backoff = self.backoff_of(shape);
         let pause = if is_answered { 0 } else { (2 * backoff.pause + 1).min(PAUSE_MAX) };

@@ -18,11 +18,11 @@ use resp::Arg;
 /// What a connection's first commands have shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Opening {
-    /// It has sent at most its login.
+    /// The client has sent nothing, or only its login.
     Awaited,
-    /// It has begun with a `PING` that states nothing.
+    /// The client began with a `PING` that states no level.
     Pinged,
-    /// It has gone on as those programs do.
+    /// The client continued like a `kvclient` before 0.1.17.
     OldKvclient,
     /// No further command is checked.
     Over,
@@ -60,8 +60,8 @@ impl Opening {
                 return None;
             }
         };
-        // Released programs take an error with other first words for a missing permission, and go on
-        // as if there were no applications.
+        // Released programs would mistake an error with any other prefix for a missing permission,
+        // and continue as if there were no applications.
         store_level().admit_client(stated).err().map(|why| format!("{NOT_EXECUTED}: {why}"))
     }
 }

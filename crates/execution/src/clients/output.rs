@@ -1,7 +1,8 @@
 //! Sends the replies of a window in the order of its requests.
 //!
-//! On a standalone server a write is committed before it is synced. Its reply and all behind it are
-//! then *held*, and the thread that ends the sync sends them. The connection's thread goes on.
+//! A standalone server commits a write before syncing it. The write's reply and all later replies
+//! are then *held*, and the thread that completes the sync sends them. The connection's thread does
+//! not wait.
 
 use std::ops::Range;
 
@@ -24,7 +25,8 @@ use crate::wire::errors::{UNKNOWN, error, final_reply, refusal_text};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Executed {
     All,
-    /// The last one has no reply: a transaction cannot take it, so it must be executed key by key.
+    /// The last request has no reply yet. It does not fit a transaction, and must be executed key
+    /// by key.
     AllButLast,
 }
 
@@ -34,12 +36,12 @@ pub(super) struct Message<'a> {
     pub(super) call: Call<'a>,
     /// Whether the client wants no reply.
     pub(super) is_silent: bool,
-    /// How many of its window's requests come before it, and where the texts before it end.
+    /// The number of requests, and the bytes of `texts`, that precede the message in its window.
     pub(super) job_count: usize,
     pub(super) text_end: usize,
 }
 
-/// The replies of one window on their way to the client.
+/// Writes the replies of one window to the client.
 pub(super) struct Output<'w> {
     server: &'w ServerHandle,
     node: &'w Node,
@@ -50,14 +52,14 @@ pub(super) struct Output<'w> {
     texts: &'w [u8],
     /// How much of `texts` has been sent.
     sent_text_len: usize,
-    /// The messages that are left, and how many requests are answered.
+    /// The unpublished messages, and the number of answered requests.
     messages: &'w [Message<'w>],
     answered_count: usize,
     held: Option<Held>,
     /// Whether memory is claimed for the next reply.
     has_claim: bool,
     executed: Executed,
-    /// The pipeline's halt, as of the replies that the client gets so far (R183).
+    /// The pipeline's halt state, as of the replies so far (R183).
     halt: Halt,
     /// Whether the client had sent nothing more when the last reply of a halted pipeline left.
     was_input_over: bool,
@@ -72,9 +74,9 @@ struct Held {
     dependent: Vec<Dependent>,
 }
 
-/// A held reply that is only true if the sync succeeds.
+/// A held reply that is valid only if the sync succeeds.
 struct Dependent {
-    /// Its place among the held bytes.
+    /// The reply's position in the held bytes.
     range: Range<usize>,
     has_written: bool,
 }
@@ -100,7 +102,7 @@ impl Held {
 }
 
 impl<'w> Output<'w> {
-    /// Publishes the messages before the first request.
+    /// Creates the output, and publishes the messages that precede the first request.
     pub(super) fn begin(
         server: &'w ServerHandle,
         meter: &'w mut Meter,
@@ -145,7 +147,7 @@ impl<'w> Output<'w> {
         }
     }
 
-    /// Publishes the messages that wait for no more requests, and replies.
+    /// Publishes the messages whose preceding requests are all answered, and replies to them.
     fn publish_due(&mut self) {
         let count = self.messages.partition_point(|it| it.job_count <= self.answered_count);
         let Some(due @ [_, ..]) = self.messages.split_off(..count) else { return };
@@ -185,7 +187,7 @@ impl<'w> Output<'w> {
         }
     }
 
-    /// Lets the client's own messages go, behind the replies so far. These are all durable.
+    /// Lets the client's own messages be pushed after the replies so far, which are all durable.
     fn let_messages_follow(&mut self) {
         let unsynced = self.held.as_ref().map(|held| held.position);
         self.release();
@@ -195,7 +197,7 @@ impl<'w> Output<'w> {
         }
     }
 
-    /// Returns where the next reply goes, if it is true whatever becomes of the sync.
+    /// Returns the buffer for a reply that stays valid even if the sync fails.
     fn buffer(&mut self) -> &mut Vec<u8> {
         match &mut self.held {
             Some(held) => &mut held.bytes,
@@ -203,9 +205,9 @@ impl<'w> Output<'w> {
         }
     }
 
-    /// Answers the reads at the beginning of `jobs`, until one has no permit or is large. Returns how
-    /// many it has answered. A write that turns out to change nothing is such a read too. `buf` is
-    /// memory for reading values.
+    /// Answers the leading reads of `jobs`, until one lacks a permit or is large. Returns the
+    /// number answered. A write that turns out to change nothing counts as a read. `buf` is scratch
+    /// space for values.
     pub(super) fn answer_first_reads(
         &mut self,
         jobs: &mut [Job<'_>],
@@ -289,7 +291,7 @@ impl<'w> Output<'w> {
         }
     }
 
-    /// Leaves the held replies to the thread that ends their sync.
+    /// Hands the held replies to the thread that completes their sync.
     fn release(&mut self) {
         let Some(held) = self.held.take() else { return };
         let ticket = self.replies.reserve();
@@ -335,7 +337,8 @@ impl Client<Job<'_>> for Output<'_> {
         let command = Some(job.request.call().command);
         let has_failed = self.meter.note_if_error(job.request.database(), command, &reply);
         self.meter.note(job.request.call(), has_failed);
-        // No quota covers held replies, so this thread waits for the sync of any but a small amount.
+        // No quota covers held replies, so this thread waits for the sync once they are no longer
+        // small.
         if let Some(held) = &self.held
             && held.bytes.len() + reply.len() >= SMALL_REPLY_LEN
             && self.node.await_sync(held.position)

@@ -1,5 +1,5 @@
-//! A connection of a Redis client: finds the commands in one read of the socket, and has them
-//! executed in order.
+//! A Redis client's connection: parses the commands in each read of the socket, and executes them
+//! in order.
 
 use std::sync::Arc;
 use std::thread;
@@ -24,13 +24,14 @@ use crate::wire::errors::error;
 /// Most arguments of a request.
 const ARG_COUNT_MAX: usize = 1024 * 1024;
 
-/// What an argument takes besides its bytes: its place in the input, and in two lists.
+/// Memory that an argument takes besides its bytes: its framing in the input, and two list entries.
 const ARG_LEN: usize = 64;
 
-/// So many arguments fit into a connection's allowance.
+/// This many arguments fit into a connection's allowance, and need no claim.
 const UNCLAIMED_ARG_COUNT_MAX: usize = 512;
 
-/// A read of so many bytes may be a part of a pipeline. Clients write a shorter one in one piece.
+/// A read of this size may be only part of a pipeline. Clients write shorter pipelines in one
+/// piece.
 const PIPELINE_PART_LEN: usize = 4096;
 
 /// Memory that a connection keeps for replies that need no keys. Most are a word.
@@ -59,9 +60,9 @@ pub struct RespSession {
     connection: ClientConnection,
     /// The reply to a command that needs no keys.
     text: Vec<u8>,
-    /// How often databases had changed their forms when the session last looked.
+    /// The count of placement changes that the session has already seen.
     form_change_count: u32,
-    /// Whether its first request has found a map, and has waited for the settings.
+    /// Whether the first request has found a cluster map, and has waited for the settings.
     is_set_up: bool,
     opening: Opening,
 }
@@ -101,7 +102,7 @@ impl RespSession {
         }
     }
 
-    /// Tells the session if a database has changed its form (R106).
+    /// Tells the session if a database's placement has changed (R106).
     #[inline]
     fn follow_forms(&mut self) {
         let forms = self.connection.server.node.forms();
@@ -153,7 +154,7 @@ impl RespSession {
         window.finish();
         session.note_requests_ended();
         if session.holds_invalidations() {
-            // This puts the replies ahead of them.
+            // This queues the replies ahead of the invalidations.
             drop(replies.pusher());
             session.release_invalidations();
         }
@@ -181,14 +182,15 @@ fn claim_for_arguments(reader: &RequestReader, window: &mut Window<'_, '_>) -> N
         return Next::Close;
     }
     if count > UNCLAIMED_ARG_COUNT_MAX {
-        // A count that is only announced claims nothing. The buffer doubles at most with each read.
+        // Claim only for arguments that can have arrived, not for an announced count. Each read at
+        // most doubles the buffer.
         window.replies.claim_for_parsing(count.min(2 * found_count) * ARG_LEN);
     }
     Next::Continue
 }
 
-/// Waits for a new server's first map as long as a command waits for a primary. Returns whether it
-/// has come.
+/// Waits for a new server's first map, for as long as a command waits for a primary. Returns
+/// whether the map arrived.
 fn await_map(node: &Node) -> bool {
     let begun_at = Instant::now();
     while !can_serve_by(&node.map()) && begun_at.elapsed() < Router::RETRY_MAX {
@@ -197,7 +199,8 @@ fn await_map(node: &Node) -> bool {
     can_serve_by(&node.map())
 }
 
-/// Adds one command to the window, or its reply if it needs no keys. `text` is memory for that.
+/// Adds a command to the window, or only its reply if it needs no keys. `text` is scratch space for
+/// that reply.
 fn accept<'a>(
     session: &mut redis::Session,
     args: Vec<Arg<'a>>,
@@ -206,7 +209,8 @@ fn accept<'a>(
 ) {
     let wait_count = window.wait_count;
     let accepted = session.receive(args, window, text);
-    // The command may have been a login. An application's first database names its share (R123).
+    // The command may have been a login. An application's first database identifies its quota
+    // (R123).
     window.replies.set_tenant(session.cx.numbering.home().map(Tenant));
     // A command that is answered here may have asked other servers.
     let may_have_waited = matches!(accepted, Accepted::Answered(_));
@@ -271,7 +275,7 @@ impl net::Session for RespSession {
         if !has_more_commands {
             connection.pipeline.end();
         } else if connection.pipeline.is_grouped() {
-            // Each read costs a commit, so it should bring as much as a window takes.
+            // Each read of the socket costs a commit, so read enough to fill a window.
             replies.widen_reads(LARGE_REPLY_LEN);
         }
         replies.keep_rest(rest.len());

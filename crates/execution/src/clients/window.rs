@@ -1,11 +1,11 @@
 //! A window: the requests from one read of a socket that are executed together, and the replies
 //! between them that need no keys, such as `QUEUED`.
 //!
-//! Reads at its beginning are answered by permits, straight into the connection's buffer. All from the
-//! first other request on goes through the node's [`Pipeline`](node::Pipeline).
+//! Leading reads are answered under read permits, straight into the connection's buffer. The first
+//! other request, and everything after it, goes through the node's [`Pipeline`](node::Pipeline).
 //!
-//! A script's source does not count at all for a group or a primary's queues. Each call counts with
-//! its source in a `MULTI`, and as an `EVAL` (R147).
+//! A script's source does not count towards the size of a group or of a primary's queues. It does
+//! count for each call inside a `MULTI`, and for each `EVAL` (R147).
 
 use cluster::router::Access;
 use cluster::ways::Way;
@@ -26,14 +26,14 @@ use crate::request::job::Job;
 /// Bytes of each buffer that is kept between windows.
 const KEPT_LEN_MAX: usize = 16 * 1024;
 
-/// Most lists of arguments that are kept, and the longest one. That is 12 KiB.
+/// Most argument lists that are kept for reuse, and the most arguments in each: 12 KiB in total.
 const SPARE_COUNT_MAX: usize = 32;
 const SPARE_ARG_COUNT_MAX: usize = 16;
 
 /// The memory of windows that have ended.
 static SPARE: Pool<WindowMemory> = Pool::empty();
 
-/// What a window borrows.
+/// The buffers that a window borrows from the pool.
 #[derive(Default)]
 struct WindowMemory {
     read_buf: Vec<u8>,
@@ -46,11 +46,11 @@ struct WindowMemory {
 pub(super) struct Window<'a, 'c> {
     pub(super) connection: &'c mut ClientConnection,
     pub(super) replies: &'c mut Replies,
-    /// How often it has done something that may wait for disks or other servers.
+    /// Counts the window's operations that may have waited for a disk or another server.
     pub(super) wait_count: usize,
     jobs: Vec<Job<'a>>,
-    /// The bytes of the jobs, with each script once. They are executed when they could make a value
-    /// large.
+    /// The bytes of the jobs, counting each script once. The jobs are executed before they could
+    /// make a value large.
     jobs_len: usize,
     /// The replies between the jobs.
     texts: Vec<u8>,
@@ -58,7 +58,7 @@ pub(super) struct Window<'a, 'c> {
     /// The kind of the last requests. A run of one kind is counted at once, which is cheaper.
     last_kind: Kind,
     uncounted_count: u32,
-    /// Whether it has waited for eviction already.
+    /// Whether the window has already checked if it must wait for eviction.
     is_admitted: bool,
     read_buf: Vec<u8>,
     spare_args: Vec<Vec<Arg<'static>>>,
@@ -112,7 +112,7 @@ impl<'a, 'c> Window<'a, 'c> {
         self.connection.count_requests(Kind::Other, 1);
         self.connection.meter.note(&call, has_failed);
         self.connection.pipeline.end_command(has_failed);
-        // While jobs wait, its time is charged with theirs.
+        // If jobs are queued, this command's time is charged together with theirs.
         if self.is_empty() {
             self.connection.meter.charge(Some(&call));
         }
@@ -121,7 +121,7 @@ impl<'a, 'c> Window<'a, 'c> {
 
     /// Adds a message. It is published when the requests before it have ended.
     ///
-    /// The requests behind it do not wait for it, or each message would cost a sync (R56).
+    /// Later requests do not wait for the message, or each message would cost a sync (R56).
     pub(super) fn push_message(&mut self, call: Call<'a>, is_silent: bool) {
         self.connection.count_requests(Kind::Other, 1);
         self.messages.push(Message {
@@ -173,8 +173,8 @@ impl<'a, 'c> Window<'a, 'c> {
         job.request.byte_len() + if is_repeated { 0 } else { shared_len }
     }
 
-    /// Lets a write to a cache wait until eviction has made space (R93). Only the window's first one
-    /// does, unless the round's credit is used up.
+    /// Delays a write to a cache until eviction has freed space (R93). Only the window's first
+    /// write waits, unless the eviction round's credit is used up.
     #[inline(never)]
     fn await_admission(&mut self, request: &Request<'_>) {
         let Some(database) = request.growing_database() else { return };
@@ -200,7 +200,8 @@ impl<'a, 'c> Window<'a, 'c> {
         }
     }
 
-    /// Executes `MGET`, `DEL` or their like atomically, or key by key if a transaction cannot take it.
+    /// Executes a command like `MGET` or `DEL` atomically, or key by key if it does not fit a
+    /// transaction.
     fn execute_or_split(&mut self, job: Job<'a>) {
         let request = job.request.clone();
         let is_silent = job.is_silent;
@@ -245,7 +246,7 @@ impl<'a, 'c> Window<'a, 'c> {
             pipeline.set_halt(halt);
         }
 
-        // The jobs ran together, so the one that is probably the slowest stands for all.
+        // The jobs ran together, so charge all their time to the one that is probably the slowest.
         let first_long = self.jobs.iter().find(|job| job.route.may_run_long);
         let slowest = first_long.or(self.jobs.get(read_count)).or(self.jobs.first());
         meter.charge(
@@ -263,7 +264,7 @@ impl<'a, 'c> Window<'a, 'c> {
         executed
     }
 
-    /// Executes what is left, and gives its memory back.
+    /// Executes the remaining requests, and returns the buffers to the pool.
     pub(super) fn finish(mut self) {
         self.flush();
         let Self { connection, jobs, read_buf, mut spare_args, .. } = self;
@@ -299,7 +300,7 @@ fn keep_short(spare: &mut Vec<Vec<Arg<'static>>>, args: Vec<Arg<'_>>) {
     }
 }
 
-/// Returns the kind as which a request is counted.
+/// Returns the kind under which a request is counted.
 fn kind_of(request: &Request<'_>) -> Kind {
     if !request.is_simple() {
         Kind::Other
