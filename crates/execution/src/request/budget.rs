@@ -6,10 +6,10 @@ use cluster::ways::{Allowance, Budget, Way};
 
 static CHOSEN: OnceLock<Budget> = OnceLock::new();
 
-/// The thresholds of a command that reads one string, replaces it or changes its expiry (R91). The
-/// writes behind it share its series, so it must not leave its way unless it has a round of its own.
-/// It has one from 256 KiB on, when it claims memory. The margin is for a string that grows between
-/// that check and the run.
+/// The thresholds of a command that reads one string, replaces it or changes its expiry (R91).
+/// Later writes share the command's series, so it may leave its execution path only if it has a
+/// round to itself. It gets one from 256 KiB on, where it claims memory. The margin covers a string
+/// that grows between that check and the run.
 pub(crate) static STRING_READ: Budget = Budget {
     read: Allowance { memory_len: Budget::USUAL.read.memory_len, ..Allowance::NOT_LONG },
     short_write: Allowance { pages_len: 2 << 20, ..Allowance::NOT_LONG },

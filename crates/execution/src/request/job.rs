@@ -34,10 +34,11 @@ use crate::wire::errors::error;
 use crate::wire::link_requests::{Tag, write_request};
 use crate::wire::reply_codes::read_outcome;
 
-/// Length of most replies to writes of strings, such as numbers. A [`cluster::Reply`] has room for so many.
+/// Length of most replies to string writes, such as numbers. A [`cluster::Reply`] has space for
+/// this many bytes.
 const SHORT_REPLY_LEN: usize = 16;
 
-/// Length of most replies that have one element, such as a job. To grow a buffer takes as long as
+/// Length of most replies with one element, such as a queued job. Growing a buffer costs as much as
 /// three allocations.
 const ELEMENT_REPLY_LEN: usize = 512;
 
@@ -57,44 +58,45 @@ impl fmt::Debug for EndWatch {
     }
 }
 
-/// A request on its way.
+/// A request with its route and its execution state.
 pub struct Job<'a> {
     /// The client's commands.
     pub request: Request<'a>,
     pub(crate) route: Route,
     is_retry: bool,
-    /// Whether it may only get the reply of an earlier try, because its application is gone (R126).
+    /// Whether the request's application is gone, so that it can only get an earlier try's reply
+    /// (R126).
     is_outdated: bool,
     /// Whether a try has gone to another server, which may not have known a script's hash (R107).
     was_forwarded: AtomicBool,
     /// How the request is executed.
     pub choice: Choice,
-    /// The thresholds of its runs.
+    /// The thresholds of the request's runs.
     budget: &'static Budget,
-    /// Whether it needs a transaction, and could also be executed key by key.
+    /// Whether the request needs a transaction, but could also be executed key by key.
     pub(crate) may_split: bool,
     /// Whether a plain `SET` need not read the value that it replaces.
     may_put_blindly: bool,
     /// The other servers, if the request may ask them (R88).
     servers: Option<SharedServers>,
-    /// The events that its runs announce.
+    /// The classes of events that the request's runs announce.
     event_classes: Classes,
     /// The databases that take no more data (R93).
     refused: Databases,
-    /// The databases whose new pages are marked as a cache's (R131).
+    /// The databases whose new pages are marked as cache data (R131).
     disposable: Databases,
-    /// The longest reply of its present try as a short write (R78).
+    /// The limit on the reply's length in the current try as a short write (R78).
     reply_len_max: AtomicUsize,
-    /// The time that its batch has fixed, and when. Any other run takes its own.
+    /// The time that the job's batch has fixed, and when it did so. Other runs read the clock.
     fixed_time: Option<RunTime>,
     locked_at: Option<Instant>,
-    /// Where the replies end, in its window's `texts`, that come before its own.
+    /// The end of the replies that precede this job's, as an offset into its window's `texts`.
     pub(crate) text_end: usize,
     /// Whether the client wants no reply.
     pub(crate) is_silent: bool,
     /// The blocked client on whose behalf this job runs.
     pub blocked_client: Option<EndWatch>,
-    /// When its writes may be answered. Only the client's own server decides that (R137).
+    /// When the job's writes may be acknowledged. Only the client's own server decides that (R137).
     pub durability: Durability,
 }
 
@@ -117,7 +119,7 @@ pub(crate) struct RecordRead {
     pub(crate) len_max: usize,
 }
 
-/// The head of a string in pages, as a read has found it.
+/// The head of a paged string, as a read found it.
 #[derive(Clone, Copy)]
 struct PagedRead {
     /// How many bytes the command reads from the pages.
@@ -126,7 +128,7 @@ struct PagedRead {
     expires_at_ms: Option<u64>,
 }
 
-/// Appends the reply of a run without its tally, which becomes part of the caller's.
+/// Appends a run's reply without its tally, and adds the tally to the caller's.
 #[inline]
 fn append_reply(mut reply: Vec<u8>, out: &mut Vec<u8>) {
     let (tally, rest) = Tally::split_off(&reply);
@@ -134,19 +136,20 @@ fn append_reply(mut reply: Vec<u8>, out: &mut Vec<u8>) {
     if out.capacity() > 0 {
         return out.extend_from_slice(rest);
     }
-    // This spares a large reply its copy.
+    // This avoids copying a large reply.
     reply.drain(..reply.len() - rest.len());
     *out = reply;
 }
 
 impl<'a> Job<'a> {
-    /// Chooses the way of a request. Only the requests of this server's own clients get `servers`.
+    /// Chooses the execution path of a request. Only requests of this server's own clients get
+    /// `servers`.
     pub(crate) fn new(node: &Node, servers: Option<&SharedServers>, request: Request<'a>) -> Self {
         node.note_request(request.key());
         Self::with_budget(node, budget(), servers, request)
     }
 
-    /// Does the same at any kind of server, and with other thresholds.
+    /// Creates a job on any kind of server, with the thresholds of `budget`.
     #[inline(always)]
     pub fn with_budget(
         server: &impl ServerView,
@@ -199,14 +202,14 @@ impl<'a> Job<'a> {
         self.route.access == Access::Write
     }
 
-    /// Makes its run fail at once. If an earlier try was executed, the job does not run, and gets
-    /// that try's reply (R24).
+    /// Makes the job's run fail at once. If an earlier try was executed, the job does not run, and
+    /// gets that try's reply (R24).
     pub fn mark_outdated(&mut self) {
         self.is_outdated = true;
         self.may_put_blindly = false;
     }
 
-    /// Returns a copy that has its own arguments, and has not been tried.
+    /// Returns a copy that owns its arguments, and counts as untried.
     fn to_owned(&self) -> Job<'static> {
         let Self { route, choice, may_split, may_put_blindly, text_end, is_silent, .. } = *self;
         Job {
@@ -233,7 +236,7 @@ impl<'a> Job<'a> {
         }
     }
 
-    /// Returns the time of a run that begins at `now_us`. What it shows is later than `shown_us`.
+    /// Returns the time of a run that begins at `now_us`. Its `TIME` is later than `shown_us`.
     fn take_time(&self, now_us: u64, shown_us: impl FnOnce() -> u64) -> RunTime {
         let count = self.request.shown_time_count();
         if count > 0 {
@@ -242,8 +245,8 @@ impl<'a> Job<'a> {
         run_time::take(now_us, count)
     }
 
-    /// Appends the reply to the request as a read, by this server's permits. Every read enters here.
-    /// `buf` is memory for values.
+    /// Executes the request as a read under this server's permits, and appends the reply. Every
+    /// read enters here. `buf` is scratch space for values.
     #[inline]
     pub(crate) fn read_into(
         &self,
@@ -277,8 +280,8 @@ impl<'a> Job<'a> {
         Ok(())
     }
 
-    /// Returns whether it is a write that is worth trying as a read, because it may change nothing.
-    /// A standalone server would save no message by that.
+    /// Returns whether the request is a write that may change nothing, and so is worth trying as a
+    /// read. On a standalone server that would save no message.
     #[inline]
     pub(crate) fn may_be_no_op(&self, node: &Node) -> bool {
         !node.is_standalone()
@@ -289,7 +292,7 @@ impl<'a> Job<'a> {
             && self.request.byte_len() < LARGE_REPLY_LEN
     }
 
-    /// Appends the reply to such a write, if a run on this server's copies changes nothing.
+    /// Runs a write on this server's copies, and appends its reply if it changes nothing.
     pub(crate) fn read_no_op_into(
         &self,
         node: &Arc<Node>,
@@ -301,8 +304,8 @@ impl<'a> Job<'a> {
         Ok(())
     }
 
-    /// Appends the reply that the key's record gives. If that is the head of a string in pages, it
-    /// returns the head instead.
+    /// Answers the request from the key's record. If the record is the head of a paged string,
+    /// returns that head instead.
     #[inline]
     fn read_record(
         &self,
@@ -337,14 +340,14 @@ impl<'a> Job<'a> {
         if is_permitted { Ok(paged) } else { Err(Unanswered::NotNow) }
     }
 
-    /// Returns a reply with the counts of its run.
+    /// Prefixes a reply with the tally of its run.
     #[inline]
     fn with_tally(mut reply: Vec<u8>, tally: Tally) -> Vec<u8> {
         tally.put_before(&mut reply);
         reply
     }
 
-    /// Calls `read`, whose reads count as uses of their keys if those of the request do (R94).
+    /// Calls `read`. Its reads count as uses of their keys if the request does (R94).
     #[inline]
     fn reading<T>(&self, read: impl FnOnce() -> T) -> T {
         bitcask::counting_uses(self.request.is_use(), read)
@@ -480,8 +483,8 @@ impl RoutedRequest for Job<'_> {
         Self::write_round([(self, attempt)].into_iter(), out);
     }
 
-    /// A first try has the hash of its script. A later one has the source, unless a try before it in
-    /// the round has that (R107, R147).
+    /// A first try carries only its script's hash. A retry carries the source, unless an earlier
+    /// try in the round does (R107, R147).
     fn write_round<'r>(tries: impl Iterator<Item = (&'r Self, Attempt)>, out: &mut Vec<u8>)
     where
         Self: 'r,

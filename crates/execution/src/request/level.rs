@@ -1,12 +1,12 @@
-//! Tells Redis's commands what follows from the cluster's map.
+//! Derives from the cluster map what Redis commands need to know.
 
 use cluster::{Level, Map};
 use names::cursors::ScanOrder;
 use node::{Node, wall_clock};
 use redis::CallContext;
 
-/// Returns whether a server may execute commands by this map. A new server's map is empty, and an
-/// outdated one may still have servers with older programs (R48, R155).
+/// Returns whether a server may execute commands with this map. A new server's map is empty, and an
+/// outdated map may still list servers that run older programs (R48, R155).
 pub(crate) fn can_serve_by(map: &Map) -> bool {
     map.level() >= Level::OLDEST
 }

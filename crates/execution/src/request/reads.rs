@@ -42,13 +42,13 @@ pub(crate) fn peek(
     key: &[u8],
 ) -> redis::Outcome<Option<Vec<u8>>> {
     let cx = present_context(context.call_context, node);
-    // It only selects links and counters, so clients may have the same.
+    // The number only selects links and counters, so a client may share it.
     let connection_number = 0;
     let reads = &mut [Job::new(node, None, Request::peek(database, key, cx))];
     redis::peeked_value(&run_apart(node, connection_number, reads).pop().ok_or(CHANGING)??)
 }
 
-/// Executes requests whose short replies no client gets, and returns these in their order.
+/// Executes internal requests with short replies, and returns the replies in order.
 pub(crate) fn run_apart(
     node: &Arc<Node>,
     connection_number: u64,
@@ -58,7 +58,7 @@ pub(crate) fn run_apart(
     run_in(Pipeline::new(node, connection_number), reads)
 }
 
-/// Does the same in a given pipeline.
+/// Executes internal requests in `pipeline`, and returns their replies in order.
 pub(crate) fn run_in(
     mut pipeline: Pipeline,
     reads: &mut [impl AnyWay],

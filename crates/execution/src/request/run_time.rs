@@ -1,19 +1,20 @@
-//! Gives runs their times. What `TIME` shows rises strictly at a server, because scripts make
-//! unique names of it. Expiry follows the clock, also when that is set back.
+//! Assigns each run its time. `TIME` increases strictly on each server, because scripts build
+//! unique names from it. Expiry follows the wall clock, even when the clock is set back.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use node::{simulation, wall_clock};
 use redis::RunTime;
 
-/// `TIME` waits for a clock that is set back by up to a minute. It follows a larger correction, or
-/// a clock that was hours ahead would leave it standing for hours.
+/// `TIME` waits for a clock that is set back by up to a minute, but follows a larger correction.
+/// Otherwise a clock that was hours ahead would freeze `TIME` for hours.
 const SETBACK_US_MAX: u64 = 60_000_000;
 
-/// The first microsecond that no run has had.
+/// The first microsecond that no run has reserved.
 static UNUSED_US: AtomicU64 = AtomicU64::new(0);
 
-/// Gives [`UNUSED_US`] to `change`. Simulated servers share a process, so they bring their own.
+/// Calls `change` with [`UNUSED_US`]. Simulated servers share a process, so each has its own
+/// counter.
 fn with_unused_us(mut change: impl FnMut(&AtomicU64)) {
     if simulation::with(|it| change(it.unused_us())).is_none() {
         change(&UNUSED_US);
@@ -34,7 +35,7 @@ pub(crate) fn take(now_us: u64, count: usize) -> RunTime {
     RunTime { now_ms: now_us / 1000, shown_us }
 }
 
-/// Makes later runs show a later time than one that another server has shown (R89).
+/// Makes later runs show a time after `shown_us`, which another server has shown (R89).
 pub(crate) fn pass(shown_us: u64) {
     if shown_us > 0 {
         with_unused_us(|unused| {
@@ -43,7 +44,8 @@ pub(crate) fn pass(shown_us: u64) {
     }
 }
 
-/// Returns a run's first microsecond. `clock` tells a correction from a thread that was paused.
+/// Returns a run's first microsecond. `clock` distinguishes a clock correction from a paused
+/// thread.
 fn first_us(unused_us: u64, now_us: u64, clock: impl FnOnce() -> u64) -> u64 {
     if now_us >= unused_us || unused_us.saturating_sub(clock()) > SETBACK_US_MAX {
         now_us

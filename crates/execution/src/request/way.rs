@@ -1,4 +1,4 @@
-//! Finds the slot of a Redis request, and has its way chosen (R87).
+//! Finds the slot of a Redis request, and chooses its execution path (R87).
 
 use cluster::SlotId;
 use cluster::router::{Access, Route};
@@ -7,7 +7,7 @@ use names::{cached_token_of, token_of};
 use node::server::{ServerView, spans_slots};
 use redis::Request;
 
-/// Returns what decides the way of a request.
+/// Returns the properties that decide a request's execution path.
 #[inline(always)]
 fn profile_of(request: &Request<'_>, shape: u64, server: &impl ServerView) -> Profile {
     let nature = if request.is_for_primary() {
@@ -30,7 +30,7 @@ fn profile_of_complex(
     shape: u64,
     server: &impl ServerView,
 ) -> Profile {
-    // Predict whether a short write would have to leave.
+    // Predict whether the request would have to leave the short-write path.
     let expected_exit = if request.has_listing() {
         Some(Exit::Listing)
     } else if request.has_script() {
@@ -45,7 +45,7 @@ fn profile_of_complex(
     Profile { nature, needs_batch, expected_exit }
 }
 
-/// Chooses the way of a request, and returns its route with that choice.
+/// Chooses a request's execution path, and returns the route and that choice.
 #[inline(always)]
 pub(super) fn route_of(
     request: &Request<'_>,
@@ -57,14 +57,14 @@ pub(super) fn route_of(
     // A request that clears a slot names the slot instead of a key.
     let token = match request.cleared_position().and_then(SlotId::new) {
         Some(slot) => slot.first_token(),
-        // The keys of strings are too many to repeat soon.
+        // String keys seldom repeat soon, so their tokens are not cached.
         None if request.is_simple() => token_of(key),
         None => match request.implied_database() {
             Some(database) => names::pinned_slot(database).first_token(),
             None => cached_token_of(key),
         },
     };
-    // Choose the way. Scripts, transactions, and commands for collections or several keys
+    // Choose the execution path. Scripts, transactions, collection commands and multi-key commands
     // may run long.
     let may_run_long = !request.is_simple();
     let slot = server.slot_of(token);
