@@ -1,5 +1,5 @@
-//! Decides whether another server's request is executed: its application must still have its
-//! databases (R126), and its sender must not be behind the fence (R177).
+//! Decides whether to execute a forwarded request. Its application must still own its databases
+//! (R126), and its sender must not be behind the fence (R177).
 
 use names::{SETTINGS_KEY, SYSTEM_DATABASE};
 use node::Attempt;
@@ -8,18 +8,18 @@ use redis::{Request, Shared};
 /// What becomes of a forwarded request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// It is executed.
+    /// The request is executed.
     Admitted,
-    /// It gets the error [`OUTDATED`](redis::OUTDATED).
+    /// The request gets the error [`OUTDATED`](redis::OUTDATED).
     Outdated,
-    /// It gets the reply of its earlier try if that was executed, and otherwise that error.
+    /// The request gets the reply of an earlier try that was executed, or else the same error.
     Recalled,
-    /// Its sender must catch up, and then try again.
+    /// The sender must catch up, and then retry.
     Postponed,
 }
 
 impl Admission {
-    /// Judges a request. `has_pass` says that its sender is not behind the fence.
+    /// Decides on a request. `has_pass` says that its sender is not behind the fence.
     #[must_use]
     pub fn of(request: &Request<'_>, attempt: Attempt, has_pass: bool, shared: &Shared) -> Self {
         if request.is_outdated(shared) {

@@ -1,4 +1,4 @@
-//! The requests of one read of a link, from when the node has them until they are answered.
+//! Tracks the requests from one read of a link, from their submission until they are answered.
 
 use std::sync::Arc;
 
@@ -10,16 +10,16 @@ use node::Outcomes;
 use crate::wire::link_reply::LinkReply;
 use crate::wire::reply_codes::read_outcome;
 
-/// What is needed for a request's reply.
+/// The source of a request's reply.
 #[derive(Debug)]
 pub(super) enum Expected {
     /// The next outcome of the batch.
     Outcome { access: Access, repeated_reply: Option<&'static [u8]> },
-    /// It needs no keys, or is invalid, and this is its reply.
+    /// The reply to a request that needs no keys, or is invalid.
     Answered(Vec<u8>),
-    /// The answer to a broadcast, which travels as it is.
+    /// The answer to a broadcast, which is sent unchanged.
     Heard(Vec<u8>),
-    /// This server cannot answer it now.
+    /// This server cannot answer the request now.
     NotReady,
 }
 
@@ -49,7 +49,7 @@ impl InFlight {
                 Expected::Outcome { access, repeated_reply } => {
                     outcome = match outcomes.next().flatten() {
                         Some(outcome) => read_outcome(outcome, *access),
-                        // It has not come in time.
+                        // The outcome did not arrive in time.
                         None => router::TryOutcome::Replied(Reply::Unknown),
                     };
                     LinkReply::of(*repeated_reply, &outcome)

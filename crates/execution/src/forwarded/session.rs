@@ -1,7 +1,6 @@
 //! A link on which another server's forwarded requests arrive. They are executed here or not at all.
 //!
-//! `wire/` has their form. A [`Broadcast`] arrives on such a link
-//! too.
+//! `wire/` defines their format. A [`Broadcast`] arrives on such a link too.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,12 +28,12 @@ use crate::wire::link_requests::Tag;
 const ARG_COUNT_MAX: usize = 1 << 30;
 const REQUEST_LEN_MAX: usize = 1 << 30;
 
-/// How long a write may wait for copies that make no progress until the other server is told that the
-/// outcome is unknown: longer than a failover takes. Other clients' requests wait behind it.
+/// How long a write waits for stalled replicas before its outcome is reported as unknown. This is
+/// longer than a failover takes. Other clients' requests wait behind the write.
 const OUTCOME_MAX: Duration = Duration::from_secs(2);
 
-/// The first pause before a waiting link looks for more requests, a fraction of a sync, and the
-/// longest before it checks its time limit.
+/// The first pause before a waiting link checks for more requests, a fraction of a sync; and the
+/// longest pause between checks of its time limit.
 const INPUT_CHECK_MIN: Duration = Duration::from_micros(500);
 const CHECK_MAX: Duration = Duration::from_millis(250);
 
@@ -51,13 +50,13 @@ enum Until {
 /// What is left to do for a request.
 #[expect(clippy::large_enum_variant, reason = "most are jobs, and a box would allocate for each")]
 enum Incoming<'a> {
-    /// The node must execute it.
+    /// A job for the node to execute.
     Job(Job<'a>, Attempt),
-    /// It needs no keys, or is invalid, and this is its reply.
+    /// The reply to a request that needs no keys, or is invalid.
     Answered(Vec<u8>),
-    /// It is a broadcast, and this is the answer.
+    /// The answer to a broadcast.
     Heard(Vec<u8>),
-    /// This server cannot answer it now.
+    /// This server cannot answer the request now.
     NotReady,
 }
 
@@ -89,14 +88,15 @@ pub struct ForwardedSession {
     spare_batch: Option<Arc<Outcomes>>,
     /// Whether a request of the round that is arriving was postponed or refused.
     is_cut: bool,
-    /// Whether one was refused before the node had it, as for an unknown hash of a script.
+    /// Whether a request of the round was refused before it reached the node, for example for an
+    /// unknown script hash.
     is_round_refused: bool,
     /// The other server, and its last stamp (R177).
     from: ServerId,
     stamp: Stamp,
-    /// Whether the requests that arrive now are admitted. They are not from behind the fence.
+    /// Whether arriving requests are admitted, because their sender is not behind the fence.
     has_pass: bool,
-    /// The passes of the requests that have arrived, until the node has these.
+    /// The passes of the requests that are not yet submitted to the node.
     passes: Vec<Pass>,
 }
 
@@ -111,12 +111,12 @@ impl ForwardedSession {
         replies.frame_by_session();
         replies.limit_idle(None);
         replies.limit_lines(REQUEST_LEN_MAX);
-        // Other servers' clients depend on it.
+        // Other servers' clients depend on this link.
         replies.exempt_input();
-        // The other server waits for this before it sends what clients wrote.
+        // The other server waits for this greeting before it sends client data.
         replies.buffer().extend_from_slice(b"+OK\r\n");
-        // The client's own server has checked the lengths, perhaps with other limits.
-        // This one's hold for each command.
+        // The client's own server has checked the lengths, perhaps with other limits. This server's
+        // limits still apply to each command.
         let arg_len_max = bitcask::Config::VALUE_LEN_CEILING;
         let mut reader = RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max });
         reader.allow_payloads(REQUEST_LEN_MAX);
@@ -216,7 +216,8 @@ impl ForwardedSession {
                 Err(Failure(text)) if self.has_pass && text != UNKNOWN_SOURCE => {
                     return Incoming::Answered(error(&text));
                 }
-                // The next try has the script's source, or it is a question from behind the fence.
+                // Either the script is unknown, and the retry carries its source, or this is a
+                // question from behind the fence.
                 Err(_) => return self.refuse_round(),
             };
         let is_outdated = match Admission::of(&request, tag.attempt, self.has_pass, shared) {
@@ -233,7 +234,7 @@ impl ForwardedSession {
         Incoming::Job(job, Attempt { is_update, ..tag.attempt })
     }
 
-    /// Has the sender try a request again, and all behind it in its round.
+    /// Makes the sender retry this request and the rest of its round.
     fn refuse_round<'a>(&mut self) -> Incoming<'a> {
         self.is_round_refused = true;
         Incoming::NotReady
@@ -304,7 +305,8 @@ impl net::Session for ForwardedSession {
         };
         let jobs = || arrivals.iter().filter_map(Incoming::job);
         if jobs().next().is_some_and(|(_, attempt)| !attempt.is_first) {
-            // Only the outcomes of its round's beginning tell whether it would overtake (R30).
+            // Only the outcomes of the round's earlier requests show whether these would overtake
+            // (R30).
             self.answer(Until::AllAnswered, replies);
         }
         // Scripts and collections may wait for the locks of groups (R66). Plain writes wait only
