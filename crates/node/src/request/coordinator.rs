@@ -31,8 +31,8 @@ use crate::request::steps::{
 };
 use crate::{clock, simulation, wall_clock};
 
-/// A run that waits this long for other servers makes its attempt *long*, as a script does that
-/// computes for that time (R88). A long attempt prolongs its locks (R61).
+/// A run that waits this long for other servers makes its attempt *long*, just like a script that
+/// computes this long (R88). A long attempt prolongs its locks (R61).
 const LONG_WAIT: Duration = Duration::from_millis(100);
 
 /// Drives one batch of requests of type `R` to its outcome.
@@ -193,8 +193,8 @@ impl<H: RequestHost, R: BatchRequest> RunHost for Coordinator<'_, H, R> {
         self.host.borrow_map().slot(slot).is_member(self.host.requests().routing.own)
     }
 
-    /// Waits for no sync: a page is valid only together with its head's version, and a step reads
-    /// that version too.
+    /// Does not wait for a sync: a page is valid only together with its head's version, and a step
+    /// reads that version too.
     fn read_copy(&mut self, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer> {
         if check != CopyCheck::None && !self.has_copy(slot) {
             return None;

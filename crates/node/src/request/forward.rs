@@ -14,11 +14,11 @@ use crate::peer::forwarding::{Lane, Route};
 use crate::request::front_end::{AnyWay, Attempt, Tries};
 use crate::request::outcomes::ReplyTo;
 
-/// Writes to one server count as large from this many bytes on, as they do for credit.
+/// Writes to one server count as large from this many bytes on, as they do in flow control.
 const LARGE_WRITES_LEN: usize = 64 << 10;
 
 impl Node {
-    /// Sends one connection's tries to their primary, in one write. It does not wait.
+    /// Sends one connection's tries to their primary in one write, without waiting.
     pub(super) fn forward_tries<R: AnyWay>(
         self: &Arc<Self>,
         to: ServerId,

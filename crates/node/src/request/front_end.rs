@@ -36,7 +36,7 @@ pub struct Attempt {
     pub quota: Quota,
 }
 
-/// The settings for the scripts of a request that is the only one in its batch.
+/// The script settings of a request that runs alone in its batch.
 pub struct ScriptSettings {
     /// The seed of random numbers, so that all runs of the request draw the same ones (R60).
     pub seed: u64,
@@ -59,7 +59,7 @@ pub trait LocalRequest {
     /// Returns the declared keys, and what the request does with them.
     fn plan(&self) -> Plan;
 
-    /// Gives each key whose value the request reads to `visit`.
+    /// Calls `visit` with each key whose value the request reads.
     fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8]));
 
     /// Returns whether the request is one command for one key, and no script.
@@ -77,7 +77,7 @@ pub trait LocalRequest {
         false
     }
 
-    /// Returns the keys for which the outline of a long string will probably do, sorted.
+    /// Returns the keys for which the outline of a long string is probably enough, sorted.
     fn outline_keys(&self) -> Vec<&[u8]> {
         Vec::new()
     }
@@ -87,7 +87,7 @@ pub trait LocalRequest {
         0
     }
 
-    /// Returns when the request's writes may be answered.
+    /// Returns when the request's writes may be acknowledged.
     fn durability(&self) -> Durability {
         Durability::Synced
     }
@@ -119,7 +119,7 @@ pub trait RoutedRequest {
         }
     }
 
-    /// Returns whether the request searches an index, so that no other read must wait behind it.
+    /// Returns whether the request searches an index. Other reads must not wait behind a search.
     fn is_search(&self) -> bool {
         false
     }
@@ -130,8 +130,8 @@ pub trait RoutedRequest {
     /// Updates the request's time after it has waited.
     fn set_time(&mut self, now_ms: u64);
 
-    /// Renames the request's keys if a database has changed its form, pinned or spread (R106).
-    /// Returns whether a form has changed, in which case the route may have changed too.
+    /// Renames the request's keys if a database's placement, pinned or spread, has changed (R106).
+    /// Returns whether it has, in which case the route may have changed too.
     fn follow_forms(&mut self, _server: &impl ServerView) -> bool {
         false
     }
@@ -170,7 +170,7 @@ pub trait BatchRequest {
         Budget::USUAL
     }
 
-    /// Gives the keys of the request's plan to `visit`, without copying them.
+    /// Calls `visit` with each key of the request's plan, without copying the keys.
     fn visit_planned_keys<'s>(&'s self, _visit: impl FnMut(&'s [u8])) {
         unreachable!("the request joins no group")
     }
@@ -181,7 +181,7 @@ pub trait BatchRequest {
     }
 }
 
-/// A request that any server can execute in any way: as a read, a short write or a batch.
+/// A request that any server can execute on any path: as a read, a short write or a batch.
 pub trait AnyWay: LocalRequest + RoutedRequest + BatchRequest {}
 
 impl<R: LocalRequest + RoutedRequest + BatchRequest> AnyWay for R {}
@@ -246,7 +246,7 @@ pub trait Client<R> {
     /// Holds the following replies back until this position is synced.
     fn hold(&mut self, position: u64);
 
-    /// Returns the bytes that the replies of the next round may have without a claim.
+    /// Returns how many bytes the next round's replies may take without a claim.
     fn quota_len(&mut self) -> usize {
         usize::MAX
     }

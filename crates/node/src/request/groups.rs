@@ -59,8 +59,8 @@ impl Drop for KeysInUse {
 }
 
 /// Returns whether requests may form groups now. They may not while this server, or one that shares
-/// slots with it, is full, because each request must then be admitted by itself (R65). On a
-/// standalone server without syncs no request waits, so a group pays only if several of the
+/// slots with it, is full, because each request must then be admitted separately (R65). On a
+/// standalone server without syncs no request waits, so a group pays off only if several of the
 /// requests edit strings.
 pub(super) fn forms_groups(server: &impl ServerView, requests: &[impl AnyWay]) -> bool {
     (!server.requests().waits_for_nobody || requests.iter().filter(|it| it.is_edit()).count() > 1)
@@ -142,7 +142,7 @@ fn members_of(
     members
 }
 
-/// Waits for what the leader sends to a connection. Without that, the outcome is unknown.
+/// Waits for the leader's result for this connection. If none comes, the outcomes are unknown.
 fn await_replies(host: &impl RequestHost, mailbox: &Mailbox, request_count: usize) -> GroupResult {
     mailbox.await_result(host).unwrap_or_else(|| {
         let replies = vec![Reply::Unknown; request_count];

@@ -1,7 +1,7 @@
-//! Lets a search look at many slots at once, when their published keys are complete (R77, R176).
+//! Lets a search read many slots at once, when their published keys are complete (R77, R176).
 //!
-//! [`listing`](super::listing) has a result for each slot, and drops those that it cannot confirm. A
-//! search has one result for all, so it is confirmed or repeated as a whole.
+//! [`listing`](super::listing) returns a result for each slot, and drops those that it cannot
+//! confirm. A search has one result for all slots, so it is confirmed or repeated as a whole.
 
 use cluster::{Map, SlotId, SlotSet};
 
@@ -10,9 +10,9 @@ use crate::node::Node;
 use crate::{clock, wall_clock};
 
 impl Node {
-    /// Waits until the keys of this primary's wanted slots are complete, and calls `look` with these
-    /// slots and the time by which their values expire. Returns the slots and the result, unless
-    /// there are none, or this server has lost one meanwhile.
+    /// Waits until the keys of the `wanted` slots that this server leads are complete. Then calls
+    /// `look` with these slots and the time that decides expiry. Returns the slots and the result,
+    /// or `None` if there are no such slots, or this server has lost one meanwhile.
     pub fn list_together<T>(
         &self,
         wanted: &SlotSet,
@@ -46,8 +46,8 @@ impl Node {
         (is_durable && has_copies).then_some((slots, found))
     }
 
-    /// Calls `read` while no record is published. An atomic batch is published as a whole before or
-    /// after that.
+    /// Calls `read` while no record can be published, so that `read` sees all of an atomic batch or
+    /// none of it.
     pub fn between_batches<T>(&self, read: impl FnOnce() -> T) -> T {
         self.inspect(|_| read())
     }

@@ -1,6 +1,6 @@
 //! Lists and counts keys for `SCAN` and `DBSIZE`, from the keydir alone.
 //!
-//! A [cursor](names::cursors) is a place on the ring. A *page* here is the keys that one call
+//! A [cursor](names::cursors) is a position on the ring. A *page* here is the keys that one call
 //! returns. It covers whole slots, and a part of a slot only if the slot is large. Each slot's keys
 //! come from its primary, which knows every acknowledged write.
 //!
@@ -28,21 +28,21 @@ const CURSOR_BITS: u32 = 52;
 /// The cursor after the last key.
 pub const CURSOR_END: u64 = 1 << CURSOR_BITS;
 
-/// Among more slots than this, one look-up in the index finds those with keys. It costs about as
-/// much as visiting so many.
+/// For more slots than this, one index look-up finds those that hold keys. That look-up costs about
+/// as much as visiting this many slots.
 const VISITED_COUNT_MAX: u32 = 32;
 
-/// A random key is chosen among so many sampled ones, because some of them may have expired.
+/// A random key is chosen among this many samples, because some of them may have expired.
 const SAMPLE_COUNT: usize = 4;
 
 /// The keys that a primary is asked for.
 #[derive(Clone, Debug)]
 pub struct KeyQuery<'a> {
-    /// The stored number of their database.
+    /// The stored number of the keys' database.
     pub database: u8,
-    /// Their cursors. The end is the start of a slot.
+    /// The range of cursors. It ends at the start of a slot.
     pub cursors: Range<u64>,
-    /// About how many keys are looked at.
+    /// Roughly how many keys to examine.
     pub count: usize,
     /// Keys that do not contain these bytes are only counted.
     pub needle: &'a [u8],
@@ -51,15 +51,15 @@ pub struct KeyQuery<'a> {
 /// The keys of a slot, or a page of those of a large slot.
 #[derive(Debug, Default)]
 pub struct SlotKeys {
-    /// The keys that contain the needle, each behind its length.
+    /// The keys that contain the needle, each prefixed with its length.
     pub keys: Vec<u8>,
-    /// How many keys were looked at.
+    /// How many keys were examined.
     pub seen_count: usize,
     /// The cursor of the next page, if the slot has more.
     pub next: Option<u64>,
 }
 
-/// A query while it is answered.
+/// A query in progress.
 struct Search<'a> {
     node: &'a Node,
     query: &'a KeyQuery<'a>,
@@ -67,8 +67,8 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Returns all keys of a small slot, or one page of a large slot. The slots before it have had
-    /// `earlier_count` keys.
+    /// Returns all keys of a small slot, or one page of a large slot. `earlier_count` keys were
+    /// seen in the preceding slots.
     fn list(&self, slot: SlotId, earlier_count: usize) -> SlotKeys {
         let KeyQuery { database, ref cursors, count, .. } = *self.query;
         let cursor = cursors.start.max(self.node.slot_start(slot.index().into()));
@@ -79,7 +79,7 @@ impl Search<'_> {
         let visit = |name: &[u8]| {
             let key = key_in(name);
             found.seen_count += 1;
-            // No request can read a key of its database's former form (R106).
+            // No request can read a key left over from its database's former placement (R106).
             if self.needle.find(key).is_some() && !forms.is_left_over(name) {
                 put_bytes(key, &mut found.keys);
             }
@@ -95,8 +95,8 @@ impl Search<'_> {
         found
     }
 
-    /// Lists the quiet ones among the wanted slots, in order, until the query has its keys. The
-    /// result leaves out the slots behind that.
+    /// Lists the wanted slots that are quiet, in order, until the query has enough keys. The result
+    /// omits all later slots.
     fn list_quiet(&self, wanted: &SlotSet) -> Listed<SlotKeys> {
         let mut last = None;
         let mut listed = self.node.list_quiet_slots(|quiet| {
@@ -128,14 +128,14 @@ impl Search<'_> {
     }
 }
 
-/// Returns the key in the name of a user's key.
+/// Strips the database prefix from the stored name of a user's key.
 fn key_in(name: &[u8]) -> &[u8] {
     if is_reserved(name) { name.get(DATABASE_PREFIX_LEN..).unwrap_or_default() } else { name }
 }
 
 impl Node {
-    /// Lists the slots of a query whose primary this server is, in order. It stops when it has seen
-    /// enough keys, inside a large slot, and before a slot that cannot be listed now.
+    /// Lists the query's slots that this server leads, in order. Stops after enough keys, inside a
+    /// large slot, or before a slot that cannot be listed now.
     pub fn led_keys(&self, query: &KeyQuery<'_>) -> Listed<SlotKeys> {
         let search = Search { node: self, query, needle: Finder::new(query.needle) };
         let mut wanted = self.slots_of(&query.cursors);
@@ -171,8 +171,8 @@ impl Node {
         Listed { slots: wanted, found }
     }
 
-    /// Returns a random key of a database from a slot whose primary this server is, if a few looks
-    /// find one.
+    /// Returns a random key of a database from a slot that this server leads, if a few samples find
+    /// one.
     pub fn sample_key(&self, database: u8, slot: SlotId) -> Option<Vec<u8>> {
         let sample = |slot| {
             let is_wanted = |of, _| of == database;
@@ -200,7 +200,7 @@ impl Node {
         index.min(slot_count) * (CURSOR_END / slot_count)
     }
 
-    /// Returns the slots of some cursors, whose end is the start of a slot.
+    /// Returns the slots in a range of cursors that ends at the start of a slot.
     pub fn slots_of(&self, cursors: &Range<u64>) -> SlotSet {
         let count = self.welcome.slot_count;
         let index_of = |cursor| self.slot_at(cursor).map_or(count, SlotId::index).into();
@@ -216,8 +216,8 @@ impl Node {
         SlotId::new(u16::try_from(cursor / slot_len).ok()?)
     }
 
-    /// Counts the keys of a database in the slots whose primary this server is. It waits for
-    /// nothing, so it may miss the newest writes.
+    /// Counts a database's keys in the slots that this server leads. Never waits, so the count may
+    /// miss the newest writes.
     pub fn own_key_counts(&self, database: u8) -> KeyCounts {
         self.own_key_counts_by_database().get(usize::from(database)).copied().unwrap_or_default()
     }
@@ -230,8 +230,8 @@ impl Node {
         cursor.max(self.slot_start(skipped.next_gap(slot) as u64))
     }
 
-    /// Counts the keys of a database in the slots whose primary this server is, without the slots
-    /// whose keys are not complete here.
+    /// Counts a database's keys in each slot that this server leads, omitting slots whose keys are
+    /// not complete here.
     pub fn slot_key_counts(&self, database: u8) -> Listed<usize> {
         let count = |slot| self.store.key_counts_in(database, [engine_slot(slot)]).live;
         let mut counts = self.list_quiet_slots(|quiet| {

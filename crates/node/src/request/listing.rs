@@ -24,8 +24,8 @@ pub struct Listed<T> {
 }
 
 impl Node {
-    /// Gives the quiet slots of this primary to `list`, and returns what that finds in those which
-    /// are still quiet afterwards. It waits for nothing (R98).
+    /// Calls `list` with this primary's quiet slots, and returns its results for those that are
+    /// still quiet afterwards. Never waits (R98).
     pub(super) fn list_quiet_slots<T>(
         &self,
         list: impl FnOnce(&SlotSet) -> Vec<(SlotId, T)>,
@@ -95,8 +95,8 @@ impl Node {
         self.inspect(|core| core.machine().list_state(clock::now(), mark) == ListState::Ready)
     }
 
-    /// Returns what `list` finds in each of these slots, without those whose keys are not complete
-    /// here.
+    /// Returns the result of `list` for each of these slots, omitting slots whose keys are not
+    /// complete here.
     pub(super) fn list_slots<T>(
         &self,
         slots: &[SlotId],

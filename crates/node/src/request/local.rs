@@ -29,7 +29,7 @@ use crate::request::outcomes::{OperationOutcome, Outcomes};
 use crate::request::quota::RoundReplies;
 use crate::storage::conversions::engine_slot;
 
-/// Lists of up to so many requests stay on the stack. It is a usual depth of pipelines.
+/// Lists of up to this many requests, a usual pipeline depth, stay on the stack.
 const USUAL_COUNT: usize = 16;
 
 impl Node {
@@ -114,7 +114,7 @@ impl Node {
         }
     }
 
-    /// Gives the keys whose values a request reads to `visit`, each with its slot.
+    /// Calls `visit` with the slot and name of each key whose value a request reads.
     pub(super) fn visit_keys(
         &self,
         request: &impl LocalRequest,
@@ -165,8 +165,8 @@ impl Node {
         let mut skipped: BTreeSet<_> = request.outline_keys().into_iter().map(Vec::from).collect();
         self.visit_keys(request, |slot, key| {
             if self.record_len(slot, key) > CACHED_LEN_MAX && skipped.insert(key.to_vec()) {
-                // Prefetching is no use of the key for eviction. The run decides whether its own
-                // reads are (R94).
+                // Prefetching does not count as a use for eviction. The run decides whether its own
+                // reads do (R94).
                 bitcask::counting_uses(false, || drop(self.store.get(engine_slot(slot), key, buf)));
             }
         });
@@ -211,8 +211,8 @@ fn postpone(
     is_halted: bool,
     replies: &mut RoundReplies,
 ) -> Option<OperationOutcome> {
-    // What a request that may run long reads says nothing about the length of its reply. That reply
-    // is limited by the request's own share of the quota.
+    // For a request that may run long, the bytes read say nothing about the reply's length. The
+    // request's own share of the quota limits that reply.
     let (large_len, reply_len) = if request.route().may_run_long {
         (LARGE_REPLY_LEN, 0)
     } else {

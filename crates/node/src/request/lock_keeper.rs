@@ -3,7 +3,7 @@
 //! A coordinator renews its locks whenever it waits for steps. While its thread runs a script or
 //! sorts a million keys, the server's ticker thread renews them instead.
 //!
-//! The renewals stop if that thread gives no sign for 10 s more than a script may take.
+//! The renewals stop if the coordinator's thread stays busy for 10 s longer than a script may run.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -15,8 +15,8 @@ use crate::clock;
 use crate::node::Node;
 use crate::request::steps::send_in_background;
 
-/// How long a thread may be busy, besides the time of its scripts. After that it is probably stuck
-/// on a disk, and its keys must be released.
+/// How long a thread may be busy beyond its scripts' time limit. After that it is probably stuck on
+/// a disk, and its keys must be released.
 const BUSY_MAX: Duration = Duration::from_secs(10);
 
 /// The locks of all transactions that this server coordinates.

@@ -24,7 +24,7 @@ struct MailboxState {
     is_closed: bool,
 }
 
-/// The side on which one connection's thread waits.
+/// The receiving side, on which one connection's thread waits.
 #[derive(Debug)]
 pub(super) struct Mailbox {
     pub(super) connection_number: u64,

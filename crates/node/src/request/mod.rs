@@ -77,7 +77,7 @@ use crate::request::client_ids::FreeIds;
 use crate::request::groups::Groups;
 use crate::request::lock_keeper::LockKeeper;
 
-/// What the requests of all connections share.
+/// The state that the requests of all connections share.
 #[derive(Debug)]
 pub struct RequestState {
     /// The settings of this server's routers.
@@ -85,15 +85,15 @@ pub struct RequestState {
     /// Whether this is a standalone server whose replies wait for no sync.
     pub(crate) waits_for_nobody: bool,
     free_ids: FreeIds,
-    /// The names of transactions' attempts.
+    /// Generates the names of transaction attempts.
     names: Names,
     history: Mutex<CallHistory>,
     waits: Mutex<WaitReporter>,
-    /// The tries that were sent to other servers.
+    /// Counts the tries that were forwarded to other servers.
     forwarded_count: AtomicU64,
     lock_keeper: LockKeeper,
     groups: Arc<Groups>,
-    /// The runs of transactions that were not their first.
+    /// Counts the repeated runs of transactions.
     repeated_run_count: AtomicU64,
     /// How long a script may run outside the state machine's lock.
     long_run_max: Duration,
@@ -118,7 +118,7 @@ impl RequestState {
         }
     }
 
-    /// Returns what the last calls of scripts have needed.
+    /// Returns the history of what recent script calls have needed.
     pub fn history(&self) -> MutexGuard<'_, CallHistory> {
         self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }

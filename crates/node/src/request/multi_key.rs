@@ -58,14 +58,14 @@ pub enum MultiKey<'a> {
 #[derive(Debug)]
 pub struct MultiKeyJob<'a> {
     request: MultiKey<'a>,
-    /// The databases that were pinned when its keys were named.
+    /// The databases that were pinned when the request's keys got their stored names.
     pinned: Pinned,
     slot: SlotId,
     now_ms: u64,
     event_classes: Classes,
 }
 
-/// Receives a request's reply, once it is as durable as `--sync` says.
+/// Receives a request's reply, once it is as durable as `--sync` requires.
 struct Receiver<'r> {
     node: &'r Node,
     replies: &'r mut Replies,
@@ -90,7 +90,7 @@ impl MultiKey<'_> {
         transaction.changes.iter().filter_map(|it| it.value.as_deref()).any(names::is_head)
     }
 
-    /// Replaces each key by the name that it has while these databases are pinned.
+    /// Replaces each key with its stored name, given that these databases are pinned.
     fn rename(&mut self, pinned: Pinned) {
         let rename = |key: &mut Cow<'_, [u8]>| {
             if pinned.matching(key) != pinned {
@@ -153,8 +153,8 @@ impl MultiKey<'_> {
 }
 
 impl Node {
-    /// Executes a get as a snapshot of one key, which asks the primary if it must, and reads a
-    /// string in pages whole. Returns `None` if the client is gone.
+    /// Executes a get as a snapshot of one key, which asks the primary if necessary, and reads all
+    /// pages of a paged string. Returns `None` if the client is gone.
     ///
     /// If the string moves into pages while a `get` waits, the reply is `server_stopped`, and the
     /// client asks again.
@@ -254,8 +254,7 @@ fn transact(
     Ok(())
 }
 
-/// Gives a key's value to `look`, unless it is a string in pages. For such a string it returns the
-/// version and the head instead.
+/// Calls `look` with a key's value. For a paged string, returns the version and the head instead.
 fn read_unless_paged(
     records: &mut dyn Records,
     key: &[u8],
@@ -271,8 +270,8 @@ fn read_unless_paged(
     Ok(paged)
 }
 
-/// Reads the string in pages that `head` describes (R91). Returns `None` if it is damaged.
-/// `reply_len` is the length of the reply so far.
+/// Reads the paged string that `head` describes (R91). Returns `None` if it is damaged. `reply_len`
+/// is the length of the reply so far.
 fn read_pages(
     records: &mut dyn Records,
     head: &[u8],
@@ -324,8 +323,8 @@ fn read(
     Ok(())
 }
 
-/// Appends the state of a key, and adds its bytes to `values_len`. Returns why the snapshot must
-/// fail, if it must.
+/// Appends the state of a key, and adds its size to `values_len`. Returns a reason if the snapshot
+/// must fail.
 fn read_item(
     key: &[u8],
     records: &mut dyn Records,
@@ -485,7 +484,7 @@ impl RoutedRequest for MultiKeyJob<'_> {
 }
 
 impl BatchRequest for MultiKeyJob<'_> {
-    /// A snapshot's reply is in one piece.
+    /// A snapshot's reply is built in one piece, so its reads are limited.
     fn batch_budget(&self) -> Budget {
         Budget { has_read_limit: true, ..Budget::USUAL }
     }

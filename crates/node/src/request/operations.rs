@@ -71,7 +71,7 @@ pub struct Operation<'a> {
     pub slot: SlotId,
     /// What the operation does.
     pub task: Task<'a>,
-    /// When the operation may be answered, if it writes.
+    /// When the operation's writes may be acknowledged.
     pub durability: Durability,
 }
 

@@ -24,7 +24,7 @@ pub trait Published {
     /// Returns whether a key's newest record is a value, even an expired one.
     fn has_stored_value(&self, slot: SlotId, key: &[u8]) -> bool;
 
-    /// Returns the time by which values expire.
+    /// Returns the time that decides whether values have expired.
     fn now_ms(&self) -> u64;
 
     /// Returns whether a key has a value that has not expired.

@@ -36,7 +36,7 @@ impl<R: LocalRequest> WaitingRead<'_, R> {
         self.request.route().slot
     }
 
-    /// Returns `false` for a question about a whole server, for which there are no permits.
+    /// Returns `false` for a query about a whole server, which no permit covers.
     fn has_key(&self) -> bool {
         !self.request.key().is_empty()
     }
@@ -67,8 +67,8 @@ impl<R: LocalRequest> WaitingRead<'_, R> {
         outcome.inspect(|outcome| round.replies.add_outcome(outcome))
     }
 
-    /// Returns `Large` if the read must first claim memory for a string in pages (R91). The key's
-    /// own record is only the head, so its length does not show the string's size.
+    /// Returns `Large` if the read must first claim memory for a paged string (R91). The key's own
+    /// record is only the head, so its length does not show the string's size.
     fn postponed(&self, node: &Node) -> Option<OperationOutcome> {
         if self.attempt.may_be_large || !node.has_paged_string(self.slot(), self.request.key()) {
             return None;
@@ -96,7 +96,7 @@ struct ReadRound {
 
 /// A key that the state machine reads itself.
 struct Get<'a> {
-    /// The position of its read among those that wait.
+    /// The position of the key's read among the waiting reads.
     position: usize,
     operation: Operation<'a>,
 }

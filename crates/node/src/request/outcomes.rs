@@ -86,9 +86,9 @@ struct OutcomesState {
     unsynced: Option<u64>,
     waiter: Option<Thread>,
     then: Option<Then>,
-    /// The memory of large values, which is counted until all outcomes are there.
+    /// The memory of large values. It stays counted until all outcomes have arrived.
     held: Vec<HeldValue>,
-    /// The passes of another server's operations, which are kept for as long.
+    /// The passes of another server's operations, kept until all outcomes have arrived.
     passes: Vec<Pass>,
 }
 
@@ -143,12 +143,12 @@ impl Outcomes {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps the memory of a large value counted until all outcomes are there (R78).
+    /// Keeps the memory of a large value counted until all outcomes have arrived (R78).
     pub fn keep(&self, value: HeldValue) {
         self.lock().held.push(value);
     }
 
-    /// Keeps the pass of another server's operations until all outcomes are there (R179).
+    /// Keeps the pass of another server's operations until all outcomes have arrived (R179).
     pub fn keep_pass(&self, pass: Pass) {
         let mut state = self.lock();
         if state.left_count > 0 {
@@ -224,8 +224,8 @@ impl Outcomes {
         self.lock().unsynced
     }
 
-    /// Passes the outcomes that have arrived since the last call to `take`, in order and with their
-    /// positions.
+    /// Calls `take` with each outcome that has arrived since the last call, in order and with its
+    /// position.
     pub fn take(&self, mut take: impl FnMut(usize, OperationOutcome)) {
         let mut state = self.lock();
         for (index, place) in state.outcomes.iter_mut().enumerate() {

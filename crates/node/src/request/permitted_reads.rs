@@ -40,10 +40,10 @@ impl Node {
         now
     }
 
-    /// Reads a key without the state machine's lock, and gives the result to `answer`. Returns
-    /// `false` instead if the slot has no permit, the record has more than `len_max` bytes or
-    /// cannot be read, the value has just expired, the key's database is closed or has another
-    /// form, or a standalone server's sync of the slot fails or takes too long.
+    /// Reads a key without the state machine's lock, and calls `answer` with the result. Returns
+    /// `false` instead if the slot has no permit, the record exceeds `len_max` bytes or cannot be
+    /// read, the value has just expired, the key's database is closed or has another placement, or
+    /// a standalone server's sync of the slot fails or takes too long.
     pub fn read_by_permit(
         &self,
         read: KeyRead<'_>,
@@ -96,7 +96,7 @@ impl Node {
 }
 
 impl Node {
-    /// Returns the forms of the databases in this server's map. It takes no lock.
+    /// Returns the databases' placements in this server's map, without taking a lock.
     #[inline]
     pub fn forms(&self) -> Forms {
         self.permits.forms().get()
@@ -123,9 +123,9 @@ impl Node {
         true
     }
 
-    /// Gives the string in a single page to `answer`, after a permit has shown its head. Returns
-    /// `false` instead if the page is gone or cannot be read. It never changes, so it needs no
-    /// permit of its own (R91).
+    /// Calls `answer` with a single-page string whose head was read under a permit. Returns `false`
+    /// instead if the page is gone or cannot be read. The page never changes, so it needs no permit
+    /// of its own (R91).
     pub fn read_single_page(
         &self,
         slot: SlotId,
@@ -147,8 +147,8 @@ impl Node {
         with_permit(&self.permits, slot, &[name], clock::now(), read, || true, clock::now)
     }
 
-    /// Returns whether this server's copy of a key is a string in pages (R91). That is a hint,
-    /// because the copy may be old.
+    /// Returns whether this server's copy of a key is a paged string (R91). This is only a hint,
+    /// because the copy may be stale.
     pub fn has_paged_string(&self, slot: SlotId, key: &[u8]) -> bool {
         // The head of such a string holds at most one leaf of its tree, so it is short.
         let len_max = CACHED_LEN_MAX + key.len();

@@ -51,7 +51,7 @@ pub struct Pipeline<H: RequestHost = Node> {
     is_grouped: bool,
 }
 
-/// What a pipeline borrows while it runs.
+/// The buffers that a pipeline borrows while it runs.
 #[derive(Debug, Default)]
 struct PipelineMemory {
     commands: Memory,
@@ -67,12 +67,12 @@ struct Needs {
     claim_len: Option<usize>,
     /// The outcome of these candidates for a group.
     candidates: Option<Candidates>,
-    /// The outcomes of its tries, or a tick at this time.
+    /// The outcomes of the router's tries, or a tick at this time.
     wake_at: Option<Time>,
 }
 
-/// Returns whether this server can hold the reply to a read of `len` bytes, wherever that is
-/// executed (R78). Any other request is judged where it runs.
+/// Returns whether this server can hold the reply to a read of `len` bytes, wherever the read is
+/// executed (R78). Any other request is checked where it runs.
 fn has_memory_for_reply(route: Route, len: usize) -> bool {
     route.may_run_long
         || route.access == Access::Write
@@ -111,8 +111,8 @@ impl<H: RequestHost> Pipeline<H> {
         self.router.halt()
     }
 
-    /// Replaces the halt: a refused request gets another chance in parts, or a write has failed
-    /// outside the pipeline.
+    /// Replaces the halt state, because a refused request is retried in parts, or a write has
+    /// failed outside the pipeline.
     pub fn set_halt(&mut self, halt: Halt) {
         self.router.set_halt(halt);
     }
@@ -137,14 +137,14 @@ impl<H: RequestHost> Pipeline<H> {
         self.is_grouped && !self.host.requests().routing.is_standalone
     }
 
-    /// Reports that the client has had all replies and sent nothing more.
+    /// Reports that the client has received all replies and sent nothing more.
     pub fn end(&mut self) {
         self.has_effect = false;
         self.router.end_pipeline();
     }
 
     /// Reports an effect outside the pipeline's requests. From then on no refusal invites the
-    /// client to repeat its pipeline, because `TRYAGAIN` means that nothing of it was done (R31).
+    /// client to repeat its pipeline, because `TRYAGAIN` promises that nothing was executed (R31).
     pub fn note_effect(&mut self) {
         self.has_effect = true;
     }
@@ -163,7 +163,8 @@ impl<H: RequestHost> Pipeline<H> {
         self.router.shorten_time_limit();
     }
 
-    /// Executes and answers requests in order (R30). The rest is dropped if the client is gone.
+    /// Executes and answers requests in order (R30). Drops the remaining ones if the client is
+    /// gone.
     pub fn run<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         self.count_writes(requests);
         self.run_uncounted(requests, client);
@@ -268,8 +269,8 @@ impl<H: RequestHost> Pipeline<H> {
         }
     }
 
-    /// Renames and reroutes the unanswered requests if a database has changed its form, pinned or
-    /// spread. The primaries would refuse the keys' old names for ever (R106).
+    /// Renames and reroutes the unanswered requests if a database's placement, pinned or spread,
+    /// has changed. The primaries would refuse the keys' old names for ever (R106).
     #[cold]
     fn follow_forms<R: AnyWay>(&mut self, requests: &mut [R], answered_count: usize) {
         let mut has_changed = false;
@@ -394,7 +395,7 @@ impl<H: RequestHost> Pipeline<H> {
         map
     }
 
-    /// Starts the tries of a round, according to their way of execution.
+    /// Starts the tries of a round on their execution path.
     fn begin_tries<R: AnyWay>(
         &mut self,
         requests: &mut [R],

@@ -1,5 +1,5 @@
-//! Limits the memory that the replies of a round take (R78). A connection's *quota* is the bytes
-//! that its replies may have without a claim.
+//! Limits the memory that the replies of a round take (R78). A connection's *quota* is the number
+//! of bytes that its replies may take without a claim.
 //!
 //! A round has up to 128 requests, and all their replies are in memory until it ends.
 //!
@@ -17,7 +17,7 @@ use crate::request::outcomes::OperationOutcome;
 /// whatever its quota.
 const SHARE_LEN_MIN: usize = 512;
 
-/// The bytes that replies may have without a further claim.
+/// The bytes that replies may take without a further claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quota {
     /// The limit for all tries of the round at one server.

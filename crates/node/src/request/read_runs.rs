@@ -1,6 +1,6 @@
-//! Executes a request that reads several records, without taking the state machine's lock. The [way
-//! of a read](cluster::ways::read) has the logic, and this file gives it the server's store,
-//! permits and clock.
+//! Executes a request that reads several records, without taking the state machine's lock. The
+//! [read path](cluster::ways::read) implements the logic, and this file connects it to the server's
+//! store, permits and clock.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::request::outcomes::OperationOutcome;
 use crate::request::steps::want_permits;
 use crate::simulation::{self, Delay};
 
-/// A read may count so many times its claim: a value, a copy to work on, and the reply.
+/// A read may use this many times its claim: for a value, a working copy, and the reply.
 const CLAIMED_COPY_COUNT: usize = 3;
 
 /// Published records, as a read sees them.
@@ -115,8 +115,8 @@ impl Node {
         reader.run(request.route().slot, request.key(), request)
     }
 
-    /// Runs a write as a read, and returns its reply if it changes nothing. It first asks for the
-    /// permits that it lacks, because nobody else may read its slots.
+    /// Runs a write as a read, and returns its reply if it changes nothing. First requests any
+    /// missing permits, because no other read of these slots may have done so.
     pub fn run_as_no_op(
         self: &Arc<Self>,
         request: &(impl LocalRequest + Compute),

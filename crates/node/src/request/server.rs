@@ -1,5 +1,5 @@
-//! What the path of a request needs from its server. [`Node`] is the shipped server. The simulator
-//! has a model of one, and so runs the same path.
+//! The interface between the request path and its server. [`Node`] implements it in production. The
+//! simulator implements it with a model, and so runs the same path.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,15 +28,15 @@ pub struct WriteRules {
     pub event_classes: Classes,
     /// The databases that refuse writes which add data (R93).
     pub refused: Databases,
-    /// The databases whose new pages are marked as a cache's (R131).
+    /// The databases whose new pages are marked as cache data (R131).
     pub disposable: Databases,
     /// Whether this server is full, or one that shares slots with it (R65).
     pub has_full_disk: bool,
 }
 
-/// What a request must know to choose its way. No method takes the state machine's lock.
+/// What a request must know to choose its execution path. No method takes the state machine's lock.
 pub trait ServerView {
-    /// Returns what the requests of all connections share.
+    /// Returns the state that the requests of all connections share.
     fn requests(&self) -> &RequestState;
 
     /// Returns the map that is in force.
@@ -45,7 +45,7 @@ pub trait ServerView {
     /// Returns the slot of a key's token.
     fn slot_of(&self, token: Token) -> SlotId;
 
-    /// Returns what may be read without the lock.
+    /// Returns the permits, which say what may be read without the lock.
     fn permits(&self) -> &Permits;
 
     /// Returns the rules for writes.

@@ -27,7 +27,7 @@ impl<R> fmt::Debug for Single<'_, R> {
 }
 
 impl<R: AnyWay> BatchMember for Single<'_, R> {
-    /// The bytes stay with the connection.
+    /// The request's bytes stay with the connection, so the batch counts none.
     fn byte_len(&self) -> usize {
         0
     }

@@ -259,7 +259,7 @@ impl Node {
     }
 }
 
-/// Returns whether a step is one of the many by which a large transaction writes.
+/// Returns whether a step may be one of a large transaction's many writes.
 fn is_bulk_write(step: &Step) -> bool {
     match step {
         Step::Drain(step) | Step::Timed(_, _, step) => is_bulk_write(step),
