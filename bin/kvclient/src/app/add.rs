@@ -1,6 +1,6 @@
 //! `app add` and `app apply`. A restore adds applications in the same way.
 //!
-//! The password comes last, so no client can use a database before it has its form (R126).
+//! The password is stored last, so no client can use a database before its placement is set (R126).
 
 use applications::{Description, Options, Stage};
 use client::Client;
@@ -23,7 +23,8 @@ const SHARED_CHANNELS: &str = "the clients of the adopted databases, also those 
 pub(crate) struct Added {
     /// The application.
     pub(crate) description: Description,
-    /// Its settings and its address. They have a new password, which is shown nowhere else.
+    /// The application's settings and address. They may contain a new password that is shown
+    /// nowhere else.
     pub(crate) lines: Vec<String>,
     /// Why the command must fail after it has printed the lines.
     pub(crate) failure: Option<Answer>,
@@ -73,7 +74,7 @@ pub(super) fn run_apply(
     apply(admin, args, given.as_deref(), copying, keeping)
 }
 
-/// Adds or changes an application. `given` has the passwords of its file.
+/// Adds or changes an application. `given` holds the passwords from `--password-file`.
 fn apply(
     admin: &mut Admin<'_>,
     args: &AddArgs,
@@ -159,7 +160,7 @@ fn add_new(
     Ok((description, Report { failure: stored.failure, ..report }))
 }
 
-/// Returns whether an application has all settings that `options` give.
+/// Returns whether an application matches every setting in `options`.
 fn agrees(present: &Description, options: &Options) -> bool {
     options.kind.is_none_or(|kind| kind == present.kind)
         && options.len_max.is_none_or(|len| len == present.rule.len_max)

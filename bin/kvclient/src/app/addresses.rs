@@ -1,14 +1,15 @@
 //! Where an application's clients reach the servers.
 //!
-//! A server knows what it advertises, and its ports for Redis and Sentinel clients. But it may know
-//! only an IP address, or listen on all. The host by which `kvclient` has reached it is then the
-//! better one, because a certificate has passed for that. The cluster's one address goes before both.
+//! A server knows its advertised host, and its ports for Redis and Sentinel clients. But it may
+//! know only an IP address, or listen on all addresses. The host that `kvclient` connected to is
+//! then the better choice, because the certificate was valid for it. The load balancer's address
+//! takes precedence over both.
 //!
-//! A pinned application gets the address of its primary, which saves each write a hop. Any server
-//! works too, so without an answer of the ECS or of that primary it gets the server that was asked.
+//! A pinned application gets its primary's address, which saves each write a hop. Any server works,
+//! so the asked server's address is used if the ECS or the primary does not answer.
 //!
-//! The scheme is `rediss` if `kvclient` has used TLS. If the certificate lacks the host, a note
-//! says so, and the address has any `--tls-name` in its place.
+//! The scheme is `rediss` if `kvclient` has used TLS. If the certificate does not cover the host, a
+//! note says so, and `--tls-name`, if given, replaces the host.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
@@ -29,15 +30,15 @@ const ONLY_LOCAL: &str = "the server listens on all addresses, so clients on oth
 const ONE_SERVER: &str =
     "this address is one server's; for failover, use Sentinel or --one-address";
 
-/// How long the ECS and the primary may each take to answer. It is longer than an election, and
-/// commands that work without the ECS should not wait longer for it.
+/// Timeout for the ECS and for the primary. It is longer than an election, but short enough for
+/// commands that also work without the ECS.
 const LOOK_UP_MAX: Duration = Duration::from_secs(2);
 
 /// The addresses for an application's clients.
 #[derive(Debug)]
 pub(super) struct Addresses {
     pub(super) has_tls: bool,
-    /// The cluster's one address, or else the host and the port of one server.
+    /// The load balancer's address, or else the host and the port of one server.
     pub(super) server: String,
     /// The Sentinels of all servers that answer.
     pub(super) sentinels: Vec<String>,
@@ -45,7 +46,7 @@ pub(super) struct Addresses {
     pub(super) notes: Vec<String>,
 }
 
-/// A host and a port, as a server tells them.
+/// A host and a port, as a server reports them.
 type Told = (String, u16);
 
 impl Addresses {
@@ -62,7 +63,7 @@ impl Addresses {
         })
     }
 
-    /// Returns the addresses with the server of this connection.
+    /// Returns the addresses that lead to the connected server.
     fn of_server(admin: &mut Admin<'_>) -> Result<Self, Answer> {
         let (own, sentinels) = admin.ask(&["ADDRESSES"], |reply| {
             let Reply::Array(rows) = reply else { return None };
@@ -124,8 +125,8 @@ impl Addresses {
     }
 }
 
-/// Returns a client that is connected to the primary of an application's database 0, unless that is
-/// the server of `client`, is stopping or cannot be found.
+/// Connects to the primary of an application's database 0. Returns `None` if the primary is the
+/// server of `client`, is stopping, or cannot be found.
 fn other_primary(client: &mut Client, application: &Description) -> Option<Client> {
     let config = Config { timeout: LOOK_UP_MAX, ..client.config().clone() };
     let nodes = ecs_of(client).ok()?.nodes().join(",");
@@ -141,7 +142,7 @@ fn other_primary(client: &mut Client, application: &Description) -> Option<Clien
     if used_addresses.contains(&address) {
         return None;
     }
-    // The certificate of a server on the same machine will have the host that has passed already.
+    // A server on the same machine probably has a certificate for the host that already worked.
     let target = if used_addresses.iter().any(|it| it.ip() == address.ip()) {
         format!("{}:{}", used.rsplit_once(':')?.0, address.port())
     } else {
@@ -157,14 +158,14 @@ fn one_address(client: &mut Client) -> Option<Endpoint> {
     server_info::figure(&client.info().ok()?, "one_address")
 }
 
-/// Returns whether the certificate of `server` passes for `host`, by a handshake.
+/// Tests with a handshake whether the certificate of `server` is valid for `host`.
 fn has_certificate_for(host: &str, server: &str, tls: &Tls, config: &Config) -> bool {
     let Ok(tls) = tls.clone().with_name(host.trim_matches(['[', ']'])) else { return false };
     let config = Config { tls: Some(tls), ..config.clone() };
     Client::new(vec![server.to_owned()], config).connect().is_ok()
 }
 
-/// Returns where a server takes Redis clients, and where Sentinel clients.
+/// Parses a server's addresses for Redis clients and for Sentinel clients.
 fn row_in(row: &Reply<'_>) -> Option<(Told, Told)> {
     let told = |host: &Reply<'_>, port: &Reply<'_>| {
         let (Reply::Bulk(host), Reply::Integer(port)) = (host, port) else { return None };

@@ -1,7 +1,8 @@
-//! Sends the command `APP`. Each of its subcommands may be repeated, so a request is sent again
-//! after a lost connection or a failover.
+//! Sends the `APP` command. All its subcommands are idempotent, so a request is resent after a lost
+//! connection or a failover.
 //!
-//! After an error `UNCONFIRMED`, which names servers, the change is stored all the same.
+//! An `UNCONFIRMED` error names the servers that have not confirmed a change. The change is stored
+//! anyway.
 //!
 //! * `LIST`, `STATS`, `SLOWLOG name` and `LARGEST name` return JSON, without digests.
 //! * `RESERVE name options` adds an application without a password, or more databases. The caller
@@ -38,8 +39,8 @@ use crate::inside::strings::is_in_doubt;
 use terminal::exit_status::Status;
 use transfer::connections::redis_connection::{RedisConnection, is_transient};
 
-/// How much longer than `--timeout` a reply may take. A server waits for the others' confirmations,
-/// and its answer names those that are missing.
+/// How much longer than `--timeout` a reply may take. The server waits for the other servers'
+/// confirmations, and then names those that are missing.
 const CONFIRMATION_MAX: Duration = Duration::from_secs(30);
 
 /// The pause before a request is sent again.
@@ -119,7 +120,7 @@ impl<'c> Admin<'c> {
         Ok(Some(Answer::failed(Status::Unknown, message)))
     }
 
-    /// Sends a step of a task, and returns the JSON of its reply.
+    /// Sends a step of a task, and returns the reply's JSON.
     ///
     /// # Errors
     /// The step was not taken; or, with [`Status::Unknown`], it may have been.
@@ -136,18 +137,18 @@ impl<'c> Admin<'c> {
         })
     }
 
-    /// Returns whether to try again after a pause, for a step that began at `began_at`.
+    /// Pauses, and returns whether a step that began at `began_at` may be retried.
     pub(super) fn may_retry(&self, began_at: Instant) -> bool {
         sleep(RETRY_EVERY);
         began_at.elapsed() < self.client.config().timeout && !self.is_interrupted()
     }
 
-    /// Runs requests that clients wait for. The first Ctrl-C does not prevent them, whether it has
-    /// come already or comes meanwhile. A second one ends the program.
+    /// Runs requests that clients are waiting for. The first Ctrl-C, before or during `work`, does
+    /// not stop them. A second one ends the program.
     pub(crate) fn despite_interrupt<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         let interrupt = self.client.config().interrupt.clone();
         self.client.set_interrupt(None);
-        // This connection was opened with the interrupt.
+        // The old connection still watches the interrupt.
         self.connection = None;
         let outcome = work(self);
         self.client.set_interrupt(interrupt);
@@ -200,7 +201,7 @@ impl<'c> Admin<'c> {
     }
 }
 
-/// Returns what to do about an application that is half added or half removed.
+/// Returns advice for an application that is half added or half removed.
 pub(super) fn unfinished(application: &Description) -> Option<String> {
     let name = &application.name;
     match application.stage {

@@ -159,7 +159,7 @@ pub(super) struct Settings {
     deny: Option<Denied>,
 }
 
-/// The names of denied commands, in small letters and in order.
+/// The names of denied commands, in lower case and sorted.
 #[derive(Clone, Debug)]
 struct Denied(Vec<String>);
 
@@ -251,13 +251,13 @@ impl AddArgs {
     }
 }
 
-/// Returns the demand for at least one of these flags.
+/// Returns a group that requires at least one of these flags.
 fn any_of(flags: &[&'static str]) -> ArgGroup {
     ArgGroup::new("needed").args(flags.iter().copied()).multiple(true).required(true)
 }
 
-/// Reads an application's name. Its error leaves out the word, which may be a password or an
-/// address in the wrong place.
+/// Parses an application's name. An error does not repeat the input, which may be a misplaced
+/// password or address.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NameParser;
 

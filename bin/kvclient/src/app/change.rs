@@ -23,7 +23,7 @@ pub(super) fn set(
     Ok(Report { failure, ..report })
 }
 
-/// Changes the settings that `options` give, of an application that is ready.
+/// Applies the settings in `options` to an application that is ready.
 pub(super) fn apply(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -51,7 +51,7 @@ pub(super) fn remove(admin: &mut Admin<'_>, name: &str, is_agreed: bool) -> Resu
     Ok(Report::new(lines, serde_json::json!({ "name": name, "stage": "removed" })))
 }
 
-/// Removes an application without a question.
+/// Removes an application without asking for confirmation.
 pub(super) fn remove_now(admin: &mut Admin<'_>, present: &Description) -> Result<(), Answer> {
     let name = &present.name;
     if let Some(mut failure) = admin.change(&["REMOVE", name])? {
@@ -62,7 +62,7 @@ pub(super) fn remove_now(admin: &mut Admin<'_>, present: &Description) -> Result
     Ok(())
 }
 
-/// Returns what a removal would end.
+/// Describes the keys and connections that a removal would destroy.
 fn losses(admin: &mut Admin<'_>, present: &Description) -> Vec<String> {
     let name = &present.name;
     let counted = listing::gather(admin).into_iter().flat_map(|all| all.items);
@@ -83,7 +83,7 @@ fn losses(admin: &mut Admin<'_>, present: &Description) -> Vec<String> {
     lines
 }
 
-/// Spreads the pinned databases that an application had, and no longer has.
+/// Unpins the databases that an application has given up.
 fn release(admin: &mut Admin<'_>, before: &Description) {
     if before.is_pinned() {
         // A standalone server has no ECS, and a database that stays pinned does no harm.

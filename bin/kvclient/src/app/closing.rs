@@ -92,7 +92,8 @@ pub(super) fn swap(
     Ok(Report { worker: Some(worker), ..report })
 }
 
-/// Returns what an open application may do to the keys of another, or lack with its databases.
+/// Lists the risks of a swap for an open `taker`: evicting the keys of `giver`, or losing
+/// databases.
 fn risks_for(taker: &Description, giver: &Description) -> Vec<String> {
     let mut risks = Vec::new();
     let Description { name, rule, .. } = taker;
@@ -106,7 +107,7 @@ fn risks_for(taker: &Description, giver: &Description) -> Vec<String> {
             giver.name
         ));
     }
-    // An application keeps its further databases in a swap with one that has no clients (R185).
+    // An application keeps its extra databases in a swap with one that has no clients (R185).
     if giver.databases.len() < taker.databases.len() && giver.password_count > 0 {
         risks.push(format!(
             "{name} will have only {} of its {} databases",

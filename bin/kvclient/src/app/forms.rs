@@ -1,8 +1,9 @@
-//! Gives an application its databases, and has the ECS pin or spread them (R106).
+//! Reserves an application's databases, and asks the ECS to pin or spread them (R106). A database's
+//! placement, pinned or spread, is called its *form* in the code.
 //!
-//! A change in place first counts the keys of all databases concerned, and changes database 0 last
-//! (R126). Otherwise a refusal leaves half of them changed, and a repeated command takes the work
-//! for done.
+//! An in-place change first counts the keys of all affected databases, and changes database 0 last
+//! (R126). Otherwise a refusal would leave half of them changed, and a repeated command would
+//! consider the work done.
 
 use std::io;
 use std::time::Instant;
@@ -21,12 +22,12 @@ use terminal::exit_status::Status;
 
 use transfer::connections::scope::Scope;
 
-/// A new cache with a limit up to this is pinned, so that its writes of several keys wait for no
-/// disk. A larger one may need the room of more servers.
+/// A new cache with a limit up to this size is pinned, so that its multi-key writes wait for no
+/// disk. A larger cache may need the space of more servers.
 const PINNED_CACHE_LEN_MAX: u64 = 2 << 30;
 
-/// Returns the options of `app add` with the form of a new cache, unless they choose a form.
-/// Adopted databases keep theirs. `present` is the application of that name, if there is one.
+/// Adds the default placement of a new cache to the options of `app add`, unless they choose one.
+/// Adopted databases keep their placement. `present` is the existing application of that name.
 pub(super) fn with_first_form(
     admin: &mut Admin<'_>,
     options: Options,
@@ -38,13 +39,13 @@ pub(super) fn with_first_form(
     if !is_new || options.kind != Some(Kind::Cache) || has_form {
         return Ok(options);
     }
-    // An earlier try with a lower limit may have stored the other form.
+    // An earlier try with a lower limit may have stored the other placement.
     let is_pinned = (1..=PINNED_CACHE_LEN_MAX).contains(&len_max) && is_cluster(admin.client)?;
     Ok(Options { is_pinned: Some(is_pinned), ..options })
 }
 
-/// Reserves the databases that `options` ask for, and gives them their form. `present` is the
-/// application as it is now.
+/// Reserves the databases that `options` ask for, and sets their placement. `present` is the
+/// application's current state.
 pub(super) fn prepare(
     admin: &mut Admin<'_>,
     name: &str,
@@ -56,7 +57,7 @@ pub(super) fn prepare(
         return reserve(admin, name, options);
     }
 
-    // What would be refused later is refused now, so that nothing is left half done.
+    // Check everything first, so that a refusal leaves nothing half done.
     let mut ecs = ecs_of(admin.client)?;
     let pinned = pinned_databases(&mut ecs)?;
     let in_use = match present {
@@ -86,14 +87,14 @@ pub(super) fn prepare(
     Ok(())
 }
 
-/// Returns whether an application is to be pinned, if `options` say so. A kind that it has already
-/// says nothing, so that a repeated `app apply` keeps a chosen form.
+/// Returns whether `options` ask to pin the application; `None` if they do not say. An unchanged
+/// kind implies no placement, so that a repeated `app apply` keeps a chosen one.
 pub(super) fn wanted_form(present: Option<&Description>, options: &Options) -> Option<bool> {
     let is_new = |kind: &Kind| present.is_none_or(|present| present.kind != *kind);
     options.is_pinned.or(options.kind.filter(is_new).map(Kind::is_pinned))
 }
 
-/// Returns the form into which an application's keys must be copied, if `options` need that.
+/// Returns the new placement, if `options` change it and keys must be copied for that.
 pub(super) fn form_of_copy(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -113,8 +114,8 @@ pub(super) fn form_of_copy(
     Ok(None)
 }
 
-/// Gives the databases of a sibling their forms. Unless the task is to change them, these are the
-/// forms that the application's own databases have.
+/// Sets the placements of a sibling's databases. They match those of the `model` application, which
+/// is `None` if the task changes the placement.
 pub(super) fn prepare_sibling(
     admin: &mut Admin<'_>,
     sibling: &Description,
@@ -135,8 +136,8 @@ pub(super) fn prepare_sibling(
     Ok(())
 }
 
-/// Gives an application's databases its form, except the adopted ones. Each that changes must be
-/// empty.
+/// Gives an application's databases its placement, except the adopted ones. Each database that
+/// changes must be empty.
 pub(super) fn align(admin: &mut Admin<'_>, application: &Description) -> Result<(), Answer> {
     if !is_cluster(admin.client)? {
         return Ok(());
@@ -159,7 +160,8 @@ pub(super) fn align(admin: &mut Admin<'_>, application: &Description) -> Result<
     Ok(())
 }
 
-/// Pins those of some empty plain databases that are spread. A standalone server has no forms.
+/// Pins these empty shared databases, unless they are pinned already. Does nothing on a standalone
+/// server.
 pub(crate) fn pin_all(admin: &mut Admin<'_>, databases: &[u8]) -> Result<(), Answer> {
     if databases.is_empty() || !is_cluster(admin.client)? {
         return Ok(());
@@ -171,8 +173,8 @@ pub(crate) fn pin_all(admin: &mut Admin<'_>, databases: &[u8]) -> Result<(), Ans
     spread.try_for_each(|database| set_form(admin, &mut ecs, *database, is_pinned))
 }
 
-/// Spreads those of `databases` that no application has any more, so that the status lists no
-/// pinned database without an owner. Nothing depends on it: `add` sets each form itself.
+/// Unpins those of `databases` that no application owns any more, so that the status lists no
+/// pinned database without an owner. Nothing depends on this: `add` sets each placement itself.
 pub(super) fn release(admin: &mut Admin<'_>, databases: &[u8]) -> Result<(), Answer> {
     let mut ecs = ecs_of(admin.client)?;
     let pinned = pinned_databases(&mut ecs)?;
@@ -194,11 +196,11 @@ fn needs_forms(present: &Description, options: &Options) -> bool {
         || wanted_form(Some(present), options).is_some_and(|it| it != present.is_pinned())
 }
 
-/// Returns those of an application's `databases` whose form is not the wanted one, each with the
-/// number that its clients use.
+/// Returns those of an application's `databases` whose placement must change, each with the number
+/// that clients use for it.
 ///
-/// Adopted databases keep their forms as long as database 0 does. So that one comes last, and a
-/// repeated command still finds the others.
+/// Adopted databases keep their placement as long as database 0 does. So database 0 comes last, and
+/// a repeated command still finds the others.
 fn changing(databases: &[u8], pinned: &[u8], is_pinned: bool) -> Vec<(usize, u8)> {
     let differs = |database: &u8| pinned.contains(database) != is_pinned;
     let includes_adopted = databases.first().is_some_and(differs);
@@ -216,7 +218,7 @@ fn reserve(admin: &mut Admin<'_>, name: &str, options: &Options) -> Result<(), A
     }
 }
 
-/// Returns options as `APP` takes them.
+/// Encodes options as the JSON that `APP` takes.
 pub(super) fn to_json(options: &Options) -> String {
     // Numbers and names can always be written as JSON.
     serde_json::to_string(options).unwrap_or_default()
@@ -227,14 +229,15 @@ fn pinned_databases(ecs: &mut Coordinator) -> Result<Vec<u8>, Answer> {
     Ok(status.pinned.iter().map(|it| it.database).collect())
 }
 
-/// Returns how many keys the database has that the clients of a scope call `number`.
+/// Counts the keys of the database that the scope's clients call `number`.
 fn key_count(client: &mut Client, scope: &Scope, number: usize) -> io::Result<u64> {
     let mut connection = scope.beside(client)?;
     connection.select(number.try_into().unwrap_or(u32::MAX))?;
     connection.key_count()
 }
 
-/// Refuses a change of form in place if the stored `database`, which clients call `number`, has keys.
+/// Refuses an in-place change of placement if the stored `database`, which clients call `number`,
+/// holds keys.
 fn check_empty(
     client: &mut Client,
     present: Option<&Description>,

@@ -1,7 +1,7 @@
-//! `app list` and `app show`: the settings of applications, and what they do now (R124).
+//! `app list` and `app show`: the settings of applications, and their current activity (R124).
 //!
-//! Among the commonest errors, an unknown command has no name, and a module's commands are named
-//! together, as `BF.*`. Those for search have their names.
+//! In the table of common errors, unknown commands appear without a name, and a module's commands
+//! share one row, such as `BF.*`. Search commands keep their names.
 
 use std::time::UNIX_EPOCH;
 
@@ -22,7 +22,7 @@ use crate::cluster::cache::relaxed_legend;
 use crate::cluster::table::{add_part, table};
 use terminal::show::{self, number};
 
-/// The most slow commands in the text of `show`. Its JSON has all.
+/// Most slow commands in the text of `show`. The JSON lists all.
 const SLOW_SHOWN_MAX: usize = 10;
 
 /// The most characters of one argument of a slow command, and of all of them, in that text.
@@ -34,7 +34,8 @@ pub(super) fn gather(admin: &mut Admin<'_>) -> Result<Gathered<ApplicationStatus
     admin.json(&["STATS"])
 }
 
-/// Returns what the servers answer to a subcommand, if any does. Adds to `notes` what is missing.
+/// Sends a subcommand to gather items from the servers. Returns `None` if it fails, and adds a note
+/// about anything that is missing.
 fn items<T: DeserializeOwned>(
     admin: &mut Admin<'_>,
     words: &[&str],
@@ -50,7 +51,7 @@ fn items_of<T>(reply: Result<Gathered<T>, Answer>, notes: &mut Vec<String>) -> O
             let servers = all.silent_servers.join(", ");
             (Some(all.items), format!("no answer from {servers}, so the counts are too low"))
         }
-        // The settings are of use without the counts.
+        // The settings are useful even without the counts.
         Err(answer) => (None, format!("the counts are missing: {}", answer.lines.concat())),
     };
     if !notes.contains(&missing) {
@@ -104,7 +105,7 @@ pub(super) fn show(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> 
     Ok(Report { notes, ..Report::new(lines, json) })
 }
 
-/// Returns what `relaxed` means, if any of the applications is.
+/// Returns the legend for `relaxed`, if any of the applications is relaxed.
 fn legend(admin: &mut Admin<'_>, all: &[Description]) -> Result<Option<String>, Answer> {
     if all.iter().all(|application| application.durability == Durability::Synced) {
         return Ok(None);
@@ -146,7 +147,7 @@ fn overview<'a>(
     table(&heads.split(' ').collect::<Vec<_>>(), rows)
 }
 
-/// Returns a recent count as a rate. A small one has a decimal, so that a single event shows.
+/// Formats a recent count as a rate. Small rates get a decimal, so that a single event shows.
 fn rate(count: u64) -> String {
     match count.saturating_mul(10).div_ceil(Activity::RECENT_S) {
         tenths @ 1..100 => format!("{}.{}", tenths / 10, tenths % 10),

@@ -1,7 +1,7 @@
 //! `app …`: adds, shows, changes, closes, swaps and removes applications.
 //!
-//! The servers keep the applications, and their command `APP` changes them. The ECS only pins.
-//! Each request may be repeated, so the same command finishes what a crash has left (R126).
+//! The servers store the applications, and their `APP` command changes them. The ECS only pins.
+//! Every request is idempotent, so repeating a command finishes it after a crash (R126).
 //!
 //! ```text
 //!   add, apply   APP RESERVE ──▶ pin or unpin ──▶ APP ADDPASSWORD or SETPASSWORDS
@@ -56,7 +56,7 @@ pub(crate) fn run(client: &mut Client, args: &AppArgs) -> io::Result<Status> {
     }
 }
 
-/// Writes the result of a command, and only then ends its work. So an operator who has not seen the
+/// Prints a command's result, and only then ends its task. So an operator who has not seen the
 /// result can repeat the command, and nothing is swapped twice (R160).
 pub(crate) fn conclude(
     admin: &mut Admin<'_>,

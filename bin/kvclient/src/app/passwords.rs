@@ -1,7 +1,7 @@
 //! `app password`, and files of passwords. The servers get only digests (R118).
 //!
-//! A file may have blank lines, CRLF, a byte-order mark or UTF-16. With a file, the printed address
-//! has the word `PASSWORD`.
+//! A file may contain blank lines, CRLF or a byte-order mark, and may be UTF-16. If the password
+//! comes from a file, the printed address shows the placeholder `PASSWORD`.
 
 use std::io;
 use std::path::Path;
@@ -27,15 +27,15 @@ use transfer::connections::redis_connection::RedisConnection;
 /// The passwords that an application is to get.
 #[derive(Debug)]
 pub(crate) enum Passwords {
-    /// One more, which is drawn now.
+    /// One additional password, generated now.
     New,
-    /// Exactly those with these digests, the oldest first.
+    /// Exactly the passwords with these digests, the oldest first.
     Digests(Vec<String>),
 }
 
-/// Passwords that are stored, or may be.
+/// The result of storing passwords. The change may be unconfirmed.
 pub(super) struct Stored {
-    /// The one that was drawn. The caller must print it, also after a failure.
+    /// The generated password. The caller must print it, even after a failure.
     pub(super) new_password: Option<String>,
     pub(super) failure: Unconfirmed,
 }
@@ -71,7 +71,7 @@ impl Passwords {
     }
 }
 
-/// Adds a password to those that an application has.
+/// Adds a password to an application.
 pub(super) fn add_one(
     admin: &mut Admin<'_>,
     name: &str,
@@ -161,7 +161,7 @@ pub(super) fn run(admin: &mut Admin<'_>, args: &PasswordArgs) -> Result<Report, 
     Ok(Report { failure: stored.failure, ..report })
 }
 
-/// Runs `app password --check`. An application that is yet to be added has refused nothing.
+/// Runs `app password --check`. The check passes if the application is not added yet.
 fn check(admin: &mut Admin<'_>, name: &str, passwords: &[String]) -> Result<Report, Answer> {
     let json = json!({ "name": name });
     if admin.find(name)?.is_none_or(|it| it.stage != Stage::Ready) {
@@ -180,7 +180,7 @@ fn check(admin: &mut Admin<'_>, name: &str, passwords: &[String]) -> Result<Repo
     Ok(Report::new(vec![format!("{name} takes the file's passwords")], json))
 }
 
-/// Gives an application a password that only reads: the `given` one, or a new one (R161).
+/// Gives an application a read-only password: the `given` one, or a new one (R161).
 fn add_read_only(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -206,7 +206,7 @@ fn add_read_only(
     Ok(Report { failure, ..report })
 }
 
-/// Ends one of two passwords, if the operator agrees.
+/// Revokes one of two passwords, if the operator agrees.
 fn drop_one(
     admin: &mut Admin<'_>,
     args: &PasswordArgs,
@@ -226,7 +226,7 @@ fn drop_one(
         (format!("the {age} password of {name} no longer logs in"), admin.change(&[verb, name])?)
     };
     let report = Report::new(vec![line], json!({ "name": name, "password_count": 1 }));
-    // Unlike a new password, this result is of no use while a server may not know it.
+    // Unlike a new password, a revocation is only worth reporting once all servers confirm it.
     failure.map_or(Ok(report), Err)
 }
 

@@ -25,7 +25,7 @@ use crate::cluster::cache::relaxed_note;
 use terminal::exit_status::{Status, complain};
 use terminal::show;
 
-/// What stands in an address for a password that the operator has.
+/// Stands in an address for a password that the operator already knows.
 const PLACEHOLDER: &str = "PASSWORD";
 
 /// What a command prints.
@@ -37,7 +37,7 @@ pub(crate) struct Report {
     pub(crate) notes: Vec<String>,
     /// Why the command fails, although it has a result.
     pub(crate) failure: Option<Answer>,
-    /// The work that is to end when the result is written.
+    /// The task to end once the result is printed.
     pub(crate) worker: Option<Worker>,
 }
 
@@ -46,7 +46,7 @@ impl Report {
         Self { lines, json, notes: Vec::new(), failure: None, worker: None }
     }
 
-    /// Returns the report that an application is in this `state`, with its settings.
+    /// Returns a report that names the application's `state` and settings.
     pub(super) fn of(application: &Description, state: &str, is_cluster: bool) -> Self {
         let is_pinned = is_cluster && application.is_pinned();
         let form = if is_pinned { "pinned" } else { "spread" };
@@ -96,8 +96,8 @@ impl Report {
     }
 }
 
-/// Returns JSON without control characters. Those from 127 on are valid there, but a terminal
-/// may execute them.
+/// Encodes JSON with all control characters escaped. JSON allows those from 127 on, but a terminal
+/// may interpret them.
 fn escaped(json: &Value) -> String {
     let escape = |letter: char| {
         if letter.is_control() { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() }
@@ -121,7 +121,7 @@ pub(super) fn settings(application: &Description) -> String {
     format!("{}{relaxed}, {limit}, {databases}{clients}{denied}", application.rule.policy.name())
 }
 
-/// Returns an application's settings as JSON, with the names that the cluster's status has for them.
+/// Returns an application's settings as JSON, with the field names of the cluster's status.
 pub(super) fn fields(application: &Description) -> Value {
     json!({
         "name": application.name,

@@ -1,5 +1,5 @@
-//! Changes the form of an application that has keys: copies them into a sibling of the other form
-//! while the application is closed, and swaps (R159).
+//! Changes the placement of an application that holds keys. While the application is closed, its
+//! keys are copied into a sibling with the new placement, and the two are swapped (R159).
 
 use std::io;
 use std::path::Path;
@@ -36,8 +36,8 @@ const LEN_PER_S: u64 = 10 << 20;
 const SLACK_DIVISOR: u64 = 4;
 const SLACK_LEN_MIN: u64 = 8 << 20;
 
-/// Copies an application into the form that `options` ask for, if it has keys in the other one.
-/// Returns the application as it is then.
+/// Copies an application into the placement that `options` ask for, if it holds keys in the other
+/// one. Returns the application's new state.
 pub(super) fn run_if_needed(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -62,7 +62,8 @@ pub(super) fn run_if_needed(
         ask(admin, present, &task, copying)?;
     }
 
-    // Only the sibling's databases say which servers get the copy. Clients notice nothing yet.
+    // Which servers get the copy is known only once the sibling has its databases. Clients notice
+    // nothing yet.
     let worker = Worker::begin(admin, name, &task)?;
     if !was_swapped && !copying.empty {
         room::check_copy(admin, &worker, other_way(present))
@@ -136,8 +137,8 @@ fn ask(
     confirm(&lines, &format!("This changes the form of {name}."))
 }
 
-/// Returns whether a cache evicts keys, and is further over its limit than its writes take it. A copy
-/// stops the eviction, so a limit that was just lowered to make room would make none.
+/// Returns whether a cache is still evicting, and exceeds its limit by more than its writes
+/// explain. A copy stops eviction, so a limit that was just lowered would then free no space.
 fn is_shrinking(cache: &ApplicationStatus) -> bool {
     let slack_len = (cache.max_bytes / SLACK_DIVISOR).max(SLACK_LEN_MIN);
     let is_far_over = cache.bytes.saturating_sub(cache.max_bytes) > slack_len;
@@ -166,7 +167,7 @@ fn copy(client: &mut Client, worker: &Worker, copying: Copying) -> Result<(), An
         Err(it) if !it.is_all_stored => {
             return Err(Answer::failed(it.status, "not all keys and indexes could be copied"));
         }
-        // An index may fit only once, and the original's is about to go.
+        // An index may not fit twice, and the original's is about to be removed.
         _ => {}
     }
     if copying.empty {

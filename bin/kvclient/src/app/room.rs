@@ -1,4 +1,4 @@
-//! Finds out whether the servers have room for the copy in a sibling (R186).
+//! Checks whether the servers have enough free space for a sibling's copy (R186).
 
 use std::time::{Duration, Instant};
 
@@ -11,10 +11,10 @@ use super::worker::Worker;
 use super::{listing, refused};
 use crate::answer::Answer;
 
-/// How long the servers get to measure. They need one round, and those of 0.1.16 never tell.
+/// How long to wait for the servers' forecast. They need one round, and 0.1.16 never sends one.
 const FORECAST_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Returns an application's shares, each at the server where it has used the most of it.
+/// Returns an application's quotas, each for the server where it has used the most.
 fn shares_of(admin: &mut Admin<'_>, name: &str) -> Result<Vec<ShareStatus>, Answer> {
     let status = listing::gather(admin)?.items.into_iter().find(|it| it.name == name);
     Ok(status.map(|it| it.shares).unwrap_or_default())
@@ -24,7 +24,8 @@ fn is_forecast(share: &ShareStatus) -> bool {
     [MEMORY_FOR_COPY, DISK_FOR_COPY].contains(&share.of.as_str())
 }
 
-/// Checks that the copy for a change of form will fit. `other_way` is advice that ends with "or ".
+/// Checks that the copy for a change of placement will fit. `other_way` is advice that is empty or
+/// ends with "or ".
 pub(super) fn check_copy(
     admin: &mut Admin<'_>,
     worker: &Worker,
@@ -52,7 +53,7 @@ pub(super) fn check_copy(
     )))
 }
 
-/// Says which server has stopped a sibling at its share, if any has.
+/// Describes the quota that a sibling has exceeded, and at which server, if there is one.
 pub(crate) fn shortage(admin: &mut Admin<'_>, sibling: &str) -> Option<String> {
     let shares = shares_of(admin, sibling).ok()?;
     let ShareStatus { of, server, max, .. } = shares.iter().find(|it| it.used > it.max)?;

@@ -1,5 +1,5 @@
-//! `app apply --keep-serving`: leaves out the changes that would take from running clients what they
-//! use. It is for tools that apply stored settings, which may be older than an operator's last change.
+//! `app apply --keep-serving`: skips the changes that would break running clients. It is meant for
+//! tools that apply stored settings, which may be older than an operator's last change.
 //!
 //! | change | is |
 //! |---|---|
@@ -16,7 +16,8 @@ use super::{listing, refused};
 use crate::answer::Answer;
 use terminal::show;
 
-/// From this share of a limit on, the data nearly fills it. The status and the alerts warn there too.
+/// From this percentage of a limit on, the data nearly fills it. The status and the alerts warn at
+/// the same level.
 const NEARLY_FULL_PERCENT: u128 = 80;
 
 /// Removes the harmful changes from `options`, and returns a note for each.
@@ -46,7 +47,8 @@ pub(super) fn leave_out_harm(
     Ok(notes)
 }
 
-/// Removes a limit from `options` at which writes would soon be refused, and returns a note then.
+/// Removes a lower limit from `options` if writes would soon be refused under it, and then returns
+/// a note.
 fn keep_limit(
     admin: &mut Admin<'_>,
     present: &Description,

@@ -1,5 +1,5 @@
-//! Takes the [steps](applications::work::steps) of a swap, a rewind, a change of form or a restore
-//! (R160). The caller stores the keys.
+//! Executes the [steps](applications::work::steps) of a swap, a rewind, a change of placement or a
+//! restore (R160). The caller stores the keys.
 
 use std::time::Instant;
 
@@ -19,7 +19,7 @@ use crate::inside::link::explain;
 /// A task that this command has begun, or has taken over.
 #[derive(Debug)]
 pub(crate) struct Worker {
-    /// What the server has last said.
+    /// The progress that the server last reported.
     pub(crate) progress: Progress,
     steps: &'static [Step],
     /// Whether the application and its partner had different numbers of databases at the beginning.
@@ -39,8 +39,8 @@ impl Worker {
         Ok(Self { steps: work::steps(&progress.work), progress, is_uneven })
     }
 
-    /// Begins a task that ends with a swap, and takes all its steps but the last. `fill` stores
-    /// the keys of the sibling. After a failure the application is as it was.
+    /// Begins a task that ends with a swap, and executes all its steps but the last. `fill` stores
+    /// the sibling's keys. A failure before the swap leaves the application unchanged.
     pub(crate) fn run(
         admin: &mut Admin<'_>,
         name: &str,
@@ -50,7 +50,7 @@ impl Worker {
         Self::begin(admin, name, task)?.swap(admin, fill)
     }
 
-    /// Does the same for a task that is begun.
+    /// Executes all steps but the last of a task that has begun. `fill` stores the sibling's keys.
     pub(super) fn swap(
         mut self,
         admin: &mut Admin<'_>,
@@ -58,7 +58,8 @@ impl Worker {
     ) -> Result<Self, Answer> {
         let outcome = self.advance(admin).and_then(|is_fill_due| {
             if is_fill_due {
-                // Whatever `fill` has stored goes with the sibling, so nothing stays in doubt.
+                // Whatever `fill` has stored is removed with the sibling, so the outcome is never
+                // unknown.
                 let failed = |answer| Answer { status: Status::Refused, ..answer };
                 fill(admin.client, &self).map_err(failed)?;
                 self.advance(admin)?;
@@ -85,7 +86,8 @@ impl Worker {
         self.progress.partner.as_ref().unwrap_or(&self.progress.application)
     }
 
-    /// Takes steps until keys must be stored, and then returns `true`, or until only the end is left.
+    /// Executes steps. Returns `true` when keys must be stored, and `false` when only the end is
+    /// left.
     pub(crate) fn advance(&mut self, admin: &mut Admin<'_>) -> Result<bool, Answer> {
         let id = self.progress.work.id.to_string();
         while let Some(step) = self.steps.split_off_first() {
@@ -116,8 +118,8 @@ impl Worker {
         forms::prepare_sibling(admin, self.target(), keeps_forms.then_some(application))
     }
 
-    /// Gives the databases that have stayed with an application through the swap the form of its
-    /// new ones (R185).
+    /// Gives the databases that an application kept through the swap the placement of its new ones
+    /// (R185).
     pub(crate) fn align_forms(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         if !self.is_uneven {
             return Ok(());
@@ -129,7 +131,7 @@ impl Worker {
         }
     }
 
-    /// Ends the work, which opens what it has closed, and removes a sibling that is not to stay.
+    /// Ends the task, which reopens what it has closed, and removes a temporary sibling.
     pub(crate) fn end(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         let name = self.name();
         if let Some(failure) = admin.change(&["END", name, &self.progress.work.id.to_string()])? {
@@ -138,8 +140,8 @@ impl Worker {
         remove_leftovers(admin, name)
     }
 
-    /// Ends the work before its swap. A sibling that has filled a server's memory leaves no room for
-    /// a change of the settings, so its keys go first.
+    /// Ends the task before its swap. The sibling's keys are deleted first: if they fill a server's
+    /// memory, the settings cannot be changed.
     fn end_unfinished(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         if matches!(self.progress.work.task, Task::Rewind { .. } | Task::Reshape { .. }) {
             // After a takeover or a swap the sibling has another id, and refuses this.
@@ -154,7 +156,8 @@ impl Worker {
         }
     }
 
-    /// Gives the work up after a failure, unless it may have swapped. Returns what to report.
+    /// Abandons the task after a failure, unless the swap may have happened. Returns the error to
+    /// report.
     pub(crate) fn give_up(&self, admin: &mut Admin<'_>, mut answer: Answer) -> Answer {
         let name = self.name();
         if answer.status == Status::Unknown {
@@ -182,15 +185,14 @@ fn with_advice(mut answer: Answer, name: &str) -> Answer {
     answer
 }
 
-/// Removes the siblings of an application that its work has left to be removed.
+/// Removes the siblings that an application's tasks have marked for removal.
 pub(super) fn remove_leftovers(admin: &mut Admin<'_>, name: &str) -> Result<(), Answer> {
     let mut all = admin.list()?;
     all.retain(|it| it.stage == Stage::Removing && it.sibling_of.as_deref() == Some(name));
     all.iter().try_for_each(|sibling| change::remove_now(admin, sibling))
 }
 
-/// Returns what the rule of `taker` would do to the keys that `giver` has now, if they are over its
-/// limit.
+/// Returns a warning if the data of `giver` exceeds the limit of `taker`.
 pub(crate) fn excess_for(
     client: &mut Client,
     taker: &Description,
@@ -210,14 +212,14 @@ pub(crate) fn excess_for(
     )))
 }
 
-/// Returns whether an earlier command has swapped for this task, so that only its end is left.
+/// Returns whether an earlier command has done this task's swap, so that only the end is left.
 pub(crate) fn has_swapped(present: &Description, task: &Task) -> bool {
     let mut work = present.work.iter().map(|(_, work)| work);
     work.any(|work| work.task.is_same(task) && work.milestone == Milestone::Swapped)
 }
 
-/// Checks that an application's data can be exchanged for `task`. Returns a warning if plain
-/// clients may use its databases, because those cannot be closed (R158).
+/// Checks that an application's data can be swapped for `task`. Returns a warning if clients
+/// without an application may use its databases, because closing does not stop them (R158).
 pub(crate) fn check_exchangeable(
     client: &mut Client,
     present: &Description,
