@@ -1,14 +1,15 @@
-//! The tables of `cluster status` that tell who uses the cluster: applications and plain databases.
+//! The tables of `cluster status` that show who uses the cluster: applications and shared
+//! databases.
 //!
-//! The figures are older while millions of keys expire. `errors/s` leaves out harmless probes, and
-//! errors inside the reply to `EXEC`. An adopted database's plain clients count for its
-//! application, and database 0 has the logins.
+//! The metrics lag while millions of keys expire. `errors/s` omits harmless probes, and errors
+//! inside the reply to `EXEC`. All clients of an adopted database count for its application, and
+//! logins count for database 0.
 //!
 //! The ECS gives an application a hint (R165):
 //!
-//! * from 80 % of its limit of data on, unless its policy evicts;
-//! * from 80 % of a share on at any server, except for the memory of replies;
-//! * if in the last ten seconds a login or `SCRIPT LOAD` was refused at its share, or a command
+//! * from 80 % of its data limit on, unless its policy evicts;
+//! * from 80 % of a quota on at any server, except for the memory of replies;
+//! * if in the last ten seconds a quota refused a login or `SCRIPT LOAD`, or a command was refused
 //!   with `OOM`;
 //! * if in that time at least five and over half of its requests have failed, without handshakes
 //!   such as `HELLO` and `PING`;
@@ -28,7 +29,7 @@ use super::table::{bytes, table};
 const ACTIVITY_HEADS: [&str; 5] =
     [">connections", ">requests/s", ">errors/s", ">slow/s", ">evictions/s"];
 
-/// Returns the rate of a recent count. A low one has a decimal, so that a single command shows.
+/// Formats a recent count as a rate. Low rates get a decimal, so that a single command shows.
 fn rate(recent_count: u64) -> String {
     if (1..10 * Activity::RECENT_S).contains(&recent_count) {
         format!("{:.1}", Activity::per_second(recent_count))
@@ -70,7 +71,7 @@ fn policy_cell(policy: &str, is_relaxed: bool) -> String {
     printable(policy) + if is_relaxed { ", relaxed" } else { "" }
 }
 
-/// Returns what `relaxed` means, if these tables have that word.
+/// Returns the legend for `relaxed`, if any database is relaxed.
 pub(super) fn legend(status: &Status) -> Option<String> {
     let is_cluster = true;
     status.databases.iter().any(|it| it.is_relaxed).then(|| relaxed_legend(is_cluster))

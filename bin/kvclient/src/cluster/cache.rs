@@ -1,5 +1,5 @@
-//! `cache`: shows and changes the limits of data, the policies of eviction and the durability. It
-//! also finds the hot keys for `cluster status`. Both use the command `CACHE` of Redis's protocol.
+//! `cache`: shows and changes data limits, eviction policies and durability. This file also finds
+//! the hot keys for `cluster status`. Both use the `CACHE` command of the Redis protocol.
 
 use std::io;
 use std::time::Duration;
@@ -18,7 +18,8 @@ use terminal::exit_status;
 use terminal::show::{self, number};
 use transfer::connections::redis_connection::RedisConnection;
 
-/// How long `cluster status` waits for hot keys. A server waits a second for a silent other.
+/// How long `cluster status` waits for hot keys. The server itself waits a second for a silent
+/// peer.
 const HOT_KEYS_WAIT_MAX: Duration = Duration::from_millis(1500);
 
 /// The arguments of `cache`.
@@ -79,7 +80,7 @@ struct Report {
     pools: Vec<Pool>,
 }
 
-/// One of its rows.
+/// One row of the reply to `CACHE STATUS`.
 struct Pool {
     /// `None` for the cluster's rule.
     database: Option<u8>,
@@ -127,7 +128,7 @@ fn read_setting(connection: &mut RedisConnection, name: &str) -> io::Result<Stri
     })
 }
 
-/// Returns the settings of the plain databases, except their pins.
+/// Returns the settings of the shared databases, except which are pinned.
 pub(crate) fn read_plain_settings(connection: &mut RedisConnection) -> io::Result<PlainSettings> {
     let pools = read_report(connection)?.pools;
     let shared = pools.iter().find(|pool| pool.database.is_none());
@@ -220,7 +221,8 @@ fn change_and_show(client: &mut Client, args: &CacheArgs) -> Answer {
     }
 }
 
-/// Returns a line for each key that takes most of a server's requests, as far as a server tells.
+/// Returns a line for each key that takes most of a server's requests. Returns none if no server
+/// answers.
 pub(super) fn hot_key_lines(status: &Status, config: &Config) -> Vec<String> {
     let Some(server) = status.servers.iter().find(|server| server.is_seen) else {
         return Vec::new();
@@ -248,6 +250,6 @@ pub(super) fn hot_key_lines(status: &Status, config: &Config) -> Vec<String> {
             _ => None,
         })
     });
-    // The status is of use without them.
+    // The status is useful even without hot keys.
     lines.unwrap_or_default()
 }

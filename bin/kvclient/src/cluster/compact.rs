@@ -1,8 +1,8 @@
-//! `cluster compact`: has every server remove from its files what was deleted, replaced or expired,
+//! `cluster compact`: makes every server erase deleted, replaced and expired data from its files,
 //! and waits for all of them (R187).
 //!
-//! The exit code is 0 only if no server's folder has any of that left. A server without slots
-//! counts too, because its files may have records of slots that it once held.
+//! The exit code is 0 only if no such data remains in any server's folder. A server without slots
+//! counts too, because its files may contain records of slots that it once held.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -18,18 +18,18 @@ use super::{ClusterArgs, printable, servers};
 use crate::answer::{Answer, explain};
 use crate::session::Session;
 
-/// The time between two questions for the progress.
+/// How often the progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Why a compaction does not cover a copy that has arrived after its beginning.
+/// The problem to report for copies that arrived after the compaction began.
 const NEW_COPIES: &str = "it has got copies of slots meanwhile, which may have old data";
 
 /// The compaction of one server.
 struct Compaction {
     link: Coordinator,
-    /// The server's answer to the request.
+    /// The server's reply to `compact start`.
     first: CompactionReport,
-    /// Its last report, or why it has dropped out.
+    /// The server's last report, or why it has dropped out.
     report: Result<CompactionReport, String>,
 }
 

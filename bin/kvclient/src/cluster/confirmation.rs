@@ -1,4 +1,4 @@
-//! The question before a command that gives up data. Without a terminal the answer is no.
+//! Asks for confirmation before a command that destroys data. Without a terminal the answer is no.
 
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 

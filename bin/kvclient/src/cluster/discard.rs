@@ -1,14 +1,15 @@
-//! `cluster discard`: the operator names the server whose copies are wrong, where copies differ.
+//! `cluster discard`: where copies differ, discards those of the server that the operator names as
+//! wrong.
 //!
 //! ```text
 //! discard SERVER   who differs from whom, and what the server will do ──▶ yes? ──▶ done
 //! ```
 //!
-//! The ECS gets the id of the server that was shown, so an address cannot come to mean another.
+//! The request names the shown server by its id, because its address might pass to another server.
 //!
 //! If the named server is the primary, a server that differs from it takes over first. The exit
-//! code is 1, and nothing is done, if that primary or all that differ from it are not seen. It is 0
-//! also if no copy of the server is known to differ.
+//! code is 1, and nothing is done, if the ECS does not see that primary, or sees none of the
+//! servers that differ from it. The exit code is 0 if no copy of the server is known to differ.
 
 use client::Coordinator;
 use cluster::coordinator::{self, Difference, ServerStatus};
@@ -53,8 +54,8 @@ pub(super) fn run(
     Ok(Answer::table(lines, None))
 }
 
-/// Returns the server called `name`: by its id, a beginning of it, its address or its host name.
-/// Of several with one address, it means the one that runs there.
+/// Finds a server by its id, a prefix of its id, its address or its host name. If several servers
+/// share an address, chooses the one that runs there now.
 fn find_server<'s>(
     status: &'s coordinator::Status,
     name: &str,

@@ -27,10 +27,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// How long servers may take to connect to an ECS that has just started.
 const START_MAX: Duration = Duration::from_secs(5);
 
-/// How long the ECS may take to miss a node or a server that has died, also with slow disks.
+/// How long the ECS may take to notice that a node or a server has died, even with slow disks.
 const NOTICE_MAX: Duration = Duration::from_secs(6);
 
-/// Reports the cluster's health, after waiting for up to `wait` for it to be healthy. Its servers may be about to start.
+/// Reports the cluster's health, after waiting up to `wait` for it to become healthy. The servers
+/// may still be starting.
 pub(super) fn answer(
     args: &ClusterArgs,
     wait: Duration,
@@ -42,8 +43,9 @@ pub(super) fn answer(
         let waited = start.elapsed();
         let found = find(args, session)
             .and_then(|mut ecs| request_json::<coordinator::Status>(&mut ecs, "status"));
-        // A machine that died just before this command still counts as seen. So all is well only
-        // when each voter, and each server with copies, has been heard since.
+        // A machine that died just before this command still counts as seen. So the cluster is
+        // healthy only once each voter, and each server with copies, has been heard since the
+        // command began.
         let is_confirmed =
             waited >= NOTICE_MAX || found.iter().all(|status| were_heard_within(status, waited));
         let (answer, patience) = match found {
@@ -91,7 +93,8 @@ fn verdict(found: &coordinator::Status) -> String {
     if found.is_ecs_growing() {
         line += "; but the ECS's new nodes do not vote yet";
     }
-    // These change no exit code: they say nothing of whether the next server may go.
+    // These warnings do not affect the exit code: they say nothing about whether the next server
+    // may stop.
     for server in found.servers.iter().filter(|it| it.usage.is_some_and(|it| it.is_refusing)) {
         line += &format!("; but {} is at its limit of connections", printable(&server.address));
     }
@@ -112,7 +115,7 @@ fn verdict(found: &coordinator::Status) -> String {
     line + &history_warnings(found.history)
 }
 
-/// Returns what the line says about a history that does not work.
+/// Returns the summary's warnings about a history that is stale or broken.
 fn history_warnings(history: Option<HistoryStatus>) -> String {
     let old = history.filter(|history| history.is_old()).map(HistoryStatus::summary);
     let chain_end = history.and_then(HistoryStatus::recent_chain_end);
@@ -162,7 +165,8 @@ fn of_standalone(session: &mut Session) -> Option<Answer> {
         _ => (Status::Unserved, "has damaged files, so some keys may not be readable"),
     };
     let mut line = format!("the standalone server {state}");
-    // A standalone server has no status, so this line also has the age of a history that works.
+    // A standalone server has no `cluster status`, so this line also shows the age of a healthy
+    // history.
     let history = HistoryStatus::from_info(|name| figure(&info, name));
     if let Some(history) = history.filter(|history| !history.is_old()) {
         line += &format!("; {}", history.summary());

@@ -1,7 +1,7 @@
-//! Says when a command takes databases out of a running history (R131).
+//! Prints a note when a command excludes databases from a running history (R131).
 //!
-//! A history leaves out the databases that are relaxed and may evict any key. Many settings lead
-//! there, so this compares the store's settings before and after a command, whatever that changes.
+//! A history omits the databases that are relaxed and may evict any key. Many commands can cause
+//! that, so this file compares the store's settings before and after any command.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -15,15 +15,15 @@ use transfer::connections::{scope, server_info};
 
 use super::cache::read_plain_settings;
 
-/// Whose keys a history leaves out.
+/// An application or a database that a history omits.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum LeftOut {
     Application { name: String, databases: Vec<u8> },
     Database(u8),
 }
 
-/// Runs a command that may change policies or durabilities, and then writes the notes. A command
-/// that fails may have made its change too.
+/// Runs a command that may change policies or durability, and then prints the notes. It does so
+/// after a failure too, because the change may have been made.
 pub(crate) fn around<T>(client: &mut Client, command: impl FnOnce(&mut Client) -> T) -> T {
     if !has_history(client) {
         return command(client);

@@ -5,7 +5,7 @@
 //!      └── refused, because slots wait for its whole copies ──▶ the loss ──▶ yes? ──▶ done
 //! ```
 //!
-//! The ECS gets the id of the server that was shown, so an address cannot come to mean another.
+//! The request names the shown server by its id, because its address might pass to another server.
 //!
 //! If a slot's only members have just restarted, the command first waits up to 4 s for their
 //! reports.
@@ -19,7 +19,7 @@ use super::recover::{are, holders, slots_of, sum};
 use super::{ask, order, request_json};
 use crate::answer::Answer;
 
-/// Has the server called `name` leave. If that loses data, it does so only if the operator agrees.
+/// Takes the server called `name` off the ring. If that loses data, the operator must agree first.
 pub(super) fn run(ecs: &mut Coordinator, name: &str, is_agreed: bool) -> Result<Answer, Answer> {
     let done = "leaves the ring; it stops when it has handed over all its slots";
     let refusal = match order(ecs, &format!("leave {name}"), done) {

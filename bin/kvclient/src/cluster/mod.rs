@@ -209,7 +209,7 @@ pub(crate) fn parse(words: &[String]) -> Option<ClusterArgs> {
     Typed::try_parse_from(words).ok().map(|typed| typed.args)
 }
 
-/// Carries out one command.
+/// Executes one command.
 pub(crate) fn answer(args: &ClusterArgs, session: &mut Session) -> Answer {
     carry_out(args, session).unwrap_or_else(|answer| answer)
 }
@@ -294,7 +294,7 @@ fn show_plan<'w>(
     if json {
         return raw(ecs, &line);
     }
-    // It has the addresses of the servers.
+    // The status supplies the servers' addresses.
     let status = request_json(ecs, "status")?;
     show(ecs, &line, |plan| plan::lines(plan, &status))
 }
@@ -303,7 +303,8 @@ fn show_plan<'w>(
 fn members(json: bool, session: &mut Session) -> Result<Answer, Answer> {
     let config = session.config().clone();
     let client = session.client()?;
-    // The client keeps using the server that answers this. A server that hangs would use up all the time.
+    // This finds a server that answers, and the client keeps using it. A hung server would use up
+    // the whole timeout.
     match client.ecs() {
         Ok(_) | Err(Error::Rejected { .. }) => {}
         Err(error) => return Err(error.into()),
@@ -374,7 +375,8 @@ pub(crate) fn ask(coordinator: &mut Coordinator, line: &str) -> Result<String, A
     read_reply(coordinator, line, reply)
 }
 
-/// Returns the same for the `reply` to a request that was sent.
+/// Interprets the ECS's `reply` to `line`. Returns the text after `<verb>_success`, or the reason
+/// for the failure.
 fn read_reply(
     coordinator: &Coordinator,
     line: &str,
@@ -427,7 +429,7 @@ fn unreachable_ecs(error: &Error) -> Answer {
     Answer::failed(Status::Refused, message)
 }
 
-/// Requests JSON of a type.
+/// Sends a request to the ECS, and parses its JSON reply.
 pub(crate) fn request_json<T: DeserializeOwned>(
     coordinator: &mut Coordinator,
     line: &str,
@@ -436,7 +438,7 @@ pub(crate) fn request_json<T: DeserializeOwned>(
     parse_json(coordinator, &text)
 }
 
-/// Parses JSON of a type.
+/// Parses a JSON reply of the ECS.
 fn parse_json<T: DeserializeOwned>(coordinator: &Coordinator, text: &str) -> Result<T, Answer> {
     serde_json::from_str(text).map_err(|error| {
         let message = format!("{} answered with unexpected JSON: {error}", coordinator.address());
@@ -454,7 +456,7 @@ fn show<T: DeserializeOwned>(
     table_of(coordinator, &text, lines)
 }
 
-/// Returns the same for JSON that has arrived.
+/// Answers with a table of the JSON in `text`, or in a pipe with the JSON itself.
 fn table_of<T: DeserializeOwned>(
     coordinator: &Coordinator,
     text: &str,
@@ -468,13 +470,13 @@ fn raw(coordinator: &mut Coordinator, line: &str) -> Result<Answer, Answer> {
     Ok(Answer::done(printable(&ask(coordinator, line)?)))
 }
 
-/// Sends an order. `done` says what happens next.
+/// Sends a command that changes the cluster. `done` tells the operator what happens next.
 fn order(coordinator: &mut Coordinator, line: &str, done: &str) -> Result<Answer, Answer> {
     let server = printable(&ask(coordinator, line)?);
     Ok(Answer::done(format!("{server} {done}").trim_start()))
 }
 
-/// Returns whether the server of `client` has a cluster, or is standalone.
+/// Returns whether the server of `client` belongs to a cluster.
 pub(crate) fn is_cluster(client: &mut Client) -> Result<bool, Answer> {
     match client.ecs() {
         Ok(_) => Ok(true),

@@ -48,7 +48,7 @@ fn row(node: &NodeStatus) -> Vec<String> {
     ]
 }
 
-/// Returns in one line who leads, and how many losses the ECS can bear.
+/// Returns one line that names the leader, and how many node failures the ECS can tolerate.
 pub(super) fn verdict(group: &GroupStatus) -> String {
     let voter_count = group.nodes.iter().filter(|node| node.role != NodeRole::Learner).count();
     let voters = count(voter_count, "voter");

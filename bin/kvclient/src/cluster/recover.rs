@@ -6,7 +6,7 @@
 //! recover SERVER ...       what happens without these servers ──▶ yes? ──▶ done
 //! ```
 //!
-//! The ECS numbers the outcome that it shows, and carries out exactly that one or nothing.
+//! The ECS numbers the outcome that it shows, and executes exactly that one or nothing.
 
 use client::Coordinator;
 use cluster::coordinator::{Holder, Recovery};
@@ -30,7 +30,8 @@ const SETTINGS_OLD: [&str; 3] = [
     "  `cluster status` names the databases that have keys and no owner; `app add NAME --adopt N` takes them back",
 ];
 
-/// Shows what a recovery without the `lost` servers would do, and carries it out if the operator agrees.
+/// Shows what a recovery without the `lost` servers would do, and executes it if the operator
+/// agrees.
 pub(super) fn run(
     coordinator: &mut Coordinator,
     lost: &[String],
@@ -59,7 +60,7 @@ pub(super) fn run(
     Ok(Answer::table(lines, None))
 }
 
-/// Returns what becomes of the settings and what to do then, unless their slot is safe (R165).
+/// Returns a warning with advice if the recovery loses the settings or may roll them back (R165).
 fn settings_warning(recovery: &Recovery) -> Vec<String> {
     let Some(slot) = recovery.settings_slot else { return Vec::new() };
     let has_slot = |runs: &[(u16, u16)]| runs.iter().any(|run| (run.0..=run.1).contains(&slot));

@@ -32,7 +32,7 @@ struct Token {
 impl Ring {
     /// Returns the address of the server that owns a slot.
     pub(crate) fn owner(&self, slot: usize) -> Option<&str> {
-        // Behind the last token comes the first one again.
+        // The ring wraps around after the last token.
         let token = self.tokens.iter().find(|token| usize::from(token.slot) >= slot);
         token.or(self.tokens.first()).map(|token| &*token.address)
     }

@@ -1,5 +1,6 @@
-//! `cluster shrink`: takes the surplus servers of a numbered set off the ring, as before a StatefulSet
-//! gets fewer pods. It asks the cluster who is surplus, so it needs to know only the new size.
+//! `cluster shrink`: takes the surplus servers of a numbered set off the ring, for example before a
+//! StatefulSet is scaled down. It finds them in the cluster's status, so it needs only the new
+//! size.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ use terminal::show::count;
 use super::{ask, request_json};
 use crate::answer::Answer;
 
-/// The time between two looks at the hand-over.
+/// How often the hand-over is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// The servers that stay: those whose addresses begin with `prefix` and a number below `count`.
@@ -23,7 +24,7 @@ pub(super) struct Kept<'p> {
 }
 
 impl Kept<'_> {
-    /// Returns whether an address is of the set, and has too high a number.
+    /// Returns whether an address belongs to the set, and its number is `count` or higher.
     fn is_surplus(&self, address: &str) -> bool {
         let digits =
             address.strip_prefix(self.prefix).and_then(|rest| rest.split(['.', ':']).next());
@@ -35,7 +36,7 @@ fn holds_slots(server: &ServerStatus) -> bool {
     server.primary + server.backup + server.learner > 0
 }
 
-/// Has the surplus servers leave, and waits for up to `wait` until they hold nothing.
+/// Makes the surplus servers leave, and waits up to `wait` until they hold no slots.
 pub(super) fn run(
     ecs: &mut Coordinator,
     kept: &Kept<'_>,

@@ -10,17 +10,17 @@ use super::table::{Names, add_part, bar, bytes, percent, seen, table};
 use super::{activity, nodes, printable};
 use terminal::show::{count, number};
 
-/// The most pairs of differing servers that the summary line names. The hints have all.
+/// Most pairs of differing servers that the summary line names. The hints list all.
 const SHOWN_DIFFERENCE_COUNT_MAX: usize = 3;
 
-/// The most absent servers that the summary line names. The hints have all.
+/// Most absent servers that the summary line names. The hints list all.
 const SHOWN_ABSENT_COUNT_MAX: usize = 3;
 
-/// Explains the two columns whose heads are not the usual words. Scripts rely on the heads.
+/// Explains the two columns whose headings are not the usual words. Scripts rely on the headings.
 const LEGEND: &str =
     "backup: slots of which the server is a replica; life: how often it has started";
 
-/// Returns the lines of a status, with `hints` behind those of the ECS.
+/// Returns the lines of a status. `hints` are added after the ECS's own.
 pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
     let names = Names::new(&status.servers);
     let mut lines = vec![format!(
@@ -58,7 +58,7 @@ pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
 }
 
 /// Returns whether the next automatic step would change what a server stores or does. A rebalance
-/// of bytes that copies nothing would not, as when each server has all slots.
+/// by bytes that copies nothing would not, for example when every server holds all slots.
 fn is_worth_showing(next: &Next) -> bool {
     let levels_bytes = next.step == "rebalance" && !next.why.contains("by operations");
     next.step != "none" && !(levels_bytes && next.slots == 0)
@@ -120,7 +120,7 @@ fn pinned_databases(status: &Status, names: &Names) -> Vec<String> {
     table(&["<pinned database", ">slot", ">data", "<primary", "<replicas"], rows)
 }
 
-/// Returns a line for each version with those who run it, if there are several.
+/// Lists which processes run which version, if they run more than one.
 fn versions(status: &Status) -> Vec<String> {
     let servers = status.servers.iter().map(|server| (&server.program, server.address.as_str()));
     let mut by_version: BTreeMap<&String, Vec<&str>> = BTreeMap::new();
@@ -192,9 +192,10 @@ pub(super) fn verdict(status: &Status) -> String {
     slots_line(status) + &absence_clause(status)
 }
 
-/// Returns what the summary says about the servers to start again, if the cluster misses any.
+/// Returns the summary's advice to restart absent servers, if there are any.
 fn absence_clause(status: &Status) -> String {
-    // An ECS that has just started, or has the wrong folder, does not see servers that do run.
+    // An ECS that has just started, or uses the wrong folder, does not see servers that are
+    // running.
     if status.health() == Health::Good || status.is_starting || status.is_disowned() {
         return String::new();
     }
@@ -250,7 +251,7 @@ fn slots_line(status: &Status) -> String {
     for server in holders {
         let address = printable(&server.address);
         if !status.is_starting && status.absent_servers().any(|absent| absent.id == server.id) {
-            // The summary ends with these.
+            // `absence_clause` names these servers.
             continue;
         }
         if !server.is_seen {

@@ -1,15 +1,16 @@
-//! `cluster verify`: has every server scrub its files and compare its replicas with their primaries,
-//! shows the progress, and reports what they have found (R81, R82).
+//! `cluster verify`: makes every server scrub its files and compare its replicas with their
+//! primaries. Shows the progress, and reports the findings (R81, R82).
 //!
-//! The exit code is 0 if all copies are whole and equal in the end, also after repairs. It is 1 if
-//! damage remains, slots differ, or a part of the cluster could not be checked. Slots also differ
-//! while the map marks a copy so: no comparison covers the copy of a server that is not a member.
+//! The exit code is 0 if all copies end up intact and equal, even if they needed repairs. It is 1
+//! if damage remains, slots differ, or a part of the cluster could not be checked. A copy that the
+//! map marks as differing counts too, because no comparison covers a server that is not a member of
+//! the slot.
 //!
 //! The command's two requests need `admin`, and are answered by `verify_success <json>` or
 //! `error <why>`:
 //!
 //! * `verify start` begins a scrub, and compares the server's replicas with their primaries. The
-//!   JSON has its state before that.
+//!   JSON shows the server's state before the scrub.
 //! * `verify status` returns the progress, the slots that differ, and the counts of damage
 //!   (`node/scrub/report.rs`).
 
@@ -32,13 +33,13 @@ use terminal::show;
 use transfer::connections::server_info::figure;
 use transfer::threads::at_once;
 
-/// The time between two questions for the progress.
+/// How often the progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// How long repairs and comparisons may stand still after a server's scrub has ended.
+/// How long repairs and comparisons may make no progress after a server's scrub has ended.
 const STANDSTILL_MAX: Duration = Duration::from_secs(15);
 
-/// How long the mark of a copy may outlast a comparison that has found it equal.
+/// How long the map may still mark a copy as differing after a comparison has found it equal.
 const UNMARK_MAX: Duration = Duration::from_secs(3);
 
 /// What to do about copies that differ.
@@ -53,7 +54,7 @@ struct Check {
     link: Coordinator,
     /// The server's state before the check.
     before: VerifyReport,
-    /// Its last report, or why it has dropped out.
+    /// The server's last report, or why it has dropped out.
     report: Result<VerifyReport, String>,
     changed_at: Instant,
 }
@@ -128,7 +129,7 @@ fn marked(
     }
 }
 
-/// Takes a step at a server.
+/// Sends `verify <step>` to a server, and parses its report.
 fn ask(link: &mut Coordinator, step: &str) -> Result<VerifyReport, String> {
     let reply = link.ask(&format!("verify {step}")).map_err(|error| explain(&error))?;
     let json = reply.strip_prefix("verify_success ");
@@ -176,7 +177,7 @@ impl Check {
             && self.differing_primaries().any(|primary| *primary == difference.primary_address)
     }
 
-    /// Returns what the server has done.
+    /// Summarizes what the server has read, compared and repaired.
     fn summary(&self, report: &VerifyReport) -> String {
         let mut line = format!("read {}", HumanBytes(report.read_bytes));
         let comparison = &report.comparison;
