@@ -1,5 +1,5 @@
-//! Checks an import by `SCAN`: whether the Redis changed meanwhile, and whether Ringcask has keys
-//! that the Redis lacks.
+//! Audits an import that uses `SCAN`: checks whether the Redis changed meanwhile, and whether
+//! Ringcask holds keys that the Redis lacks.
 
 use std::io;
 
@@ -13,7 +13,7 @@ use transfer::keys::piece::shown_key;
 
 use transfer::compare::sides::Sides;
 
-/// Runs an import of what `inventory` lists, and adds what the import cannot see by itself.
+/// Runs `import`, and then checks the source for changes and the target for extra keys.
 pub(crate) fn around(
     client: &mut Client,
     inventory: &Inventory,

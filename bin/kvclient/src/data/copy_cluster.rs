@@ -1,4 +1,5 @@
-//! `backup --cluster`: has every server copy its data at one moment, and writes down what is where.
+//! `backup --cluster`: makes every server copy its part of one snapshot, and writes a manifest of
+//! the copies.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -22,7 +23,8 @@ struct Beginning {
     instant: Instant,
 }
 
-/// Has every server of the client's cluster copy its data to a folder in `folder` on its machine.
+/// Makes every server of the client's cluster copy its data into a subfolder of `folder` on its own
+/// machine.
 pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     check(folder)?;
     let sign = progress::bar(progress::WAIT, "the servers are copying their data", None);
@@ -40,7 +42,7 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     Ok(answer)
 }
 
-/// Checks that `folder` can be that of a new backup.
+/// Checks that `folder` is an absolute path, and holds no backup yet.
 fn check(folder: &str) -> Result<(), Answer> {
     if !Path::new(folder).is_absolute() {
         let what = "is no full path; each server needs one, beginning with /";
@@ -52,7 +54,7 @@ fn check(folder: &str) -> Result<(), Answer> {
     Ok(())
 }
 
-/// Writes the list of a whole backup's copies, and returns its report.
+/// Writes the manifest of a complete backup, and returns its report.
 fn finish(
     folder: &str,
     began: Beginning,

@@ -1,4 +1,4 @@
-//! `backup FOLDER`: has one server copy its data to its own disk. The server must hold all slots
+//! `backup FOLDER`: makes one server copy its data to its own disk. The server must hold all slots
 //! (R154).
 
 use std::collections::BTreeSet;
@@ -15,10 +15,10 @@ use terminal::show;
 use transfer::formats::backup_manifest::{are_all, held};
 use transfer::sources::cluster::linked_copies::LinkedCopies;
 
-/// How long a server may take for the request `backup`. A standalone one reads all its files.
+/// Timeout of the `backup` request. It is long because a standalone server reads all its files.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Has the server that the client talks to copy its data to `folder` on its machine.
+/// Makes the connected server copy its data to `folder` on its own machine.
 pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     let sign = progress::bar(progress::WAIT, "the server is copying its data", None);
     sign.enable_steady_tick(Duration::from_millis(100));
@@ -29,7 +29,7 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     }
 }
 
-/// Has a server of a cluster make its copy at a moment.
+/// Makes a server of a cluster copy a snapshot of its data.
 fn copy_member(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     let failed = |why: &str| {
         let advice = "`backup --cluster` and `backup --to` make a backup of all servers";
@@ -37,7 +37,8 @@ fn copy_member(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     };
     let ranges = client.keyrange_read()?;
     let servers: BTreeSet<String> = ranges.iter().map(|range| range.server.to_string()).collect();
-    // The map may know this server by another address. If another one holds all slots, it is tried.
+    // The map may list this server under another address. So try the copy if any server holds all
+    // slots.
     if !servers.iter().any(|server| are_all(&held(&ranges, server))) {
         return Err(failed("no server of this cluster holds all slots"));
     }
@@ -53,7 +54,7 @@ pub(super) fn backup(client: &mut Client, folder: &str) -> Result<client::Backup
     done(client.backup(folder.as_bytes(), BACKUP_TIMEOUT), advice)
 }
 
-/// Has a standalone server copy its data, and returns what was copied, in words.
+/// Makes a standalone server copy its data, and returns a summary.
 fn copy_alone(client: &mut Client, folder: &str) -> Result<String, Answer> {
     let backup = backup(client, folder)?;
     let files = show::count(backup.file_count, "file");

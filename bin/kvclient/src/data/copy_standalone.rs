@@ -1,4 +1,4 @@
-//! `backup --cluster` of a standalone server. Its one copy has all slots, and is of one moment.
+//! `backup --cluster` of a standalone server. Its single copy is a snapshot of all slots.
 
 use client::Client;
 use transfer::connections::server_info;
@@ -8,7 +8,8 @@ use transfer::sources::cluster::linked_copies::{name_of, path_in};
 use super::copy_server::backup;
 use crate::answer::Answer;
 
-/// Has the server copy its data to a folder in `folder` on its machine. `info` is the server's.
+/// Makes the server copy its data into a subfolder of `folder` on its machine. `info` is the
+/// server's reply to `info`.
 pub(super) fn copy(
     client: &mut Client,
     folder: &str,

@@ -1,6 +1,6 @@
 //! `fetch`: copies a history from a remote into a folder, without a server.
 //!
-//! It names each file that fails, gets the others, and then exits with 1.
+//! The command names each file that fails, fetches the others, and then exits with 1.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! `import`: stores every entry of a file or of a running Redis.
 //!
-//! A Redis or a dump of which something would not arrive is refused before the first write (R113). Databases
-//! that have keys and were not chosen are named, and the exit code stays 0.
+//! The import refuses a Redis or a dump before the first write, if any of its data would be left
+//! out (R113). It names databases that hold keys but were not selected, and the exit code stays 0.
 
 use std::io;
 use std::path::PathBuf;
@@ -165,7 +165,8 @@ fn inventory_of(args: &ImportArgs, config: &client::Config) -> Result<Option<Inv
     inventory.map(Some).map_err(|error| format!("cannot read {name}: {error}"))
 }
 
-/// Refuses a Redis of which something would not arrive. Otherwise copies its setting of events.
+/// Refuses a Redis if any of its data would be left out. Otherwise copies its keyspace event
+/// setting.
 fn admit_inventory(
     client: &mut Client,
     inventory: &Inventory,
@@ -188,7 +189,7 @@ fn refuse_gaps(inventory: &Inventory, present: &Present, args: &ImportArgs) -> R
     args.without.refuse(&gaps)
 }
 
-/// Refuses a dump of which something would not arrive. A dry run may have no `client`.
+/// Refuses a dump if any of its data would be left out. A dry run may have no `client`.
 fn refuse_gaps_of_dump(
     client: Option<&mut Client>,
     dump: &DumpInventory,

@@ -43,7 +43,7 @@ pub(super) fn is_packed(path: &Path) -> bool {
     path.is_file() && name_of(path).contains(&format!("{PLAIN_ENDING}."))
 }
 
-/// Returns the extension of a file without digits, which may be those of a date.
+/// Returns a file's extension without digits, which may belong to a date.
 fn ending_of(path: &Path) -> String {
     path.extension()
         .unwrap_or_default()
@@ -51,14 +51,14 @@ fn ending_of(path: &Path) -> String {
         .replace(|it: char| it.is_ascii_digit(), "")
 }
 
-/// Adds a file. It counts as a backup if the `new` one would replace it, if its name has the usual
-/// ending, or if it has a backup's head and ends like the new one. So a copy such as
-/// `job-1.backup.keep` is never deleted.
+/// Adds a file to the shelf. The file counts as a backup if the `new` one would replace it, if its
+/// name has the usual ending, or if it starts with a backup's header and has the new one's
+/// extension. So a copy such as `job-1.backup.keep` is never deleted.
 fn add(shelf: &mut Shelf, path: &Path, new: &Path) {
     let Some(metadata) = fs::metadata(path).ok().filter(fs::Metadata::is_file) else { return };
     let file = Listed { name: name_of(path), len: metadata.len() };
     let opened = File::open(path);
-    // Another user's file, or one of a later version, may be any store's.
+    // An unreadable file, such as another user's or a later version's, may belong to any store.
     let may_be_backup = opened.is_err() || is_backup(path) || (path == new && is_packed(path));
     match opened.and_then(BackupReader::open) {
         Ok(BackupReader { contents, .. }) => {

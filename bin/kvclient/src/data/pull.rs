@@ -1,6 +1,6 @@
 //! `backup --to`: pulls a backup over the network into one file, or to standard output.
 //!
-//! A backup is of one moment, or fails and leaves no file (R154).
+//! A backup is a consistent snapshot. Otherwise it fails and leaves no file (R154).
 //!
 //! `backup --confirm` exits with 1 if no server has noted the backup.
 
@@ -32,20 +32,20 @@ use super::local_backups::{name_of, shelf_of_file};
 /// How many bytes are collected for one write.
 const WRITE_LEN: usize = 256 * 1024;
 
-/// How often a backup begins again after a server has failed, and the pause in which the others
-/// take over its slots.
+/// How often a backup restarts after a server has failed, and the pause in which other servers take
+/// over its slots.
 const RETRY_COUNT: usize = 2;
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// How often that pause looks for a signal.
+/// How often the pause checks for a signal.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// When the servers are told that a backup is saved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Confirming {
-    /// As soon as it is written.
+    /// As soon as the backup is written.
     AtOnce,
-    /// By another command, because the backup has still to be stored elsewhere.
+    /// By another command, because the backup must first be stored elsewhere.
     Later,
 }
 
@@ -65,8 +65,8 @@ pub(crate) fn confirm(client: &mut Client) -> Status {
     }
 }
 
-/// Pulls a backup to `path`, and reports on standard error. A file is replaced when it is complete.
-/// With an `application`, it has only that one's data.
+/// Pulls a backup to `path`, and reports on standard error. An existing file is replaced only when
+/// the backup is complete. With an `application`, the backup holds only that application's data.
 pub(crate) fn run(
     client: &mut Client,
     path: &Path,
@@ -110,7 +110,8 @@ pub(super) struct Pulled {
     len: u64,
 }
 
-/// Makes a backup, and begins again after a failure that `is_passing`.
+/// Runs `attempt`, and retries it up to `RETRY_COUNT` times if its first error satisfies
+/// `is_passing`.
 pub(super) fn with_retries<T>(
     client: &mut Client,
     is_passing: impl Fn(&io::Error) -> bool,
@@ -166,7 +167,7 @@ pub(super) fn replace_file(
     Ok(pulled)
 }
 
-/// Returns whose backup has these contents.
+/// Returns the store and the application that own a backup with these contents.
 pub(super) fn writer_of<'a>(contents: &'a Contents, named_stores: &'a [u128]) -> Writer<'a> {
     Writer::new(contents.store.unwrap_or_default(), contents.only_application(), named_stores)
 }
@@ -194,7 +195,8 @@ pub(super) fn write(mut copy: PulledCopy, output: &mut dyn Write) -> io::Result<
     Ok(Pulled { copy, len })
 }
 
-/// Tells the servers and the user the outcome. A pipe that was closed early is a failure too.
+/// Reports the outcome to the servers and the user. A pipe that was closed early counts as a
+/// failure.
 pub(super) fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) -> Status {
     let Pulled { mut copy, len } = match pulled {
         Ok(pulled) => pulled,
@@ -203,7 +205,7 @@ pub(super) fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirm
             return Status::Refused;
         }
     };
-    // The backup of one application must not silence the alert for an old backup of all.
+    // A backup of one application must not silence the alert that the last full backup is old.
     if confirming == Confirming::AtOnce && !copy.contents.is_partial {
         copy.confirm();
     }

@@ -1,9 +1,9 @@
 //! `backup --to FOLDER --follow`: keeps a history, and writes what happens to standard error.
 //!
-//! SIGTERM and Ctrl-C stop the recorder with exit code 0. It exits with 1 at its start if the
-//! folder or the store has another recorder, the login is refused or lacks a permission, or the
-//! servers are too old. Its log has a line for each chain, base and failure, and otherwise one an
-//! hour.
+//! SIGTERM and Ctrl-C stop the recorder with exit code 0, or 1 if the remote still lacks files. The
+//! recorder exits with 1 at its start if the folder or the store has another recorder, the login is
+//! refused or lacks a permission, or the servers are too old. It logs each chain, base and failure,
+//! and otherwise one line an hour.
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -26,8 +26,8 @@ use super::remote_backup::RemoteArgs;
 use crate::cluster::history_note::databases_of_caches;
 use crate::timed_log::TimedLog;
 
-/// The range of `--every`. Beyond it, servers could not keep a moment's records (R130) or its
-/// age would raise the alert.
+/// The range of `--every`. With a longer interval, servers could not keep a restore point's records
+/// (R130), or its age would raise the alert.
 const EVERY_MIN: Duration = Duration::from_secs(1);
 const EVERY_MAX: Duration = Duration::from_secs(10);
 
@@ -69,7 +69,7 @@ fn parse_every(text: &str) -> Result<Duration, DurationError> {
     parse_duration_within(text, Bare::Seconds, EVERY_MIN..=EVERY_MAX)
 }
 
-/// A number without a unit is refused, because `7` would delete a week after seven seconds.
+/// Parses `--keep`. It needs a unit, because `7`, meant as days, would keep only seven seconds.
 fn parse_keep(text: &str) -> Result<Duration, DurationError> {
     parse_duration_within(text, Bare::Refused, EVERY_MIN..=KEEP_MAX)
 }
@@ -142,7 +142,8 @@ pub(crate) fn run(
     Ok(Status::Done)
 }
 
-/// Begins to send the history's files, and has the recorder hear of the moments that have arrived (R167).
+/// Starts uploading the history's files, and tells the recorder which restore points have arrived
+/// (R167).
 fn start_shipping(
     path: &Path,
     destination: Destination,
@@ -162,7 +163,7 @@ fn start_shipping(
     })
 }
 
-/// Has all servers stop watching the history. It fails unless each of them has.
+/// Tells all servers to stop watching the history. Fails unless each of them confirms.
 pub(crate) fn end(client: &mut Client) -> Status {
     let problems = end_history(client);
     if problems.is_empty() {
@@ -177,7 +178,7 @@ pub(crate) fn end(client: &mut Client) -> Status {
     Status::Refused
 }
 
-/// Turns notices into lines. While all is well, it writes one an hour.
+/// Turns the recorder's notices into log lines. While all is well, it writes one line an hour.
 struct Log {
     lines: TimedLog,
     /// The newest moment of this run, and whether a trouble has been written since.
@@ -243,7 +244,8 @@ impl Log {
         }
     }
 
-    /// Writes what has happened at a remote. Of its moments it names the first, and the first after a trouble.
+    /// Logs an event at the remote. Only the first restore point is logged, and the first after a
+    /// problem.
     fn tell_of_remote(&mut self, report: &Report) {
         match report {
             Report::Restorable(increment) => {

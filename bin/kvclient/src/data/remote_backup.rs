@@ -22,11 +22,12 @@ use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
 use super::pull::{self, Confirming, Pulled};
 use super::retention::KeepArgs;
 
-/// The chunks of an upload are chosen to hold so many bytes, or four times the largest backup so far.
+/// An upload's chunk size is chosen for a file of this size, or of four times the largest backup so
+/// far, whichever is more.
 const EXPECTED_LEN_MIN: u64 = 625 << 30;
 
-/// How often a backup asks for a name that is a time, and the longest pause between two tries. The
-/// pause is random, so that jobs with the same schedule come apart.
+/// How often a backup tries to reserve a timestamp as its name, and the longest pause between two
+/// tries. The pause is random, so that jobs with the same schedule drift apart.
 const NAME_TRY_COUNT: usize = 16;
 const NAME_PAUSE_MAX: Duration = Duration::from_secs(4);
 
@@ -48,7 +49,7 @@ pub(crate) struct RemoteArgs {
     name: Option<String>,
 }
 
-/// rclone would take a name that lacks its colon for a folder on this machine.
+/// Parses a remote's name. It needs a colon, or rclone would take it for a local folder.
 pub(super) fn parse_remote(text: &str) -> Result<String, &'static str> {
     let first_part = text.split('/').next().unwrap_or_default();
     let is_local = text.starts_with('/') || matches!(first_part, "." | "..");
@@ -68,7 +69,8 @@ fn parse_name(text: &str) -> Result<String, &'static str> {
     Ok(text.to_owned())
 }
 
-/// Sends a backup to the remote `folder`. With an `application`, it has only that one's data.
+/// Sends a backup to the remote `folder`. With an `application`, the backup holds only that
+/// application's data.
 pub(crate) fn run(
     client: &mut Client,
     folder: &str,
@@ -77,7 +79,7 @@ pub(crate) fn run(
     keeping: &KeepArgs,
     named_stores: &[u128],
 ) -> io::Result<Status> {
-    // The backup of one application must not pass for a whole one, nor take its place.
+    // A backup of one application must not be mistaken for a full backup, nor replace one.
     let own_prefix = application.map(|name| format!("{name}-")).unwrap_or_default();
     let series = match &keeping.series {
         Some(prefix) => Series::Prefixed(prefix),
@@ -108,7 +110,7 @@ pub(crate) fn run(
         let mut labels = keeping.apply(&shelf, &new, writer, series, |names| remote.delete(names));
         let own_label = writer.label_of(&new.name);
         labels.extend(shelf.labels_of(&new.name).into_iter().filter(|it| *it != own_label));
-        // A label that stays is an empty file, which the next backup tries again.
+        // A leftover label is only an empty file, and the next backup tries to delete it again.
         drop(remote.delete(&labels));
         Ok(status)
     })
@@ -124,7 +126,7 @@ struct Target<'a> {
     named_stores: &'a [u128],
 }
 
-/// A backup that the remote lists, with all files there.
+/// A backup that the remote lists, and the listing of all files there.
 struct Stored {
     pulled: Pulled,
     contents: Contents,
@@ -147,7 +149,7 @@ impl Target<'_> {
             Some(recipient) => recipient.encrypt(&mut upload, write)?,
             None => write(&mut upload)?,
         };
-        // An old backup must not get this store's label before the new one may replace it.
+        // Label an existing backup as this store's only once the new one is allowed to replace it.
         if shelf.find(&name).is_some() {
             writer.check_len(&shelf, &name, upload.written_len())?;
             self.claim(&shelf, &name, writer)?;
@@ -159,8 +161,8 @@ impl Target<'_> {
         Ok(Stored { pulled, contents, new, shelf })
     }
 
-    /// Returns the name of the backup. If another store has taken the present time, that is a later
-    /// time.
+    /// Reserves the backup's name. If another store has taken the current timestamp, uses a later
+    /// one.
     fn choose_name(
         &self,
         client: &mut Client,
@@ -186,8 +188,8 @@ impl Target<'_> {
         reserve_now()
     }
 
-    /// Returns the name with this stem, if the writer may use it. A new name gets its label now, so
-    /// that no other store takes it, or deletes the part.
+    /// Returns the name with this stem, if the writer may use it. A new name is labelled at once,
+    /// so that no other store takes it, or deletes the partial upload.
     fn reserve(&self, shelf: &Shelf, stem: &str, writer: Writer<'_>) -> io::Result<String> {
         let ending = if self.args.recipient.is_some() { ENDING } else { "" };
         let name = format!("{stem}{PLAIN_ENDING}{ending}");
@@ -198,7 +200,7 @@ impl Target<'_> {
         Ok(name)
     }
 
-    /// Labels a name, unless another store does so too.
+    /// Labels a name as this store's. Fails if another store claims it too.
     fn claim(&self, shelf: &Shelf, name: &str, writer: Writer<'_>) -> io::Result<()> {
         let label = writer.label_of(name);
         if shelf.find(name).is_some() && shelf.labels_of(name).contains(&label) {

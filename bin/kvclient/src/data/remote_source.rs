@@ -24,14 +24,14 @@ pub(crate) struct RemoteBackup {
     remote: Remote,
     keys: Identities,
     pub(super) name: String,
-    /// Whether the user has named only its folder.
+    /// Whether the user named only the folder, so that the newest backup was chosen.
     pub(super) is_newest: bool,
-    /// Why the user may have meant an older one.
+    /// Why the user may have meant an older backup.
     doubt: Option<String>,
 }
 
-/// Returns whether `path` is read through rclone: it has a key, or it is no local file and begins
-/// like `s3:`.
+/// Returns whether `path` is read through rclone: an `identity` is given, or the path is no local
+/// file and starts like `s3:`.
 pub(crate) fn is_remote(path: &Path, identity: Option<&Path>) -> bool {
     let has_colon = path.to_string_lossy().split('/').next().is_some_and(|it| it.contains(':'));
     identity.is_some() || (has_colon && !path.exists())
@@ -80,7 +80,7 @@ impl RemoteSource {
         if !backups.iter().all(is_unwanted) {
             backups.retain(|backup| !is_unwanted(backup));
         }
-        // Only names that are times say which backup is the newest.
+        // Only timestamps as names show which backup is the newest.
         match &backups[..] {
             [] => Err(io::Error::other("found no history and no backup there")),
             [newest, older @ ..] if backups.iter().all(|it| Series::Timed("").has(&it.name)) => {
@@ -122,7 +122,7 @@ fn doubt_about(newest: &Listed, older: &[&Listed], now: &str) -> Option<String> 
 }
 
 impl RemoteBackup {
-    /// Returns the backup's plain bytes, and says which backup that is.
+    /// Returns a reader of the decrypted backup. If the newest backup was chosen, prints its name.
     pub(super) fn read(&self) -> io::Result<Box<dyn Read>> {
         if self.is_newest {
             let doubt = self.doubt.as_ref().map(|it| format!("; but {it}")).unwrap_or_default();
@@ -136,7 +136,8 @@ impl RemoteBackup {
         }
     }
 
-    /// Returns the backup as a file in `TMPDIR` that has no name, so it is checked before it is stored.
+    /// Downloads the backup to an unnamed file in `TMPDIR`, so that it can be checked before it is
+    /// restored.
     pub(super) fn fetch(&self) -> io::Result<File> {
         if let Some(doubt) = &self.doubt {
             return Err(io::Error::other(format!("{doubt}; add the name of the one to restore")));

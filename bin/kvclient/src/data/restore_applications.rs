@@ -1,17 +1,18 @@
 //! Adds the applications that a restore needs, and that the target lacks (R127).
 //!
-//! An application that is there keeps its settings and passwords. One that is added gets those of the
-//! backup. Under another name it gets a new password, because a password finds one application.
+//! An existing application keeps its settings and passwords. An added one gets those of the backup.
+//! Under another name it gets a new password, because a password identifies one application.
 //!
 //! A backup leaves out an application that is half added or half removed. In the target:
 //!
-//! * A restore finishes adding one that is half added, and stores nothing while one is half
+//! * A restore finishes adding a half-added application, and stores nothing while one is half
 //!   removed.
-//! * A password of the backup that another application has stays with that one. If none remains,
-//!   the restore prints a new one.
-//! * A whole restore lets a missing application adopt the same databases again, if they are empty
-//!   and have no owner. Otherwise, and with `--app`, it gets new ones. If their policies differed,
-//!   it gets the one that evicts least, and the sum of their limits.
+//! * If another application now uses a password of the backup, it keeps that password. If no
+//!   password remains, the restore prints a new one.
+//! * A full restore lets a missing application adopt the same databases again, if they are empty
+//!   and have no owner. Otherwise, and with `--app`, the application gets new databases. If the old
+//!   ones had different policies, it gets the policy that evicts least, and the sum of their
+//!   limits.
 //! * Eviction pauses only in the databases that get keys, and in those that share a limit with
 //!   them.
 
@@ -28,14 +29,14 @@ use super::restore_plan::{Wanted, adopted_first};
 use crate::answer::Answer;
 use crate::app::{Added, Passwords, add};
 
-/// A part of the servers' refusal of a digest that another application has.
+/// Part of the error text for a digest that another application uses.
 const TAKEN_PASSWORD: &str = "has this password already";
 
-/// Returns an application, after adding it if it is missing. `free` are the plain databases that it
-/// may adopt again. With a `moment`, it is added closed.
+/// Returns an application, after adding it if it is missing. `free` lists the shared databases that
+/// it may adopt again. A new application starts closed, for the restore of `moment`.
 ///
 /// # Errors
-/// Why it is not ready at all servers. The same restore can be run again.
+/// The application is not ready on all servers. The same restore can be run again.
 pub(super) fn provide(
     client: &mut Client,
     wanted: &Wanted,
@@ -51,7 +52,7 @@ pub(super) fn provide(
         None => Vec::new(),
     };
     let is_moved = adopted != adopted_before && *name == saved.name;
-    // Under another name it is a new application, with no password and no past of the old one.
+    // Under another name the application is new, and inherits neither passwords nor state.
     let is_same = *name == saved.name;
     let later = saved.later.clone();
     let restored = Some(Restored {
@@ -92,8 +93,8 @@ pub(super) fn provide(
     added.failure.map_or(Ok(added.description), |answer| Err(failed(answer)))
 }
 
-/// Adds an application with those of its old passwords that no other one has now, or else with a
-/// new one.
+/// Adds an application with those of its old passwords that no other application uses, or else with
+/// a new one.
 fn add_with_free_passwords(
     client: &mut Client,
     Wanted { saved, name, .. }: &Wanted,
@@ -132,7 +133,7 @@ fn report_passwords(Wanted { saved, name, .. }: &Wanted, passwords: &Passwords) 
     }
 }
 
-/// Returns the plain databases without keys and indexes that belong to no application.
+/// Returns the shared databases that hold no keys or indexes, and belong to no application.
 pub(super) fn free_databases(client: &mut Client, present: &[Description]) -> io::Result<Vec<u8>> {
     let counts = RedisConnection::beside(client)?.key_counts()?;
     let empty = counts.into_iter().filter(|(_, count)| *count == 0);

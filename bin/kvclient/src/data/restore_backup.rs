@@ -89,8 +89,8 @@ impl Request<'_> {
         }
     }
 
-    /// Returns the time of the moment that the same command has chosen before it ended early. Words
-    /// such as `10m` would name another one now (R160).
+    /// Returns the time of the restore point that an interrupted run of the same command chose. An
+    /// age such as `10m` would select another one now (R160).
     fn stored_time_ms(&self, present: &[Description]) -> Option<u64> {
         let target = self.selection.new_name.as_deref().or(self.application);
         let concerned = present.iter().filter(|it| target.is_none_or(|name| name == it.name));
@@ -101,7 +101,7 @@ impl Request<'_> {
         moments.find(|moment| moment.at == self.selection.at).map(|moment| moment.time_ms)
     }
 
-    /// Returns the moment of an open backup, as an application's entry has it.
+    /// Returns the restore point of an open backup, in the form that an application's entry stores.
     pub(super) fn moment_of(&self, backup: &Backup) -> Moment {
         let mut options = self.selection.words();
         options.extend(self.application.map(|name| format!("--app {name}")));
@@ -120,29 +120,29 @@ impl Request<'_> {
 /// Why a backup is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Pass {
-    /// To learn whether it fits the target's limits. The other pass follows.
+    /// To measure whether the backup fits the target's limits. The storing pass follows.
     Measuring,
     Storing,
 }
 
-/// Returns the keys of a backup from their beginning.
+/// Opens a new pass over a backup's keys.
 type Reader = Box<dyn FnMut(Pass) -> io::Result<Box<dyn Source>>>;
 
 /// An open backup.
 pub(super) struct Backup {
     pub(super) read: Reader,
-    /// How much there is in it.
+    /// The backup's size, in bytes or in keys.
     pub(super) amount: Amount,
-    /// Whose keys it has.
+    /// The applications and databases in the backup.
     pub(super) contents: Contents,
-    /// The time of its keys, in milliseconds since 1970.
+    /// The time of the snapshot, in milliseconds since 1970.
     pub(super) time_ms: u64,
     /// The databases whose keys a history has left out.
     pub(super) left_out: Databases,
 }
 
-/// Opens a pulled backup. A plain file is checked first. A pipe can be read only once, so it waits in
-/// a temporary file if it must be measured.
+/// Opens a pulled backup. A regular file is checked first. A pipe can be read only once, so it is
+/// copied to a temporary file if it must be measured.
 fn open_file(mut file: File) -> io::Result<Backup> {
     let metadata = file.metadata()?;
     let mut is_pipe = !metadata.is_file();
@@ -169,7 +169,7 @@ fn open_file(mut file: File) -> io::Result<Backup> {
     Ok(Backup { read, amount, contents, time_ms: cut_at.0, left_out: Databases::default() })
 }
 
-/// Keeps what is read of a file, because a pipe cannot give it again.
+/// A reader that keeps the bytes it has read, because a pipe cannot be rewound.
 struct Recorder<'f> {
     file: &'f File,
     bytes: Vec<u8>,
@@ -221,11 +221,11 @@ fn open_folder(folder: &Path, from_part: u64) -> Result<Backup, String> {
     })
 }
 
-/// More than the parts of a backup.
+/// An upper bound on the number of a backup's parts.
 const PART_COUNT_MAX: u64 = 1_000_000;
 
-/// Returns the number before that of the first part. Its upper digits tell the choice of copies from others, in which the same part may have other
-/// entries.
+/// Returns the base of the part numbers. Its upper digits are a checksum of the chosen copies,
+/// because the same part may hold other entries after another choice.
 fn first_part(copies: &[Chosen]) -> u64 {
     let numbers = copies.iter().flat_map(|copy| {
         let slots = copy.slots.iter().map(|slot| u64::from(*slot));
@@ -235,7 +235,8 @@ fn first_part(copies: &[Chosen]) -> u64 {
     (sum + 1) * PART_COUNT_MAX
 }
 
-/// Chooses copies that are there and whole and have all slots together, as few as possible. Also returns the slots that none has.
+/// Chooses as few intact copies as possible that together cover all slots. Also returns the slots
+/// that no copy covers.
 fn choose(folder: &Path, manifest: &Manifest) -> (Vec<Chosen>, Slots) {
     let copies = manifest.copies.iter().enumerate();
     let mut there: Vec<Chosen> = copies
@@ -245,7 +246,7 @@ fn choose(folder: &Path, manifest: &Manifest) -> (Vec<Chosen>, Slots) {
     let (mut chosen, mut left) = (Vec::new(), backup_manifest::all_slots());
     while !left.is_empty() {
         there.iter_mut().for_each(|copy| copy.slots.retain(|slot| left.contains(slot)));
-        // Of several with as many slots the first, so that another run chooses the same.
+        // Break ties by index, so that another run chooses the same copies.
         there.sort_by_key(|copy| (copy.slots.len(), std::cmp::Reverse(copy.index)));
         let Some(best) = there.pop().filter(|copy| !copy.slots.is_empty()) else { break };
         if is_whole(&best.folder) && is_settled(&best.folder) {
@@ -268,8 +269,8 @@ fn is_whole(folder: &Path) -> bool {
     false
 }
 
-/// Checks a copy that was not cut (R49) for open votes, and reports what it finds. In a copy that was,
-/// the slots with open votes are not listed as complete.
+/// Checks a copy for open votes, unless it was cut (R49), and reports what it finds. A copy that
+/// was cut does not list slots with open votes as complete.
 fn is_settled(folder: &Path) -> bool {
     let may_split = backup_manifest::label_of(folder).map(|label| label.may_split_transactions);
     let found =

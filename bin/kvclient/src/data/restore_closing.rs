@@ -1,5 +1,6 @@
-//! Keeps clients out of the applications that a restore takes for empty, until their keys are there
-//! (R162). Otherwise a client finds nothing and writes, and the restore overwrites that.
+//! Keeps clients out of the empty applications that a restore fills, until their keys are stored
+//! (R162). Otherwise a client could find a key missing and write it, and the restore would
+//! overwrite that write.
 
 use applications::{Description, Error, Milestone, Moment, Stage, Task};
 use client::Client;
@@ -13,8 +14,9 @@ use crate::answer::Answer;
 use crate::app::admin::Admin;
 use crate::app::worker::Worker;
 
-/// Checks that no other command works on an application that gets keys. An unfinished restore of the
-/// same moment is taken over if it had the same options, or if this one stores all keys anew.
+/// Checks that no other command works on an application that gets keys. An unfinished restore of
+/// the same restore point is taken over if it had the same options, or if this one replaces all
+/// keys.
 pub(super) fn check_are_free(
     plan: &Plan,
     moment: &Moment,
@@ -35,7 +37,8 @@ pub(super) fn check_are_free(
     busy.map_or(Ok(()), |why| Err(why.to_string()))
 }
 
-/// Returns whether a restore with the same options has ended early. It had found the target empty.
+/// Returns whether a restore with the same options was interrupted. That restore found the target
+/// empty.
 pub(super) fn is_repetition(plan: &Plan, moment: &Moment) -> bool {
     let work = plan.wanted.iter().filter_map(|it| it.present.as_ref()?.work.as_ref());
     let mut moments = work.filter_map(|(_, work)| work.task.moment());
@@ -46,7 +49,7 @@ pub(super) fn is_repetition(plan: &Plan, moment: &Moment) -> bool {
 /// try of this restore.
 ///
 /// # Errors
-/// Any other has keys, and `must_be_empty` is set.
+/// Any other wanted application holds keys, and `must_be_empty` is set.
 pub(super) fn find_empty(
     client: &mut Client,
     plan: &Plan,
@@ -70,16 +73,16 @@ pub(super) fn find_empty(
 #[derive(Debug, Default)]
 pub(super) struct Closed {
     workers: Vec<Worker>,
-    /// Those that were there, and have got no key of a restore.
+    /// The applications that existed before, and have not received any restored key.
     untouched: Vec<String>,
 }
 
 impl Closed {
-    /// Closes applications of the target, and gives `plan` their new ids. One that has got keys
-    /// meanwhile stays open.
+    /// Closes applications of the target, and updates their ids in `plan`. An application that has
+    /// received keys meanwhile stays open.
     ///
     /// # Errors
-    /// One cannot be closed; or it has keys, and `must_be_empty` is set.
+    /// An application cannot be closed; or it holds keys, and `must_be_empty` is set.
     pub(super) fn close(
         &mut self,
         client: &mut Client,
@@ -103,8 +106,8 @@ impl Closed {
         Ok(())
     }
 
-    /// Closes an application, or takes over its closing. Returns it with the id that lets the
-    /// restore in.
+    /// Closes an application, or takes over an earlier restore's closing. Returns the application
+    /// with the id that admits this restore.
     pub(super) fn take(
         &mut self,
         client: &mut Client,
@@ -124,7 +127,7 @@ impl Closed {
         Ok(application)
     }
 
-    /// Opens the applications that were there, because the restore has stored nothing.
+    /// Reopens the untouched applications after a restore that has stored nothing.
     pub(super) fn give_up(&self, client: &mut Client) {
         for worker in &self.workers {
             let is_untouched = self.untouched.contains(&worker.target().name);
@@ -132,14 +135,15 @@ impl Closed {
         }
     }
 
-    /// Opens the applications if they have all their keys.
+    /// Opens the applications, if all their keys were restored.
     pub(super) fn finish(&self, client: &mut Client, has_all_keys: bool) -> Status {
         let statuses = self.workers.iter().map(|worker| end(client, worker, has_all_keys));
         statuses.max().unwrap_or(Status::Done)
     }
 }
 
-/// Ends the restore of an application if it `may_open`, and says so if it stays closed.
+/// Ends an application's restore if it `may_open`. Prints a message if the application stays
+/// closed.
 fn end(client: &mut Client, worker: &Worker, may_open: bool) -> Status {
     let name = &worker.target().name;
     if !may_open {

@@ -38,7 +38,8 @@ pub(super) const WITH_DATA: &str = "--keep-existing restores the keys that it la
 
 /// Checks a backup, and stores its selected keys.
 pub(crate) fn run(client: &mut Client, request: &Request<'_>) -> io::Result<Status> {
-    // A restore adds applications, and gives plain databases their settings.
+    // A restore adds applications and changes the settings of shared databases, which may affect a
+    // history.
     history_note::around(client, |client| check_and_store(client, request))
 }
 
@@ -60,7 +61,7 @@ fn check_and_store(client: &mut Client, request: &Request<'_>) -> io::Result<Sta
             return Ok(Status::Refused);
         }
     };
-    // The move may have come with an earlier part of this restore, so it is no reason to refuse.
+    // An earlier part of this restore may have brought the migration, so it is no reason to refuse.
     for scope in &rules.routes.scopes() {
         let moves = Unfinished::find(client, scope);
         for note in moves.notes("Only its follower should write to its databases") {
@@ -81,14 +82,14 @@ fn check_and_store(client: &mut Client, request: &Request<'_>) -> io::Result<Sta
     })
 }
 
-/// A restore that has been asked for.
+/// A requested restore.
 struct Restore<'a> {
     request: &'a Request<'a>,
     signals: &'a Signals,
     closed: Closed,
 }
 
-/// A restore that has passed its checks, and whose applications are there.
+/// A restore that has passed its checks, and whose applications exist.
 struct Prepared {
     source: Box<dyn Source>,
     amount: Amount,
@@ -98,7 +99,7 @@ struct Prepared {
 }
 
 impl Restore<'_> {
-    /// Makes all checks, and only then closes applications, and adds the missing ones.
+    /// Runs all checks first. Only then closes applications, and adds the missing ones.
     fn prepare(&mut self, client: &mut Client) -> Result<Prepared, String> {
         let request = self.request;
         let Request { from_part, application, ref selection, .. } = *request;
@@ -119,8 +120,8 @@ impl Restore<'_> {
         restore_inventory::check(client, request, &mut backup, &plan, self.signals)?;
         let to_close = self.with_saved_keys(client, &mut backup, &plan, empty)?;
 
-        // Data that has overshot its limit comes back under the same limit. An application that is
-        // added gets that limit too.
+        // Data that had overshot its limit is restored under the same limit. An added application
+        // gets that limit too.
         plan.route_present(selection, |it| !(to_close.contains(&it.name) && it.has_saved_rule()));
         let mut admission = self.examine(client, &mut backup, &plan)?;
         let forecast = admission.decide(selection.accept_risks)?;
@@ -158,8 +159,8 @@ impl Restore<'_> {
         Ok(Prepared { source, amount: backup.amount, rules, admission, plain })
     }
 
-    /// Returns those of the `empty` applications that get keys. One that only carries messages is
-    /// always empty, and must not be closed for the restore of its neighbours (R162).
+    /// Returns those of the `empty` applications that get keys. An application that only carries
+    /// messages is always empty, and must not be closed while others are restored (R162).
     fn with_saved_keys(
         &self,
         client: &mut Client,
@@ -189,13 +190,14 @@ impl Restore<'_> {
             }
             Ok(())
         };
-        // A history's moment is built in temporary stores, which an interruption must remove.
+        // A history's restore point is built in temporary stores, which an interruption must
+        // remove.
         self.signals.finish(look).map_err(|error| self.request.unreadable(&error))?;
         empty.retain(|name| unseen.iter().all(|(unseen, _)| *unseen != name));
         Ok(empty)
     }
 
-    /// Compares the backup with the policies and limits of the databases that `plan` leads to.
+    /// Compares the backup with the policies and limits of the target databases in `plan`.
     fn examine(
         &self,
         client: &mut Client,
@@ -228,7 +230,8 @@ impl Restore<'_> {
     ) -> Result<Vec<Libraries>, String> {
         let selection = &self.request.selection;
         let no_key = |why| format!("no key was restored: {why}");
-        // Only a whole restore speaks for the plain databases. Otherwise an empty one may be a queue's.
+        // Only a full restore may adopt shared databases. Otherwise an empty one may be a drained
+        // queue.
         let mut free = Vec::new();
         if plan.is_whole && !plan.wanted.is_empty() {
             free = restore_applications::free_databases(client, present)
@@ -251,7 +254,7 @@ impl Restore<'_> {
     }
 }
 
-/// Returns the target's applications. A user without `admin` is a plain client like any other.
+/// Returns the target's applications. A user without `admin` sees none.
 pub(super) fn applications_of(client: &mut Client) -> Result<Vec<Description>, String> {
     let listed = RedisConnection::beside(client).and_then(|mut own| scope::applications(&mut own));
     let listed = unless_refused(listed).map(Option::unwrap_or_default);
@@ -261,7 +264,7 @@ pub(super) fn applications_of(client: &mut Client) -> Result<Vec<Description>, S
 /// Returns whether databases 0 to 15 may have a key.
 ///
 /// # Errors
-/// They may, and `must_be_empty` is set.
+/// These databases may hold keys, and `must_be_empty` is set.
 fn has_plain_keys(client: &mut Client, must_be_empty: bool) -> Result<bool, String> {
     match check_empty(client) {
         Err(why) if must_be_empty => Err(why),

@@ -1,7 +1,7 @@
-//! `restore HISTORY`: finds the moment of `--at`, and opens it as a backup (R136).
+//! `restore HISTORY`: finds the restore point for `--at`, and opens it as a backup (R136).
 //!
-//! A restore that goes on with `--from-part` gets the same moment again, whatever `--at` says. An
-//! older base stands in for a damaged one.
+//! A restore that resumes with `--from-part` gets the same restore point again, whatever `--at`
+//! says. An older base stands in for a damaged one.
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};
@@ -47,8 +47,8 @@ pub(crate) fn join_time(words: &mut Vec<OsString>) {
     }
 }
 
-/// Checks the files of the last moment until `--at`, and says which moment that is. A restore that
-/// goes on at a part has the moment of that part, and a repeated one has `stored_time_ms`.
+/// Checks the files of the last restore point up to `--at`, and prints its time. A resumed restore
+/// uses the restore point of its part, and a repeated one uses `stored_time_ms`.
 pub(super) fn open(
     request: &Request<'_>,
     folder: Arc<dyn Folder + Send + Sync>,
@@ -156,7 +156,7 @@ pub(crate) fn find(
     }
 }
 
-/// Returns a line for each file that is none of the history.
+/// Returns a line for each file that does not belong to the history.
 pub(super) fn foreign_files(catalog: &Catalog) -> impl Iterator<Item = String> {
     let line = |name: &String| {
         format!("{} is foreign: it is no file of this history", name.escape_debug())
@@ -171,13 +171,13 @@ pub(super) fn shown_store(store: &Store, now: &Now) -> String {
     format!("the store {:032x}, recorded from {first}; its newest moment is --at {last}", store.id)
 }
 
-/// Returns the line for a span of moments.
+/// Returns the line for a span of restore points.
 pub(super) fn shown_span(span: &Span, now: &Now) -> String {
     let count = show::number(span.count);
     format!("moments from {} to {}: {count}", now.show(span.first_ms), now.show(span.last_ms))
 }
 
-/// Returns the times that can be restored, as lines. Of many it has those nearest to `time_ms`.
+/// Lists the times that can be restored. If there are many, lists those nearest to `time_ms`.
 fn nearest_times(catalog: &Catalog, now: &Now, time_ms: u64) -> String {
     let spans = catalog.spans();
     if spans.is_empty() {
@@ -196,8 +196,8 @@ fn nearest_times(catalog: &Catalog, now: &Now, time_ms: u64) -> String {
     lines.join("\n")
 }
 
-/// Returns a line for each cache whose keys are `left_out` of a moment. With `only`, it is about
-/// that application alone.
+/// Returns a line for each cache whose keys are `left_out` of a restore point. `only` limits the
+/// lines to one application.
 pub(super) fn left_out_caches(
     contents: &Contents,
     left_out: Databases,
@@ -221,8 +221,8 @@ pub(super) fn left_out_caches(
     lines
 }
 
-/// Returns a line for each selected application and plain database whose keys are `left_out` of a
-/// moment, although it is no cache there (R131).
+/// Returns a line for each selected application and shared database whose keys are `left_out` of a
+/// restore point, although it was no cache at that time (R131).
 ///
 /// The recorder makes such moments void. But version 0.1.16 did not, an older base may stand in for
 /// a damaged one, and the recorder learns of the caches only after each moment.

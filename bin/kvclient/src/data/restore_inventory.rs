@@ -1,7 +1,7 @@
-//! Refuses a restore, before it writes anything, if something that is selected would not arrive.
+//! Refuses a restore before its first write, if any selected data would be left out.
 //!
-//! The contents of a backup name its databases, but do not say which of them have keys. So the
-//! backup is read one more time, if a selected database has no place in the target.
+//! A backup's contents name its databases, but do not say which of them hold keys. So the backup is
+//! read once more if a selected database has no place in the target.
 
 use std::io;
 
@@ -18,10 +18,10 @@ use super::restore_history;
 use super::restore_plan::Plan;
 use super::selection::Selected;
 
-/// Checks that all that a request selects of a backup has a place in the target.
+/// Checks that everything the request selects from a backup has a place in the target.
 ///
 /// # Errors
-/// What would not arrive, and the options that help.
+/// What would be left out, and the options that help.
 pub(super) fn check(
     client: &mut Client,
     request: &Request<'_>,
@@ -40,7 +40,8 @@ pub(super) fn check(
         return Ok(());
     }
     if !plan.refusals.is_empty() {
-        // A history's moment is built in temporary stores, which an interruption must remove.
+        // A history's restore point is built in temporary stores, which an interruption must
+        // remove.
         let keys = signals.finish(|| refused_keys(client, request, backup, &plan));
         let keys = keys.map_err(|error| request.unreadable(&error))?;
         let all = keys.into_iter().chain(refused_indexes(request, &plan));

@@ -28,19 +28,20 @@ use super::selection::Selection;
 #[derive(Clone, Debug)]
 pub(super) struct Wanted {
     pub(super) saved: SavedApplication,
-    /// Its name in the target.
+    /// The application's name in the target.
     pub(super) name: String,
-    /// Its entry there, if it has one. That may be half added.
+    /// The application's entry in the target, if there is one. It may be half added.
     pub(super) present: Option<Description>,
 }
 
 impl Wanted {
-    /// Returns whether an earlier try of the restore has begun to close or to fill it.
+    /// Returns whether an earlier try of the restore has begun to close or to fill the application.
     pub(super) fn is_begun(&self) -> bool {
         self.present.as_ref().is_some_and(|present| present.work.is_some())
     }
 
-    /// Returns whether the target's application has the limit and the policy of the backup's.
+    /// Returns whether the application has the same limit and policy in the target as in the
+    /// backup.
     pub(super) fn has_saved_rule(&self) -> bool {
         let saved = Rule { len_max: self.saved.len_max, policy: self.saved.policy };
         self.present.as_ref().is_some_and(|present| present.rule == saved)
@@ -50,14 +51,15 @@ impl Wanted {
 /// What a restore does.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Plan {
-    /// The applications of the backup. Each gets its routes once it is in the target.
+    /// The applications to restore. Each gets its routes once it exists in the target.
     pub(super) wanted: Vec<Wanted>,
     pub(super) routes: Routes,
-    /// The application that gets plain databases of the backup, if `--as` names one.
+    /// The application that receives the backup's shared databases, if `--as` names one.
     pub(super) heir: Option<Scope>,
-    /// For each selected database without a route, what a message says after its number of keys.
+    /// Why each selected database has no route. A message prints this text after the number of
+    /// keys.
     pub(super) refusals: BTreeMap<u8, String>,
-    /// Whether all of a backup of all data is restored.
+    /// Whether a full backup is restored in full.
     pub(super) is_whole: bool,
     pub(super) notes: Vec<String>,
 }
@@ -166,7 +168,7 @@ impl Plan {
         }
     }
 
-    /// Leads plain databases of the backup into those of an application of the target.
+    /// Routes shared databases of the backup into an application of the target.
     fn route_into(
         &mut self,
         name: &str,
@@ -185,7 +187,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Leads a plain database of the backup into the application that has adopted it since.
+    /// Routes a shared database of the backup into the application that has adopted it since.
     fn route_to_adopter(
         &mut self,
         stored: u8,
@@ -205,13 +207,13 @@ impl Plan {
         Ok(())
     }
 
-    /// Returns the scope that gets the libraries and indexes of the backup's plain databases.
+    /// Returns the scope that gets the libraries and indexes of the backup's shared databases.
     pub(super) fn plain_scope(&self) -> Scope {
         self.heir.clone().unwrap_or(Scope::PLAIN)
     }
 
     /// Returns those of an application's libraries and indexes that are restored. A restore of some
-    /// databases brings their indexes, and one of a prefix only names them.
+    /// databases includes their indexes. A restore of a prefix only names them in a note.
     pub(super) fn libraries_of(
         &mut self,
         saved: SavedApplication,
@@ -232,7 +234,7 @@ impl Plan {
         sources
     }
 
-    /// Gives their routes to the chosen ones of the wanted applications that the target has already.
+    /// Adds routes for the wanted applications that exist in the target and satisfy `is_chosen`.
     pub(super) fn route_present(
         &mut self,
         selection: &Selection,
@@ -247,7 +249,7 @@ impl Plan {
         self.wanted = wanted;
     }
 
-    /// Leads the selected databases of an application of the backup into `scope`.
+    /// Routes the selected databases of a saved application into `scope`.
     pub(super) fn route(&mut self, saved: &SavedApplication, scope: &Scope, selection: &Selection) {
         for (database, stored) in (0..).zip(saved.databases.iter().copied()) {
             let Some(database) = selection.target_of(database) else { continue };
@@ -261,7 +263,8 @@ impl Plan {
     }
 }
 
-/// Returns the plain databases with which an application's begin. Only those can be adopted again.
+/// Returns the shared databases at the start of an application's list. Only those can be adopted
+/// again.
 pub(super) fn adopted_first(databases: &[u8]) -> Vec<u8> {
     databases.iter().copied().take_while(|database| *database < DATABASE_COUNT).collect()
 }

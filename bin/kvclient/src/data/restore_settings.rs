@@ -1,7 +1,7 @@
-//! Gives the plain databases of an empty store the settings that they have in a backup (R156).
+//! Restores the settings of the shared databases into an empty store (R156).
 //!
-//! A setting that the target has changed from its default stays, because an operator has chosen it.
-//! The limits come after the keys: data that had overshot its limit must come back whole.
+//! A setting that differs from its default in the target is kept, because an operator has chosen
+//! it. Limits are set after the keys, so that data that had overshot its limit is restored in full.
 
 use std::collections::BTreeSet;
 
@@ -18,11 +18,11 @@ use crate::app::admin::Admin;
 use crate::app::forms;
 use crate::cluster::cache::read_plain_settings;
 
-/// The settings that a restore gives to plain databases. The default has none.
+/// The settings that a restore gives to shared databases. The default value changes nothing.
 #[derive(Debug, Default)]
 pub(super) struct PlainRestore {
     saved: PlainSettings,
-    /// Whether the target is empty. Otherwise its settings only get compared.
+    /// Whether the target is empty. Otherwise its settings are only compared.
     may_change: bool,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct PlainRestore {
 #[derive(Debug, PartialEq, Eq)]
 struct Difference {
     command: String,
-    /// Whether the target has no other choice of its own.
+    /// Whether the target has no value of its own for this setting.
     is_unset: bool,
 }
 
@@ -42,7 +42,7 @@ impl PlainRestore {
         restore
     }
 
-    /// Drops the settings of the databases that have those of an application.
+    /// Drops the settings of adopted databases, which follow their application's settings.
     fn leave_out_adopted(&mut self, applications: &[Description]) {
         let is_plain =
             |database: &u8| applications.iter().all(|it| !it.databases.contains(database));
@@ -53,10 +53,10 @@ impl PlainRestore {
         }
     }
 
-    /// Sets all but the limits.
+    /// Applies all settings but the limits.
     ///
     /// # Errors
-    /// Why that is not possible, unless `accepts_risks` is set.
+    /// The settings cannot be applied, and `accepts_risks` is not set.
     pub(super) fn begin(&mut self, client: &mut Client, accepts_risks: bool) -> Result<(), String> {
         if !self.may_change {
             return Ok(());
@@ -105,8 +105,8 @@ impl PlainRestore {
     }
 }
 
-/// Sets those of the `wanted` settings that the target has not set, if it `may_change`. Returns the
-/// commands for all others that differ.
+/// Applies the `wanted` settings that the target has not set, if it `may_change`. Returns the
+/// commands for all other settings that differ.
 fn apply(
     client: &mut Client,
     wanted: &PlainSettings,

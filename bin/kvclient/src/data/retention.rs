@@ -27,8 +27,8 @@ pub(crate) struct KeepArgs {
 }
 
 impl KeepArgs {
-    /// Deletes what is obsolete on a shelf, and returns the labels that are no longer needed. The
-    /// new backup is saved, so a failure is a warning.
+    /// Deletes the obsolete backups on a shelf, and returns the labels that are no longer needed.
+    /// The new backup is already saved, so a failure is only a warning.
     pub(super) fn apply(
         &self,
         shelf: &Shelf,
@@ -49,7 +49,8 @@ impl KeepArgs {
         decided.labels
     }
 
-    /// Has `back_up` write a backup to `path`, and then deletes the obsolete ones beside it.
+    /// Calls `back_up` to write a backup to `path`, and then deletes the obsolete backups beside
+    /// it.
     pub(crate) fn around(
         &self,
         path: &Path,

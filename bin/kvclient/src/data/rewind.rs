@@ -1,4 +1,5 @@
-//! `restore --rewind`: restores an application into a sibling while it serves, and swaps (R159).
+//! `restore --rewind`: restores an application into a sibling while it keeps serving, and then
+//! swaps the two (R159).
 
 use std::{io, thread};
 
@@ -19,14 +20,14 @@ use crate::app::worker::{Worker, check_exchangeable, excess_for, has_swapped};
 use crate::app::{conclude, refused, room};
 use crate::cluster::confirmation::confirm;
 
-/// A part of the servers' refusals of a sibling for which too few databases are free.
+/// Part of the error text when too few databases are free for a sibling.
 const TOO_FEW_DATABASES: &str = "of the databases for applications are free";
 
-/// What helps if the cluster has no room for a sibling.
+/// The advice if the cluster has no space for a sibling.
 const IN_PLACE_ADVICE: &str =
     "with --set-aside FILE the rewind needs no second copy, but clients wait until its end";
 
-/// Makes an application what it was at the moment of a backup.
+/// Rewinds an application to a backup's restore point.
 pub(super) fn run(
     client: &mut Client,
     request: &Request<'_>,
@@ -110,8 +111,8 @@ fn rewind_by_sibling(
     Ok(Report { worker: Some(worker), failure, ..report })
 }
 
-/// Returns how many databases the sibling needs at least. Only while free ones are scarce is it
-/// worth a pass over the backup to learn which of them get keys (R185).
+/// Returns the fewest databases that the sibling needs. Finding out which ones get keys takes a
+/// pass over the backup, so that is done only if free databases are scarce (R185).
 fn needed_count(
     admin: &mut Admin<'_>,
     present: &Description,

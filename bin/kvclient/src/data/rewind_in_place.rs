@@ -4,9 +4,9 @@
 //! read the backup ─▶ close ─▶ save the application to the file ─▶ begin a restore ─▶ flush ─▶ store ─▶ open
 //! ```
 //!
-//! No key is deleted before the file is synced, and no file is ever overwritten. The restore in the
-//! application's entry names the file. So a repeated command knows that the file is complete, and
-//! does not save what is left after the flush (R160).
+//! No key is deleted before the file is synced, and no file is ever overwritten. The restore task
+//! in the application's entry names the file. So a repeated command knows that the file is
+//! complete, and does not save what is left after the flush (R160).
 
 use std::io;
 use std::path::Path;
@@ -26,7 +26,7 @@ use crate::app::report::Report;
 use crate::app::worker::{Worker, check_exchangeable};
 use crate::cluster::confirmation::confirm;
 
-/// Saves the `present` application to `file`, and replaces its data by that of the restore point.
+/// Saves the `present` application to `file`, and replaces its data with the restore point's.
 pub(super) fn run(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -88,7 +88,7 @@ pub(super) fn run(
     Ok(Report { failure, ..report })
 }
 
-/// Finds all that would fail after the keys are deleted.
+/// Checks in advance for everything that would otherwise fail after the keys are deleted.
 fn check(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -131,7 +131,8 @@ fn check(
     Ok(())
 }
 
-/// Closes the application, saves it, and begins the restore. After a failure it is as it was.
+/// Closes the application, saves it, and begins the restore. If saving or beginning fails for
+/// certain, an application that was open is reopened.
 fn set_aside(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -142,8 +143,8 @@ fn set_aside(
     if let Some(failure) = admin.change(&["CLOSE", name])? {
         return Err(failure);
     }
-    // Each closing gives a new id. Once the work is begun an opening does too, so that it stops
-    // the flush.
+    // Each closing changes the application's id. Once the task has begun, opening does too, which
+    // stops the flush.
     let begun = save(admin, name, file).and_then(|id| Ok((id, Worker::begin(admin, name, task)?)));
     let (closed_id, worker) = begun.map_err(|mut answer| {
         if !present.is_closed && answer.status != Status::Unknown {
@@ -160,7 +161,7 @@ fn set_aside(
     Ok(worker)
 }
 
-/// Saves a closed application to a file. Returns the id that it had before.
+/// Saves a closed application to a file. Returns the application's id from before the save.
 fn save(admin: &mut Admin<'_>, name: &str, file: &Path) -> Result<u64, Answer> {
     let id = admin.get_ready(name)?.id;
     let copy = PulledCopy::open_at_once(admin.client, Extent::Application(name));
@@ -172,8 +173,8 @@ fn save(admin: &mut Admin<'_>, name: &str, file: &Path) -> Result<u64, Answer> {
     Ok(id)
 }
 
-/// Replaces the data of an application that is set aside, and ends the restore. Returns a failure
-/// that leaves all keys there.
+/// Replaces the data of an application that is set aside, and ends the restore. `Ok(Some(_))` is a
+/// failure after which all keys are stored anyway.
 fn replace(
     admin: &mut Admin<'_>,
     mut worker: Worker,

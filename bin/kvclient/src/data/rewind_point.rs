@@ -17,7 +17,7 @@ use super::selection::Selected;
 use crate::answer::Answer;
 use crate::app::refused;
 
-/// What an application was at the moment of a backup.
+/// An application's state at the time of a backup.
 pub(super) struct RestorePoint<'r> {
     pub(super) request: &'r Request<'r>,
     pub(super) backup: Backup,
@@ -48,12 +48,12 @@ impl<'r> RestorePoint<'r> {
         Ok(Self { request, backup, saved, plan })
     }
 
-    /// Returns the moment as the operator reads it.
+    /// Formats the restore point's time for the operator.
     pub(super) fn time(&self) -> String {
         Now::local().show(self.backup.time_ms)
     }
 
-    /// Checks that the present policy keeps all keys that the saved one has kept.
+    /// Checks that the current eviction policy protects all keys that the saved policy protected.
     pub(super) fn check_policy(&self, present: &Description) -> Result<(), Answer> {
         let Description { name, rule, .. } = present;
         if !self.saved.policy.protects_more_than(rule.policy) || self.request.selection.accept_risks
@@ -67,16 +67,16 @@ impl<'r> RestorePoint<'r> {
         )))
     }
 
-    /// Returns whether the keys must fit under the present limit. Data that had overshot its limit
-    /// comes back under the same limit, and a cache may lose keys.
+    /// Returns whether the keys must fit under the current limit. They need not if the limit is
+    /// unchanged, since the data may have overshot it, nor in a cache, which may lose keys.
     pub(super) fn must_fit(&self, present: &Description) -> bool {
         self.saved.len_max != present.rule.len_max
             && !present.is_disposable()
             && !self.request.selection.accept_risks
     }
 
-    /// Reads the whole backup. Returns the number of the application's databases up to the last that
-    /// has keys or indexes, and at least 1.
+    /// Reads the whole backup, and counts the application's databases up to the last that holds
+    /// keys or indexes. Returns at least 1.
     pub(super) fn used_database_count(&mut self, client: &mut Client) -> Result<usize, Answer> {
         let unreadable = |error| refused(self.request.unreadable(&error));
         let indexes = self.saved.libraries.iter().filter_map(|it| SavedIndex::in_source(it));
@@ -100,9 +100,9 @@ impl<'r> RestorePoint<'r> {
         Err(refused("nothing was restored: interrupted"))
     }
 
-    /// Stores the keys, indexes and libraries in an application that is closed and empty. An index
-    /// that does not fit into memory must not keep the keys from coming back, so that failure is
-    /// returned for the command's end.
+    /// Stores the keys, indexes and libraries in a closed, empty application. An index that does
+    /// not fit into memory must not block the keys, so that failure is returned as `Ok(Some(_))`,
+    /// to be reported at the end.
     pub(super) fn store(
         mut self,
         client: &mut Client,

@@ -1,8 +1,9 @@
-//! Which keys of a backup are restored, and what happens to those that the cluster has already.
+//! Selects which keys of a backup are restored, and what happens to keys that the cluster already
+//! has.
 //!
-//! The options that choose keys apply to the plain databases, or within `--app`. A restore leaves
-//! out flushed keys that a recovery has brought back from before a `pin` or `unpin`, because no
-//! request reads them.
+//! The selecting options apply to the shared databases, or within `--app`. A restore skips flushed
+//! keys that a recovery has brought back from before a `pin` or `unpin`, because no request reads
+//! them.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -84,7 +85,7 @@ fn parse_map(text: &str) -> Result<DatabaseMap, &'static str> {
 }
 
 impl Selection {
-    /// Returns each database that an option names, with the number that it gets.
+    /// Returns each database that an option names, with its number in the target.
     pub(super) fn named_databases(&self) -> Vec<(u8, u8)> {
         let mapped = self.map_db.iter().flat_map(DatabaseMap::pairs);
         let mapped = mapped.filter_map(|(from, to)| Some((from.try_into().ok()?, to)));
@@ -109,7 +110,7 @@ impl Selection {
         words
     }
 
-    /// Returns whether all keys of an application are stored, in place of any that it has.
+    /// Returns whether the restore stores all keys of an application, and overwrites existing ones.
     pub(super) fn replaces_all(&self) -> bool {
         !self.is_partial() && self.existing() == Existing::Replace
     }
@@ -121,12 +122,14 @@ impl Selection {
         if named.is_empty() { Some(database) } else { target }
     }
 
-    /// Returns whether no option says what becomes of existing keys, so that there must be none.
+    /// Returns whether the target must be empty, because no option says what happens to existing
+    /// keys.
     pub(super) fn needs_empty_cluster(&self) -> bool {
         !(self.is_partial() || self.keep_existing || self.replace)
     }
 
-    /// Returns whether only some databases or a prefix are wanted, and so no library of functions.
+    /// Returns whether only some databases or a prefix are selected. Function libraries are then
+    /// skipped.
     pub(super) fn is_partial(&self) -> bool {
         self.database.is_some() || self.map_db.is_some() || self.prefix.is_some()
     }
@@ -135,7 +138,7 @@ impl Selection {
         if self.replace || self.needs_empty_cluster() { Existing::Replace } else { Existing::Keep }
     }
 
-    /// Returns the selected ones of an application's stored databases.
+    /// Returns those of an application's stored databases that are selected.
     pub(super) fn among(&self, stored: &[u8]) -> Databases {
         let selected = (0..).zip(stored).filter(|(number, _)| self.target_of(*number).is_some());
         selected.map(|(_, database)| *database).collect()
@@ -146,17 +149,18 @@ impl Selection {
     }
 }
 
-/// The selected keys of a source, and the checkpoints of all moves from a Redis.
+/// The selected keys of a source, and the checkpoints of all migrations from a Redis.
 pub(super) struct Selected {
     source: Box<dyn Source>,
     selection: Selection,
     /// Where the selected databases go.
     routes: Routes,
-    /// Why other selected databases have no route, and how many of their keys have come so far.
+    /// For each selected database without a route: the reason, and the number of its keys read so
+    /// far.
     refused: BTreeMap<u8, (String, u64)>,
-    /// Whether the plain clients' libraries of functions are restored.
+    /// Whether the function libraries of clients without an application are restored.
     has_libraries: bool,
-    /// The scope that gets the indexes of the backup's plain databases.
+    /// The scope that gets the indexes of the backup's shared databases.
     plain_scope: Scope,
 }
 
@@ -174,13 +178,14 @@ impl Selected {
         }
     }
 
-    /// Returns the keys as they are stored: with their real deadlines, if a move had shifted those.
+    /// Returns the keys to store, with their real deadlines where a migration had shifted them.
     pub(super) fn finished(self, client: &Client, contents: &Contents) -> FinishedKeys {
         let interrupt = client.config().interrupt.clone().unwrap_or_default();
         FinishedKeys::new(Box::new(self), contents.clone(), interrupt)
     }
 
-    /// Returns a line for the keys and for each plain index so far whose database has no route.
+    /// Returns a line for each database without a route whose keys were read so far, and for each
+    /// of its shared indexes.
     pub(super) fn refused(&self) -> Vec<String> {
         let keys = self.refused.values().filter(|(_, count)| *count > 0);
         let keys = keys.map(|(why, count)| format!("{} {why}", show::count(*count, "key")));
@@ -192,13 +197,13 @@ impl Selected {
         keys.chain(indexes).collect()
     }
 
-    /// Returns the indexes of the backup's plain databases.
+    /// Returns the indexes of the backup's shared databases.
     fn indexes(&self) -> impl Iterator<Item = SavedIndex> {
         self.source.libraries().into_iter().filter_map(|source| SavedIndex::in_source(&source))
     }
 
-    /// Returns the database that gets the keys of a plain index. An application that had adopted a
-    /// database brings its indexes itself.
+    /// Returns the database that gets the keys of a shared database's index. An application that
+    /// had adopted a database brings its own indexes.
     fn target_of(&self, index: &SavedIndex) -> Option<u8> {
         let route = self.routes.get(index.database)?;
         (route.scope == self.plain_scope).then_some(route.database)
@@ -208,7 +213,7 @@ impl Selected {
 impl Source for Selected {
     fn next(&mut self) -> io::Result<Found> {
         let found = self.source.next()?;
-        // A checkpoint may lie in another database than the keys of its move.
+        // A checkpoint may be in a different database than the keys of its migration.
         if is_checkpoint(&found) {
             return Ok(found);
         }

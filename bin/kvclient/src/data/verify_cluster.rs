@@ -1,6 +1,8 @@
-//! `verify`. In the backup of a cluster it checks each copy that is there, and that the whole ones have all slots.
+//! `verify`. For a cluster's backup, checks each copy that is present, and that the intact copies
+//! cover all slots.
 //!
-//! Collections are read only in the slots that a copy has completely. In others their pages may be missing.
+//! Collections are read only in the slots that a copy holds completely. In other slots their pages
+//! may be missing.
 //!
 //! The command names each key with a missing or inconsistent page. It also checks a stopped
 //! server's folder, but may then report the collections of a slot that the server was receiving.
@@ -85,7 +87,7 @@ fn run_for_remote(
     }
 }
 
-/// Writes a line for each application that these copies have in their whole slots.
+/// Writes a line for each application that is stored in the complete slots of these copies.
 fn list_applications(copies: &[(&Path, &Slots)], out: &mut impl Write) -> io::Result<()> {
     let contents = saved_applications::of_folders(copies).map_err(io::Error::other)?;
     let mut lines = contents.applications.iter().map(verify_file::shown_application);

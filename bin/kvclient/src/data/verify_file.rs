@@ -35,7 +35,8 @@ pub(super) fn check(file: &File) -> io::Result<String> {
     check_stream(file, file.metadata()?.len())
 }
 
-/// Does the same for any input of `len` bytes, or of an unknown length if that is 0.
+/// Reads a backup of `len` bytes to its end, and describes what it holds. A `len` of 0 means
+/// unknown.
 fn check_stream(input: impl Read, len: u64) -> io::Result<String> {
     let progress = match len {
         0 => progress::bar(progress::BYTES_SO_FAR, "checking", None),
@@ -61,7 +62,7 @@ fn check_stream(input: impl Read, len: u64) -> io::Result<String> {
     Ok(format!("{text}checked the backup of {}, {keys}, {len}: no damage", reader.cut_at))
 }
 
-/// Returns how the line of an application in a backup begins.
+/// Returns the start of the line that describes a saved application.
 pub(super) fn shown_application(application: &SavedApplication) -> String {
     let SavedApplication { name, databases, libraries, .. } = application;
     let state = if application.later.is_half_restored { "half restored, " } else { "" };

@@ -1,4 +1,4 @@
-//! `verify HISTORY`: checks all files, builds moments, and lists the times (R135).
+//! `verify HISTORY`: checks all files, builds restore points, and lists their times (R135).
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -18,23 +18,24 @@ use transfer::histories::times::Now;
 use super::restore_history::{foreign_files, lacking, left_out_caches, shown_span, shown_store};
 use super::verify_file::shown_application;
 
-/// How often a check begins, if the recorder deletes old files under it.
+/// Most tries of a check, if the recorder deletes old files meanwhile.
 const TRY_COUNT: usize = 3;
 
 /// Which files of a history are checked.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Extent {
     All,
-    /// Those of the newest moment. A remote fetches no others (R169).
+    /// The files of the newest restore point. No others are fetched from a remote (R169).
     Newest,
 }
 
 /// A history that is checked.
 pub(super) struct History<'a, F> {
     pub(super) folder: F,
-    /// Lists its files again, if that is possible.
+    /// Lists the history's files again, if possible.
     pub(super) reopen: &'a dyn Fn() -> Option<F>,
-    /// Whether it is at a remote, where a base arrives later than the increments that name it.
+    /// Whether the history is at a remote, where a base arrives later than the increments that name
+    /// it.
     pub(super) is_remote: bool,
 }
 
@@ -47,7 +48,8 @@ pub(super) fn run(
     out: &mut impl Write,
 ) -> io::Result<Status> {
     let oldest = |folder: &dyn Folder| Catalog::read(folder).ok()?.files.into_keys().next();
-    // The folder is dropped before a signal ends the program, which deletes a remote's copies.
+    // The folder must be dropped before a signal ends the program, because that deletes the local
+    // copies of a remote's files.
     Signals::take_all(interrupt.clone())?.finish(move || {
         let History { mut folder, reopen, is_remote } = history;
         let mut try_count = 0;
@@ -93,7 +95,7 @@ struct Check<'f> {
     interrupt: &'f Interrupt,
     lines: Vec<String>,
     problems: Vec<String>,
-    /// Whether a file is among the problems.
+    /// Whether any of the problems is a bad file.
     has_bad_files: bool,
 }
 
@@ -117,9 +119,9 @@ impl<'f> Check<'f> {
         })
     }
 
-    /// Checks the files of the newest moment. Returns the lines of the report, and the problems.
+    /// Checks the files of the newest restore point. Returns the report's lines, and the problems.
     fn run_for_newest(mut self) -> io::Result<(Vec<String>, Vec<String>)> {
-        // Only what stops a restore of that moment is a problem. Old files may be archived.
+        // Only what prevents that restore is a problem. Old files may be archived.
         let (newest, files) = if let Search::Found(plan) = self.audit.search(None) {
             let unneeded = |fault| format!("{fault}. The newest moment does not need it");
             self.lines.extend(self.audit.faults().into_iter().map(unneeded));
@@ -192,7 +194,7 @@ impl<'f> Check<'f> {
         (self.lines, self.problems)
     }
 
-    /// Names the bad files, and the chains that have no moment.
+    /// Reports the bad files, and the chains without a restore point.
     fn report_files(&mut self) {
         let faults = self.audit.faults();
         let is_newest_whole = matches!(self.audit.search(None), Search::Found(_));
@@ -226,7 +228,7 @@ impl<'f> Check<'f> {
             && !later.any(|name| name.is_base())
     }
 
-    /// Builds a moment, and says what it has.
+    /// Builds a restore point, and reports what it holds.
     fn examine(&mut self, moment: Moment) -> io::Result<()> {
         let Some(plan) = self.audit.plan(moment) else { return Ok(()) };
         let survey = Survey::of(self.folder, &plan)?;
@@ -250,7 +252,7 @@ impl<'f> Check<'f> {
         Ok(())
     }
 
-    /// Builds one moment from two bases, and says whether they agree.
+    /// Builds one restore point from two bases, and reports whether the results agree.
     fn compare(&mut self, moments: [Moment; 2]) -> io::Result<()> {
         let [Some(old), Some(new)] = moments.map(|moment| self.audit.plan(moment)) else {
             return Ok(());

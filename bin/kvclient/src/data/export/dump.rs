@@ -1,5 +1,5 @@
-//! Exports keys as a Redis dump (RDB). Redis refuses a dump that has a key twice, so it is always of
-//! a snapshot.
+//! Exports keys as a Redis dump (RDB). Redis refuses a dump that contains a key twice, so a dump is
+//! always made from a snapshot.
 
 use std::fs::File;
 use std::io::{self, Seek as _, Write};
@@ -29,7 +29,8 @@ pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::R
     Ok(Written { gaps, ..written })
 }
 
-/// Writes them to a pipe. The dump's header is written last, so it is made in a temporary file.
+/// Writes the keys to a pipe. The dump's header is written last, so the dump is built in a
+/// temporary file first.
 pub(super) fn to_pipe(
     client: &mut Client,
     mut pipe: impl Write,

@@ -1,6 +1,7 @@
 //! Reads strings together with their expiry times, which a scan of the line protocol does not return.
 //!
-//! Each is read in a transaction over Redis's protocol, so that its value and its time belong together.
+//! Each string is read in a transaction over Redis's protocol, so that its value and its expiry
+//! time are consistent.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -12,7 +13,7 @@ use transfer::connections::redis_connection::{RedisConnection, is_transient};
 use transfer::keys::entry::Entry;
 use transfer::sources::redis_values::{Held, ValueReader};
 
-/// The pause before the ends are asked for again after a failure.
+/// The pause before a failed read of expiry times is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// A second connection to the client's server.
@@ -38,7 +39,7 @@ impl Expiries {
                     entries.push(Entry { key, value, end, version: None });
                 }
                 Ok(_) => {}
-                // The scan outlasts a failover, and so must this.
+                // The scan survives a failover, so this read must too.
                 Err(error) => {
                     let since = *failing_since.get_or_insert_with(Instant::now);
                     if !is_transient(&error) || since.elapsed() > client.config().timeout {
@@ -61,7 +62,7 @@ fn connect(client: &mut Client) -> io::Result<ValueReader> {
     RedisConnection::beside(client).map(ValueReader::of_own).map_err(|error| explain(&error))
 }
 
-/// Returns what the next key has. It asks for further `keys` if no reply is waiting.
+/// Returns the next key with its value. Requests more `keys` if no reply is buffered.
 fn next_value(
     ends: &mut ValueReader,
     keys: &mut VecDeque<Vec<u8>>,
@@ -73,7 +74,7 @@ fn next_value(
     ends.pop().transpose()
 }
 
-/// Returns an error that cannot be taken for one of the output, such as a closed pipe.
+/// Wraps a read error, so that it is not mistaken for an output error, such as a closed pipe.
 fn explain(error: &io::Error) -> io::Error {
     io::Error::other(format!(
         "the expiry times cannot be read: {error}; --without expiry does not ask for them"

@@ -1,4 +1,4 @@
-//! What an export writes, by its options.
+//! What an export writes, as its options select it.
 
 use std::os::unix::ffi::OsStrExt as _;
 
@@ -21,7 +21,7 @@ pub(super) struct Form<'a> {
     pub(super) has_versions: bool,
     /// The parts that the user has asked to leave out.
     pub(super) without: &'a [Kind],
-    /// Whether the user has named the format `put`, which asks only for what that can hold.
+    /// Whether the user gave `--format put`, which asks only for what that format can hold.
     is_put_named: bool,
 }
 
@@ -62,7 +62,7 @@ impl<'a> Form<'a> {
         }
     }
 
-    /// Returns a key without what the user has asked to leave out.
+    /// Strips from a key the parts that the user has asked to leave out.
     pub(super) fn wanted_part(self, mut found: Found) -> Found {
         let (is_other_key, end) = match &mut found {
             Found::Piece(piece) => (true, &mut piece.end),

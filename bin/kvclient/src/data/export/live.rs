@@ -1,8 +1,9 @@
-//! Reads the keys of an export one by one, where there is no snapshot. Each key is whole, as it was
-//! at some time. A key that is not changed always appears, and appears twice only if its slot moved.
+//! Reads the keys of an export one by one, when there is no snapshot. Each key is consistent in
+//! itself, as of some time. An unchanged key always appears, and appears twice only if its slot
+//! moved.
 //!
-//! The strings of the plain database 0 come from the line protocol's scan, which continues behind a
-//! slot that is lost. The size of its next page follows from the last one, so that a page has about
+//! The strings of the shared database 0 come from the line protocol's scan, which can skip a lost
+//! slot. Each page's record count is derived from the previous page, so that a page holds about
 //! [`PAGE_LEN_GOAL`] bytes whatever the length of the values. All other keys follow over Redis's
 //! protocol.
 
@@ -25,10 +26,10 @@ use super::expiries::Expiries;
 use super::form::Form;
 use super::report::Written;
 
-/// The bytes that a page should have, so that round trips hardly matter.
+/// The target size of a page. It is large enough that round trips hardly matter.
 const PAGE_LEN_GOAL: usize = 4 * 1024 * 1024;
 
-/// The records of the first page. Even if all have the longest value, they fit into memory.
+/// The record count of the first page. That many fit into memory even with the longest values.
 const PAGE_COUNT_FIRST: u32 = 16;
 
 /// The most records of a page: as many as a server returns.
@@ -45,8 +46,8 @@ struct LiveExport<'a> {
     unread: Vec<String>,
 }
 
-/// Writes every key that can be read. The error is that of the output, or has the client's [`Error`]
-/// inside.
+/// Writes every key that can be read. An error either comes from the output, or wraps the client's
+/// [`Error`].
 pub(super) fn write(
     client: &mut Client,
     sink: &mut dyn Sink,
@@ -80,7 +81,7 @@ pub(super) fn write(
 }
 
 impl LiveExport<'_> {
-    /// Writes the strings of the plain database 0.
+    /// Writes the strings of the shared database 0.
     fn write_strings(&mut self) -> io::Result<()> {
         let mut expiries = None;
         if self.form.wants(Kind::Expiry) {
@@ -114,7 +115,7 @@ impl LiveExport<'_> {
         Ok(())
     }
 
-    /// Writes the keys that the line protocol does not reach. In an application, these are all.
+    /// Writes the keys that the line protocol cannot reach. In an application, that is every key.
     fn write_other_keys(&mut self, databases: &[u8]) -> io::Result<()> {
         let connection = self.form.scope.beside(self.client)?;
         let mut keys = WholeKeys::new(connection, databases, self.form.prefix);
@@ -150,7 +151,8 @@ impl LiveExport<'_> {
     }
 }
 
-/// Returns how many records the next page should have, to reach the goal at this page's mean length.
+/// Returns the next page's record count, so that it reaches the target size at this page's mean
+/// record length.
 fn next_count(count: u32, entry_count: usize, page_len: usize) -> u32 {
     if entry_count == 0 {
         return count;

@@ -7,10 +7,10 @@
 //!   live       otherwise key by key, with `expiries` ──────▶ text
 //! ```
 //!
-//! `form` says what is wanted, and `report` what has come of it. A file gets its name only when it is
-//! complete and synced.
+//! `form` describes what to export, and `report` the result. The output file gets its final name
+//! only when it is complete and synced.
 //!
-//! Only a whole export gets the file's name (R153):
+//! An incomplete export never replaces the file (R153):
 //!
 //! | the export lacks | the file | exit code |
 //! |---|---|---|
@@ -81,7 +81,7 @@ pub(crate) struct ExportArgs {
 }
 
 impl ExportArgs {
-    /// Returns whether it writes a plain file, and not to a pipe or a device.
+    /// Returns whether the export goes to a regular file, and not to a pipe or a device.
     pub(crate) fn is_to_file(&self) -> bool {
         self.file != Path::new("-") && (self.file.is_file() || !self.file.exists())
     }
@@ -129,7 +129,7 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs, application: Option<&s
     };
     match written {
         Ok(written) => written.report(&name, form),
-        // The reader may have had enough, as `head` has, or may have failed.
+        // The reader may have stopped on purpose, as `head` does, or may have failed.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
             Exported { status: Status::Refused, ..Exported::default() }
         }
@@ -151,7 +151,7 @@ fn explain(error: io::Error, name: &str) -> String {
     }
 }
 
-/// Returns why the options do not fit together.
+/// Returns why the options conflict, if they do.
 fn misuse(args: &ExportArgs, form: Form<'_>) -> Option<&'static str> {
     match form.format {
         _ if args.format.is_none() && Format::is_foreign(&args.file) => Some(
@@ -217,7 +217,7 @@ fn replace_file(
     if written.unread.is_empty() {
         part.finish()?;
     } else {
-        // The keys that could be read may be the last copy that anybody gets.
+        // Keep the keys that could be read: they may be the last copy that anybody gets.
         let aside = incomplete_name(path);
         fs::rename(&part.path, &aside)?;
         written.outcome = Outcome::SetAside(aside);
@@ -225,7 +225,7 @@ fn replace_file(
     Ok(written)
 }
 
-/// Returns `all.incomplete.jsonl` for `all.jsonl`, so that the name still says the format.
+/// Returns `all.incomplete.jsonl` for `all.jsonl`, so that the extension still names the format.
 fn incomplete_name(path: &Path) -> PathBuf {
     let mut extension = OsString::from("incomplete");
     if let Some(own) = path.extension() {

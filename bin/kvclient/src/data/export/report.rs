@@ -22,7 +22,7 @@ pub(crate) struct Exported {
 }
 
 impl Exported {
-    /// Reports it on standard error, because standard output may contain the export itself.
+    /// Prints the outcome on standard error, because standard output may carry the export itself.
     pub(crate) fn tell(self) -> Status {
         self.remarks.iter().for_each(|remark| complain(remark));
         self.summary.iter().for_each(|summary| drop(writeln!(io::stderr(), "{summary}")));
@@ -58,12 +58,12 @@ pub(super) enum Outcome {
 }
 
 impl Written {
-    /// Adds what could not be read before the first key.
+    /// Adds the read failures that were known before the export began.
     pub(super) fn after(self, foreseen: &Foreseen) -> Self {
         Self { unread: [foreseen.unread.clone(), self.unread].concat(), ..self }
     }
 
-    /// Returns what the user is told of an export to `name`.
+    /// Returns the report of an export to `name`.
     pub(super) fn report(self, name: &str, form: Form<'_>) -> Exported {
         let omitted = self.gaps.iter().map(|gap| &gap.what);
         let lacking: Vec<_> =
@@ -84,7 +84,8 @@ impl Written {
     }
 }
 
-/// Returns how to get what an export lacks, and how to do without it. `asked` is left out already.
+/// Advises how to export what is missing, or how to leave it out. `asked` lists the parts that are
+/// left out already.
 fn advice(gaps: &[Gap], asked: &[Kind]) -> Option<String> {
     let option = option_without(asked, gaps)?;
     let kinds: BTreeSet<Kind> = gaps.iter().map(|gap| gap.kind).collect();
@@ -92,7 +93,7 @@ fn advice(gaps: &[Gap], asked: &[Kind]) -> Option<String> {
     Some(format!("{}. To export only the rest, add {option}", remedies.join("; ")))
 }
 
-/// Returns what saves the things of a kind.
+/// Returns advice on how to save data of this kind.
 fn remedy(kind: Kind) -> Option<&'static str> {
     Some(match kind {
         Kind::Applications => "--app NAME exports an application, and `backup --to` saves all",

@@ -16,22 +16,23 @@ use transfer::sources::source::Source;
 use super::form::Form;
 use super::report::Written;
 
-/// The keys of a scope at one moment, in the scope's own databases.
+/// A snapshot of a scope's keys, with the scope's own database numbers.
 pub(super) struct Snapshot {
     copy: PulledCopy,
     application: Option<SavedApplication>,
     moves: Unfinished,
 }
 
-/// Why the servers give no snapshot, or not all of it. An [`io::Error`] has this inside, so that it
-/// is not taken for a failure of the output.
+/// Why the servers deliver no snapshot, or only a part. It is wrapped in an [`io::Error`], so that
+/// it is not mistaken for an output error.
 #[derive(Debug)]
 pub(super) struct NoSnapshot(String);
 
 impl Snapshot {
-    /// Has the servers hold a moment.
+    /// Makes the servers take a snapshot.
     pub(super) fn open(client: &mut Client, form: Form<'_>) -> io::Result<Self> {
-        // A move that ends before the moment leaves no shifted deadline, so looking early is safe.
+        // A migration that ends before the snapshot leaves no shifted deadline, so checking early
+        // is safe.
         let moves = Unfinished::find(client, form.scope);
         let extent = form.scope.name().map_or(Extent::Plain, Extent::Application);
         let copy = PulledCopy::open(client, extent, form.prefix);
@@ -61,7 +62,7 @@ impl Snapshot {
         Ok(Written { count, unread, notes, ..Written::default() })
     }
 
-    /// Returns a key in the database in which its application has it.
+    /// Translates a key's stored database number into its application's own.
     fn with_own_number(&self, found: Found) -> Found {
         let Some(((stored, _), application)) = found.key().zip(self.application.as_ref()) else {
             return found;

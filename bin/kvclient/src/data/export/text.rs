@@ -94,7 +94,7 @@ impl<W: Write> TextSink<W> {
         versions.take()?.iter().try_for_each(|entry| self.writer.write(entry))
     }
 
-    /// Completes the output, and adds what it has and lacks to the outcome of reading.
+    /// Completes the output, and adds its key count and its gaps to the result of reading.
     fn finish(mut self, read: Written) -> io::Result<Written> {
         self.write_waiting()?;
         self.writer.finish()?;
@@ -112,7 +112,7 @@ impl<W: Write> TextSink<W> {
 
 impl<W: Write> Sink for TextSink<W> {
     fn write(&mut self, piece: Piece) -> io::Result<()> {
-        // The line protocol has no empty key, so that one is no entry.
+        // The line protocol has no empty key, so an empty key cannot be written as an entry.
         if piece.database == 0 && piece.part == Part::String && !piece.key.is_empty() {
             let Found::Entry(entry) = piece.into() else { unreachable!("it is such a string") };
             return self.write_entry(entry);

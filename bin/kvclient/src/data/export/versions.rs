@@ -1,8 +1,8 @@
 //! Adds versions to the entries of an export.
 //!
-//! Neither a snapshot nor a scan has versions, so each entry is read again. A version must belong to
-//! the exported value, or a write that is conditional on it would overwrite a value that nobody has
-//! seen. So an entry whose value has changed gets [`OUTDATED`].
+//! Neither a snapshot nor a scan returns versions, so each entry is read again. A version must
+//! belong to the exported value, or a write that is conditional on it would overwrite a value that
+//! nobody has seen. So an entry whose value has changed gets [`OUTDATED`].
 
 use std::io;
 
@@ -14,7 +14,7 @@ use transfer::keys::entry::Entry;
 /// A version that no value has, so that a conditional write is refused.
 const OUTDATED: u64 = 0;
 
-/// So many entries, or bytes of them, are read together. Round trips then hardly matter.
+/// Most entries, and most bytes, that are read together. Round trips then hardly matter.
 const BATCH_COUNT_MAX: usize = 4096;
 const BATCH_LEN_MAX: usize = 4 * 1024 * 1024;
 
