@@ -242,7 +242,9 @@ impl Worker {
     fn announce_during(&self, news: Option<News>, send: impl FnOnce() -> Event) -> Event {
         let Some(news) = news else { return send() };
         thread::scope(|scope| {
-            let announce = || drop(self.remote.store_hint(News::NAME, news.to_text()));
+            // A promotion would trust old news, so a failure gets a second try.
+            let store = || self.remote.store_hint(News::NAME, news.to_text());
+            let announce = move || drop(store().or_else(|_| store()));
             drop(thread::Builder::new().spawn_scoped(scope, announce));
             send()
         })

@@ -309,7 +309,9 @@ fn a_follower_lists_a_bucket_only_at_its_start_or_if_that_refuses_the_news_r206(
     has_applied_all();
     assert_eq!(stop(recorder), Some(0), "{}", machine.log());
     machine.refuse(|_| true);
-    machine.ends(&server, &format!("{standby} --finish"), 0, "warning: cannot fetch the history");
+    machine.ends(&server, &format!("{standby} --finish"), 1, "with --accept-loss");
+    let accepting = format!("{standby} --finish --accept-loss");
+    machine.ends(&server, &accepting, 0, "warning: cannot fetch the history");
     assert!(eventually_some("the follower ends", || follower.ended()).success());
     let promoted = Launch::new(&[]).on(&machine.path("next")).start();
     assert_eq!(Resp::connect(promoted.address()).last_of("GET word"), "last");

@@ -17,6 +17,9 @@ pub(crate) struct StandbyArgs {
     /// Promote the FOLDER of --follow: stop its follower, apply what has arrived until --at, and print that moment. A server can then start on it.
     #[arg(long)]
     pub(super) finish: bool,
+    /// With --finish: promote what has arrived, although the history may have later writes that cannot be fetched.
+    #[arg(long, requires = "finish")]
+    pub(super) accept_loss: bool,
     /// With a history and FOLDER: the --max-memory of the folder's server. Data whose keys do not fit is refused [default: what this machine allows].
     #[arg(long, value_name = "BYTES", value_parser = parse_size)]
     max_memory: Option<u64>,
@@ -29,7 +32,7 @@ pub(crate) struct StandbyArgs {
 }
 
 /// A number without a unit is refused, because `1` would be a second where an hour was meant.
-fn parse_delay(text: &str) -> Result<Duration, DurationError> {
+pub(crate) fn parse_delay(text: &str) -> Result<Duration, DurationError> {
     parse_duration_within(text, Bare::Refused, Duration::ZERO..=YEAR)
 }
 

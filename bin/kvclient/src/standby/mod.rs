@@ -28,7 +28,7 @@ use transfer::histories::standby::Origin;
 use transfer::histories::times::Now;
 
 use crate::data::remote_source::is_remote;
-pub(crate) use flags::StandbyArgs;
+pub(crate) use flags::{StandbyArgs, parse_delay};
 
 /// What the command line asks for.
 #[derive(Debug)]
@@ -86,6 +86,10 @@ fn refused(refusal: Refusal) -> io::Error {
         }
         Refusal::Torn(time_ms) => format!(
             "the moment {} is applied in part, and a file of it is lost; repeat this when the history answers",
+            Now::local().show(time_ms)
+        ),
+        Refusal::Behind(time_ms) => format!(
+            "the moment {} has arrived, and the history may have later writes. Repeat this when the history can be read, or give those writes up with --accept-loss. No follower runs now",
             Now::local().show(time_ms)
         ),
         Refusal::Step(error) => error.to_string(),

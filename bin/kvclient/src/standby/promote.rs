@@ -8,7 +8,7 @@ use std::time::Duration;
 use client::Interrupt;
 use eviction::Databases;
 use history::Folder;
-use history::follower::{Goal, Report};
+use history::follower::{Applied, Goal, Refusal, Report};
 use indicatif::HumanDuration;
 use node::promotion::{MANIFEST_NAME, Promotion};
 use terminal::exit_status::complain;
@@ -25,15 +25,16 @@ use crate::data::restore_history::{find, lacking};
 
 /// Promotes a folder that has followed a history. A promotion that has begun is ended.
 pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()> {
-    let at_ms = request.at.map(|text| Now::local().parse(text)).transpose();
-    let at_ms = at_ms.map_err(io::Error::other)?;
+    // `now` is the newest moment, also if this machine's clock is behind the source's.
+    let at = request.at.filter(|text| !text.trim().eq_ignore_ascii_case("now"));
+    let at_ms = at.map(|text| Now::local().parse(text)).transpose().map_err(io::Error::other)?;
     // A follower that still runs must outlast a command that is refused.
-    check_time(request.dir, at_ms)?;
+    check_time(request, at_ms)?;
     let given_up = Interrupt::default();
     let origin = request.origin(&given_up)?;
     let promotion = Signals::take_all(interrupt.clone())?.finish(|| {
         let folder = StandbyFolder::take_over(request.dir, &interrupt)?;
-        check_time(request.dir, at_ms)?;
+        check_time(request, at_ms)?;
         if let Some(promotion) = resume_promotion(&folder)? {
             return Ok(promotion);
         }
@@ -42,14 +43,17 @@ pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<
             return promote(standby);
         }
         let following = Following::new(standby, origin, given_up);
-        let outcome = following.run(Goal::Finish { at_ms }, &interrupt, tell)?.map_err(refused)?;
+        let goal = Goal::Finish { at_ms, accepts_loss: request.args.accept_loss };
+        let outcome = following.run(goal, &interrupt, tell)?;
+        let outcome = outcome.map_err(|refusal| refused_with_way_out(refusal, request.dir))?;
         promote(outcome.ok_or_else(|| io::Error::other("interrupted"))?)
     })?;
     announce(request.dir, promotion)
 }
 
 /// Checks that a folder follows a history, and can be promoted at a moment until `at_ms`.
-fn check_time(dir: &Path, at_ms: Option<u64>) -> io::Result<()> {
+fn check_time(request: &Request<'_>, at_ms: Option<u64>) -> io::Result<()> {
+    let dir = request.dir;
     let refuse = |why: &str| Err(io::Error::other(why));
     let state = State::read(dir)?;
     let promotion = Promotion::read(dir)?;
@@ -61,7 +65,7 @@ fn check_time(dir: &Path, at_ms: Option<u64>) -> io::Result<()> {
         (None, None) => {
             return refuse("it follows no history; without --finish it is built at once");
         }
-        (None, Some(state)) if state.is_delayed && at_ms.is_none() => {
+        (None, Some(state)) if state.is_delayed && request.at.is_none() => {
             return refuse(
                 "it follows with --delay, so --at must name a time before the mistake, or `now` for the newest moment",
             );
@@ -74,6 +78,18 @@ fn check_time(dir: &Path, at_ms: Option<u64>) -> io::Result<()> {
             Now::local().show(reached_ms)
         )),
         _ => Ok(()),
+    }
+}
+
+/// Returns the error for a refusal. After a failed step it names the moment that needs no step.
+fn refused_with_way_out(refusal: Refusal, dir: &Path) -> io::Error {
+    let applied = State::read(dir).ok().flatten().and_then(|state| state.applied);
+    match (refusal, applied) {
+        (Refusal::Step(error), Some(Applied { progress, begun: None })) => {
+            let time = Now::local().show(progress.last.time_ms());
+            io::Error::other(format!("{error}. `--at {time}` promotes what is applied"))
+        }
+        (refusal, _) => refused(refusal),
     }
 }
 
@@ -129,7 +145,7 @@ fn announce(dir: &Path, promotion: Promotion) -> io::Result<()> {
     let now = Now::local();
     let age = HumanDuration(Duration::from_millis(now.ms().saturating_sub(promotion.time_ms)));
     let old_site = if promotion.was_closed {
-        "the old site was closed at this moment, so no write is lost"
+        "the old site was closed at this moment, so no write is lost unless it was opened again"
     } else {
         "the old site was not closed; if it still runs or comes back, keep it from taking writes with `kvclient cluster close --no-wait` there"
     };

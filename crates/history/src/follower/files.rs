@@ -133,6 +133,18 @@ impl Files {
         }
     }
 
+    /// Returns whether a known moment until a time comes after the applied one.
+    pub(super) fn lacks_moment_until(&self, until_ms: Option<u64>) -> bool {
+        let due = self.last_until(until_ms);
+        let is_due = |it: &FileName| matches!(it.kind, Kind::Moment { .. }) && Some(*it) <= due;
+        self.known.iter().copied().rfind(is_due) > self.position()
+    }
+
+    /// Returns whether an increment after a time is known, so that no other can come until then.
+    pub(super) fn reaches_past(&self, until_ms: Option<u64>) -> bool {
+        self.last_until(until_ms) < self.last_until(None)
+    }
+
     /// Returns the files that lead to the moment of `until_ms`, and to all later ones unless the
     /// `goal` is to finish there.
     pub(super) fn wanted(&mut self, now: Duration, goal: Goal, until_ms: Option<u64>) -> Wanted {

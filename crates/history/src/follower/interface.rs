@@ -20,6 +20,8 @@ pub enum Goal {
     Finish {
         /// The latest time of that moment, in Unix milliseconds.
         at_ms: Option<u64>,
+        /// Whether that moment will do although the history may have a later one.
+        accepts_loss: bool,
     },
 }
 
@@ -174,6 +176,8 @@ pub enum Refusal {
     NoMoment,
     /// The store has begun to apply the moment of this time, and a file of it is lost.
     Torn(u64),
+    /// The store is at the moment of this time, and the history may have a later one.
+    Behind(u64),
     /// A step has failed.
     Step(StepError),
 }

@@ -155,7 +155,7 @@ impl Follower {
     /// Returns the latest time of a moment that may be applied now.
     fn until_ms(&self) -> Option<u64> {
         match self.goal {
-            Goal::Finish { at_ms } => at_ms,
+            Goal::Finish { at_ms, .. } => at_ms,
             Goal::Follow { delay: Duration::ZERO } => None,
             Goal::Follow { .. } if mutant!("a follower that ignores its delay") => None,
             Goal::Follow { delay } => {
@@ -169,7 +169,7 @@ impl Follower {
         self.actions.push(Action::Tell(Report::Trouble(text)));
     }
 
-    /// Reports a failure of the history. A promotion then goes on with what has arrived.
+    /// Reports a failure of the history. A promotion then asks the history no more.
     fn note_unreachable(&mut self, why: &str) {
         self.is_offline = self.is_finishing();
         self.complain(format!("cannot fetch the history: {why}"));
@@ -213,7 +213,7 @@ impl Follower {
             Goal::Finish { .. } => Duration::MAX,
         };
         match outcome {
-            Ok(listed) if listed.is_empty() => self.complain("found no history there".to_owned()),
+            Ok(listed) if listed.is_empty() => self.note_unreachable("it has no files"),
             Ok(listed) => self.files.take_listing(listed),
             Err(why) => {
                 self.may_have_missed = true;
@@ -370,7 +370,14 @@ impl Follower {
             Some(begun) if !mutant!("a promotion in the middle of a step") => {
                 Err(Refusal::Torn(begun.time_ms()))
             }
+            _ if self.may_be_behind() => Err(Refusal::Behind(applied.progress.last.time_ms())),
             _ => Ok(applied.progress),
         }
+    }
+
+    /// Returns whether a promotion might give up moments that its operator wants (R209).
+    fn may_be_behind(&self) -> bool {
+        let Goal::Finish { at_ms, accepts_loss: false } = self.goal else { return false };
+        self.files.lacks_moment_until(at_ms) || self.is_offline && !self.files.reaches_past(at_ms)
     }
 }

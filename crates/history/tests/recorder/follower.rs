@@ -211,8 +211,12 @@ impl Standby {
 
     /// Runs a promotion while the source stands still, and returns the time of its moment.
     fn finish(&mut self, world: &World, at_ms: Option<u64>) -> Result<u64, Refusal> {
+        self.promote(world, Goal::Finish { at_ms, accepts_loss: true })
+    }
+
+    fn promote(&mut self, world: &World, goal: Goal) -> Result<u64, Refusal> {
         self.fault_percent = 0;
-        self.restart(Goal::Finish { at_ms });
+        self.restart(goal);
         (0..1000).for_each(|_| self.tick(world));
         self.outcome.clone().expect("a promotion ends").map(|it| it.last.time_ms())
     }
@@ -383,12 +387,30 @@ fn a_step_that_has_begun_is_ended_before_a_promotion_or_else_that_is_refused_r20
 }
 
 #[test]
+fn a_promotion_that_may_lack_a_later_moment_is_refused_unless_the_loss_is_accepted_r209() {
+    let until = |at_ms| Goal::Finish { at_ms, accepts_loss: false };
+    let mut world = World::new();
+    let mut standby = Standby::new(1, Goal::Follow { delay: 5 * SECOND });
+    standby.run(&mut world, 15);
+    let fetched_ms = standby.follower.figures().fetched_ms.unwrap();
+    world.run(2, busy);
+
+    standby.is_reachable = false;
+    assert!(standby.promote(&world, until(Some(fetched_ms - 1))).is_ok());
+    assert_eq!(standby.promote(&world, until(None)), Err(Refusal::Behind(fetched_ms)));
+    assert_eq!(standby.finish(&world, None), Ok(fetched_ms));
+
+    standby.is_reachable = true;
+    assert_eq!(standby.promote(&world, until(None)), Ok(newest_ms(&world)));
+}
+
+#[test]
 fn a_promotion_waits_ten_seconds_for_a_history_that_does_not_answer_r209() {
     let mut world = World::new();
     let mut standby = Standby::new(1, NEWEST);
     standby.run(&mut world, 10);
     standby.finish(&world, None).unwrap();
-    standby.restart(Goal::Finish { at_ms: None });
+    standby.restart(Goal::Finish { at_ms: None, accepts_loss: true });
     let mut has_ended_at = |seconds| {
         let now = Clocks { elapsed: seconds * SECOND, unix_ms: 0 };
         standby.follower.step(now, Event::Tick).iter().any(|it| matches!(it, Action::End(Ok(_))))
