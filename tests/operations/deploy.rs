@@ -254,7 +254,7 @@ fn only_the_standby_has_the_historys_key_and_each_promotion_gets_a_new_remote_fo
     };
     assert_eq!(
         roles(),
-        "machines/z/backup.key --delay '1h HISTORY=history history history-2 history "
+        "machines/z/backup.key --delay '1h HISTORY=history history history-site2 history "
     );
     says("cmp machines/x/users machines/10.0.0.5/users && cmp machines/x/ca.pem ca.pem");
     assert_eq!(says("grep -l await-data machines/*/ecs.conf | wc -l"), "3\n");
@@ -265,12 +265,26 @@ fn only_the_standby_has_the_historys_key_and_each_promotion_gets_a_new_remote_fo
     // A repetition must not exchange the sites again.
     for _ in 0..2 {
         let steps = deploy(&place, "promoted prod y").succeeded().stdout;
-        assert!(steps.contains("ssh -t 10.0.0.5 sudo sh ringcask-new/install.sh --retire"));
+        let check = "ssh -t z sudo test -e /var/lib/ringcask/main/data/promoted";
+        let retire = "ssh -t 10.0.0.5 sudo sh ringcask-new/install.sh --retire";
+        assert!(steps.contains(&format!("{check} && {retire}")), "{steps}");
         assert!(steps.contains("ssh -t x sudo sh ringcask-new/install.sh\n"), "{steps}");
-        let after = "machines/fd00::7/backup.key --delay '1h HISTORY=history-2 history-3 history-2 history-2 ";
+        let after = "machines/fd00::7/backup.key --delay '1h HISTORY=history-site2 history-site3 history-site2 history-site2 ";
         assert_eq!(roles(), after);
     }
     assert!(deploy(&place, "steps prod fd00::7").succeeded().stdout.contains("ringcask-standby"));
+}
+
+#[test]
+fn a_standby_site_that_grows_keeps_its_follower_which_knows_the_servers_memory_r212() {
+    let place = with_standby();
+    let flags = "--max-memory 2GiB";
+    let edit = format!(r#"sed -i 's/"server": ""/"server": "{flags}"/' deployment.json"#);
+    shell(&place, &edit).succeeded();
+    deploy(&place, "standby prod x y z w").succeeded();
+    let says = |line: &str| shell(&place, line).succeeded().stdout;
+    assert_eq!(says("ls machines/*/promote.sh"), "machines/z/promote.sh\n");
+    assert!(says("cat machines/z/standby.conf").contains(flags));
 }
 
 #[test]
@@ -286,10 +300,12 @@ fn a_remote_or_a_standby_that_would_not_work_is_refused_and_changes_nothing() {
         (false, "", "add prod x", "x cannot be a machine of both sites"),
         (false, "", "standby prod x y", "at least 3 machines"),
         (false, "", "standby prod x y z --delay soon", "the delay: "),
+        (false, "", "standby prod x y z --delay 3600", "the delay: "),
+        (false, "", "standby prod x y w", "z is a machine of the standby site"),
         (false, "", "renew prod --remote s3:bucket", "a folder inside the bucket"),
         (false, "", "promoted prod w", "w is no machine"),
         (false, "", "steps prod w", "w is no machine"),
-        (false, "rm backup.key", "standby prod u v w", "needs the history's key"),
+        (false, "rm backup.key", "standby prod x y z w", "needs the history's key"),
         (false, &other_key, "renew prod", "is not the key of the recipient"),
         (
             false,

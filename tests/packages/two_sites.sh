@@ -128,10 +128,10 @@ lose_the_site() {
     run "until ask ${bank/10.0.1.9/10.0.0.9} set late 1 | grep 'this site is closed'; do sleep 0.2; done"
     mapfile -t copying < <(grep -F 10.0.0.5 steps)
     run "${copying[0]}"
-    run "! ${copying[1]% --retire}" 'is to be a standby, and has data'
+    run "! { ${copying[1]% --retire}; }" 'is to be a standby, and has data'
     run 'cat steps'
     follow_steps
-    same 'the new remote' "$HISTORY" s3:bucket/history-2
+    same 'the new remote' "$HISTORY" s3:bucket/history-site2
     run 'until curl --fail --silent http://10.0.0.7:9154/readyz; do sleep 0.5; done'
     run 'ls /run/machines/5/var/lib/ringcask/main/retired-*/data' MANIFEST
 }
@@ -166,7 +166,7 @@ switch_there_and_back() {
     wait "$transfers"
     check_sum_at "$bank"
     same 'lost transfers' "$(comm -23 <(sort acknowledged) <(ask "$bank" smembers transfers | sort))" ''
-    same 'the third remote' "$HISTORY" s3:bucket/history-3
+    same 'the third remote' "$HISTORY" s3:bucket/history-site3
     run 'until curl --fail --silent http://10.0.1.7:9154/readyz; do sleep 0.5; done'
 }
 

@@ -88,8 +88,8 @@ pub struct Serve {
     #[arg(long, value_name = "DATABASES", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..i64::from(names::DATABASE_COUNT)))]
     pub pin: Vec<u8>,
 
-    /// For a standby site: found the cluster only with the folder that `kvclient restore --finish` has promoted. Empty servers wait for it
-    #[arg(long, conflicts_with = "pin")]
+    /// For a standby site: found the cluster only with the folder that `kvclient restore --finish` has promoted. Empty servers wait for it, and --pin has no effect
+    #[arg(long)]
     pub await_data: bool,
 
     /// Use a node's folder that was moved or copied: it is the newest and only copy

@@ -200,7 +200,12 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
         // Checked with the command line.
         elastic: args.elastic().unwrap_or_default(),
         level_max: args.max_format_level.map(cluster::Level),
-        pinned: args.pin.iter().copied().collect(),
+        // A promoted folder brings its own pinned databases (R210).
+        pinned: if args.await_data {
+            names::Pinned::NONE
+        } else {
+            args.pin.iter().copied().collect()
+        },
         ..Settings::default()
     };
     Ok(consensus::Settings {

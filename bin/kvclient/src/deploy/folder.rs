@@ -237,7 +237,7 @@ impl Folder {
             }
         }
         if let Some(following) = &plan.following {
-            files.push(("standby.conf", settings::standby(following, &plan.recorder)));
+            files.push(("standby.conf", settings::standby(plan, following)));
         }
         if plan.is_follower(&machine.host) {
             files.push(("promote.sh", include_str!("promote.sh").to_owned()));

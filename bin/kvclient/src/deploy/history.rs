@@ -5,6 +5,10 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+/// What stands between the first history's folder and the number of a later one. A bare number
+/// could name another cluster's folder, as `shard-2` beside `shard-1`.
+const SITE_SUFFIX: &str = "-site";
+
 /// A folder in object storage, as rclone names it. It is safe as a word of a shell or of systemd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
@@ -34,10 +38,10 @@ impl RemoteName {
         }
         let numbered = self
             .0
-            .rsplit_once('-')
+            .rsplit_once(SITE_SUFFIX)
             .and_then(|(stem, number)| Some((stem, number.parse::<u64>().ok()?.checked_add(1)?)));
         let (stem, number) = numbered.unwrap_or((&self.0, 2));
-        Ok(Self(format!("{stem}-{number}")))
+        Ok(Self(format!("{stem}{SITE_SUFFIX}{number}")))
     }
 }
 
@@ -80,9 +84,10 @@ mod tests {
     #[test]
     fn each_promotion_gets_the_next_folder_in_the_same_bucket_r216() {
         for (remote, next) in [
-            ("s3:bucket/history/", Some("s3:bucket/history-2")),
-            ("s3:bucket/history-9", Some("s3:bucket/history-10")),
-            ("s3:bucket-1/history", Some("s3:bucket-1/history-2")),
+            ("s3:bucket/history/", Some("s3:bucket/history-site2")),
+            ("s3:bucket/history-site9", Some("s3:bucket/history-site10")),
+            ("s3:bucket/shard-1", Some("s3:bucket/shard-1-site2")),
+            ("s3:bucket-1/history", Some("s3:bucket-1/history-site2")),
             ("s3:bucket", None),
         ] {
             let found = remote.parse::<RemoteName>().unwrap().successor();

@@ -23,6 +23,7 @@ if [ -e standby.conf ] && ! grep -qsxF "$(grep ^HISTORY= standby.conf)" /etc/rin
     if [ "${1-}" != --retire ]; then
         echo "Nothing was installed: this machine is to be a standby, and has data. If the other site serves," >&2
         echo "run this again with --retire. That stops the services here, and sets the data aside." >&2
+        echo "Then start them by the steps that \`kvclient deploy steps\` prints for this machine." >&2
         exit 1
     fi
     systemctl disable --now ringcask-recorder ringcask-standby ringcask-server@main ringcask-ecs

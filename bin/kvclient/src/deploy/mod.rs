@@ -179,8 +179,7 @@ fn with_remote(folder: &Folder, plan: Plan, args: &RemoteArgs) -> Result<Plan, S
 
 fn set_standby(path: &Path, site: Plan, delay: Option<String>) -> Result<String, String> {
     let folder = Folder::open(path)?;
-    let standby = Some(site.into_standby(delay));
-    let plan = Plan { standby, ..folder.read_plan()? }.checked()?;
+    let plan = folder.read_plan()?.with_standby(site, delay)?;
     write_machines(&folder, &plan, |host| !plan.has(host), Folder::provide_key)?;
     folder.write_plan(&plan, &full_path(path)?)?;
     Ok(plan.standby_site()?.map(|site| steps::for_standby(path, &site)).unwrap_or_default())

@@ -10,9 +10,9 @@ use cluster::lines::NODE_COUNT_MAX;
 use cluster::{Endpoint, Zone};
 use serde::{Deserialize, Serialize};
 use terminal::server_address::join;
-use units::{Bare, parse_duration};
 
 use super::history::{History, RemoteName};
+use crate::standby::parse_delay;
 
 /// The nodes of the ECS: the fewest that outlive the loss of one. So many machines are needed too.
 const NODE_COUNT: usize = 3;
@@ -190,9 +190,26 @@ impl Plan {
     }
 
     /// Returns this plan's site as the standby of another.
-    pub(super) fn into_standby(self, delay: Option<String>) -> Standby {
+    fn into_standby(self, delay: Option<String>) -> Standby {
         let Self { machines, nodes, recorder, one_address, .. } = self;
         Standby { machines, nodes, recorder, one_address, delay }
+    }
+
+    /// Returns the plan with `site` as its standby. A standby site that exists keeps its nodes and
+    /// its follower, because these machines have data and the history's secret key.
+    pub(super) fn with_standby(self, site: Self, delay: Option<String>) -> Result<Self, String> {
+        let mut standby = site.into_standby(delay);
+        if let Some(old) = &self.standby {
+            let is_gone = |host: &&Host| standby.machines.iter().all(|it| it.host != **host);
+            if let Some(host) = old.machines.iter().map(|it| &it.host).find(is_gone) {
+                return Err(format!(
+                    "{host} is a machine of the standby site. To replace that site, stop its services, delete /etc/ringcask on its machines, and take \"standby\" out of deployment.json"
+                ));
+            }
+            standby.nodes.clone_from(&old.nodes);
+            standby.recorder = old.recorder.clone();
+        }
+        Self { standby: Some(standby), ..self }.checked()
     }
 
     /// Returns the plan by which the standby site's files are written. These files also hold after
@@ -253,7 +270,7 @@ impl Plan {
             return Err(format!("{host} cannot be a machine of both sites"));
         }
         if let Some(delay) = standby.following.as_ref().and_then(|it| it.delay.as_ref()) {
-            parse_duration(delay, Bare::Seconds).map_err(|why| format!("the delay: {why}"))?;
+            parse_delay(delay).map_err(|why| format!("the delay: {why}"))?;
         }
         plan.certified_hosts = standby.checked_site()?.certified_hosts;
         Ok(plan)

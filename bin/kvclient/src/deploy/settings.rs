@@ -77,13 +77,18 @@ pub(super) fn recorder_flags(plan: &Plan) -> String {
 }
 
 /// Returns `standby.conf`. Every machine of a standby site has it, because `install.sh` goes by it.
-pub(super) fn standby(following: &Following, follower: &Host) -> String {
+pub(super) fn standby(plan: &Plan, following: &Following) -> String {
     let Following { remote, delay } = following;
+    let follower = &plan.recorder;
+    // The follower refuses data that would not fit into the server's memory (R212).
+    let words = plan.flags.server.split([' ', '=', '\'']).filter(|word| !word.is_empty());
+    let memory = words.skip_while(|word| *word != "--max-memory").nth(1);
+    let memory = memory.map(|len| format!(" --max-memory {len}")).unwrap_or_default();
     let delay = delay.as_ref().map(|delay| format!(" --delay '{delay}'")).unwrap_or_default();
     format!(
         "{GENERATED}\n\
          HISTORY={remote}\n\
-         FLAGS=\"--metrics-address {follower} --metrics-port {STANDBY_METRICS_PORT}{delay}\"\n\
+         FLAGS=\"--metrics-address {follower} --metrics-port {STANDBY_METRICS_PORT}{delay}{memory}\"\n\
          RCLONE_CONFIG=/etc/ringcask/rclone.conf\n"
     )
 }

@@ -7,6 +7,9 @@ use super::plan::{Host, Machine, Plan};
 use super::settings::LOCAL_PROXY;
 use crate::local::caller;
 
+/// The file that a promotion leaves on the follower's machine.
+const PROMOTED_FILE: &str = "/var/lib/ringcask/main/data/promoted";
+
 /// Returns the steps that set up all machines.
 pub(super) fn for_all(folder: &Path, plan: &Plan) -> String {
     let rclone = plan.history.as_ref().map(|_| format!(" and rclone on {},", plan.recorder));
@@ -66,19 +69,31 @@ pub(super) fn for_standby(folder: &Path, site: &Plan) -> String {
 
 /// Returns the steps that make the `old` site the standby of the promoted one.
 pub(super) fn after_promotion(folder: &Path, promoted: &Plan, old: &Plan) -> String {
+    // The old site may serve too, so only the promoted folder proves which site is the new one.
+    let if_promoted = |install: String| {
+        let check = format!("ssh -t {} sudo test -e {PROMOTED_FILE}", promoted.recorder);
+        format!("    {check} && {}", install.trim_start())
+    };
     let mut lines =
         vec!["1. Check that the promoted site serves. Go on only if it does:".to_owned()];
     lines.extend(await_health(folder));
-    lines.push("2. Copy its machines' folders, which takes the history's secret key from them. Nothing needs a restart:".to_owned());
-    lines.extend(promoted.hosts().flat_map(|host| copy(folder, host)));
+    lines.push("2. Copy its machines' folders, which takes the history's secret key from them. Restart the nodes that install.sh names, one at a time:".to_owned());
+    for host in promoted.hosts() {
+        let [send, install] = copy(folder, host);
+        lines.extend([send, if_promoted(install)]);
+    }
     lines.push("3. When the old site's machines run, make them the standby. This stops their services, and sets their data aside:".to_owned());
     for host in old.hosts() {
         let [send, install] = copy(folder, host);
-        lines.extend([send, install + " --retire"]);
+        lines.extend([send, if_promoted(install + " --retire")]);
     }
     lines.push("4. Start their services, when all of them have taken step 3:".to_owned());
     lines.extend(old.hosts().map(|host| start_services(old, host)));
     lines.push(format!("5. {}", copy_alerts(folder)));
+    lines.push(format!(
+        "6. Save {} again. An older copy names a folder at the remote that gets no more writes.",
+        quoted(folder)
+    ));
     lines.push(how_to_promote(old));
     lines.join("\n")
 }
