@@ -160,6 +160,7 @@ fn a_delayed_folder_is_promoted_before_a_mistake_without_its_history_r208() {
     assert!(!refused.ended().success() && refused.log().contains("is not promoted"));
     site.fails(server, STANDBY, 1, &["another restore is writing to it"]);
     site.fails(server, "restore past next --finish", 1, &["--at must name a time"]);
+    site.fails(server, "restore past next --finish --at 2099-01-01T00:00Z", 1, &["in the future"]);
     assert!(follower.ended().is_none());
 
     let moment = site.promote(server, &format!(" --at {before}"));

@@ -55,6 +55,11 @@ pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<
 fn check_time(request: &Request<'_>, at_ms: Option<u64>) -> io::Result<()> {
     let dir = request.dir;
     let refuse = |why: &str| Err(io::Error::other(why));
+    // With a wrong time zone, this would apply the mistake that a delay has kept out.
+    if let Some(at_ms) = at_ms.filter(|at_ms| *at_ms > Now::local().ms()) {
+        let time = Now::local().show(at_ms);
+        return refuse(&format!("{time} is in the future; `--at now` takes the newest moment"));
+    }
     let state = State::read(dir)?;
     let promotion = Promotion::read(dir)?;
     if promotion.is_none() && dir.join(MANIFEST_NAME).exists() {
