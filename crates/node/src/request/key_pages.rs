@@ -5,8 +5,8 @@
 //! come from its primary, which knows every acknowledged write.
 //!
 //! A slot of over 1,000 keys is returned in pages of about `COUNT` keys, because Lua's `unpack`
-//! refuses a whole pinned database. A page has 250 keys at least, since the first in each part
-//! of the table sorts that part. It looks at 16 parts at most (R108).
+//! cannot take a whole pinned database. A page holds at least 250 keys, since the first page in
+//! each part of the table sorts that part. A page scans at most 16 parts (R108).
 
 use std::ops::Range;
 
