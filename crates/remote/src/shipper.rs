@@ -12,7 +12,8 @@
 //!
 //! Increments go one by one, and never before their chain's first base if that is complete.
 //! Otherwise a site that is lost during an upload leaves a gap, which a restore refuses (R135).
-//! Only while over 16 wait do 32 go at a time.
+//! Only while over 16 wait do 32 go at a time. Either way one job takes all that wait, because on a
+//! busy machine the start of `rclone` can take longer than the time between two moments.
 //!
 //! A moment counts only if a restore from the remote would take it. If a chain there sorts later,
 //! or has gone on where the folder has not, the recorder begins one above it, and the files of its
@@ -30,7 +31,7 @@ use history::{Catalog, FileName, News};
 
 use crate::markers::{Marker, Markers};
 use crate::remote_folder::{file_of, remote_name};
-use crate::transport::Listed;
+use crate::transport::{Listed, Order};
 
 /// How often the remote is listed, which finds the files that it has lost. A long listing costs money.
 const LIST_EVERY: Duration = Duration::from_secs(60 * 60);
@@ -42,7 +43,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Up to so many waiting increments go one by one, so that the remote has no gap at any instant.
 const ORDERED_COUNT_MAX: usize = 16;
 
-/// The most increments in one job, when the remote is further behind.
+/// The most increments in one job.
 const BATCH_COUNT_MAX: usize = 512;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +60,11 @@ pub(crate) enum Job {
     Mark(Marker),
     Send(Vec<FileName>),
     Delete(Vec<String>),
+}
+
+/// Returns how the files of one job are sent.
+pub(crate) fn order_of(files: &[FileName]) -> Order {
+    if files.len() <= ORDERED_COUNT_MAX { Order::ByName } else { Order::Any }
 }
 
 impl Job {
@@ -396,10 +402,7 @@ impl Shipper {
         let bases = self.waiting.iter().filter(|it| it.is_base());
         let chains: BTreeSet<u64> = bases.map(|it| it.chain).filter(|it| !has_base(*it)).collect();
         let ready = self.waiting.iter().filter(|it| !it.is_base() && !chains.contains(&it.chain));
-        let mut files: Vec<_> = ready.copied().take(BATCH_COUNT_MAX).collect();
-        if files.len() <= ORDERED_COUNT_MAX {
-            files.truncate(1);
-        }
+        let files: Vec<_> = ready.copied().take(BATCH_COUNT_MAX).collect();
         if files.is_empty() { None } else { Some(Job::Send(files)) }
     }
 
@@ -537,16 +540,15 @@ mod tests {
         let mut step = |seconds, event| shipper.step(Duration::from_secs(seconds), event);
         let restorable = |word| Action::Tell(Report::Restorable(names(word)[0]));
         assert_eq!(step(0, listing("", Some(STORE))), [Action::Start(send("1-0-b0"))]);
-        assert_eq!(step(0, Event::Done(send("1-0-b0"))), [Action::Start(send("1-0-m"))]);
-        let failed = step(0, Event::Failed(send("1-0-m"), "no".into()));
+        let both = || send("1-0-m 1-1-m");
+        assert_eq!(step(0, Event::Done(send("1-0-b0"))), [Action::Start(both())]);
+        let failed = step(0, Event::Failed(both(), "no".into()));
         assert_eq!(failed, [Action::Tell(Report::NotSent("no".into()))]);
-        assert_eq!(step(1, Event::Tick), [Action::Start(send("1-0-m"))]);
-        let done = step(1, Event::Done(send("1-0-m")));
-        assert_eq!(done, [restorable("1-0-m"), Action::Start(send("1-1-m"))]);
+        assert_eq!(step(1, Event::Tick), [Action::Start(both())]);
 
         // A later base holds up no increment, and an idle shipper only lists.
         assert_eq!(step(1, Event::Written(names("1-2-b2")[0])), [Action::Start(send("1-2-b2"))]);
-        assert_eq!(step(1, Event::Done(send("1-1-m"))), [restorable("1-1-m")]);
+        assert_eq!(step(1, Event::Done(both())), [restorable("1-1-m")]);
         assert_eq!(step(1, Event::Written(names("1-2-m")[0])), [Action::Start(send("1-2-m"))]);
         assert_eq!(step(1, Event::Done(send("1-2-m"))), [restorable("1-2-m")]);
         assert_eq!(step(3599, Event::Tick), []);
@@ -558,11 +560,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_long_backlog_goes_in_batches() {
-        for (count, first_count) in [(16, 1), (17, 17), (512, 512), (513, 512)] {
+    fn one_job_takes_a_backlog_and_only_a_long_one_goes_out_of_order() {
+        for (count, first_count, order) in [
+            (16, 16, Order::ByName),
+            (17, 17, Order::Any),
+            (512, 512, Order::Any),
+            (513, 512, Order::Any),
+        ] {
             let local: String = (0..count).map(|number| format!("1-{number}-m ")).collect();
             let jobs = run(&mut shipper(&local, None), listing("", Some(STORE)));
-            assert!(matches!(&jobs[0], Job::Send(files) if files.len() == first_count), "{count}");
+            let Job::Send(files) = &jobs[0] else { panic!("{jobs:?}") };
+            assert_eq!((files.len(), order_of(files)), (first_count, order));
         }
     }
 

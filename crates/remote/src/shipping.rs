@@ -16,8 +16,8 @@ use history::{FileName, Folder, News, Notice};
 use crate::encryption::Recipient;
 use crate::markers::Marker;
 use crate::remote_folder::remote_name;
-use crate::shipper::{Action, Event, Job, Report, Shipper};
-use crate::transport::Remote;
+use crate::shipper::{Action, Event, Job, Report, Shipper, order_of};
+use crate::transport::{Order, Remote};
 
 /// How often the shipper's pauses are looked at.
 const TICK_EVERY: Duration = Duration::from_millis(250);
@@ -275,17 +275,18 @@ impl Worker {
         let text =
             format!("This folder has the history of the Ringcask store {:032x}.\n", marker.store);
         fs::write(spool.add(marker.name()), text)?;
-        spool.store_at(&self.remote)
+        spool.store_at(&self.remote, Order::Any)
     }
 
     fn send(&self, files: &[FileName]) -> io::Result<()> {
+        let order = order_of(files);
         let mut spool = Spool::new()?;
         for &name in files {
             let named = |error: io::Error| io::Error::other(format!("{name}: {error}"));
             let mut file = File::open(self.folder.join(name.to_string())).map_err(named)?;
             let len = file.metadata()?.len();
             if spool.len + len > SPOOL_LEN_MAX {
-                std::mem::replace(&mut spool, Spool::new()?).store_at(&self.remote)?;
+                std::mem::replace(&mut spool, Spool::new()?).store_at(&self.remote, order)?;
             }
             let copy = |out: &mut dyn io::Write| io::copy(&mut file, out);
             if len > SPOOL_LEN_MAX {
@@ -298,7 +299,7 @@ impl Worker {
                 spool.len += self.recipient.encrypt(&mut out, copy).map_err(named)?;
             }
         }
-        spool.store_at(&self.remote)
+        spool.store_at(&self.remote, order)
     }
 }
 
@@ -327,10 +328,10 @@ impl Spool {
         path
     }
 
-    fn store_at(self, remote: &Remote) -> io::Result<()> {
+    fn store_at(self, remote: &Remote, order: Order) -> io::Result<()> {
         if self.names.is_empty() {
             return Ok(());
         }
-        remote.store_all(self.folder.path(), &self.names)
+        remote.store_all(self.folder.path(), &self.names, order)
     }
 }

@@ -24,6 +24,9 @@ use crate::call::Call;
 /// How many files one call transfers at a time. Most are small, so they wait for round trips.
 const PARALLEL: [&str; 2] = ["--transfers=32", "--checkers=32"];
 
+/// The options with which one call transfers its files one by one, in the order of their names.
+const ORDERED: [&str; 3] = ["--transfers=1", "--check-first", "--order-by=name"];
+
 /// How many calls rename files at a time. Each is a process and a login, and OpenSSH refuses some
 /// from ten unfinished logins on.
 const MOVER_COUNT: usize = 4;
@@ -52,6 +55,15 @@ const DEFAULTS: [(&str, &str); 4] = [
     ("RCLONE_RETRIES", "1"),
     ("RCLONE_LOW_LEVEL_RETRIES", "3"),
 ];
+
+/// The order in which files get their names at a remote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order {
+    /// One by one, in the order of their names.
+    ByName,
+    /// Many at a time.
+    Any,
+}
 
 /// A folder as `rclone` names it.
 #[derive(Clone, Debug)]
@@ -183,10 +195,14 @@ impl Remote {
         }
     }
 
-    /// Stores all files of a local folder, several at a time. After an error, some may be there.
-    pub(crate) fn store_all(&self, local: &Path, names: &[String]) -> io::Result<()> {
+    /// Stores all files of a local folder, whose `names` are sorted. After an error, any may be there.
+    pub(crate) fn store_all(&self, local: &Path, names: &[String], order: Order) -> io::Result<()> {
+        let (transfers, mover_count) = match order {
+            Order::ByName => (&ORDERED[..], 1),
+            Order::Any => (&PARALLEL[..], MOVER_COUNT),
+        };
         let copy_to = |folder: &String| {
-            let words = [&["copy", "--no-check-dest", "--no-traverse"][..], &PARALLEL].concat();
+            let words = [&["copy", "--no-check-dest", "--no-traverse"][..], transfers].concat();
             self.call(&words, &[&local, folder]).map(drop)
         };
         if !self.can_rename()? {
@@ -198,7 +214,7 @@ impl Remote {
             return self.call(&["moveto"], &[&part, &self.path_of(name)]).map(drop);
         }
         let parts = self.path_of(&format!("{}{:x}/", self.own_parts_prefix(), fastrand::u32(..)));
-        let stored = copy_to(&parts).and_then(|()| self.move_all(&parts, names));
+        let stored = copy_to(&parts).and_then(|()| self.move_all(&parts, names, mover_count));
         // What stays is deleted with the parts of runs that were killed.
         drop(self.call(&["purge"], &[&parts]));
         stored
@@ -206,11 +222,11 @@ impl Remote {
 
     /// Moves files out of a folder of parts. Each takes a call of its own, because `rclone move`
     /// refuses a source that lies inside its target.
-    fn move_all(&self, parts: &str, names: &[String]) -> io::Result<()> {
+    fn move_all(&self, parts: &str, names: &[String], mover_count: usize) -> io::Result<()> {
         let move_one = |name: &String| {
             self.call(&["moveto"], &[&format!("{parts}{name}"), &self.path_of(name)]).map(drop)
         };
-        let share_len = names.len().div_ceil(MOVER_COUNT).max(1);
+        let share_len = names.len().div_ceil(mover_count).max(1);
         thread::scope(|scope| {
             let movers: Vec<_> = names
                 .chunks(share_len)
@@ -276,7 +292,8 @@ impl Remote {
 
     /// Begins to read a file.
     pub fn download(&self, name: &str) -> io::Result<Download> {
-        let mut command = Self::command(&["cat"], &[&self.path_of(name)]);
+        // Without the flag, `rclone` lists the whole folder for each file.
+        let mut command = Self::command(&["cat", "--no-traverse"], &[&self.path_of(name)]);
         Call::start(&mut command, &self.interrupt).map(Download)
     }
 

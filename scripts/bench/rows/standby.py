@@ -1,18 +1,18 @@
 """How fresh is a standby site, and how soon does it serve?
 
-The rows share one cluster of three servers, which has a queue and a million values of 1,000 bytes.
-Its history is recorded once.
+Each row has a cluster of three servers, which is loaded once.
 
-* `standby-build`: the time of `restore HISTORY FOLDER`, divided by that of `restore --cluster` into
-  three new servers. That takes minutes for all data, so the row has a cluster of its own with a tenth of it. The goal
-  is a fifth.
-* `standby-promotion`: a follower is at the newest moment, and the second site's ECS and two empty
-  servers run. The time is from the start of `restore --finish` to the first job that a worker pops.
-  `all_writes_seconds` is the time until no slot refuses writes. The goals are 5 s and 40 s.
-* `standby-age`: the greatest age of the follower's moment for 15 s, with `--every 1s`, while 50
-  connections overwrite values of 100 bytes as fast as they can. The remote is `rclone serve s3`
-  behind a relay that adds 100 ms to each request. Empty files of an older chain fill it up to a
-  week's 60,480. The goal is 5 s.
+* `standby-build`: the time of `restore HISTORY FOLDER` for 100,000 values of 1,000 bytes, divided by
+  that of `restore --cluster` into three new servers. The goal is a fifth.
+* `standby-promotion`: the data is a queue and a million values of 1,000 bytes. A follower is at the
+  newest moment, and the second site's ECS and two empty servers run. The time is from the start of
+  `restore --finish` to the first job that a worker pops. `all_writes_seconds` is the time until no
+  slot refuses writes. The goals are 5 s and 40 s.
+* `standby-age`: the greatest age of the follower's moment for 15 s, with `--every 1s`, while clients
+  overwrite 10,000 of a million values of 100 bytes a second. Their rate is fixed, because both sites
+  and the bucket share this machine. The remote is `rclone serve s3` behind a relay that adds 100 ms
+  to each request. Empty files of an older chain fill it up to a week's 60,480 at the default
+  interval. The goal is 5 s.
 """
 
 import json
@@ -43,6 +43,7 @@ BUSY = replace(CLUSTER, purpose="standby age")
 VALUE_LEN = 1000
 SMALL_PART = 10
 WATCH_SECONDS = 15
+WRITE_RATE = 10_000
 
 
 def record_values(turn: Turn, count: int) -> None:
@@ -159,7 +160,7 @@ def greatest_age(turn: Turn) -> Figures:
             (files / f"{1:013}-{number:013}-{number * EVERY_SECONDS * 1000:013}.moment.zst.age").touch()
 
     store.once("load", prepare)
-    load = [turn.programs / "kvbench", "-s", addresses(store.ports), *sets(turn), "--duration", RUN_SECONDS_MAX]
+    load = [turn.programs / "kvbench", "-s", addresses(store.ports), *sets(turn), "--rate", turn.settings.scaled(WRITE_RATE), "--duration", RUN_SECONDS_MAX]
     with bucket(store.folder / "s3", REQUEST_SECONDS) as remote:
         sending = ("--every", "1s", "--remote", f"{remote}/history", "--recipient", recipient(store))
         source = (f"{remote}/history", "--identity", store.folder / "key")

@@ -171,6 +171,31 @@ fn a_delayed_folder_is_promoted_before_a_mistake_without_its_history_r208() {
 }
 
 #[test]
+fn a_standby_folder_merges_away_what_the_source_has_replaced_r205() {
+    const VALUE_LEN: usize = 15 << 20;
+    let server = &Server::start(&FLAGS);
+    let site = Site::new();
+    let recorder = site.record(server, FOLLOW);
+    let _follower = site.follow(server, "");
+    site.wait_for_standby(server, "moment_age_seconds");
+    for letter in ["a", "b", "c", "d", "e", "f"] {
+        execute(server, &format!("SET large {}", letter.repeat(VALUE_LEN)));
+        site.moment(server);
+    }
+    site.wait_for_standby(server, "moment_age_seconds");
+    eventually("the old values are merged away", || {
+        execute(server, "SET tick 1");
+        site.standby_metric("data_bytes") < (5 * VALUE_LEN) as f64
+    });
+    stop(recorder);
+    eventually("only the moment's own increment is kept", || {
+        fs::read_dir(site.path("next/standby/files")).unwrap().count() == 1
+    });
+    site.promote(server, "");
+    assert_eq!(text(&site.serve("next"), "GETRANGE large -2 -1").as_deref(), Some("ff"));
+}
+
+#[test]
 fn a_damaged_standby_store_is_built_anew_r205() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();

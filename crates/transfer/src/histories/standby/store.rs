@@ -113,7 +113,7 @@ impl StandbyStore {
         )))
     }
 
-    /// Seals the Bitcask, so that its next opening reads only hint files.
+    /// Seals the Bitcask, so that its next opening need not recover it.
     pub(super) fn close(&mut self) -> io::Result<()> {
         self.open.take().map_or(Ok(()), |store| store.close().map_err(io::Error::other))
     }
