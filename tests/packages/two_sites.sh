@@ -1,5 +1,7 @@
 # shellcheck shell=bash
 # Deploys by docs/guide/deploy.md, and has a function for each test of tests/operations/two_sites.rs, which follows docs/guide/restore.md.
+# Only a folder with all 4,096 slots founds a cluster.
+unset RINGCASK_ECS_SLOTS
 first_site=(5 6 7)
 until_it_works='s/.*/until &; do sleep 0.5; done/'
 
