@@ -27,8 +27,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long a server may take to answer. One that is down must not prolong the outage.
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(2);
 
-const NO_HISTORY: &str = "nothing was closed: no recorder keeps a history, so no standby site has \
-    this site's data. Start the recorder, or add --no-wait to close the site anyway";
+const NO_HISTORY: &str = "no recorder keeps a history, so no standby site has this site's data. \
+    Start the recorder, or add --no-wait to close a site without one";
 const CHECK_RECORDER: &str = "read the recorder's log";
 const REOPEN: &str = "`kvclient cluster open` lets the clients in again";
 
@@ -109,7 +109,8 @@ pub(super) fn close(
     let mut watch = Watch::new(&servers(args, session)?, session.config());
     let before = watch.look();
     if !before.has_history {
-        return Err(Answer::failed(Status::Refused, NO_HISTORY));
+        let state = if before.is_closed() { "the site is closed" } else { "nothing was closed" };
+        return Err(Answer::failed(Status::Refused, format!("{state}: {NO_HISTORY}")));
     }
     let is_newer = |progress: &Progress| progress.restorable_at_ms > before.restorable_at_ms;
     if !before.is_closed() && !watch.awaits("checking the history", limit, is_newer) {
@@ -125,7 +126,7 @@ pub(super) fn close(
         return Err(Answer::failed(Status::Refused, why));
     }
     Ok(Answer::done(format!(
-        "the site is closed, and its history has the last write. Promote the standby site now; or else {REOPEN}"
+        "the site is closed, and its history has the last write, apart from caches that it leaves out. Promote the standby site now; or else {REOPEN}"
     )))
 }
 
