@@ -1,5 +1,5 @@
 //! Two sites in network namespaces, from the folders of `kvclient deploy` alone, by the commands of
-//! docs/guide/deploy.md and restore.md.
+//! docs/guide/deploy.md and docs/guide/restore.md.
 
 use harness::{has_command, skip};
 

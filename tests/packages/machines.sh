@@ -66,7 +66,7 @@ await_restore_point() {
 
 # open_guide PAGE HEADING: reads the commands of a section of the installed guide.
 open_guide() {
-    mapfile -t untyped < <(sed -n "/^#* $2\$/,/^#/s/^ *\\$ //p" "/usr/share/doc/ringcask/docs/guide/$1.md")
+    mapfile -t untyped < <(sed -n "/^#* $2\$/,/^#/s/^ *\\$ //p" "/usr/share/doc/ringcask/docs/guide/$1".md)
 }
 
 # type_next WORDS [EDIT [OUTPUT]]: runs the section's next command, which must have WORDS, after an EDIT by sed.

@@ -1,5 +1,5 @@
-//! docs/guide/back-up.md and restore.md: a history takes back the flush of Sidekiq's busy queue, and brings a lost
-//! site back from object storage.
+//! docs/guide/back-up.md and docs/guide/restore.md: a history takes back the flush of Sidekiq's
+//! busy queue, and brings a lost site back from object storage.
 
 use std::collections::BTreeSet;
 use std::fs;

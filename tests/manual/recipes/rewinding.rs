@@ -1,4 +1,4 @@
-//! docs/guide/restore.md and rewind.md: an application is rewound, reshaped and swapped.
+//! docs/guide/restore.md and docs/guide/rewind.md: an application is rewound, reshaped and swapped.
 
 use harness::addresses::Address;
 

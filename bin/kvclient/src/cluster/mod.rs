@@ -5,7 +5,8 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** the ECS and the servers, through the crate `client`, and the crate `transfer` for Redis's protocol.
+//! **May call** the ECS and the servers, through the crate `client`; the crate `transfer`
+//! for Redis's protocol; and `app/` to change the settings.
 
 mod activity;
 pub(crate) mod cache;

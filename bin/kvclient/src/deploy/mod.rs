@@ -17,7 +17,8 @@
 //!
 //! **Owns** the flags of these commands, and the folder.
 //!
-//! **May call** `local/` to quote a word for a shell, and to find the programs that check flags.
+//! **May call** `local/` to quote a word for a shell, and to find the programs that check flags;
+//! `standby/` to check a delay.
 
 mod flags;
 mod folder;

@@ -16,11 +16,11 @@ const FILE_NAME: &str = "CLOSED";
 #[derive(Debug)]
 pub struct SiteMark {
     dir: PathBuf,
-    state: Mutex<State>,
+    state: Mutex<MarkState>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct State {
+struct MarkState {
     /// Whether the server keeps clients out.
     is_closed: bool,
     has_file: bool,
@@ -36,11 +36,11 @@ impl SiteMark {
         if has_file {
             redis.applications.assume_closed_site();
         }
-        let state = State { is_closed: has_file, has_file, closed_at_ms: None };
+        let state = MarkState { is_closed: has_file, has_file, closed_at_ms: None };
         Self { dir: dir.to_owned(), state: Mutex::new(state) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, MarkState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -60,7 +60,7 @@ impl SiteMark {
             }
         }
         let closed_at_ms = (site == Site::Closed).then(|| old.closed_at_ms.unwrap_or(now_ms));
-        *self.lock() = State { is_closed, has_file, closed_at_ms };
+        *self.lock() = MarkState { is_closed, has_file, closed_at_ms };
     }
 
     fn store(&self, site: Site) -> io::Result<()> {

@@ -94,12 +94,12 @@ const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for 
 type Reads<'a> = Vec<(Kind, Token, Cow<'a, [u8]>)>;
 
 /// Writes a report of a cluster's server.
-type Report = fn(&ServerContext, &Node, &mut Vec<u8>);
+type WriteReport = fn(&ServerContext, &Node, &mut Vec<u8>);
 
 /// Returns the report that a line requests, if any.
 #[inline]
-fn report_for(line: &[u8]) -> Option<Report> {
-    let reports: [(&[u8], Report); 6] = [
+fn report_for(line: &[u8]) -> Option<WriteReport> {
+    let reports: [(&[u8], WriteReport); 6] = [
         (DATABASES_REQUEST, write_databases),
         (APPLICATIONS_REQUEST, write_applications),
         (MAP_REQUEST, |_, node, out| node.write_map(out)),
@@ -372,11 +372,15 @@ impl LineSession {
         {
             return next;
         }
+
+        // Parse the line as a multi-key request. A line that is neither may come from a browser.
         let multi_key = multi_key::accept(line, context.dialect, &self.limits(), &self.login);
         let is_invalid = other.is_err() && !matches!(multi_key, Some(Ok(_)));
         if is_invalid && refuse_http(line, NOT_HTTP, replies.buffer()) {
             return Next::Close;
         }
+
+        // Execute the request, unless it uses keys at a closed site (R213).
         context.counts.add(self.number, request_counts::Kind::Other);
         match multi_key {
             Some(Ok(request)) if !self.may_visit(replies) => {
