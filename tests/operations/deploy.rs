@@ -296,7 +296,7 @@ fn a_remote_or_a_standby_that_would_not_work_is_refused_and_changes_nothing() {
         (true, "", "promoted prod 10.0.0.5", "has no standby site"),
         (true, "", "renew prod --remote s3:bucket/h", "--rclone-config names the file"),
         (true, "echo '[b2]' >rclone.conf", "renew prod --remote s3:b/h", "has no section [s3]"),
-        (false, "", "standby prod x y 10.0.0.5", "10.0.0.5 cannot be a machine of both sites"),
+        (false, "", "standby prod x y z 10.0.0.5", "10.0.0.5 cannot be a machine of both sites"),
         (false, "", "add prod x", "x cannot be a machine of both sites"),
         (false, "", "standby prod x y", "at least 3 machines"),
         (false, "", "standby prod x y z --delay soon", "the delay: "),

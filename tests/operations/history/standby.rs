@@ -196,6 +196,38 @@ fn a_standby_folder_merges_away_what_the_source_has_replaced_r205() {
 }
 
 #[test]
+fn a_promotion_is_refused_if_the_history_is_a_wrong_one_or_lacks_a_file_r209() {
+    let server = &Server::start(&FLAGS);
+    let site = Site::new();
+    // The increments never outweigh this value, so no later base stands in for a missing one.
+    execute(server, &format!("SET large {}", "x".repeat(1 << 20)));
+    let recorder = site.record(server, FOLLOW);
+    let follower = site.follow(server, "");
+    site.wait_for_standby(server, "moment_age_seconds");
+    stop(follower);
+    for word in ["first", "second", "last"] {
+        execute(server, &format!("SET word {word}"));
+        site.moment(server);
+    }
+    stop(recorder);
+    let other = &Server::start(&FLAGS);
+    let recorder = site.record(other, &FOLLOW.replace("past", "foreign"));
+    eventually("the other store has a history", || site.path("foreign/.newest").exists());
+    stop(recorder);
+    fs::create_dir(site.path("empty")).unwrap();
+    for history in ["mistyped", "empty", "foreign"] {
+        site.fails(server, &format!("restore {history} next --finish"), 1, &["--accept-loss"]);
+    }
+
+    let hidden = site.path(&format!("past/{}", site.files(".moment").iter().nth_back(1).unwrap()));
+    fs::rename(&hidden, site.path("hidden")).unwrap();
+    site.fails(server, "restore past next --finish", 1, &["--accept-loss"]);
+    fs::rename(site.path("hidden"), &hidden).unwrap();
+    site.promote(server, "");
+    assert_eq!(text(&site.serve("next"), "GET word").as_deref(), Some("last"));
+}
+
+#[test]
 fn a_damaged_standby_store_is_built_anew_r205() {
     let server = &Server::start(&FLAGS);
     let site = Site::new();

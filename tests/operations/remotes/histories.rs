@@ -293,7 +293,7 @@ fn a_follower_lists_a_bucket_only_at_its_start_or_if_that_refuses_the_news_r206(
             names.iter().filter(is_new).any(|name| state.contains(&format!(r#""last":"{name}""#)))
         });
     };
-    let listing_count = || machine.requests("GET /bucket?").len();
+    let listing_count = || machine.requests("GET").iter().filter(|it| *it == "GET /bucket").count();
     let recorder = machine.record(&server, RECORD);
     wait_for_report(&server);
     let mut follower = Group::spawn(&mut machine.command(&server, &format!("{standby} --follow")));

@@ -118,7 +118,7 @@ pub(super) fn close(
         return Err(Answer::failed(Status::Refused, format!("nothing was closed: {why}")));
     }
 
-    send("CLOSE", session)?;
+    close_to_clients(limit, session)?;
     if !watch.awaits("waiting for the last restore point", limit, Progress::has_last_write) {
         let why = format!(
             "the site is closed, but the history may lack its last writes; {CHECK_RECORDER}, and repeat this command. {REOPEN}"
@@ -132,19 +132,33 @@ pub(super) fn close(
 
 /// Runs `cluster close --no-wait`.
 pub(super) fn close_at_once(session: &mut Session) -> Result<Answer, Answer> {
-    send("CLOSE", session)?;
+    close_to_clients(Duration::ZERO, session)?;
     Ok(Answer::done(format!("the site is closed; {REOPEN}")))
 }
 
 /// Runs `cluster open`.
 pub(super) fn open(session: &mut Session) -> Result<Answer, Answer> {
-    send("OPEN", session)?;
-    Ok(Answer::done("the site is open"))
+    let unconfirmed = Admin::new(session.client()?).change(&["SITE", "OPEN"])?;
+    unconfirmed.map_or_else(|| Ok(Answer::done("the site is open")), Err)
 }
 
-fn send(verb: &str, session: &mut Session) -> Result<(), Answer> {
-    let unconfirmed = Admin::new(session.client()?).change(&["SITE", verb])?;
-    unconfirmed.map_or(Ok(()), Err)
+/// Closes the site. A server confirms that only when its scripts have ended, so the request is
+/// repeated for up to `limit`.
+fn close_to_clients(limit: Duration, session: &mut Session) -> Result<(), Answer> {
+    let begun_at = Instant::now();
+    while let Some(mut unconfirmed) = Admin::new(session.client()?).change(&["SITE", "CLOSE"])? {
+        if unconfirmed.status == Status::Unknown {
+            unconfirmed.lines.push("the site may be closed; repeat this command".to_owned());
+            return Err(unconfirmed);
+        }
+        if begun_at.elapsed() >= limit {
+            unconfirmed.lines.push(format!(
+                "the site admits no new clients, but a server that runs may still be executing a long script. Repeat this command, or else {REOPEN}"
+            ));
+            return Err(unconfirmed);
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

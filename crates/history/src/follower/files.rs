@@ -32,6 +32,8 @@ pub(super) struct Files {
     store: Option<u128>,
     /// The chains of other stores.
     foreign_chains: BTreeSet<u64>,
+    /// The chains of which the history has named a file.
+    named_chains: BTreeSet<u64>,
 }
 
 /// The files that are still to be fetched.
@@ -57,9 +59,12 @@ impl Files {
 
     fn learn(&mut self, names: impl IntoIterator<Item = FileName>) {
         let position = self.position();
-        let is_of_use =
-            |name: &FileName| Some(*name) >= position && !self.foreign_chains.contains(&name.chain);
-        self.known.extend(names.into_iter().filter(is_of_use));
+        for name in names {
+            self.named_chains.insert(name.chain);
+            if Some(name) >= position && !self.foreign_chains.contains(&name.chain) {
+                self.known.insert(name);
+            }
+        }
     }
 
     /// Adds the files of the news. Returns whether the news continue the known files, so that no
@@ -138,6 +143,11 @@ impl Files {
         let due = self.last_until(until_ms);
         let is_due = |it: &FileName| matches!(it.kind, Kind::Moment { .. }) && Some(*it) <= due;
         self.known.iter().copied().rfind(is_due) > self.position()
+    }
+
+    /// Returns whether the history has the applied moment's chain. Otherwise it may be the wrong one.
+    pub(super) fn is_in_history(&self) -> bool {
+        self.position().is_some_and(|it| self.named_chains.contains(&it.chain))
     }
 
     /// Returns whether an increment after a time is known, so that no other can come until then.

@@ -378,6 +378,7 @@ impl Follower {
     /// Returns whether a promotion might give up moments that its operator wants (R209).
     fn may_be_behind(&self) -> bool {
         let Goal::Finish { at_ms, accepts_loss: false } = self.goal else { return false };
-        self.files.lacks_moment_until(at_ms) || self.is_offline && !self.files.reaches_past(at_ms)
+        let has_answered = !self.is_offline && self.files.is_in_history();
+        self.files.lacks_moment_until(at_ms) || !(has_answered || self.files.reaches_past(at_ms))
     }
 }
