@@ -13,7 +13,7 @@ fn assert_passes(function: &str) {
     let script = format!("{}{function}\n", include_str!("../packages/two_sites.sh"));
     assert_deploys(
         &script,
-        &["tests/packages/transfers.py", "tests/manual/recipes/sidekiq_jobs.rb"],
+        &["tests/containers/transfers.py", "tests/manual/recipes/sidekiq_jobs.rb"],
     );
 }
 

@@ -167,7 +167,12 @@ def greatest_age(turn: Turn) -> Figures:
         with recording(turn, *sending), following(store, store.folder / "site", *source) as follower, client(load) as clients:
             # An idle source has had no new moments, so the ages count from the first one under load.
             begun_at = time.monotonic()
-            follower.wait_until(lambda: time.sleep(LOOK_SECONDS) or moment_age(follower) < time.monotonic() - begun_at)
+
+            def has_new_moment() -> bool:
+                time.sleep(LOOK_SECONDS)
+                return moment_age(follower) < time.monotonic() - begun_at
+
+            follower.wait_until(has_new_moment)
             ages = [moment_age(follower)]
             end_at = time.monotonic() + max(3, turn.settings.scaled(WATCH_SECONDS))
             while time.monotonic() < end_at:
