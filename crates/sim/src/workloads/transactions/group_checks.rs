@@ -33,9 +33,8 @@ fn add_changes(changes: &mut Changes, number: usize, run: &Run) {
 /// Decides which runs that have changed nothing belong to the batch that was open when they ran.
 ///
 /// One whose reply no client has does not, because its request may run again: as a repetition, or
-/// behind an earlier command of its pipeline that was sent back. One that follows a member of its
-/// own pipeline and ran before the batch was sealed does, although it has read none of the batch's
-/// changes: a later member may write what it has read.
+/// behind an earlier command of its pipeline that was sent back. One between two members of its own
+/// pipeline does, although it has read none of the batch's changes.
 pub(super) fn settle_reads_of_batches(runs: &mut [Run], sent: &[Sent]) {
     let replied_run = |id: usize| match &sent[id].reply {
         Some((_, Reply::Updated { reply, .. })) => Some(run_in(reply)),
@@ -43,25 +42,25 @@ pub(super) fn settle_reads_of_batches(runs: &mut [Run], sent: &[Sent]) {
     };
     let is_read = |run: &Run| !run.is_apart && run.puts.is_empty() && run.delete.is_none();
     let replied: BTreeSet<_> = (0..sent.len()).filter_map(replied_run).collect();
-    let reads_outside: Vec<_> = (0..sent.len())
-        .filter_map(|id| Some((id, replied_run(id)?)))
-        .filter(|(_, run)| is_read(&runs[*run]) && runs[*run].group.is_empty())
-        .collect();
+    let earlier: BTreeMap<_, _> = sent.iter().rev().map(|it| (it.request, &it.follows)).collect();
 
     let batches = runs.iter().filter(|run| !run.is_apart).map(|run| run.group.clone());
     for old in batches.collect::<BTreeSet<_>>() {
-        let Some(sealed_at) = old.first().map(|run| runs[*run].group_closed_at) else { continue };
         let mut new = old.clone();
         new.retain(|run| !is_read(&runs[*run]) || replied.contains(run));
-        for &(id, read) in reads_outside.iter().filter(|(_, read)| *read < sealed_at) {
-            // The read goes right behind the last command of its pipeline that is before it.
-            let is_before = |member: &usize| {
-                sent[id].follows.iter().any(|it| sent[*it].request == runs[*member].request)
-            };
-            if let Some(at) = new.iter().rposition(is_before)
-                && runs[read].group.is_empty()
-            {
-                new.insert(at + 1, read);
+        for member in new.clone() {
+            // Each read goes right behind the command before it in the pipeline.
+            let mut place = None;
+            for &id in earlier[&runs[member].request] {
+                if let Some(at) = new.iter().position(|it| runs[*it].request == sent[id].request) {
+                    place = Some(at + 1);
+                } else if let Some((at, run)) = place.zip(replied_run(id))
+                    && is_read(&runs[run])
+                    && runs[run].group.is_empty()
+                {
+                    new.insert(at, run);
+                    place = Some(at + 1);
+                }
             }
         }
         for run in old {

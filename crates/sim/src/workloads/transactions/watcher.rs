@@ -116,10 +116,8 @@ impl Workload {
     /// Notes that these runs take effect together, in this order.
     pub fn log_runs_as_group(&self, numbers: &[usize]) {
         let mut runs = self.runs.lock().unwrap();
-        let run_count = runs.len();
         for number in numbers {
             runs[*number].group = numbers.to_vec();
-            runs[*number].group_closed_at = run_count;
         }
     }
 }

@@ -113,8 +113,6 @@ pub struct Run {
     pub is_apart: bool,
     /// The runs of all members in their order, if it has stayed in a group, and the time it shows.
     pub group: Vec<usize>,
-    /// How many runs there were when its group was closed.
-    pub group_closed_at: usize,
     pub shown_us: Option<u64>,
 }
 
