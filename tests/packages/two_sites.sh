@@ -1,7 +1,5 @@
 # shellcheck shell=bash
 # Deploys by docs/guide/deploy.md, and has a function for each test of tests/operations/two_sites.rs, which follows docs/guide/restore.md.
-# Only a folder with all 4,096 slots founds a cluster.
-unset RINGCASK_ECS_SLOTS
 first_site=(5 6 7)
 until_it_works='s/.*/until &; do sleep 0.5; done/'
 
@@ -38,7 +36,10 @@ deploy_first_site() {
     close_guide
 }
 
-deploy_standby() {
+deploy_both_sites() {
+    # Only a folder with all 4,096 slots founds a cluster.
+    unset RINGCASK_ECS_SLOTS
+    deploy_first_site
     open_guide deploy 'Add a standby site'
     type_next 'deploy standby'
     follow_steps
@@ -79,8 +80,7 @@ sidekiq_at() {
 
 lose_the_site() {
     local mail producer worker moment
-    deploy_first_site
-    deploy_standby
+    deploy_both_sites
     mail=$(add mail --queue)
     start_transfers
     touch jobs-done
@@ -152,8 +152,7 @@ switch_to() {
 }
 
 switch_there_and_back() {
-    deploy_first_site
-    deploy_standby
+    deploy_both_sites
     start_transfers
     goes_on acknowledged
     # A switch that is given up.
