@@ -208,7 +208,7 @@ fn a_command_that_is_refused_names_the_cause_and_changes_nothing() {
             1,
             "not among the machines",
         ),
-        ("sed -i 's/7d/$x/' deployment.json", "renew prod", 1, "flags cannot have"),
+        ("sed -i 's/--keep 7d/--keep $x/' deployment.json", "renew prod", 1, "flags cannot have"),
         ("echo nonsense >>users", "renew prod", 1, "prod/users, line 3"),
         (": >users", "renew prod", 1, "prod/users lacks the user admin"),
         ("echo other >recorder.password", "add prod 10.0.0.8", 1, "another password for recorder"),
@@ -310,7 +310,7 @@ fn a_remote_or_a_standby_that_would_not_work_is_refused_and_changes_nothing() {
         (false, &other_key, "renew prod", "is not the key of the recipient"),
         (
             false,
-            "sed -i 's/7d/7d --remote a:b/' deployment.json",
+            "sed -i 's/--keep 7d/& --remote a:b/' deployment.json",
             "renew prod",
             "out of flags.recorder",
         ),
