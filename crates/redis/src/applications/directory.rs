@@ -7,7 +7,7 @@
 //! waits for up to 4 s, and the server then closes the connection with `LOADING`. Client libraries
 //! retry after that error, but would mistake most others for a wrong password.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use eviction::Databases;
 use resp::Arg;
 use settings::{Application, Settings};
 
-use super::endings::Endings;
+use super::endings::{CLOSING_REPLIES_MAX, Endings, REVOKED_REPLIES_MAX};
 use super::local::LocalApplication;
 use crate::call::CallContext;
 use crate::pubsub::space::OwnChannels;
@@ -284,8 +284,8 @@ impl Shared {
     pub fn apply_settings(&self, settings: &Settings, own_channels: OwnChannels) {
         let directory = &self.applications;
         let mut state = directory.lock();
-        let mut outdated: BTreeSet<_> = state.visitors.apply(settings).into_iter().collect();
-        outdated.extend(state.logins.apply(settings).into_iter().map(Visitor::Redis));
+        let visitors = state.visitors.apply(settings).into_iter().collect();
+        let revoked = state.logins.apply(settings).into_iter().map(Visitor::Redis).collect();
         if !state.known.is_current(settings, own_channels) {
             let renewed = state.known.renewed(settings, own_channels, self);
             state.known.given_up_in(&renewed).for_each(|it| self.stats.forget_database(it));
@@ -294,6 +294,7 @@ impl Shared {
         }
         drop(state);
         directory.read.notify_all();
-        self.begin_to_end(outdated);
+        self.begin_to_end(visitors, CLOSING_REPLIES_MAX);
+        self.begin_to_end(revoked, REVOKED_REPLIES_MAX);
     }
 }

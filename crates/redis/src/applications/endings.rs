@@ -19,7 +19,12 @@ use crate::shared::Shared;
 
 /// How long connections may take to send their last replies. A change of the settings waits 10 s
 /// for the connections to close, and a worker may use 3 s of that to record its last job.
-const LAST_REPLIES_MAX: Duration = Duration::from_secs(5);
+pub(super) const REVOKED_REPLIES_MAX: Duration = Duration::from_secs(5);
+
+/// How long connections may take to send their last replies when the site closes. That outlasts the
+/// longest script and a failover. A closing waits for running requests anyway, so an earlier end
+/// would only discard their replies.
+pub(super) const CLOSING_REPLIES_MAX: Duration = Duration::from_secs(30);
 
 /// The connections that are being closed.
 #[derive(Debug, Default)]
@@ -36,6 +41,8 @@ struct Batch {
     line_connections: Vec<u64>,
     /// When they were first told to answer what has arrived.
     told_at: Option<Instant>,
+    /// How long after that they are closed, even with replies unsent.
+    timeout: Duration,
 }
 
 impl Endings {
@@ -65,11 +72,11 @@ impl Endings {
 impl Shared {
     /// Hands out no more elements to these clients. [`end_connections`](Self::end_connections)
     /// does the rest.
-    pub(super) fn begin_to_end(&self, connections: BTreeSet<Visitor>) {
+    pub(super) fn begin_to_end(&self, connections: BTreeSet<Visitor>, timeout: Duration) {
         if connections.is_empty() {
             return;
         }
-        let mut batch = Batch::default();
+        let mut batch = Batch { timeout, ..Batch::default() };
         for connection in connections {
             match connection {
                 Visitor::Redis(ConnectionId(id)) => batch.clients.push(id),
@@ -95,7 +102,7 @@ impl Shared {
     /// open.
     fn advance(&self, batch: &mut Batch, now: Instant) -> bool {
         let left: Vec<_> = batch.clients.iter().filter_map(|id| self.clients.get(*id)).collect();
-        let is_late = batch.told_at.is_some_and(|at| now >= at + LAST_REPLIES_MAX);
+        let is_late = batch.told_at.is_some_and(|at| now >= at + batch.timeout);
         let left_lines = self.applications.endings.endpoints_of(&batch.line_connections);
         if (left.is_empty() && left_lines.is_empty()) || is_late {
             left_lines.iter().for_each(|endpoints| (endpoints.close)());
