@@ -303,7 +303,6 @@ fn a_remote_or_a_standby_that_would_not_work_is_refused_and_changes_nothing() {
         (false, "", "standby prod x y z --delay 3600", "the delay: "),
         (false, "", "standby prod x y w", "z is a machine of the standby site"),
         (false, "", "renew prod --remote s3:bucket", "a folder inside the bucket"),
-        (false, r#"sed -i 's/"ecs": "/&--slots 64/' deployment.json"#, "renew prod", "--slots"),
         (false, "", "promoted prod w", "w is no machine"),
         (false, "", "steps prod w", "w is no machine"),
         (false, "rm backup.key", "standby prod x y z w", "needs the history's key"),

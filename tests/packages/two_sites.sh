@@ -37,8 +37,6 @@ deploy_first_site() {
 }
 
 deploy_both_sites() {
-    # Only a folder with all 4,096 slots founds a cluster.
-    unset RINGCASK_ECS_SLOTS
     deploy_first_site
     open_guide deploy 'Add a standby site'
     type_next 'deploy standby'

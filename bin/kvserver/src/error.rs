@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 
 use node::MetadataError;
 
+/// The way into a cluster for data whose folder cannot found it.
+const MOVE_BY_EXPORT: &str = "start a server on it without -b, move its data with `kvclient export` and `kvclient import`, and choose another folder with --dir";
+
 /// Why a server failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -64,14 +67,28 @@ pub enum Error {
         dir: PathBuf,
     },
     /// The folder has data for a new cluster, but not all slots.
-    #[error("the folder {dir} {}; start a server on it without -b, move its data with `kvclient export` and `kvclient import`, and choose another folder with --dir", slots_text(*missing, *slot_count))]
+    #[error(
+        "the folder {dir} lacks {missing} of {slot_count} slots, so a new cluster cannot begin with it; {MOVE_BY_EXPORT}"
+    )]
     Partial {
         /// The folder of `--dir`.
         dir: PathBuf,
         /// Number of missing slots.
         missing: usize,
-        /// Number of slots of the cluster.
+        /// Number of slots of the folder's ring.
         slot_count: u16,
+    },
+    /// The folder has data for a new cluster, whose number of slots differs.
+    #[error(
+        "the folder {dir} has data in {slot_count} slots, and the cluster has {cluster_slot_count}; start a new ECS with --slots {slot_count}, or else {MOVE_BY_EXPORT}"
+    )]
+    OtherSlotCount {
+        /// The folder of `--dir`.
+        dir: PathBuf,
+        /// Number of slots of the folder's ring.
+        slot_count: u16,
+        /// Number of slots of the cluster.
+        cluster_slot_count: u16,
     },
     /// The folder has data for a new cluster, and a database with keys in both forms.
     #[error(
@@ -150,14 +167,6 @@ pub enum Error {
 fn folder_unless_named(dir: &Path, cause: &bitcask::Error) -> String {
     let is_named = cause.to_string().contains(&*dir.to_string_lossy());
     if is_named { String::new() } else { format!(" (folder {})", dir.display()) }
-}
-
-fn slots_text(missing: usize, slot_count: u16) -> String {
-    let all = bitcask::SLOT_COUNT;
-    match missing {
-        0 => format!("has data in {all} slots, and the cluster has {slot_count}"),
-        _ => format!("lacks {missing} of {all} slots, so a new cluster cannot begin with it"),
-    }
 }
 
 fn store_advice(cause: &bitcask::Error) -> &'static str {

@@ -416,8 +416,8 @@ fn start_node(
             let metadata = metadata.ok_or(Error::Interrupted)?;
             if !metadata.has_map() {
                 check_loss(args, store)?;
-                check_whole(args, store, &metadata)?;
                 layout = layout_of(args, store)?;
+                check_whole(args, store, layout.slot_count, &metadata)?;
                 if let Some(database) = layout.mixed.iter().next() {
                     return Err(Error::Mixed { dir: args.dir.clone(), database });
                 }
@@ -453,14 +453,26 @@ fn check_loss(args: &Args, store: &Store) -> Result<(), Error> {
 }
 
 /// Checks that a server has all slots before it brings its data to a new cluster, because missing ones would be lost.
-fn check_whole(args: &Args, store: &Store, metadata: &Metadata) -> Result<(), Error> {
-    let missing = SlotId::all().filter(|slot| !store.has_slot(*slot)).count();
-    let slot_count = usize::from(bitcask::SLOT_COUNT);
-    let is_whole = missing == 0 && metadata.slot_count() == bitcask::SLOT_COUNT;
-    if missing == slot_count || is_whole {
+fn check_whole(
+    args: &Args,
+    store: &Store,
+    slot_count: u16,
+    metadata: &Metadata,
+) -> Result<(), Error> {
+    let slots = SlotId::all().take(usize::from(slot_count));
+    let missing = slots.filter(|slot| !store.has_slot(*slot)).count();
+    if missing == usize::from(slot_count) {
         return Ok(());
     }
-    Err(Error::Partial { dir: args.dir.clone(), missing, slot_count: metadata.slot_count() })
+    let dir = args.dir.clone();
+    if missing > 0 {
+        return Err(Error::Partial { dir, missing, slot_count });
+    }
+    let cluster_slot_count = metadata.slot_count();
+    if cluster_slot_count != slot_count {
+        return Err(Error::OtherSlotCount { dir, slot_count, cluster_slot_count });
+    }
+    Ok(())
 }
 
 /// Returns how the keys are placed in a folder without a map.

@@ -269,10 +269,6 @@ impl Plan {
         if let Some(host) = standby.hosts().find(|host| plan.has(host)) {
             return Err(format!("{host} cannot be a machine of both sites"));
         }
-        // Otherwise that would show only at the promotion.
-        if plan.flags.ecs.contains("--slots") {
-            return Err("a standby site needs the default number of slots, without --slots".into());
-        }
         if let Some(delay) = standby.following.as_ref().and_then(|it| it.delay.as_ref()) {
             parse_delay(delay).map_err(|why| format!("the delay: {why}"))?;
         }
