@@ -32,7 +32,8 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
         status.hints.extend(server.usage.and_then(|usage| usage.warning(&server.address)));
     }
     let seen = status.servers.iter().filter(|it| it.is_seen).filter_map(|it| facts.get(&it.id));
-    if seen.clone().any(|facts| facts.is_site_closed) {
+    status.is_site_closed = seen.clone().any(|facts| facts.is_site_closed);
+    if status.is_site_closed {
         status.hints.push(SITE_CLOSED.to_owned());
     }
     let histories: Vec<_> =

@@ -67,6 +67,7 @@ fn a_closed_site_ends_all_clients_and_still_serves_its_operator_r213() {
                 site.run("cluster status").stdout.contains(REFUSAL)
             });
         }
+        assert!(site.run("cluster health").stdout.contains("the site is closed"));
 
         site.run("cluster open");
         assert_eq!(site.plain().last_of("GET k"), "1");

@@ -30,6 +30,8 @@ const START_MAX: Duration = Duration::from_secs(5);
 /// How long the ECS may take to notice that a node or a server has died, even with slow disks.
 const NOTICE_MAX: Duration = Duration::from_secs(6);
 
+const SITE_CLOSED: &str = "; but the site is closed to all clients";
+
 /// Reports the cluster's health, after waiting up to `wait` for it to become healthy. The servers
 /// may still be starting.
 pub(super) fn answer(
@@ -95,6 +97,9 @@ fn verdict(found: &coordinator::Status) -> String {
     }
     // These warnings do not affect the exit code: they say nothing about whether the next server
     // may stop.
+    if found.is_site_closed {
+        line += SITE_CLOSED;
+    }
     for server in found.servers.iter().filter(|it| it.usage.is_some_and(|it| it.is_refusing)) {
         line += &format!("; but {} is at its limit of connections", printable(&server.address));
     }
@@ -165,6 +170,9 @@ fn of_standalone(session: &mut Session) -> Option<Answer> {
         _ => (Status::Unserved, "has damaged files, so some keys may not be readable"),
     };
     let mut line = format!("the standalone server {state}");
+    if is("site_closed", "yes") {
+        line += SITE_CLOSED;
+    }
     // A standalone server has no `cluster status`, so this line also shows the age of a healthy
     // history.
     let history = HistoryStatus::from_info(|name| figure(&info, name));

@@ -137,6 +137,9 @@ pub struct Status {
     /// The history, if a recorder keeps one or has kept one. The host fills this in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<HistoryStatus>,
+    /// Whether `cluster close` keeps all clients out. The host fills this in.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_site_closed: bool,
 }
 
 impl Status {
@@ -305,6 +308,7 @@ impl Coordinator {
             pinned,
             databases: Vec::new(),
             applications: Vec::new(),
+            is_site_closed: false,
             history: None,
         }
     }
