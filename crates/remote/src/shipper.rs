@@ -1,11 +1,12 @@
 //! Decides which files of a history are sent to a remote, and which are deleted there (R167).
 //!
-//! The shipper is a state machine without I/O. It has three *lanes*, and each runs one job at a time:
+//! The shipper is a state machine without I/O. It has four *lanes*, and each runs one job at a time:
 //!
 //! | lane | its jobs |
 //! |---|---|
 //! | increments | the marker of the store, and the increments in their order |
 //! | bases | one base after the other, which may take hours |
+//! | news | the file from which followers learn of the files that have arrived (R206) |
 //! | upkeep | a listing each hour, and deletes |
 //!
 //! A lane whose job has failed pauses, and then decides anew.
@@ -19,6 +20,8 @@
 //! or has gone on where the folder has not, the recorder begins one above it, and the files of its
 //! own branch are not sent. Otherwise a wrong clock or an older copy of the folder hides moments.
 //!
+//! A moment also counts only when the news name it, because a promotion trusts them.
+//!
 //! A remote file stays while the folder has it, and that the folder lacks a file is no reason to
 //! delete it (R168). Otherwise files are sent and deleted in turn, or a new folder empties the
 //! remote. One delete is tried before the others, and after a refusal none for an hour. Otherwise a
@@ -27,6 +30,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use history::follower::SILENCE_MAX;
 use history::{Catalog, FileName, News};
 
 use crate::markers::{Marker, Markers};
@@ -43,6 +47,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Up to so many waiting increments go one by one, so that the remote has no gap at any instant.
 const ORDERED_COUNT_MAX: usize = 16;
 
+/// For how long failures of the news hold moments back. A bucket may refuse to replace objects for
+/// ever. Followers have by then noticed the silence, and list the remote.
+const NEWS_TIMEOUT: Duration = SILENCE_MAX.saturating_mul(2);
+
 /// The most increments in one job.
 const BATCH_COUNT_MAX: usize = 512;
 
@@ -50,6 +58,7 @@ const BATCH_COUNT_MAX: usize = 512;
 pub(crate) enum Lane {
     Increments,
     Bases,
+    News,
     Upkeep,
 }
 
@@ -59,6 +68,7 @@ pub(crate) enum Job {
     List,
     Mark(Marker),
     Send(Vec<FileName>),
+    Announce(News),
     Delete(Vec<String>),
 }
 
@@ -71,6 +81,7 @@ impl Job {
     fn lane(&self) -> Lane {
         match self {
             Self::List | Self::Delete(_) => Lane::Upkeep,
+            Self::Announce(_) => Lane::News,
             Self::Send(files) if files.iter().any(|it| it.is_base()) => Lane::Bases,
             Self::Mark(_) | Self::Send(_) => Lane::Increments,
         }
@@ -156,8 +167,13 @@ pub(crate) struct Shipper {
     refuses_deletes: bool,
     list_at: Duration,
     restorable: Option<FileName>,
+    /// The last file that followers can know of.
+    announced: Option<FileName>,
+    /// Since when each try to replace the news has failed.
+    news_failing_since: Option<Duration>,
     increments: LaneState,
     bases: LaneState,
+    news: LaneState,
     upkeep: LaneState,
 }
 
@@ -178,17 +194,9 @@ impl Shipper {
         self.waiting.len() + unsent.filter(is_lacking).count()
     }
 
-    /// Returns the remote's news as they will be after a job, if that sends increments (R206).
-    pub(crate) fn news_after(&self, job: &Job) -> Option<News> {
-        let (Job::Send(files), Lane::Increments) = (job, job.lane()) else { return None };
-        let mut news = self.remote.as_ref()?.news();
-        news.0.extend(files);
-        Some(news)
-    }
-
     /// Returns whether a job runs.
     pub(crate) fn is_busy(&self) -> bool {
-        [self.increments, self.bases, self.upkeep].iter().any(|lane| lane.is_busy)
+        [self.increments, self.bases, self.news, self.upkeep].iter().any(|lane| lane.is_busy)
     }
 
     pub(crate) fn step(&mut self, now: Duration, event: Event) -> Vec<Action> {
@@ -218,13 +226,17 @@ impl Shipper {
                 }
             }
             Event::Done(job) => self.note_success(job, &mut actions),
+            Event::Failed(Job::Announce(news), _) if self.has_given_up_news(now) => {
+                self.news = LaneState::default();
+                self.note_announced(&news, &mut actions);
+            }
             Event::Failed(job, why) => self.note_failure(now, &job, why, &mut actions),
             Event::Tick => {}
         }
         if is_news && !self.is_admitted {
             self.admit(&mut actions);
         }
-        for lane in [Lane::Increments, Lane::Bases, Lane::Upkeep] {
+        for lane in [Lane::Increments, Lane::Bases, Lane::News, Lane::Upkeep] {
             let state = *self.lane(lane);
             if !state.is_busy
                 && now >= state.paused_until
@@ -241,6 +253,7 @@ impl Shipper {
         match lane {
             Lane::Increments => &mut self.increments,
             Lane::Bases => &mut self.bases,
+            Lane::News => &mut self.news,
             Lane::Upkeep => &mut self.upkeep,
         }
     }
@@ -264,6 +277,8 @@ impl Shipper {
         self.markers.0.extend(files.iter().filter_map(|it| Marker::parse(&it.name)));
         self.abandoned = abandoned;
         self.parts = files.iter().filter(|it| it.is_part()).map(|it| it.name.clone()).collect();
+        // An earlier process has announced what it has sent.
+        self.announced = self.announced.or(catalog.files.keys().next_back().copied());
         self.remote = Some(catalog);
         self.refuses_deletes = false;
         self.retention_after = self.local.last().copied();
@@ -336,6 +351,10 @@ impl Shipper {
                 }
                 self.report_moment(actions);
             }
+            Job::Announce(news) => {
+                self.news_failing_since = None;
+                self.note_announced(&news, actions);
+            }
             Job::Delete(names) => {
                 for name in names.iter().filter_map(|name| file_of(name)) {
                     remote.files.remove(&name);
@@ -343,6 +362,15 @@ impl Shipper {
                 actions.push(Action::Tell(Report::Deleted(names.len())));
             }
         }
+    }
+
+    fn note_announced(&mut self, news: &News, actions: &mut Vec<Action>) {
+        self.announced = news.0.last().copied();
+        self.report_moment(actions);
+    }
+
+    fn has_given_up_news(&self, now: Duration) -> bool {
+        self.news_failing_since.is_some_and(|since| now >= since + NEWS_TIMEOUT)
     }
 
     fn note_failure(&mut self, now: Duration, job: &Job, why: String, actions: &mut Vec<Action>) {
@@ -354,6 +382,10 @@ impl Shipper {
             Job::Delete(_) => {
                 self.refuses_deletes = true;
                 Report::NotDeleted(why)
+            }
+            Job::Announce(_) => {
+                self.news_failing_since.get_or_insert(now);
+                Report::NotSent(format!("{}: {why}", News::NAME))
             }
             _ => Report::NotSent(why),
         }));
@@ -368,7 +400,9 @@ impl Shipper {
         if last_chain > own_chain || self.forked.contains(&own_chain) {
             return actions.push(Action::Tell(Report::LaterChain(last_chain)));
         }
-        let newest = newest.filter(|it| self.local.contains(it));
+        let announced =
+            moments.iter().map(|it| it.increment).rfind(|it| Some(*it) <= self.announced);
+        let newest = announced.filter(|it| self.local.contains(it));
         if newest != self.restorable {
             self.restorable = newest;
             actions.extend(newest.map(|name| Action::Tell(Report::Restorable(name))));
@@ -390,6 +424,10 @@ impl Shipper {
             (Lane::Increments, None) => self.next_increments(),
             (Lane::Bases, None) => {
                 self.waiting.iter().find(|it| it.is_base()).map(|base| Job::Send(vec![*base]))
+            }
+            (Lane::News, None) => {
+                let news = self.remote.as_ref()?.news();
+                (news.0.last() > self.announced.as_ref()).then_some(Job::Announce(news))
             }
             (Lane::Upkeep, None) => self.next_deletion(),
         }
@@ -487,6 +525,10 @@ mod tests {
         Job::Send(names(words))
     }
 
+    fn announce(words: &str) -> Job {
+        Job::Announce(News(names(words).into_iter().collect()))
+    }
+
     fn listing(words: &str, marked: Option<u128>) -> Event {
         let names = names(words)
             .into_iter()
@@ -509,7 +551,7 @@ mod tests {
         shipper
     }
 
-    /// Lets all jobs succeed, and returns them without the listings, which find nothing new.
+    /// Lets all jobs succeed, and returns them without the news and the listings, which find nothing new.
     fn run(shipper: &mut Shipper, event: Event) -> Vec<Job> {
         let mut jobs = Vec::new();
         let mut files = Vec::new();
@@ -523,6 +565,7 @@ mod tests {
                 Action::Start(Job::List) => {
                     Event::Listed { files: files.clone(), abandoned: vec![] }
                 }
+                Action::Start(job @ Job::Announce(_)) => Event::Done(job),
                 Action::Start(job) => {
                     jobs.push(job.clone());
                     Event::Done(job)
@@ -541,22 +584,46 @@ mod tests {
         let restorable = |word| Action::Tell(Report::Restorable(names(word)[0]));
         assert_eq!(step(0, listing("", Some(STORE))), [Action::Start(send("1-0-b0"))]);
         let both = || send("1-0-m 1-1-m");
-        assert_eq!(step(0, Event::Done(send("1-0-b0"))), [Action::Start(both())]);
+        let started = [both(), announce("1-0-b0")].map(Action::Start);
+        assert_eq!(step(0, Event::Done(send("1-0-b0"))), started);
+        assert_eq!(step(0, Event::Done(announce("1-0-b0"))), []);
         let failed = step(0, Event::Failed(both(), "no".into()));
         assert_eq!(failed, [Action::Tell(Report::NotSent("no".into()))]);
         assert_eq!(step(1, Event::Tick), [Action::Start(both())]);
 
         // A later base holds up no increment, and an idle shipper only lists.
         assert_eq!(step(1, Event::Written(names("1-2-b2")[0])), [Action::Start(send("1-2-b2"))]);
-        assert_eq!(step(1, Event::Done(both())), [restorable("1-1-m")]);
+        let news = || announce("1-0-b0 1-0-m 1-1-m");
+        assert_eq!(step(1, Event::Done(both())), [Action::Start(news())]);
+        assert_eq!(step(1, Event::Done(news())), [restorable("1-1-m")]);
         assert_eq!(step(1, Event::Written(names("1-2-m")[0])), [Action::Start(send("1-2-m"))]);
-        assert_eq!(step(1, Event::Done(send("1-2-m"))), [restorable("1-2-m")]);
+        let news = || announce("1-0-b0 1-0-m 1-1-m 1-2-m");
+        assert_eq!(step(1, Event::Done(send("1-2-m"))), [Action::Start(news())]);
+        assert_eq!(step(1, Event::Done(news())), [restorable("1-2-m")]);
         assert_eq!(step(3599, Event::Tick), []);
         assert_eq!(step(3600, Event::Tick), [Action::Start(Job::List)]);
 
         // That listing misses the base which arrives meanwhile, and shows a loss.
         assert_eq!(step(3600, Event::Done(send("1-2-b2"))), []);
         assert_eq!(step(3600, listing("1-0-b0 1-0-m 1-2-m", None)), [Action::Start(send("1-1-m"))]);
+    }
+
+    #[test]
+    fn a_moment_whose_news_fail_counts_only_when_followers_have_begun_to_list_r206() {
+        let mut shipper = shipper("1-0-b0 1-0-m", None);
+        shipper.step(Duration::ZERO, listing("1-0-b0 1-0-m", Some(STORE)));
+        let moment = names("1-1-m")[0];
+        shipper.step(Duration::ZERO, Event::Written(moment));
+        let news = || announce("1-0-b0 1-0-m 1-1-m");
+        let sent = shipper.step(Duration::ZERO, Event::Done(send("1-1-m")));
+        assert_eq!(sent, [Action::Start(news())]);
+        for now in [Duration::ZERO, NEWS_TIMEOUT.checked_sub(PAUSE_MAX).unwrap()] {
+            let failed = shipper.step(now, Event::Failed(news(), "no".into()));
+            assert_eq!(failed, [Action::Tell(Report::NotSent(".newest: no".into()))]);
+            assert_eq!(shipper.step(now + PAUSE_MAX, Event::Tick), [Action::Start(news())]);
+        }
+        let failed = shipper.step(NEWS_TIMEOUT, Event::Failed(news(), "no".into()));
+        assert_eq!(failed, [Action::Tell(Report::Restorable(moment))]);
     }
 
     #[test]
@@ -609,7 +676,8 @@ mod tests {
         run(&mut shipper, Event::Written(names("6-0-b0")[0]));
         let moment = names("6-0-m")[0];
         shipper.step(Duration::ZERO, Event::Written(moment));
-        let done = shipper.step(Duration::ZERO, Event::Done(send("6-0-m")));
+        shipper.step(Duration::ZERO, Event::Done(send("6-0-m")));
+        let done = shipper.step(Duration::ZERO, Event::Done(announce("6-0-m")));
         assert_eq!(done, [Action::Tell(Report::Restorable(moment))]);
     }
 

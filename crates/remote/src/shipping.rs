@@ -186,11 +186,7 @@ impl Host {
         let worker = Arc::clone(&self.worker);
         let sender = self.sender.clone();
         let own_job = job.clone();
-        let news = self.shipper.news_after(&job);
-        let work = move || {
-            let event = worker.announce_during(news, || worker.execute(own_job));
-            drop(sender.send(Message::Event(event)));
-        };
+        let work = move || drop(sender.send(Message::Event(worker.execute(own_job))));
         if let Err(error) = thread::Builder::new().spawn_scoped(scope, work) {
             drop(self.sender.send(Message::Event(Event::Failed(job, error.to_string()))));
         }
@@ -237,19 +233,6 @@ struct Worker {
 }
 
 impl Worker {
-    /// Replaces the remote's news while `send` runs, so that they cost no time, and are there when
-    /// a moment is reported (R206). A bucket may refuse that, and followers then list it.
-    fn announce_during(&self, news: Option<News>, send: impl FnOnce() -> Event) -> Event {
-        let Some(news) = news else { return send() };
-        thread::scope(|scope| {
-            // A promotion would trust old news, so a failure gets a second try.
-            let store = || self.remote.store_hint(News::NAME, news.to_text());
-            let announce = move || drop(store().or_else(|_| store()));
-            drop(thread::Builder::new().spawn_scoped(scope, announce));
-            send()
-        })
-    }
-
     fn execute(&self, job: Job) -> Event {
         let outcome = match &job {
             Job::List => match self.remote.list_or_create() {
@@ -262,6 +245,7 @@ impl Worker {
             },
             Job::Mark(marker) => self.mark(*marker),
             Job::Send(files) => self.send(files),
+            Job::Announce(news) => self.remote.store_hint(News::NAME, news.to_text()),
             Job::Delete(names) => self.remote.delete(names),
         };
         match outcome {

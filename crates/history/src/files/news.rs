@@ -6,7 +6,7 @@
 //! ```
 //!
 //! It is the only file of a history that is replaced, and it is only a hint. It may be missing, cut
-//! off or old, and may name a file that is still on its way.
+//! off or old. It names only files that have arrived.
 
 use std::collections::BTreeSet;
 
