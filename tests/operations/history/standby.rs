@@ -248,13 +248,41 @@ fn a_damaged_standby_store_is_built_anew_r205() {
 }
 
 #[test]
+fn a_follower_finds_a_rotten_value_and_builds_its_store_anew_r205() {
+    const VALUE: &str = "a-value-that-no-opening-reads";
+    let server = &Server::start(&FLAGS);
+    let site = Site::new();
+    execute(server, &format!("SET word {VALUE}"));
+    let recorder = site.record(server, FOLLOW);
+    let follower = site.follow(server, "");
+    site.wait_for_standby(server, "moment_age_seconds");
+    stop(follower);
+    stop(recorder);
+    let store = site.path(&format!("next/standby/store-{}", site.files(".base")[0]));
+    let files = fs::read_dir(store).unwrap().map(|entry| entry.unwrap().path());
+    let oldest = files.filter(|it| it.extension().is_some_and(|it| it == "data")).min().unwrap();
+    let mut bytes = fs::read(&oldest).unwrap();
+    let offset = bytes.windows(7).position(|it| it == b"opening").unwrap();
+    bytes[offset] ^= 1;
+    fs::write(oldest, bytes).unwrap();
+
+    let _follower = site.follow(server, "");
+    eventually("the scrub finds the damage", || site.standby_metric("failures_total") > 0.0);
+    site.promote(server, "");
+    assert_eq!(text(&site.serve("next"), "GET word").as_deref(), Some(VALUE));
+}
+
+#[test]
 fn a_waiting_cluster_begins_with_the_promoted_folder_and_its_pinned_databases_r210_r211() {
-    let setup = |count| Setup::steady(count).with_whole_ring().with_servers(&FLAGS);
+    let setup = |count| Setup::steady(count).with_servers(&FLAGS);
     let first = setup(1).with_ecs(&["--replicas=1", "--pin=3"]).start();
     let server = &first.servers[0];
     let site = Site::new();
     let login = format!("AUTH {}", site.add(server, "jobs --queue"));
     execute(server, "SET word spread, SELECT 3, SET word pinned");
+    execute(server, "FT.CREATE colours SCHEMA colour TAG, HSET sky colour blue");
+    let library = "#!lua name=words\nredis.register_function('greet', function() return 'hi' end)";
+    Resp::connect(server.address()).ask(&["FUNCTION", "LOAD", library]);
     let recorder = site.record(server, FOLLOW);
     let _follower = site.follow(server, "");
     site.wait_for_standby(server, "moment_age_seconds");
@@ -285,6 +313,10 @@ fn a_waiting_cluster_begins_with_the_promoted_folder_and_its_pinned_databases_r2
     assert_eq!(text(newcomer, "GET word").as_deref(), Some("spread"));
     assert_eq!(text(newcomer, "SELECT 3, GET word").as_deref(), Some("pinned"));
     assert_eq!(text(newcomer, &format!("{login}, RPUSH q a, LPOP q")).as_deref(), Some("a"));
+    assert_eq!(text(newcomer, "FCALL greet 0").as_deref(), Some("hi"));
+    eventually("the index is built", || {
+        execute(newcomer, "FT.SEARCH colours @colour:{blue} NOCONTENT")[0].contains("sky")
+    });
 }
 
 /// Moves money between accounts in transactions, and fills collections that expire, until `is_over`.

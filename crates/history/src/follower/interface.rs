@@ -75,6 +75,8 @@ pub enum Job {
     Fetch(Vec<FileName>),
     /// Apply fetched files.
     Apply(Box<Step>),
+    /// Read the store's next data file, and check its checksums.
+    Scrub,
 }
 
 /// What has become of a file that was to be fetched.
@@ -136,7 +138,9 @@ pub enum Event {
     Listed(Result<Vec<FileName>, String>),
     /// The outcome of [`Job::Fetch`], for each of its files.
     Fetched(Vec<(FileName, Fetched)>),
-    /// The outcome of [`Job::Apply`].
+    /// [`Job::Scrub`] has found no damage.
+    Scrubbed,
+    /// The outcome of [`Job::Apply`], or of a [`Job::Scrub`] that has failed.
     Stepped {
         /// What the host has now. `None`: it has no store, or a damaged one.
         applied: Option<Applied>,

@@ -45,10 +45,14 @@ pub use route::Progress;
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// An idle source gets a moment each minute. After so long without one, the news may be old.
-const SILENCE_MAX: Duration = Duration::from_secs(90);
+pub const SILENCE_MAX: Duration = Duration::from_secs(90);
 
 /// How long a promotion waits for a history that does not answer.
 const LAST_POLL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The time between the scrubs of two data files. That reads over 100 GiB a day, and holds up a
+/// step for about a second.
+const SCRUB_EVERY: Duration = Duration::from_secs(60);
 
 /// The most increments of one fetch.
 const FETCH_COUNT_MAX: usize = 256;
@@ -73,6 +77,8 @@ pub struct Follower {
     is_offline: bool,
     /// When the last new moment has arrived.
     advanced_at: Duration,
+    /// When the next data file of the store is scrubbed.
+    scrub_at: Duration,
     /// When a tick makes the next decisions. Any other event does so at once.
     decide_at: Duration,
     actions: Vec<Action>,
@@ -102,6 +108,7 @@ impl Follower {
             may_have_missed: false,
             is_offline: false,
             advanced_at: Duration::ZERO,
+            scrub_at: Duration::ZERO,
             decide_at: Duration::ZERO,
             actions: Vec::new(),
         };
@@ -142,6 +149,7 @@ impl Follower {
             Event::Listed(outcome) => self.take_listing(outcome),
             Event::Fetched(outcomes) => self.take_fetched(outcomes)?,
             Event::Stepped { applied, error } => self.take_step(applied, error)?,
+            Event::Scrubbed => self.steps.succeed(),
         }
         Ok(())
     }
@@ -230,6 +238,11 @@ impl Follower {
         for (name, outcome) in outcomes {
             match outcome {
                 Fetched::Arrived(checked) => self.take_file(checked),
+                // A promotion must not forget a moment that it cannot reach (R209).
+                Fetched::Missing if self.is_finishing() => {
+                    self.files.note_damaged(name, Duration::MAX);
+                    self.complain(format!("{name} is missing"));
+                }
                 Fetched::Missing => self.files.note_missing(name),
                 Fetched::Damaged(why) => {
                     let retry_at =
@@ -326,10 +339,23 @@ impl Follower {
             self.steps.start(now);
             self.actions.push(Action::Start(Job::Apply(Box::new(step))));
         }
+        self.scrub_if_due();
         let lanes = [self.polls, self.listings, self.increments, self.bases];
         let is_fetching = !self.is_offline && lanes.iter().any(|lane| lane.is_busy);
         if self.is_finishing() && !is_fetching && !self.steps.is_busy {
             self.actions.push(Action::End(self.outcome()));
+        }
+    }
+
+    /// Scrubs one data file between two steps (R205). A damaged store is given up, so that waits
+    /// until the history answers, and can supply a new one.
+    fn scrub_if_due(&mut self) {
+        let now = self.now.elapsed;
+        let can_rebuild = !self.polls.has_failed() && self.files.is_in_history();
+        if can_rebuild && now >= self.scrub_at && self.steps.is_free(now) && !self.is_finishing() {
+            self.scrub_at = now + SCRUB_EVERY;
+            self.steps.start(now);
+            self.actions.push(Action::Start(Job::Scrub));
         }
     }
 

@@ -10,7 +10,7 @@ use history::follower::{
     Action, Applied, Checked, Clocks, Ending, Event, Fetched, Follower, Goal, Job, Progress,
     Refusal, Report, Step, StepError, read_records,
 };
-use history::{Catalog, FileName, MemoryFolder};
+use history::{Catalog, FileName, MemoryFolder, News};
 
 use super::{SECOND, Table, World, busy};
 
@@ -25,6 +25,7 @@ struct Standby {
     table: Table,
     applied: Option<Applied>,
     store: Option<u128>,
+    is_rotten: bool,
     /// What does not.
     follower: Follower,
     elapsed: Duration,
@@ -34,8 +35,11 @@ struct Standby {
     is_reachable: bool,
     has_news: bool,
     fault_percent: u8,
+    /// The news that the history has in place of its present ones.
+    old_news: Option<News>,
     listing_count: usize,
     build_count: usize,
+    scrub_count: usize,
     troubles: Vec<String>,
     /// The broken promises.
     violations: Vec<String>,
@@ -50,6 +54,7 @@ impl Standby {
             table: Table::new(),
             applied: None,
             store: None,
+            is_rotten: false,
             follower: Follower::new(goal, None, None, Vec::new()),
             elapsed: Duration::ZERO,
             jobs: Vec::new(),
@@ -57,8 +62,10 @@ impl Standby {
             is_reachable: true,
             has_news: true,
             fault_percent: 0,
+            old_news: None,
             listing_count: 0,
             build_count: 0,
+            scrub_count: 0,
             troubles: Vec::new(),
             violations: Vec::new(),
         }
@@ -111,7 +118,10 @@ impl Standby {
         let catalog = Catalog::read(&world.folder).unwrap();
         let answer = if self.is_reachable && !is_faulty { Ok(()) } else { Err("gone".to_owned()) };
         match job {
-            Job::Poll => Event::Polled(answer.map(|()| self.has_news.then(|| catalog.news()))),
+            Job::Poll => {
+                let news = self.old_news.clone().unwrap_or_else(|| catalog.news());
+                Event::Polled(answer.map(|()| self.has_news.then_some(news)))
+            }
             Job::List => {
                 self.listing_count += 1;
                 Event::Listed(answer.map(|()| catalog.files.into_keys().collect()))
@@ -123,6 +133,14 @@ impl Standby {
             Job::Apply(step) => {
                 self.apply(&step, world);
                 Event::Stepped { applied: self.applied, error: None }
+            }
+            Job::Scrub => {
+                self.scrub_count += 1;
+                if !std::mem::take(&mut self.is_rotten) {
+                    return Event::Scrubbed;
+                }
+                self.applied = None;
+                Event::Stepped { applied: None, error: Some(StepError::Store("rot".to_owned())) }
             }
         }
     }
@@ -334,6 +352,24 @@ fn a_delay_holds_back_steps_and_no_fetch_so_any_later_moment_is_promoted_offline
 }
 
 #[test]
+fn a_scrub_runs_each_minute_while_the_history_answers_and_damage_leads_to_a_new_store_r205() {
+    let mut world = World::new();
+    let mut standby = Standby::new(1, NEWEST);
+    standby.run(&mut world, 100);
+    assert_eq!((standby.scrub_count, standby.build_count), (2, 1));
+
+    standby.is_rotten = true;
+    standby.is_reachable = false;
+    standby.run(&mut world, 70);
+    assert!(standby.scrub_count == 2 && standby.applied.is_some());
+
+    standby.is_reachable = true;
+    standby.run(&mut world, 50);
+    assert!(!standby.is_rotten && standby.build_count > 1 && standby.age(&world) < 3 * SECOND);
+    assert_eq!(standby.violations, [""; 0]);
+}
+
+#[test]
 fn a_follower_stays_with_its_store_and_fetches_no_base_of_another_r207() {
     let follow = || {
         let mut world = World::new();
@@ -402,6 +438,22 @@ fn a_promotion_that_may_lack_a_later_moment_is_refused_unless_the_loss_is_accept
 
     standby.is_reachable = true;
     assert_eq!(standby.promote(&world, until(None)), Ok(newest_ms(&world)));
+}
+
+#[test]
+fn a_promotion_is_refused_if_the_last_file_that_the_news_name_is_missing_r209() {
+    let mut world = World::new();
+    let mut standby = Standby::new(1, NEWEST);
+    standby.run(&mut world, 10);
+    world.run(2, busy);
+    let catalog = Catalog::read(&world.folder).unwrap();
+    standby.old_news = Some(catalog.news());
+    let last = catalog.newest_moments().last().unwrap().increment;
+    world.folder.files.remove(&last.to_string());
+
+    let goal = Goal::Finish { at_ms: None, accepts_loss: false };
+    assert_eq!(standby.promote(&world, goal), Err(Refusal::Behind(newest_ms(&world))));
+    assert_eq!(standby.finish(&world, None), Ok(newest_ms(&world)));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::{fs, io};
 use client::Interrupt;
 use crossbeam_channel::{Sender, unbounded};
 use history::follower::{
-    Action, Checked, Clocks, Event, Figures, Follower, Goal, Job, Refusal, Report,
+    Action, Checked, Clocks, Event, Figures, Follower, Goal, Job, Refusal, Report, StepError,
 };
 use history::{Catalog, FileName};
 
@@ -162,6 +162,12 @@ impl Following {
                 let mut standby = self.lock();
                 let files = DiskFolder::at(&self.folder.files());
                 let error = standby.apply(&files, &step, &self.given_up).err();
+                Event::Stepped { applied: standby.state.applied, error }
+            }
+            Job::Scrub => {
+                let mut standby = self.lock();
+                let Err(error) = standby.scrub_next_file() else { return Event::Scrubbed };
+                let error = Some(StepError::Store(error.to_string()));
                 Event::Stepped { applied: standby.state.applied, error }
             }
         }

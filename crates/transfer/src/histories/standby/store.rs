@@ -47,6 +47,8 @@ pub struct StandbyStore {
     memory_len: u64,
     /// The time of the moment at which the floors were raised last.
     floors_ms: u64,
+    /// The id of the data file that was scrubbed last.
+    scrubbed_id: Option<u32>,
 }
 
 /// Returns the error of a step for a failure of the disk or the store.
@@ -62,7 +64,15 @@ impl StandbyStore {
     pub fn new(folder: StandbyFolder, memory_len: u64) -> io::Result<Self> {
         let state = State::read(folder.dir())?.unwrap_or_default();
         let folder = Arc::new(folder);
-        Ok(Self { folder, state, open: None, clock: Clock::by_hand(0), memory_len, floors_ms: 0 })
+        Ok(Self {
+            folder,
+            state,
+            open: None,
+            clock: Clock::by_hand(0),
+            memory_len,
+            floors_ms: 0,
+            scrubbed_id: None,
+        })
     }
 
     /// Returns the folder's state.
@@ -106,10 +116,31 @@ impl StandbyStore {
             }
             Err(error) => return Err(io::Error::other(error)),
         };
+        self.give_up(&damage)
+    }
+
+    /// Scrubs the Bitcask's data files in turn, one in each call. A damaged Bitcask is given up.
+    pub(super) fn scrub_next_file(&mut self) -> io::Result<()> {
+        let store = self.store()?;
+        let ids: Vec<u32> = store.data_files().iter().map(|file| file.id).collect();
+        let next = ids.iter().find(|id| Some(**id) > self.scrubbed_id).or(ids.first());
+        let Some(&id) = next else { return Ok(()) };
+        self.scrubbed_id = Some(id);
+        store.scrub_file(id, &mut |_| Ok(())).map_err(io::Error::other)?;
+        store.scrub_manifest().map_err(io::Error::other)?;
+        if store.damaged_files().is_empty() {
+            return Ok(());
+        }
+        drop(self.close());
+        self.give_up("a data file fails its checksums")
+    }
+
+    /// Forgets the applied moment, so that its Bitcask is built anew. Returns that as an error.
+    fn give_up<T>(&mut self, damage: &str) -> io::Result<T> {
         self.save(|state| state.applied = None)?;
-        let path = path.display();
+        let folder = self.folder.dir().display();
         Err(io::Error::other(format!(
-            "the store {path} is damaged, and must be built anew: {damage}"
+            "the store in {folder} is damaged, and must be built anew: {damage}"
         )))
     }
 
