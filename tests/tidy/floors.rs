@@ -6,9 +6,8 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 38] = [
+const FLOORS: [(&str, i8); 37] = [
     ("mutant", -1),
-    ("budget", 0),
     ("spare", 0),
     ("units", 0),
     ("tls", 0),

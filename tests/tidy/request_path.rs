@@ -7,8 +7,7 @@ use crate::shape::functions;
 use crate::source::{Source, Token, comes, past_matching};
 
 /// The files that a request passes, by the beginnings of their paths.
-const PATH: [&str; 24] = [
-    "crates/budget/src/",
+const PATH: [&str; 23] = [
     "crates/records/src/",
     "crates/execution/src/",
     "crates/node/src/request/",

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use budget::Exit;
+use records::budget::Exit;
 use smallvec::SmallVec;
 
 #[doc(inline)]

@@ -8,8 +8,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use budget::Budget;
 pub(crate) use records::Look;
+use records::budget::Budget;
 #[doc(inline)]
 pub use records::{Current, Extent, NewState, Records};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crate::budget::{Allowance, Exit};
 use bitcask::Lsn;
-use budget::{Allowance, Exit};
 use hashring::SlotId;
 use names::{Deadlines, PagesId};
 

@@ -13,6 +13,7 @@
 //! | file | what it has |
 //! |---|---|
 //! | `access` | the trait [`Records`] |
+//! | `budget/` | the thresholds of the execution paths, and why a run leaves its path |
 //! | `record` | records, and the states of a key |
 //! | `refusal` | why a request is refused |
 //! | `events`, `announcement` | keyspace events, and those of one run |
@@ -24,6 +25,7 @@ extern crate mutant;
 
 mod access;
 mod announcement;
+pub mod budget;
 mod events;
 mod gaps;
 pub mod held_time;

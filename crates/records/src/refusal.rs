@@ -1,6 +1,6 @@
 //! Why a request is refused.
 
-use budget::Exit;
+use crate::budget::Exit;
 
 /// Why an operation was refused. Nothing was done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! What a [`Router`](super::Router) is told, and what it asks of its host.
 
-use budget::{Exit, Way};
 use hashring::Token;
+use records::budget::{Exit, Way};
 
 use super::grouping::{Candidates, Grouped};
 use crate::event::Reply;

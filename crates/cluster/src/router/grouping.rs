@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use budget::Exit;
+use records::budget::Exit;
 
 use super::event::{Grouping, Settings};
 use super::routed::{RouteState, Routed};

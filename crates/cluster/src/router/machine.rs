@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use budget::Way;
+use records::budget::Way;
 
 use super::event::{
     Access, Grouping, Order, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try,

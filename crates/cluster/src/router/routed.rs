@@ -1,6 +1,6 @@
 //! One command on its way: where its next try goes, and what the outcome of a try means for it.
 
-use budget::Way;
+use records::budget::Way;
 
 use super::event::{Access, Grouping, Place, Route, Settings, TryOutcome};
 use crate::event::{Refusal, Reply};

@@ -14,7 +14,7 @@
 //!
 //! A transaction over several slots is a series of its own.
 
-use budget::Way;
+use records::budget::Way;
 
 use super::event::{Access, Order, Route, Settings};
 use crate::rules::pipelines;

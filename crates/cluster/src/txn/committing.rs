@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use budget::Budget;
 use names::token_of;
+use records::budget::Budget;
 use smallvec::SmallVec;
 
 use super::event::TxnAction;

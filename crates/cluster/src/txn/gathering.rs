@@ -1,8 +1,8 @@
 //! The transaction of a [group](crate::ways::batch). Each attempt locks the hot key first, and only
 //! then collects the keys of the group's members (R66).
 
-use budget::Budget;
 use names::token_of;
+use records::budget::Budget;
 
 use super::event::{Plan, TxnAction};
 use super::keys::KeyNeed;

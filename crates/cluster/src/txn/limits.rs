@@ -1,6 +1,6 @@
 //! The sizes at which a transaction is refused. They depend on where it runs.
 
-use budget::Budget;
+use records::budget::Budget;
 
 use super::steps::READ_LEN_MAX;
 use crate::event::Refusal;

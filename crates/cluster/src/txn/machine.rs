@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use budget::{Budget, Exit};
 use names::token_of;
+use records::budget::{Budget, Exit};
 
 use super::committing::Share;
 use super::event::{Plan, StepId, TxnAction, TxnEvent, TxnView};

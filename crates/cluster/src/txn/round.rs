@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use budget::Budget;
+use records::budget::Budget;
 
 use super::steps::Step;
 use crate::map::slot_set::SlotSet;

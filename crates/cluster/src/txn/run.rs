@@ -17,9 +17,9 @@
 
 use std::collections::BTreeMap;
 
-use budget::{Budget, Exit};
 use hashring::Ring;
 use names::{PagesId, slot_token_of};
+use records::budget::{Budget, Exit};
 
 use super::event::{Need, Supply};
 use super::keys::{Key, KeyNeed, Keys, Origin};

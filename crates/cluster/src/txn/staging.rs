@@ -8,8 +8,8 @@
 
 use std::collections::BTreeMap;
 
-use budget::Budget;
 use names::{Cut, PagesId};
+use records::budget::Budget;
 
 use super::steps::{CHANGES_LEN_MAX, Edit};
 use crate::types::Bytes;

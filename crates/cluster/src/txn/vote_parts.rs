@@ -13,8 +13,8 @@
 //! Votes write the changes twice. So a standalone server commits in one step if its free space, not
 //! counting the reserve, is under three times their size, or if a value exceeds 64 MiB.
 
-use budget::Budget;
 use names::PagesId;
+use records::budget::Budget;
 
 use super::steps::{Edit, VotePart};
 use crate::types::Bytes;

@@ -1,6 +1,6 @@
 //! Chooses the way of a request, before anything runs (R87).
 
-use budget::{Budget, Exit, Way};
+use records::budget::{Budget, Exit, Way};
 
 use crate::router::Settings;
 

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 
-use budget::Exit;
 use foldhash::quality::FixedState;
+use records::budget::Exit;
 
 use crate::types::Bytes;
 

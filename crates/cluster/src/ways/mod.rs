@@ -30,7 +30,7 @@ pub mod read;
 pub(crate) mod short_write;
 mod waits;
 
-pub use budget::{Allowance, Budget, Exit, Way};
 pub use choice::{Choice, Nature, Profile, choose};
 pub use history::{CallHistory, CallKind};
+pub use records::budget::{Allowance, Budget, Exit, Way};
 pub use waits::{ClientWait, KnownWaits, WaitReporter};

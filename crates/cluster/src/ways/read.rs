@@ -4,9 +4,9 @@
 //! records withdraws it (R53), so a collection is read at one moment. If the run reads several
 //! keys, it checks afterwards that none has a new version or has become pending (R45).
 
-use budget::{Allowance, Exit, Spent};
 use hashring::Ring;
 use names::{is_page, slot_token_of};
+use records::budget::{Allowance, Exit, Spent};
 use smallvec::SmallVec;
 
 use crate::event::Refusal;

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use budget::{Allowance, Exit, Spent};
 use names::{Deadlines, FieldExpiry, Name, PagesId, is_page, slot_token_of};
+use records::budget::{Allowance, Exit, Spent};
 use smallvec::SmallVec;
 
 use crate::event::{Refusal, WriteOutcome};

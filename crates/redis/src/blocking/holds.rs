@@ -16,12 +16,12 @@
 //! The tries of blocked clients are never held, and a held write keeps no lock. Otherwise two
 //! waiters could wait for each other, outside wound-wait (R44).
 
-use budget::Exit;
 use collections::Written;
 use collections::collection::{Database, Head, Kind};
 use collections::stream::entries::Stream;
 use collections::stream::id::Id;
 use records::Extent;
+use records::budget::Exit;
 
 use crate::base::failure::Outcome;
 use crate::call::{Call, CallContext};

@@ -5,8 +5,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use budget::{Allowance, Exit};
 use collections::{CHANGES_LEN_MAX, PresentValue};
+use records::budget::{Allowance, Exit};
 use records::{Extent, Records};
 use resp::Writer;
 

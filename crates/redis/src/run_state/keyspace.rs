@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use budget::Exit;
 use collections::{Keys, PresentValue, Saved, Written};
 use foldhash::HashMap;
 use foldhash::fast::FixedState;
 use names::{Name, PagesId, is_page};
 use records::Extent;
+use records::budget::Exit;
 use resp::Writer;
 
 use crate::base::change::{Change, ValueEdit};

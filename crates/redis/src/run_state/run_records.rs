@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
-use budget::Exit;
 use collections::{PresentValue, Written};
 use eviction::Databases;
 use hashring::SlotId;
+use records::budget::Exit;
 use records::{Announcer, Classes, Entry, Extent, KeyEvent, NewState, Records, Refusal, held_time};
 
 use crate::base::failure::Outcome;

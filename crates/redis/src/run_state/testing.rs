@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use bitcask::Lsn;
-use budget::Exit;
 use collections::{PresentValue, Written};
 use hashring::SlotId;
 use names::{Deadlines, FieldExpiry};
+use records::budget::Exit;
 use records::{Current, Entry, Look, NewState, Records, Refusal};
 
 use super::keyspace::Keyspace;

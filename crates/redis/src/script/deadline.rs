@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use budget::Allowance;
+use records::budget::Allowance;
 use rustix::time::{ClockId, Timespec, clock_getres, clock_gettime};
 
 use super::kill::{LongRun, Watch};

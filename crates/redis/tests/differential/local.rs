@@ -5,9 +5,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bitcask::Lsn;
 use bitcask::reserved::PREFIX;
-use budget::{Allowance, Exit};
 use hashring::SlotId;
 use names::{Cut, PagesId};
+use records::budget::{Allowance, Exit};
 use records::{Announcement, Classes, Entry, Look, NewState, Records, Refusal};
 use redis::run::RunSettings;
 use redis::{CallContext, Failure, PresentValue, Request};

@@ -1,7 +1,7 @@
 //! What large requests read, write and reserve, and their limits.
 
-use budget::Allowance;
 use names::Cut;
+use records::budget::Allowance;
 use redis::Request;
 use redis::memory_limits::NO_MEMORY;
 

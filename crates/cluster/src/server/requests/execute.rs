@@ -11,8 +11,8 @@
 //! refused, as is one that takes too long, and its router then runs it as a transaction. An update
 //! that meets a locked key waits, and runs again.
 
-use budget::Exit;
 use names::SinglePage;
+use records::budget::Exit;
 
 use super::open_batch::{OpenBatch, OpenChange};
 use super::operation::{Begun, ClientOperation};

@@ -17,7 +17,7 @@
 //! Only two questions come without an event, and must look at open batches: the beginning of a list
 //! of keys (`listing`), and the confirmation of a fence (`membership/fence_waits.rs`).
 
-use budget::Budget;
+use records::budget::Budget;
 
 use super::open_batch::OpenBatch;
 use super::operation::ClientOperation;

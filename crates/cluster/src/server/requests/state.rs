@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use budget::Exit;
+use records::budget::Exit;
 
 use super::credit_queue::CreditQueue;
 use super::full_disks::Shortage;

@@ -6,7 +6,7 @@
 //! is committed. If it depends on a committed record, the reply is a kind of read and needs the
 //! same leases.
 
-use budget::Budget;
+use records::budget::Budget;
 
 use super::open_batch::OpenChange;
 use super::operation::{Begun, ClientOperation};

@@ -20,9 +20,9 @@
 
 use std::time::Duration;
 
-use budget::{Budget, Exit};
 use hashring::Ring;
 use names::token_of;
+use records::budget::{Budget, Exit};
 
 use super::member::{BatchTime, ConnectionMembers, MemberState};
 use super::overlay::{GroupOverlay, Verdict};

@@ -5,8 +5,8 @@
 //! retries the requests that did not cause it. So the host only sends steps, waits for their
 //! replies, and executes each [`BatchRun`] on its own thread.
 
-use budget::{Budget, Exit};
 use hashring::Ring;
+use records::budget::{Budget, Exit};
 
 use super::group::{Group, Progress};
 use super::member::{BatchMember, BatchTime, ConnectionMembers};

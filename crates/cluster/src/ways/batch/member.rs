@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use budget::Exit;
+use records::budget::Exit;
 
 use crate::router::Rest;
 use crate::txn::Plan;

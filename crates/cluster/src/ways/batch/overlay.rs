@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use budget::{Allowance, Budget, Exit, Spent};
 use names::{PagesId, is_page};
+use records::budget::{Allowance, Budget, Exit, Spent};
 
 use super::member::{BatchMember, MemberRun, MemberState};
 use crate::event::Refusal;

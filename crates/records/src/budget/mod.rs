@@ -2,6 +2,8 @@
 //!
 //! No threshold here changes a result: a run that passes one counts for nothing, and the request
 //! runs again in a batch of its own. Only the limits of memory refuse a request.
+//!
+//! **Owns** the thresholds. **May call** nothing.
 
 mod allowance;
 mod exit;
