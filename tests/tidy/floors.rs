@@ -6,10 +6,9 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 37] = [
+const FLOORS: [(&str, i8); 36] = [
     ("mutant", -1),
     ("spare", 0),
-    ("units", 0),
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),

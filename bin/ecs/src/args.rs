@@ -14,7 +14,7 @@ use cluster::coordinator::spawn::{self, SPAWN_COUNT_MAX};
 use cluster::lines::{REPLICA_COUNT_MAX, is_address};
 use log::LevelFilter;
 use process::flags::{long_form, parse_count, parse_level};
-use units::{Bare, DurationError, SizeError, parse_duration_within, parse_size_within};
+use process::units::{Bare, DurationError, SizeError, parse_duration_within, parse_size_within};
 
 use crate::spawn::template::Template;
 

@@ -87,7 +87,7 @@ pub(crate) struct Args {
     pub(crate) keys: u64,
 
     /// Length of a key in bytes
-    #[arg(long, value_name = "BYTES", default_value = "16", value_parser = units::parse_size)]
+    #[arg(long, value_name = "BYTES", default_value = "16", value_parser = process::units::parse_size)]
     pub(crate) key_bytes: u64,
 
     /// Length of a value in bytes: a number, or a range FROM-TO

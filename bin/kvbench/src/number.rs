@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use indicatif::HumanCount;
-use units::{Bare, DurationError, parse_duration, parse_size};
+use process::units::{Bare, DurationError, parse_duration, parse_size};
 
 /// Parses a count: digits, optional `_` between them, and optionally `k`, `m`, `g` (thousands) or `ki`, `mi`, `gi` (1,024s).
 ///

@@ -75,7 +75,7 @@ pub(crate) struct OutageArgs {
     rate: Option<u64>,
 
     /// Length of a value in bytes
-    #[arg(long, value_name = "BYTES", default_value = "100", value_parser = units::parse_size)]
+    #[arg(long, value_name = "BYTES", default_value = "100", value_parser = process::units::parse_size)]
     value_bytes: u64,
 
     /// Length of the measurement

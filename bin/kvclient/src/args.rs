@@ -21,9 +21,9 @@ use crate::deploy::DeployArgs;
 use crate::inside::entry::is_address;
 use crate::keys::parse_database;
 use crate::standby::StandbyArgs;
+use process::units::{Bare, DurationError, parse_duration_within};
 use terminal::server_address::{join, parse_server};
 use transfer::connections::redis_address::RedisOptions;
-use units::{Bare, DurationError, parse_duration_within};
 
 /// Maximum value of `--timeout`: a day. A longer timeout is probably a mistake.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);

@@ -15,11 +15,11 @@ use execution::BudgetName;
 use log::LevelFilter;
 use node::EcsAddress;
 use process::flags::{long_form, parse_count, parse_level};
-use protocol::Dialect;
-use units::{
+use process::units::{
     Bare, DurationError, SizeError, YEAR, parse_duration, parse_duration_within, parse_size,
     parse_size_within,
 };
+use protocol::Dialect;
 
 /// A Ringcask server: keeps keys and values on disk and answers requests, one line each.
 ///

@@ -1,4 +1,6 @@
-//! What the programs have in common as processes: their start, the identity of their folders, their memory limit, their log, the signals that end them, and their man pages.
+//! What the programs have in common as processes: their start, the sizes and times in their flags,
+//! the identity of their folders, their memory limit, their log, the signals that end them, and
+//! their man pages.
 //!
 //! | signal | effect |
 //! |---|---|
@@ -17,6 +19,7 @@ pub mod memory;
 mod readiness;
 mod signals;
 mod start;
+pub mod units;
 mod variables;
 
 // Only its features are needed: see `Cargo.toml`.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use units::{Bare, DurationError, YEAR, parse_duration_within};
+use process::units::{Bare, DurationError, YEAR, parse_duration_within};
 
 /// The option.
 const OPTION: &[u8] = b"--ttl";

@@ -70,8 +70,8 @@ struct Args {
     spread: bool,
 }
 
-fn seconds(text: &str) -> std::result::Result<Duration, units::DurationError> {
-    units::parse_duration(text, units::Bare::Seconds)
+fn seconds(text: &str) -> std::result::Result<Duration, process::units::DurationError> {
+    process::units::parse_duration(text, process::units::Bare::Seconds)
 }
 
 async fn measure(args: &Args) -> Result<Value> {

@@ -132,7 +132,7 @@ pub(super) struct Settings {
     #[arg(long)]
     cache: bool,
     /// The most live bytes of one copy of its data, such as 4GiB; 0 for no limit [default: 1GiB, for a new application].
-    #[arg(long, value_name = "BYTES", value_parser = units::parse_size)]
+    #[arg(long, value_name = "BYTES", value_parser = process::units::parse_size)]
     maxmemory: Option<u64>,
     /// Which keys go at that limit: noeviction, allkeys-lru, or another policy of `kvclient cache`.
     #[arg(long, value_name = "POLICY", value_parser = parse_policy)]

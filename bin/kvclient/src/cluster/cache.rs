@@ -29,7 +29,7 @@ pub(crate) struct CacheArgs {
     #[arg(long, value_name = "NUMBER", value_parser = parse_database)]
     database: Option<u8>,
     /// The most live bytes of one copy of the data, such as 500MiB; 0 for no limit.
-    #[arg(long, value_name = "BYTES", value_parser = units::parse_size)]
+    #[arg(long, value_name = "BYTES", value_parser = process::units::parse_size)]
     maxmemory: Option<u64>,
     /// Which keys go: noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random or volatile-ttl.
     #[arg(long, value_name = "POLICY", value_parser = parse_policy)]

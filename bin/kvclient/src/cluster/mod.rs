@@ -36,11 +36,11 @@ use serde::de::DeserializeOwned;
 
 use crate::answer::{Answer, explain, printable};
 use crate::session::Session;
+use process::units::{Bare, DurationError, parse_duration};
 use terminal::advice::is_turned_away;
 use terminal::exit_status::Status;
 use terminal::server_address::parse_list;
 use transfer::connections::server_info::figure;
-use units::{Bare, DurationError, parse_duration};
 
 pub(crate) use watch::run as watch;
 

@@ -14,13 +14,13 @@ use history::{Event, Notice};
 use indicatif::{HumanBytes, HumanDuration};
 use remote::{Destination, Report, Shipping, Source, last_chain_of_other_key};
 
+use process::units::{Bare, DurationError, YEAR, parse_duration_within};
 use terminal::exit_status::{Status, complain};
 use terminal::show;
 use terminal::signals::Signals;
 use transfer::histories::disk_folder::DiskFolder;
 use transfer::histories::ending::end_history;
 use transfer::histories::recording::{FindCaches, Recording};
-use units::{Bare, DurationError, YEAR, parse_duration_within};
 
 use super::remote_backup::RemoteArgs;
 use crate::cluster::history_note::databases_of_caches;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use units::{Bare, DurationError, YEAR, parse_duration_within, parse_size};
+use process::units::{Bare, DurationError, YEAR, parse_duration_within, parse_size};
 
 /// The options of a standby folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]

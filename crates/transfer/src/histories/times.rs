@@ -12,7 +12,7 @@
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
-use units::{Bare, parse_duration};
+use process::units::{Bare, parse_duration};
 
 use crate::connections::clock::Clock;
 

@@ -1,6 +1,6 @@
 //! Parses the sizes and times of all flags, so that a text means the same in every program.
 //!
-//! This crate is internal, and promises nothing. Letter case does not matter.
+//! Letter case does not matter.
 //!
 //! | value | examples | a number without a unit |
 //! |---|---|---|
@@ -8,6 +8,8 @@
 //! | a time | `500ms`, `1.5h`, `1h30m`, `7d` | has the unit of its flag: see [`Bare`] |
 //!
 //! Redis's commands are no flags, and keep Redis's units (`eviction::parse_len`).
+//!
+//! **Owns** the units. **May call** nothing.
 
 mod duration;
 mod size;
