@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 36] = [
+const FLOORS: [(&str, i8); 35] = [
     ("mutant", -1),
     ("spare", 0),
     ("tls", 0),
@@ -26,13 +26,12 @@ const FLOORS: [(&str, i8); 36] = [
     ("records", 2),
     ("collections", 2),
     ("search", 2),
-    ("settings", 3),
+    ("applications", 3),
     ("cluster", 3),
     ("terminal", 3),
     ("consensus", 4),
     ("history", 4),
     ("node", 4),
-    ("applications", 4),
     ("redis", 5),
     ("remote", 5),
     ("execution", 6),

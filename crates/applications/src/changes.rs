@@ -8,9 +8,9 @@
 //! server before 0.1.15 opens the folder, and drops the applications at its next change of the
 //! settings.
 
+use crate::settings::{Application, Durability, Kind, Milestone, Settings, Stage, Task, Work};
 use eviction::Rule;
 use names::{DATABASE_COUNT, Pinned, STORED_DATABASE_COUNT};
-use settings::{Application, Durability, Kind, Milestone, Settings, Stage, Task, Work};
 
 use crate::error::Error;
 use crate::options::{LEN_MAX_DEFAULT, Options, Restored, check_name};

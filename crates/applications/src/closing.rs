@@ -17,7 +17,7 @@
 //! it has read the settings, and its old connections have ended (R177). A cluster whose format
 //! level has no fences yet waits for every server that may be running.
 
-use settings::{Application, Milestone, Settings, Task};
+use crate::settings::{Application, Milestone, Settings, Task};
 
 use crate::changes::{Facts, entry_mut};
 use crate::confirmation::{Confirmation, Needed};

@@ -7,7 +7,7 @@
 //! The fence rises only after the first wait. Otherwise servers would refuse each other for a
 //! moment at every change, and a worker could not record its last job.
 
-use settings::Settings;
+use crate::settings::Settings;
 
 /// The servers that must confirm a change of the settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

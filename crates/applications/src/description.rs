@@ -1,9 +1,9 @@
 //! What an operator is told of an application. It has no digests of passwords.
 
 use crate::error::Error;
+use crate::settings::{Application, Durability, Kind, Settings, Stage, Work};
 use eviction::Rule;
 use serde::{Deserialize, Serialize};
-use settings::{Application, Durability, Kind, Settings, Stage, Work};
 
 /// An entry as `APP LIST` shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

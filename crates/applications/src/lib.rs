@@ -10,6 +10,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
+//! | `settings/` | the stored form: applications, and the rules of shared databases |
 //! | `options`, `description` | what an operator asks for, and is told |
 //! | `changes` | adds and changes entries, and chooses their databases |
 //! | `logins` | knows a server's connections of applications, and which must end |
@@ -32,6 +33,7 @@ mod error;
 mod logins;
 mod options;
 mod removal;
+mod settings;
 mod shares;
 pub mod siblings;
 pub mod site;
@@ -44,7 +46,10 @@ pub use error::Error;
 pub use logins::{ConnectionId, Grant, Logins};
 pub use options::{LEN_MAX_DEFAULT, NAME_LEN_MAX, Options, Restored, check_name};
 pub use removal::{Removal, RemovalStep};
-pub use settings::{Application, Kind, Milestone, Moment, Stage, Task, Work};
+pub use settings::{
+    Application, Durability, Kind, LEASE, Milestone, Moment, PlainSettings, Settings, Site, Stage,
+    Task, Work,
+};
 pub use shares::{DISK_FOR_COPY, KeyShares, KeySpaces, MEMORY_FOR_COPY, Share, Shares, SpaceShare};
 
 /// The first word of the error for a change that is stored, but that not all servers have confirmed.

@@ -12,8 +12,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::settings::{Application, Settings, Stage};
 use names::Numbering;
-use settings::{Application, Settings, Stage};
 
 /// The number of a connection at its server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -169,7 +169,7 @@ impl Logins {
 
 #[cfg(test)]
 mod tests {
-    use settings::Kind;
+    use crate::settings::Kind;
 
     use super::*;
 

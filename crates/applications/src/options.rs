@@ -1,8 +1,8 @@
 //! What an operator asks of an application. `APP RESERVE` and `APP SET` take it as JSON.
 
+use crate::settings::{Durability, Kind, Moment};
 use eviction::Policy;
 use serde::{Deserialize, Serialize};
-use settings::{Durability, Kind, Moment};
 
 use crate::error::Error;
 

@@ -8,7 +8,7 @@
 //! connection [enters](RemovalStep::Enter) the application like any other. So the new id of a later
 //! removal ends it, and that one waits for it: no slow removal deletes the next owner's keys.
 
-use settings::{Settings, Stage};
+use crate::settings::{Settings, Stage};
 
 use crate::changes::check_has_no_partner;
 use crate::confirmation::Needed;

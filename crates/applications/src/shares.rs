@@ -16,8 +16,8 @@
 //! application waits until one of the two long scripts ends, and then goes first. While both are
 //! endless, that takes `--max-script-ms`.
 
+use crate::settings::{Application, Milestone, Settings};
 use eviction::{Amount, Databases, Holdings, Pool, Space, millionths};
-use settings::{Application, Milestone, Settings};
 
 /// No application gets the last so many connections of a server. They are the operator's.
 const RESERVED_CONNECTION_COUNT: u64 = 16;
@@ -269,8 +269,8 @@ impl<'h> KeySpaces<'h> {
 
 #[cfg(test)]
 mod tests {
+    use crate::settings::Kind;
     use eviction::Rule;
-    use settings::Kind;
 
     use super::*;
 
@@ -318,9 +318,9 @@ mod tests {
     #[test]
     fn a_copy_leaves_each_neighbour_its_share_and_fills_no_server_r186() {
         let entry = |database| Application::new(1, Kind::Store, vec![database]);
-        let work = settings::Work {
+        let work = crate::settings::Work {
             id: 1,
-            task: settings::Task::Reshape { is_pinned: true },
+            task: crate::settings::Task::Reshape { is_pinned: true },
             milestone: Milestone::Begun,
             partner: Some("shop-before".into()),
             closed: Vec::new(),

@@ -14,8 +14,8 @@
 //! that data in the application, so the sibling first gets more databases, which are empty. A change
 //! of form has not copied the data, and leaves it where it is.
 
+use crate::settings::{Application, Settings, Task};
 use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
-use settings::{Application, Settings, Task};
 
 use crate::changes::{Facts, entry_mut, take_free_databases};
 use crate::error::Error;

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use settings::{Settings, Site};
+use crate::settings::{Settings, Site};
 
 use crate::error::Error;
 use crate::logins::ConnectionId;

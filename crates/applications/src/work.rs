@@ -19,8 +19,8 @@
 //! Backups and moments have no unfinished sibling and no work. They mark an application that is
 //! half restored, and only `--accept-risks` restores that.
 
+use crate::settings::{Application, Milestone, Settings, Stage, Task, Work};
 use serde::{Deserialize, Serialize};
-use settings::{Application, Milestone, Settings, Stage, Task, Work};
 
 use crate::changes::{Facts, entry_mut, insert, take_free_databases};
 use crate::description::Description;

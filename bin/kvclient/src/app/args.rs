@@ -3,13 +3,12 @@
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
-use applications::{Kind, Options, check_name};
+use applications::{Durability, Kind, Options, check_name};
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgGroup, Args, Command, Subcommand};
 use eviction::Policy;
 use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
-use settings::Durability;
 
 use crate::cluster::cache::{parse_durability, parse_policy};
 

@@ -5,14 +5,13 @@
 
 use std::time::UNIX_EPOCH;
 
-use applications::{Description, Stage};
+use applications::{Description, Durability, Stage};
 use cluster::coordinator::{
     Activity, ApplicationStats, ApplicationStatus, CommonError, Gathered, IndexStatus,
     LargeCollection, ShareStatus, SlowCommand, UnownedDatabase,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use settings::Durability;
 
 use super::admin::{Admin, unfinished};
 use super::forms;

@@ -14,9 +14,8 @@
 
 use std::io::{self, Write as _};
 
-use applications::Description;
+use applications::{Description, Durability};
 use serde_json::{Value, json};
-use settings::Durability;
 
 use super::addresses::Addresses;
 use super::worker::Worker;

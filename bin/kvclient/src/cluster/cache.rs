@@ -4,11 +4,11 @@
 use std::io;
 use std::time::Duration;
 
+use applications::{Durability, PlainSettings};
 use client::{Client, Config, Tls};
 use cluster::coordinator::Status;
 use eviction::{Policy, Rule};
 use resp::Reply;
-use settings::{Durability, PlainSettings};
 
 use super::table::{add_part, bytes, table};
 use super::{history_note, is_cluster, printable};

@@ -6,9 +6,8 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use applications::Stage;
+use applications::{Durability, Stage};
 use client::Client;
-use settings::Durability;
 use terminal::exit_status::complain;
 use transfer::connections::redis_connection::RedisConnection;
 use transfer::connections::{scope, server_info};

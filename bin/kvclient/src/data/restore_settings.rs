@@ -5,10 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use applications::Description;
+use applications::{Description, PlainSettings};
 use client::Client;
 use eviction::Rule;
-use settings::PlainSettings;
 use terminal::exit_status::{Status, complain};
 use transfer::connections::redis_connection::RedisConnection;
 

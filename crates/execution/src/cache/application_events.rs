@@ -7,9 +7,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use applications::Settings;
 use cluster::feed::{Classes, Setting};
 use node::Node;
-use settings::Settings;
 
 /// How long an unwanted class stays enabled. Another server may have added the class for an entry
 /// that this server has not read yet.

@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
+use applications::Settings;
 use eviction::Databases;
 use names::{SYSTEM_DATABASE, token_of};
 use node::Node;
 use redis::{EVICTION_KEY, Request};
-use settings::Settings;
 
 use crate::context::server_context::ServerContext;
 use crate::request::job::Job;

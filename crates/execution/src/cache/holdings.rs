@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use applications::Settings;
 use cluster::{Map, ServerId, SlotId, SlotSet};
 use eviction::{Amounts, Holdings, Report, Space, digest_of};
 use node::{Node, wall_clock};
-use settings::Settings;
 
 use crate::context::server_context::ServerContext;
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use applications::{LEASE, Settings};
 use cluster::Time;
 use cluster::fence::SettingsRead;
 use crossbeam_channel::{Sender, bounded};
@@ -16,7 +17,6 @@ use eviction::{Admissions, Databases, Plan, Planner, Tightness};
 use names::{Numbering, SYSTEM_DATABASE};
 use node::{Node, wall_clock};
 use redis::{EVICTION_KEY, OwnChannels};
-use settings::{LEASE, Settings};
 
 use super::application_events::ApplicationEvents;
 use super::{completion, holdings, questions, sampling, tracking};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use applications::Settings;
 use bitcask::Store;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use eviction::{ColdKeys, Databases};
-use settings::Settings;
 
 /// How long the invalidation feed stays on without a tracking client. Applications restart in less
 /// time.

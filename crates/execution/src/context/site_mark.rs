@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use settings::Site;
+use applications::Site;
 
 const FILE_NAME: &str = "CLOSED";
 

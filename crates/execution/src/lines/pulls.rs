@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::{panic, thread};
 
 use access::{Login, Need};
+use applications::Settings;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::{Record, SlotId};
@@ -25,7 +26,6 @@ use redis::piece_body::{PieceBody, PieceHead};
 use redis::pieces::Part;
 use redis::{CallContext, EVICTION_KEY, FieldExpiry, LibraryKeys};
 use resp::{Protocol, Reply, Writer, read_reply};
-use settings::Settings;
 
 use super::audit;
 use crate::context::process_usage::resident_len;

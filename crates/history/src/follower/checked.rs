@@ -1,8 +1,8 @@
 //! Checks a fetched file, and notes what the follower must know of it.
 
+use applications::Settings;
 use cluster::{Forms, SlotId};
 use names::{SETTINGS_KEY, SYSTEM_DATABASE};
-use settings::Settings;
 
 use crate::files::{Body, FileName, FileReader, Flaw, Folder, Link};
 

@@ -13,10 +13,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use applications::site::{Visitor, Visitors};
-use applications::{ConnectionId, Grant, Logins};
+use applications::{Application, ConnectionId, Grant, Logins, Settings};
 use eviction::Databases;
 use resp::Arg;
-use settings::{Application, Settings};
 
 use super::endings::{CLOSING_REPLIES_MAX, Endings, REVOKED_REPLIES_MAX};
 use super::local::LocalApplication;

@@ -9,9 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use applications::{KeyShares, KeySpaces, Share, Shares};
+use applications::{KeyShares, KeySpaces, Settings, Share, Shares};
 use eviction::{Holdings, Overrun};
-use settings::Settings;
 
 use super::local::LocalApplication;
 use crate::base::memory_limits::ClientBudget;

@@ -3,8 +3,8 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use applications::Settings;
 use eviction::{Amounts, Databases, Plan, Rule};
-use settings::Settings;
 
 /// How long a change waits until it is in force at its own server.
 const IN_FORCE_WAIT_MAX: Duration = Duration::from_secs(2);

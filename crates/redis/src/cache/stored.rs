@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use settings::{LEASE, Settings};
+use applications::{LEASE, Settings};
 
 use crate::base::failure::Outcome;
 use crate::call::CallContext;

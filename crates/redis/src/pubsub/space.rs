@@ -13,10 +13,10 @@
 
 use std::borrow::Cow;
 
+use applications::Settings;
 use eviction::Databases;
 use names::DATABASE_COUNT;
 use resp::parse_integer;
-use settings::Settings;
 
 use crate::pubsub::subscriptions::Kind;
 

@@ -2,9 +2,9 @@
 //! hot keys.
 
 use access::Need;
+use applications::{Durability, Settings};
 use eviction::{Databases, Policy, Pool, Rule, parse_len};
 use resp::Writer;
-use settings::{Durability, Settings};
 
 use super::durability;
 use crate::base::failure::Outcome;

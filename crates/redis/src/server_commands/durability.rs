@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use applications::Needed;
-use settings::Settings;
+use applications::{Needed, Settings};
 
 use super::app::confirmation::await_servers;
 use crate::base::failure::Outcome;

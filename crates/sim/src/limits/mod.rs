@@ -19,9 +19,9 @@ mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use applications::Settings;
 use eviction::{Amounts, Holdings, Planner, Policy, Report, Rule, digest_of};
 use fastrand::Rng;
-use settings::Settings;
 
 use data::{Data, FAR_FUTURE_MS, SLOT_COUNT, engine_slot, slot_of};
 

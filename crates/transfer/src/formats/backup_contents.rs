@@ -5,11 +5,10 @@
 
 use std::fmt;
 
-use applications::{Application, Kind, Stage, Work};
+use applications::{Application, Durability, Kind, PlainSettings, Settings, Stage, Work};
 use eviction::Policy;
 use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
-use settings::{Durability, PlainSettings, Settings};
 
 /// An application in a backup. A file has it as JSON, followed by its libraries.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -24,13 +24,13 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
 
+use applications::PlainSettings;
 use cluster::{Feature, Level};
 use history::frames::{FrameError, Framer, Frames, OVERHEAD_LEN};
 use names::STORED_DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use redis::piece_body::{PieceBody, PieceHead};
 use rmp::{Marker, decode, encode};
-use settings::PlainSettings;
 
 use super::backup_contents::{Contents, SavedApplication};
 use crate::keys::entry::{End, Found, Place};
@@ -460,7 +460,7 @@ mod tests {
                 len_max: 9,
                 policy: eviction::Policy::Noeviction,
                 has_cluster_clients: false,
-                durability: settings::Durability::Relaxed,
+                durability: applications::Durability::Relaxed,
                 event_letters: "KEA".to_owned(),
                 digests: vec!["ab".repeat(32)],
                 later: LaterSettings { denied: vec!["keys".into()], ..LaterSettings::default() },

@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use std::{io, mem, thread};
 
+use applications::Durability;
 use client::Client;
 use indicatif::HumanBytes;
-use settings::Durability;
 use terminal::exit_status::{Status, complain};
 use terminal::progress::{self, Pace};
 

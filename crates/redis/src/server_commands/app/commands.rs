@@ -9,9 +9,8 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use applications::changes::{self, Age, Facts};
-use applications::{Description, Error, Grant, Needed, Options, Stage, check_name};
+use applications::{Description, Error, Grant, Needed, Options, Settings, Stage, check_name};
 use resp::{Arg, Writer};
-use settings::Settings;
 
 use super::confirmation::await_servers;
 use super::remove::remove;

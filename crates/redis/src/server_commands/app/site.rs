@@ -1,9 +1,8 @@
 //! `APP SITE CLOSE` and `APP SITE OPEN`, which `kvclient cluster close` and `open` send (R213).
 
-use applications::Needed;
 use applications::site::{begin_closing, finish_closing};
+use applications::{Needed, Site};
 use resp::Writer;
-use settings::Site;
 
 use super::commands::refused;
 use super::confirmation::await_servers;

@@ -4,9 +4,8 @@
 //! operator's program, and its crash leaves no swap half done.
 
 use applications::work::{self, Progress};
-use applications::{Closing, ClosingChange, ClosingStep, Confirmation, Needed, Task};
+use applications::{Closing, ClosingChange, ClosingStep, Confirmation, Needed, Settings, Task};
 use resp::Writer;
-use settings::Settings;
 
 use super::commands::{change, id_in, log_change, name_in, write_json};
 use super::confirmation::{ADVICE, await_servers, confirm};

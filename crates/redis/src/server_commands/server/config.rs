@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use applications::Settings;
 use bitcask::SyncPolicy;
 use eviction::{Policy, Rule, parse_len};
 use resp::{Arg, Writer};
-use settings::Settings;
 
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag::{Admin, Loading, NoScript, Stale};

@@ -1,8 +1,9 @@
 //! An operator's changes of the stored settings, by the shipped functions.
 
 use applications::changes::{self, Facts};
-use applications::{ClosingChange, Error, Grant, Options, Removal, Task, raise_fence, work};
-use settings::Settings;
+use applications::{
+    ClosingChange, Error, Grant, Options, Removal, Settings, Task, raise_fence, work,
+};
 
 use super::FIRST_FREE_DATABASE;
 use super::operators::Operation;

@@ -14,9 +14,8 @@
 //! A write that its primary has taken before a swap may be committed after it. It then counts as
 //! earlier than the swap, so it must not replace a value that was written since.
 
-use applications::{Application, Milestone, Stage, Task, Work};
+use applications::{Application, Milestone, Settings, Stage, Task, Work};
 use cluster::{Bytes, Record};
-use settings::Settings;
 
 use super::ledger::{Content, Write, attempt_in};
 use super::{KEYS, settings_name};

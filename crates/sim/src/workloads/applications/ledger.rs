@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use settings::Settings;
+use applications::Settings;
 
 use crate::queue::Nanos;
 

@@ -34,12 +34,11 @@ mod transactions;
 
 use std::collections::BTreeMap;
 
-use applications::Logins;
+use applications::{Logins, Settings};
 use cluster::fence::{Fence, Pass, SettingsRead};
 use cluster::{Ask, Bytes, Reply};
 use fastrand::Rng;
 use names::SYSTEM_DATABASE;
-use settings::Settings;
 
 use crate::plan::{Kind, Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};

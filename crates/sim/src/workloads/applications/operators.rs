@@ -8,12 +8,11 @@ use std::collections::VecDeque;
 
 use applications::work::{self, Progress};
 use applications::{
-    Closing, ClosingChange, Confirmation, ConnectionId, Grant, Needed, Removal, RemovalStep, Stage,
-    Task,
+    Closing, ClosingChange, Confirmation, ConnectionId, Grant, Needed, Removal, RemovalStep,
+    Settings, Stage, Task,
 };
 use cluster::{Ask, Bytes, Condition, Lsn, Reply};
 use names::Numbering;
-use settings::Settings;
 
 use super::changes::Change;
 use super::ledger::{Content, value_of};

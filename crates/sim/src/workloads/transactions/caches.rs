@@ -9,12 +9,12 @@
 
 use std::sync::Arc;
 
+use applications::{LEASE, Settings};
 use bitcask::Sampled;
 use cluster::feed::{Classes, Eviction};
 use cluster::{Ask, Bytes, Compute, Lsn, Records, SlotId, Update};
 use eviction::{Amount, Candidate, Planner, Policy, Report, Rule};
 use fastrand::Rng;
-use settings::{LEASE, Settings};
 
 use super::workload::Workload;
 use crate::hosts::asks::Owner;

@@ -10,11 +10,11 @@
 
 use std::{fs, io};
 
+use applications::{Settings, Site};
 use bitcask::{Lsn, SlotId, Store, Write};
 use history::follower::Ending;
 use names::{SETTINGS_KEY, SYSTEM_DATABASE};
 use node::promotion::{MANIFEST_NAME, PROMOTED_NAME, Promotion};
-use settings::{Settings, Site};
 
 use super::folder::{StandbyFolder, State, remove_if_there, replace_json};
 use super::store::StandbyStore;

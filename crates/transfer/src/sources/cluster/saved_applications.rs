@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use applications::Settings;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::SlotId;
@@ -11,7 +12,6 @@ use names::SYSTEM_DATABASE;
 use redis::functions::sources_of;
 use redis::indexes::{SavedIndex, definitions_key};
 use redis::{EVICTION_KEY, LibraryKeys};
-use settings::Settings;
 
 use super::steps::Part;
 use super::stored;

@@ -1,6 +1,6 @@
 //! The settings that all servers of a cluster share. They are one system key, as JSON (R116).
 //!
-//! This crate has the stored form, and answers questions about it. The crate `applications`
+//! This folder has the stored form, and answers questions about it. The rest of the crate
 //! changes entries, and `eviction` gets the [`Rules`](eviction::Rules) that follow from them.
 //!
 //! | file | what it does |
@@ -11,9 +11,8 @@
 //! | `plain` | the settings of databases 0 to 15, as a backup has them |
 //! | `durability` | when a write is answered |
 //! | `site` | whether the whole site is closed to its clients |
-
-#[macro_use]
-extern crate mutant;
+//!
+//! **Owns** the stored form. **May call** nothing else in this crate.
 
 mod application;
 mod durability;

@@ -14,8 +14,8 @@ use std::time::Duration;
 use eviction::{Databases, Policy, Pool, Rule, Rules};
 use names::STORED_DATABASE_COUNT;
 
-use crate::application::Application;
-use crate::stored::Settings;
+use crate::settings::application::Application;
+use crate::settings::stored::Settings;
 
 /// How long a server may evict by the settings that it has read, from before that read. A change
 /// that [protects](Settings::protects_more_than) keys is acknowledged only after this time (R93).
@@ -208,7 +208,7 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Kind;
+    use crate::settings::Kind;
 
     fn with_policy(policy: Policy) -> Settings {
         Settings { cluster: Rule { len_max: 0, policy }, ..Settings::default() }

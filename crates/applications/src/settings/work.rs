@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::application::Application;
+use crate::settings::application::Application;
 
 /// The state of a backup or a history from which keys come.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

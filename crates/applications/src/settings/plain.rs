@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use eviction::{Databases, Rule};
 use serde::{Deserialize, Serialize};
 
-use crate::stored::Settings;
+use crate::settings::stored::Settings;
 
 /// All that an operator can set for plain databases. The fields are those of [`Settings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

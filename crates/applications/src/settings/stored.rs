@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use eviction::{Databases, Rule};
 use serde::{Deserialize, Serialize};
 
-use crate::application::Application;
-use crate::durability::Durability;
-use crate::site::Site;
-use crate::work::Work;
+use crate::settings::application::Application;
+use crate::settings::durability::Durability;
+use crate::settings::site::Site;
+use crate::settings::work::Work;
 
 /// The settings of a cluster's databases: all that decides about eviction, their channels, and the
 /// applications that they belong to.

@@ -1,6 +1,6 @@
 //! An application's entry in the [`Settings`](crate::Settings) that all servers share (R116).
 //!
-//! This file has only the stored form. The crate `applications` changes entries and logs clients in.
+//! This file has only the stored form. The rest of the crate changes entries and logs clients in.
 
 use std::ops::Not;
 
@@ -8,8 +8,8 @@ use eviction::{Databases, Policy, Rule};
 use names::Numbering;
 use serde::{Deserialize, Serialize};
 
-use crate::durability::Durability;
-use crate::work::Work;
+use crate::settings::durability::Durability;
+use crate::settings::work::Work;
 
 /// What an application uses its Redis for. It is only a set of defaults: for the form, the
 /// policy and the durability (R156).
