@@ -8,7 +8,7 @@
 /// The floor of each package.
 const FLOORS: [(&str, i8); 35] = [
     ("mutant", -1),
-    ("spare", 0),
+    ("client_memory", 0),
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),

@@ -45,7 +45,7 @@ impl Share {
     /// Returns the share of an application that has `held` of `whole`. `all_held` includes that.
     #[must_use]
     pub fn of(whole: u64, all_held: u64, held: u64) -> Self {
-        Self { held, limit: spare::share_limit(whole, all_held.saturating_sub(held)) }
+        Self { held, limit: client_memory::share_limit(whole, all_held.saturating_sub(held)) }
     }
 
     /// Returns the share of an application that has `held_count` connections at a server that can
@@ -250,7 +250,7 @@ impl<'h> KeySpaces<'h> {
             // is over its share already must not prevent every rewind.
             let needs = neighbours.iter().map(|data| data.kept_len(len_of).div_ceil(3));
             let needed_len = needs.filter(|len| *len <= room_len).max().unwrap_or(0);
-            let share_len = spare::share_limit(room_len, needed_len);
+            let share_len = client_memory::share_limit(room_len, needed_len);
 
             // Caches and deleted keys yield their space only later, and a full server refuses all.
             let used_len_max = space.len_max - room_len / COPY_MARGIN_PART;

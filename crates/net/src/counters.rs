@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-use spare::{Pool, SPARE};
+use client_memory::{Pool, SPARE};
 
 /// Counts since the start, shared by all threads. Most change only a few times in a connection's life.
 #[derive(Debug, Default)]

@@ -31,7 +31,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use spare::{LargeValue, Pool, SPARE};
+use client_memory::{LargeValue, Pool, SPARE};
 
 use crate::counters::Counters;
 

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use spare::{Pool, SPARE};
+use client_memory::{Pool, SPARE};
 
 /// The waiting messages of a listener's connections.
 #[derive(Debug, Default)]

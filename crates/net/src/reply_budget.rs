@@ -35,8 +35,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use client_memory::{Pool, SPARE};
 use rustix::event::PollFlags;
-use spare::{Pool, SPARE};
 use tls::Socket;
 
 use crate::counters::Counters;

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use spare::{Pool, SPARE};
+use client_memory::{Pool, SPARE};
 
 use crate::counters::Counters;
 use crate::reply_shares::TenantBacklog;

@@ -25,7 +25,8 @@ pub(crate) enum Lack {
 }
 
 fn share_len(len_max: usize, others_len: usize) -> usize {
-    usize::try_from(spare::share_limit(len_max as u64, others_len as u64)).unwrap_or(len_max)
+    usize::try_from(client_memory::share_limit(len_max as u64, others_len as u64))
+        .unwrap_or(len_max)
 }
 
 /// The bytes of some claims, by tenant.

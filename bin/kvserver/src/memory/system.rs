@@ -14,10 +14,10 @@
 use std::fs;
 use std::sync::LazyLock;
 
+use client_memory::ProcessGauge;
 use cluster::memory_limit::Reading;
 use process::memory::{cgroup_limit, figure, just_below, machine_len};
 use rustix::process::{Resource, getrlimit};
-use spare::ProcessGauge;
 
 /// Stack of a thread. Only what is used takes memory, but rlimits count all of it.
 pub(crate) const THREAD_STACK_LEN: usize = 2 << 20;

@@ -52,9 +52,9 @@ pub(crate) struct MemoryWatch {
 impl MemoryWatch {
     /// Applies a first reading, and starts the thread.
     pub(crate) fn start(sizes: &Sizes, context: &ServerContext) -> io::Result<Self> {
-        spare::SPARE.set_gauge(sizes.limit);
+        client_memory::SPARE.set_gauge(sizes.limit);
         if sizes.is_standalone {
-            spare::SPARE.note_standalone();
+            client_memory::SPARE.note_standalone();
         }
         let mut watcher = Watcher {
             limit: sizes.limit,
@@ -163,7 +163,7 @@ impl Watcher {
 
     fn apply(&self, allowance: &Allowance, new_count_per_port: usize) {
         self.store.set_memory_pressure(allowance.pressure);
-        spare::SPARE.set_len(to_usize(allowance.spare_len));
+        client_memory::SPARE.set_len(to_usize(allowance.spare_len));
         redis::memory_limits::limit_requests(to_usize(allowance.request_len_max));
         let buffer_len = to_usize(allowance.request_len_max / BUFFER_PART);
         for listener in &self.listeners {

@@ -8,8 +8,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
+use client_memory::{Pool, SPARE};
 use eviction::{Amount, Holdings, Report, Rules};
-use spare::{Pool, SPARE};
 
 /// The percentage of the memory left by the keys that indexes may use. The allocator wastes more on
 /// their small allocations than on keys, and retains the memory of an unloaded index.

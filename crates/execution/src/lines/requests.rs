@@ -11,12 +11,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bitcask::Intent;
+use client_memory::HeldValue;
 use cluster::{Condition, Refusal, Reply as MachineReply, SlotId, Write};
 use hashring::Token;
 use net::Replies;
 use node::{BATCH_COUNT_MAX, Node, Operation, OperationOutcome, Outcomes, Task, failed_requests};
 use protocol::{Dialect, Reply};
-use spare::HeldValue;
 
 use crate::recycle::recycle;
 

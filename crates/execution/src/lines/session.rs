@@ -10,6 +10,7 @@ use std::sync::Arc;
 use access::{Act, Login, Need};
 use bitcask::Found;
 use bitcask::reserved::DATABASE_PREFIX_LEN;
+use client_memory::{LargeValue, SPARE};
 use cluster::router::Halt;
 use cluster::{Level, Refusal, Time};
 use hashring::Token;
@@ -23,7 +24,6 @@ use protocol::{
     Condition, Error, Framer, Limits, MultiKeyReply, Range, Reply, Request, With, write_ranges,
 };
 use redis::SITE_CLOSED;
-use spare::{LargeValue, SPARE};
 
 use super::audit::{self, ANNOUNCE_REQUEST, LoggedActs};
 use super::backups::Backup;

@@ -14,12 +14,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bitcask::{CACHED_LEN_MAX, Intent};
+use client_memory::{LargeValue, SPARE};
 use cluster::router::Access;
 use cluster::{Refusal, Reply, SlotId};
 use names::slot_token_of;
 use net::LARGE_REPLY_LEN;
 use smallvec::SmallVec;
-use spare::{LargeValue, SPARE};
 
 use crate::node::Node;
 use crate::request::front_end::{Attempt, LocalRequest};

@@ -13,9 +13,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use client_memory::HeldValue;
 use cluster::fence::Pass;
 use cluster::{Refusal, Reply};
-use spare::HeldValue;
 
 use crate::simulation::{self, Signal};
 

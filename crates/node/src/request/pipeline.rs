@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use client_memory::LargeValue;
 use cluster::router::{
     Access, Candidates, Grouping, Halt, Memory, Place, Route, Router, RouterAction, RouterEvent,
     RouterView, Try,
@@ -14,7 +15,6 @@ use cluster::ways::batch::GroupId;
 use cluster::{Map, ServerId, Time};
 use names::Pinned;
 use net::SMALL_REPLY_LEN;
-use spare::LargeValue;
 
 use crate::node::Node;
 use crate::request::front_end::{AnyWay, Client, Tries};
@@ -76,7 +76,7 @@ struct Needs {
 fn has_memory_for_reply(route: Route, len: usize) -> bool {
     route.may_run_long
         || route.access == Access::Write
-        || spare::SPARE.fits_now(LargeValue::Read(len))
+        || client_memory::SPARE.fits_now(LargeValue::Read(len))
 }
 
 impl<H: RequestHost> Pipeline<H> {

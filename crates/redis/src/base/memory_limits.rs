@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use applications::Share;
-use spare::{Pool, RUN_LEN_MIN, SPARE};
+use client_memory::{Pool, RUN_LEN_MIN, SPARE};
 
 use crate::base::failure::{Failure, Outcome};
 

@@ -12,7 +12,7 @@
 
 use std::cell::Cell;
 
-use spare::{Pool, SPARE};
+use client_memory::{Pool, SPARE};
 
 use super::turns::LONG_COUNT_MAX;
 use crate::base::memory_limits::lone_request_len_max;
