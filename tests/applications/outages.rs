@@ -15,7 +15,8 @@ fn logins_work_while_the_settings_cannot_be_read_and_a_new_server_turns_clients_
     let password = add(&mut admin, "shop", r#"{"kind":"store"}"#);
 
     // Only one server has the key of the settings.
-    let slot = names::token_of(&names::of_key(names::SYSTEM_DATABASE, b"e")).slot();
+    let slot =
+        record_names::token_of(&record_names::of_key(record_names::SYSTEM_DATABASE, b"e")).slot();
     let is_beside = |key: &String| hashring::SlotId::of_key(key.as_bytes()) == slot;
     let holder = cluster.primary(&(0..).map(|it| format!("k{it}")).find(is_beside).unwrap());
     let other = 1 - holder;

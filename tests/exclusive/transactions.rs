@@ -25,7 +25,7 @@ fn a_transaction_is_the_same_on_both_sides_of_the_sizes_at_which_it_goes_in_part
     let mut client = Resp::connect(cluster.servers[0].address());
     assert_eq!(client.words("SELECT 1"), "+OK\r\n");
     // Each change counts 64 bytes more than its name and value.
-    let value = "v".repeat((3 << 20) - 64 - names::of_key(1, b"{large}0").len());
+    let value = "v".repeat((3 << 20) - 64 - record_names::of_key(1, b"{large}0").len());
     for (request, reply, key_count) in [
         (command("MSET", "key", 1024, Some("1")), "+OK\r\n", 1024),
         (command("MSET", "key", 1025, Some("1")), "+OK\r\n", 1025),

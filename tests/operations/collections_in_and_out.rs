@@ -284,7 +284,8 @@ fn spoil_page(folder: &Path, is_deleted: bool) {
         let records = store.records(slot, Lsn::default()).expect("the slot is there");
         records.map(move |record| (slot, record.expect("it is read")))
     });
-    let is_page = |key: &[u8]| names::PagesId::in_name(key).is_some_and(|id| id.anchor() != key);
+    let is_page =
+        |key: &[u8]| record_names::PagesId::in_name(key).is_some_and(|id| id.anchor() != key);
     let mut pages: Vec<_> = records.filter(|(_, record)| is_page(&record.key)).collect();
     pages.retain(|(_, record)| record.value.as_ref().is_some_and(|it| it.ends_with(b"element")));
     pages.sort_by_key(|(_, record)| record.value.as_ref().map(Vec::len));

@@ -17,7 +17,7 @@ const FLOORS: [(&str, i8); 35] = [
     ("bitcask", 0),
     ("journal", 0),
     ("protocol", 1),
-    ("names", 1),
+    ("record_names", 1),
     ("access", 2),
     ("net", 2),
     ("process", 2),

@@ -85,7 +85,7 @@ pub struct Serve {
     pub max_format_level: Option<u8>,
 
     /// Databases that a new cluster pins, such as 0,3: each keeps all its keys in one slot. Later use `kvclient cluster pin`
-    #[arg(long, value_name = "DATABASES", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..i64::from(names::DATABASE_COUNT)))]
+    #[arg(long, value_name = "DATABASES", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..i64::from(record_names::DATABASE_COUNT)))]
     pub pin: Vec<u8>,
 
     /// For a standby site: found the cluster only with the folder that `kvclient restore --finish` has promoted. Empty servers wait for it, and --pin has no effect

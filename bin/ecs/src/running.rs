@@ -202,7 +202,7 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
         level_max: args.max_format_level.map(cluster::Level),
         // A promoted folder brings its own pinned databases (R210).
         pinned: if args.await_data {
-            names::Pinned::NONE
+            record_names::Pinned::NONE
         } else {
             args.pin.iter().copied().collect()
         },

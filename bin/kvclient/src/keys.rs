@@ -3,7 +3,7 @@
 
 use std::io::{self, Write};
 
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use resp::Reply;
 
 use crate::answer::Answer;

@@ -102,7 +102,7 @@ pub struct Args {
 
     /// If the folder of a standalone server has both pinned and spread keys of these databases, serve the spread ones
     #[arg(long, value_name = "DATABASES", value_delimiter = ',', conflicts_with = "bootstrap")]
-    #[arg(value_parser = clap::value_parser!(u8).range(..i64::from(names::STORED_DATABASE_COUNT)))]
+    #[arg(value_parser = clap::value_parser!(u8).range(..i64::from(record_names::STORED_DATABASE_COUNT)))]
     pub unpin: Vec<u8>,
 
     /// Start a standalone server that has lost records. Its refusal names the ID, which accepts no later loss

@@ -9,8 +9,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use names::Numbering;
 use protocol::{AUTH_REQUIRED, Credentials, TOO_MANY_CONNECTIONS};
+use record_names::Numbering;
 
 use crate::application_password;
 use crate::checker::Verdict;

@@ -29,7 +29,7 @@ pub enum Need<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct ApplicationRights<'a> {
     /// The application's databases.
-    pub numbering: names::Numbering,
+    pub numbering: record_names::Numbering,
     /// Whether the connection only reads.
     pub is_read_only: bool,
     /// The commands that it may not give.
@@ -66,12 +66,12 @@ pub(crate) struct Rights {
 impl Rights {
     /// Returns the rights that these words name, or what is wrong with one.
     pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> Result<Self, String> {
-        Self::parse_within(words, names::DATABASE_COUNT)
+        Self::parse_within(words, record_names::DATABASE_COUNT)
     }
 
     /// Returns the rights in a text that a server has written. It may name any stored database.
     pub(crate) fn parse_stored(text: &str) -> Result<Self, String> {
-        Self::parse_within(text.split_whitespace(), names::STORED_DATABASE_COUNT)
+        Self::parse_within(text.split_whitespace(), record_names::STORED_DATABASE_COUNT)
     }
 
     /// Returns the rights of an application's client: all keys of its databases, and no others.

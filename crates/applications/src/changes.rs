@@ -10,7 +10,7 @@
 
 use crate::settings::{Application, Durability, Kind, Milestone, Settings, Stage, Task, Work};
 use eviction::Rule;
-use names::{DATABASE_COUNT, Pinned, STORED_DATABASE_COUNT};
+use record_names::{DATABASE_COUNT, Pinned, STORED_DATABASE_COUNT};
 
 use crate::error::Error;
 use crate::options::{LEN_MAX_DEFAULT, Options, Restored, check_name};

@@ -87,7 +87,7 @@ impl Description {
     /// Returns the databases that plain clients reach too.
     #[must_use]
     pub fn adopted(&self) -> Vec<u8> {
-        self.databases.iter().copied().filter(|it| *it < names::DATABASE_COUNT).collect()
+        self.databases.iter().copied().filter(|it| *it < record_names::DATABASE_COUNT).collect()
     }
 
     /// Returns whether it is only a cache: it is relaxed, and any of its keys may be evicted.

@@ -1,6 +1,6 @@
 //! Why an application cannot be added or changed.
 
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 
 use crate::changes::PASSWORD_COUNT_MAX;
 use crate::options::NAME_LEN_MAX;

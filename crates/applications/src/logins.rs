@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 
 use crate::settings::{Application, Settings, Stage};
-use names::Numbering;
+use record_names::Numbering;
 
 /// The number of a connection at its server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -15,7 +15,7 @@
 //! of form has not copied the data, and leaves it where it is.
 
 use crate::settings::{Application, Settings, Task};
-use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
+use record_names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 
 use crate::changes::{Facts, entry_mut, take_free_databases};
 use crate::error::Error;

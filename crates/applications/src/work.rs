@@ -213,7 +213,7 @@ fn add_sibling(
     is_pinned: bool,
     facts: &mut Facts<'_>,
 ) -> Result<String, Error> {
-    if database_count > names::DATABASE_COUNT.into() {
+    if database_count > record_names::DATABASE_COUNT.into() {
         return Err(Error::DatabaseCount);
     }
     let databases = take_free_databases(settings, database_count, facts)?;

@@ -173,8 +173,10 @@ impl Step {
     /// step is refused.
     #[must_use]
     pub fn behind_fence(self) -> Option<Self> {
-        let is_settings =
-            |name: &[u8]| *name == *names::of_key(names::SYSTEM_DATABASE, names::SETTINGS_KEY);
+        let is_settings = |name: &[u8]| {
+            *name
+                == *record_names::of_key(record_names::SYSTEM_DATABASE, record_names::SETTINGS_KEY)
+        };
         match self {
             Self::Resolve(..) | Self::Decide(_) | Self::Forget(_) | Self::EndWait(_) => Some(self),
             Self::Look(ref read) if read.keys.iter().all(|name| is_settings(name)) => Some(self),

@@ -108,8 +108,8 @@ pub use mutants::{
     Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS, STANDBY_MUTANTS,
     TRANSACTION_MUTANTS,
 };
-pub use names::Pinned;
 pub use permit::{PermitSnapshot, Permits};
+pub use record_names::Pinned;
 pub use router::write_counts::WriteCounts;
 pub use server::{
     BatchCounts, Identity, ListMark, ListState, Notice, Role, Server, SlotStatus,

@@ -348,7 +348,7 @@ pub enum ToEcs {
         /// The highest epoch in data that it had before it joined this cluster; 0 if it had none.
         brings: Epoch,
         /// The databases that are pinned in that data.
-        pinned: names::Pinned,
+        pinned: record_names::Pinned,
     },
     /// The servers that every peer suspects, as gossip reports. This replaces the last report on this connection, and needs no
     /// answer.

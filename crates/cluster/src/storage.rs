@@ -17,7 +17,7 @@
 //! return `None` for a record that is known in memory, and a page is marked as incomplete. The storage lists such a record as
 //! *damaged*, and the state machine fetches it from another server (R80).
 
-use names::FieldExpiry;
+use record_names::FieldExpiry;
 
 use crate::history::{Kept, MomentId};
 use crate::message::{RecordName, RequestEntry};
@@ -168,7 +168,7 @@ pub trait Storage {
         look(record.current());
         true
     }
-    /// Does the same, but may give the [outline](names::outlined_len) of a long string.
+    /// Does the same, but may give the [outline](record_names::outlined_len) of a long string.
     fn look_at_outline(
         &mut self,
         slot: SlotId,
@@ -254,7 +254,7 @@ pub trait Storage {
     fn key_count(&self, slot: SlotId, database: u8) -> usize {
         let is_counted = |record: &&Record| {
             !record.key.is_empty()
-                && names::key_in(&record.key).is_some_and(|(of, _)| of == database)
+                && record_names::key_in(&record.key).is_some_and(|(of, _)| of == database)
                 && self.newest(slot, &record.key).is_some_and(|entry| entry.is_live)
         };
         self.page(slot, Lsn(0), usize::MAX).records.iter().filter(is_counted).count()

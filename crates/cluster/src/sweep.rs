@@ -17,7 +17,7 @@
 //! Each batch of tombstones reads the anchor and its owner in the same step. Otherwise a `RENAME`
 //! or a voted `PERSIST` could come between, and a live collection would lose its pages.
 
-use names::{Cut, PagesId, Subtree};
+use record_names::{Cut, PagesId, Subtree};
 
 use crate::event::{Refusal, Reply};
 use crate::feed::Announcement;

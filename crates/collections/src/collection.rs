@@ -6,7 +6,7 @@
 //!
 //! Deleting or replacing a collection touches only the head. The sweep finds the pages (R54).
 
-use names::{Cut, FieldExpiry, Name, NameBuffer, PagesId, Subtree, is_head, token_of};
+use record_names::{Cut, FieldExpiry, Name, NameBuffer, PagesId, Subtree, is_head, token_of};
 
 use crate::deadlines::Deadlines;
 use crate::failure::{Failure, Outcome};
@@ -184,7 +184,8 @@ impl<'k> Database<'k> {
         let mut text = None;
         self.access.keyspace.borrow_mut().read(&self.settings.name(key), &mut |current| {
             let live = current.filter(|it| it.is_live_at(self.settings.now_ms));
-            text = live.and_then(|it| names::document::text_in(it.value)).map(<[u8]>::to_vec);
+            text =
+                live.and_then(|it| record_names::document::text_in(it.value)).map(<[u8]>::to_vec);
         })?;
         Ok(text)
     }
@@ -258,7 +259,7 @@ impl<'k> Database<'k> {
             *found = StoredHead::parse(value)
                 .and_then(|head| self.collection(name, &head, expires_at_ms));
             if found.is_none() {
-                let is_damaged = is_head(value) && names::document::text_in(value).is_none();
+                let is_damaged = is_head(value) && record_names::document::text_in(value).is_none();
                 failure = Some(if is_damaged { DAMAGED.into() } else { Failure::WRONG_TYPE });
             }
         })?;
@@ -403,7 +404,7 @@ impl<'k> Database<'k> {
         let Some(mut collection) = found else { return Ok(()) };
         collection.name = Name::from(to);
         collection.count_expired();
-        let database = names::key_in(to).map(|(database, _)| database);
+        let database = record_names::key_in(to).map(|(database, _)| database);
         let is_there = |id: &PagesId| {
             let is_in_slot = id.slot() == token_of(to).slot();
             // A history lacks the pages of a cache, so another database needs new ones (R131).

@@ -11,7 +11,7 @@
 //! Such fields come first in the second tree, so one search counts them. While the head says that
 //! there are none, no read of a value looks at that tree.
 
-use names::FieldExpiry;
+use record_names::FieldExpiry;
 
 use super::collection::{Collection, Kind};
 use super::members::{ORDER_LEN, hashed, number_in, order_of, parts};

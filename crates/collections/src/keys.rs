@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use names::{Name, NameBuffer, PagesId, Pinned};
+use record_names::{Name, NameBuffer, PagesId, Pinned};
 
 use crate::failure::Outcome;
 use crate::value::{PresentValue, Written};

@@ -1,7 +1,7 @@
 //! Converts between stored values and the elements of Redis's payloads.
 
-use names::varint::{put_bytes, take_bytes};
 use rdb::{Counters, Element, PayloadWriter};
+use record_names::varint::{put_bytes, take_bytes};
 
 use super::collection::{Collection, Database, Kind};
 use super::members::ALL;

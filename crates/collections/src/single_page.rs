@@ -1,11 +1,11 @@
 //! Moves a string into a single page when its deadline changes, and reads it there (R91).
 //!
 //! A record holds its value with its deadline, so each new deadline would write the value again.
-//! After the move it writes only the head. `names/single_page.rs` has the bytes.
+//! After the move it writes only the head. `record_names/single_page.rs` has the bytes.
 //!
 //! Any other change replaces the head, and leaves the page to the sweep (R54).
 
-use names::SinglePage;
+use record_names::SinglePage;
 
 use crate::failure::Outcome;
 use crate::keys::Keys;

@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use names::PagesId;
+use record_names::PagesId;
 
 use crate::failure::{Failure, Outcome};
 use crate::keys::{CHANGES_LEN_MAX, Keys};

@@ -1,7 +1,7 @@
 //! Large strings in pages, and access to the parts of any string (R91).
 //!
 //! Such a string is cut into *chunks* of equal length. They are the entries of a tree, by their
-//! numbers, so its head and pages are those of a collection. `names/paged_string.rs` has the bytes.
+//! numbers, so its head and pages are those of a collection. `record_names/paged_string.rs` has the bytes.
 //!
 //! A chunk of zeros has no entry, and a `SET` makes the string one record again. Commands without a
 //! range get the whole string, as do the line protocol, exports and backups. A string in pages may
@@ -10,8 +10,8 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use names::varint::put_number;
-use names::{SinglePage, StringLayout, is_head, is_paged_string};
+use record_names::varint::put_number;
+use record_names::{SinglePage, StringLayout, is_head, is_paged_string};
 
 use crate::collection::{Collection, Database, Kind};
 use crate::failure::{Failure, Outcome};

@@ -1,6 +1,6 @@
 //! A key's value, as commands read and write it.
 
-use names::FieldExpiry;
+use record_names::FieldExpiry;
 
 /// The present value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@
 //! ```
 
 use bitcask::Usage;
-use names::STORED_DATABASE_COUNT;
+use record_names::STORED_DATABASE_COUNT;
 use serde::{Deserialize, Serialize};
 
 use crate::coldest::ColdKeys;

@@ -1,6 +1,6 @@
 //! The limits and policies by which a round goes, and the databases for which each holds.
 
-use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
+use record_names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
 
 use crate::policy::Policy;
@@ -25,7 +25,7 @@ impl Databases {
 
     /// Returns the databases in rising order.
     pub fn iter(self) -> impl Iterator<Item = u8> {
-        names::databases_in(self.0)
+        record_names::databases_in(self.0)
     }
 
     /// Returns the databases for which `is_member` holds.

@@ -24,7 +24,7 @@ impl node::RemoveFields for FieldRemover {
     fn remove(&self, node: &Arc<Node>, names: &[Vec<u8>], count_max: u16) -> Vec<Vec<u8>> {
         let mut cx = present_context(self.0, node);
         let mut jobs = Vec::new();
-        for (database, key) in names.iter().filter_map(|name| names::key_in(name)) {
+        for (database, key) in names.iter().filter_map(|name| record_names::key_in(name)) {
             cx.database = database;
             jobs.push(Job::new(node, None, Request::remove_expired_fields(key, count_max, cx)));
         }

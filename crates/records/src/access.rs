@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::budget::{Allowance, Exit};
 use bitcask::Lsn;
 use hashring::SlotId;
-use names::{Deadlines, PagesId};
+use record_names::{Deadlines, PagesId};
 
 use crate::announcement::Announcement;
 use crate::record::{Bytes, Current, Entry, NewState, Record};
@@ -16,7 +16,7 @@ use crate::refusal::Refusal;
 pub enum Extent {
     /// Its bytes.
     Whole,
-    /// Its [outline](names::outlined_len). A reader may get the bytes all the same.
+    /// Its [outline](record_names::outlined_len). A reader may get the bytes all the same.
     Outline,
 }
 
@@ -42,7 +42,7 @@ pub trait Records {
         look: &mut dyn FnMut(Option<Current<'_>>),
     ) -> Result<(), Refusal>;
 
-    /// Does the same, but may give the [outline](names::outlined_len) of a long string.
+    /// Does the same, but may give the [outline](record_names::outlined_len) of a long string.
     ///
     /// # Errors
     /// Why the update is refused.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use names::varint::{put_bytes, take_bytes};
+use record_names::varint::{put_bytes, take_bytes};
 
 use crate::gaps::{Gap, Gaps, database_of};
 
@@ -248,7 +248,7 @@ mod tests {
     fn merged_events_past_their_limit_lose_only_the_largest_database_r164() {
         let of_key = |database, key: &[u8]| {
             let mut events = Events::default();
-            events.push(KeyEvent::created(&names::of_key(database, key)), Classes::ALL);
+            events.push(KeyEvent::created(&record_names::of_key(database, key)), Classes::ALL);
             events
         };
         let small = of_key(17, b"k");

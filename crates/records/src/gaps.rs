@@ -11,7 +11,7 @@
 //! concern everybody.
 
 use bitcask::reserved::cleared_database;
-use names::STORED_DATABASE_COUNT;
+use record_names::STORED_DATABASE_COUNT;
 
 use crate::events::Classes;
 
@@ -68,6 +68,7 @@ impl Gaps {
 
 /// Returns the database whose clients hear of a change to the key or the clearing of this name.
 pub(crate) fn database_of(name: &[u8]) -> Option<u8> {
-    let database = names::key_in(name).map(|(database, _)| database).or(cleared_database(name));
+    let database =
+        record_names::key_in(name).map(|(database, _)| database).or(cleared_database(name));
     database.filter(|database| *database < STORED_DATABASE_COUNT)
 }

@@ -9,8 +9,8 @@ use collections::single_page::{self, RENEWED_LEN_MAX};
 use collections::string::{CHUNK_LEN, PLAIN_LEN_MAX};
 use collections::{PresentValue, Settings};
 use eviction::Databases;
-use names::cursors::ScanOrder;
-use names::{Numbering, PagedString, Pinned};
+use record_names::cursors::ScanOrder;
+use record_names::{Numbering, PagedString, Pinned};
 use resp::{Arg, Protocol, Writer, parse_integer};
 
 use crate::base::change::Change;
@@ -170,7 +170,7 @@ impl CallContext {
         let value = current.filter(|current| current.expires_at_ms.is_some())?.value;
         let is_long =
             value.len() > self.renewed_len_max.into() && value.len() <= single_page::LEN_MAX;
-        if !is_long || names::is_head(value) {
+        if !is_long || record_names::is_head(value) {
             return None;
         }
         Some(PresentValue { value, expires_at_ms: change.as_expiry_of(value)? })
@@ -371,7 +371,7 @@ impl<'a> Call<'a> {
     pub(crate) fn put_args(&self) -> Option<(&[u8], PutArgs)> {
         let put = (self.command.as_put?)(self)?;
         let value = self.arg(put.value_index);
-        if names::is_head(value) { None } else { Some((value, put)) }
+        if record_names::is_head(value) { None } else { Some((value, put)) }
     }
 
     /// Returns the bytes of its arguments, with the source of its script.
@@ -485,7 +485,7 @@ impl<'a> Call<'a> {
         head: PresentValue<'_>,
         out: &mut Writer<'_>,
     ) -> Outcome<Change> {
-        let outlined_len = names::outlined_len(head.value);
+        let outlined_len = record_names::outlined_len(head.value);
         if self.command.is(Flag::AnyType) {
             // A command that has not asked for an outline would take it for a collection.
             let is_hidden = outlined_len.is_some() && !self.command.is(Flag::NoValue);
@@ -509,7 +509,9 @@ impl<'a> Call<'a> {
         let mut writer = Writer::new(out, self.cx.protocol);
         let live = self.cx.alive(current);
         let change = match live {
-            Some(head) if names::is_head(head.value) => self.run_on_head(run, head, &mut writer),
+            Some(head) if record_names::is_head(head.value) => {
+                self.run_on_head(run, head, &mut writer)
+            }
             current => run(self, current, &mut writer),
         };
         if matches!(change, Ok(Change::NeedsPages)) {

@@ -110,7 +110,7 @@ pub use shared::{Appearance, Shared};
 pub use waiters::clients::Alarm;
 
 pub use collections::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;
-pub use names::FieldExpiry;
+pub use record_names::FieldExpiry;
 
 pub use self::{
     applications::{Directory, LocalApplication, SITE_CLOSED, Visit},

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use names::Numbering;
+use record_names::Numbering;
 
 use crate::applications::Directory;
 use crate::base::memory_limits::{ClientBudget, MemoryTurn};

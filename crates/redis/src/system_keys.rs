@@ -12,7 +12,7 @@
 //! | `i`, `{i}N` | the [definitions of indexes](crate::indexes), and their version |
 
 use collections::PresentValue;
-use names::{Numbering, SYSTEM_DATABASE};
+use record_names::{Numbering, SYSTEM_DATABASE};
 use resp::{Protocol, Reply, Writer, read_reply};
 
 use crate::base::change::Change;
@@ -27,7 +27,7 @@ use crate::run_state::keyspace::Keyspace;
 use crate::run_state::request::Request;
 
 /// The key of the settings of eviction.
-pub const EVICTION_KEY: &[u8] = names::SETTINGS_KEY;
+pub const EVICTION_KEY: &[u8] = record_names::SETTINGS_KEY;
 pub(crate) const LIBRARIES_KEY: &[u8] = b"f";
 const LIBRARIES_VERSION_KEY: &[u8] = b"v";
 

@@ -10,7 +10,7 @@
 //! The bytes are those of [`wire`](crate::wire), and need format level 10. A document whose values
 //! the index does not have as `RETURN` gives them stays an ordinary hit.
 
-use names::varint::{put_number, take_number};
+use record_names::varint::{put_number, take_number};
 
 use crate::arguments::Arguments;
 use crate::error::{Error, Result, shown};

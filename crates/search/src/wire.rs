@@ -1,6 +1,6 @@
 //! The bytes in which servers send each other counts, parts and summaries.
 //!
-//! Numbers are [varints](names::varint), a float is the number of its bits, bytes follow their
+//! Numbers are [varints](record_names::varint), a float is the number of its bits, bytes follow their
 //! length, and a list follows its count.
 //!
 //! ```text
@@ -15,7 +15,7 @@
 //! `nulls` is left out unless a value is JSON's `null`, which needs format level 10. It is a list of
 //! positions among the values of all hits. These values are empty.
 
-use names::varint::{put_bytes, put_number, take_bytes, take_number};
+use record_names::varint::{put_bytes, put_number, take_bytes, take_number};
 
 use crate::part::{Counts, Hit, Part, SortValue, Summary};
 use crate::vector::narrow;

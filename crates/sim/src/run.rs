@@ -186,7 +186,7 @@ impl World {
         // The queues have a model of the store, which knows no relaxed databases.
         let has_queues = has_queues && !self.plan.has_relaxed;
         if self.violation.is_none() && self.plan.has_transactions && has_queues {
-            let pins = self.plan.settings.pinned != names::Pinned::NONE;
+            let pins = self.plan.settings.pinned != record_names::Pinned::NONE;
             let run = if pins { queues::run_with_change_of_form } else { queues::run };
             run(self.plan.seed).err().into_iter().for_each(|text| self.fail(text));
         }

@@ -16,7 +16,8 @@ const LOSS: &str = "the settings are lost";
 
 /// Returns the indexes of the servers that have the settings.
 fn holders_of_settings(cluster: &Cluster) -> Vec<usize> {
-    let slot = names::token_of(&names::of_key(names::SYSTEM_DATABASE, b"e")).slot();
+    let slot =
+        record_names::token_of(&record_names::of_key(record_names::SYSTEM_DATABASE, b"e")).slot();
     let is_beside = |key: &String| hashring::SlotId::of_key(key.as_bytes()) == slot;
     cluster.members(&(0..).map(|it| format!("k{it}")).find(is_beside).unwrap())
 }

@@ -219,8 +219,8 @@ fn a_stored_definition_that_no_longer_parses_fails_only_its_index_r174() {
     client.last_of("SELECT 1,FT.CREATE other SCHEMA a TAG");
     server.kill();
     let (store, _) = Store::open(server.dir(), Config::default()).unwrap();
-    let name = names::of_key(names::SYSTEM_DATABASE, b"{i}0");
-    let slot = bitcask::SlotId::new(names::token_of(&name).slot().index()).unwrap();
+    let name = record_names::of_key(record_names::SYSTEM_DATABASE, b"{i}0");
+    let slot = bitcask::SlotId::new(record_names::token_of(&name).slot().index()).unwrap();
     let buf = &mut Vec::new();
     let found = store.get(slot, &name, buf).unwrap().unwrap();
     let changed = str::from_utf8(found.value).unwrap().replace("NUMERIC", "RETIRED");

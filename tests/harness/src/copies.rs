@@ -6,7 +6,7 @@ use super::cluster::{Cluster, SLOT_COUNT};
 use super::{Server, eventually, figure, records};
 use bitcask::reserved::PREFIX;
 use bitcask::{Config, SlotId, Store};
-use names::{FieldExpiry, PagesId};
+use record_names::{FieldExpiry, PagesId};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::SystemTime;

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use cluster::coordinator::{Answer, Command, FormRefusal};
-use names::{DATABASE_COUNT, Form, STORED_DATABASE_COUNT};
+use record_names::{DATABASE_COUNT, Form, STORED_DATABASE_COUNT};
 
 use super::decide;
 use crate::host::{Host, Unanswered};

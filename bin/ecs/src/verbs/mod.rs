@@ -154,9 +154,9 @@ use cluster::coordinator::{
     Answer, Command, Coordinator, Event, Loss, Plan, PlannedCommand, Preference, WholeMap,
 };
 use cluster::{Map, ServerId, Time};
-use names::Form;
 use net::{Next, Replies};
 use protocol::{AUTH_SUCCESS, Credentials, Range, write_ranges};
+use record_names::Form;
 use serde::Serialize;
 
 use crate::host::{Host, Unanswered};

@@ -8,7 +8,7 @@ use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgGroup, Args, Command, Subcommand};
 use eviction::Policy;
-use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
+use record_names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 
 use crate::cluster::cache::{parse_durability, parse_policy};
 

@@ -11,7 +11,7 @@ use std::time::Instant;
 use applications::{Description, Kind, LEN_MAX_DEFAULT, Options, Stage};
 use client::{Client, Coordinator};
 use cluster::coordinator;
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 
 use super::admin::Admin;
 use super::refused;

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use applications::{Description, Stage};
 use eviction::Rule;
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use terminal::exit_status::complain;
 use transfer::connections::redis_indexes::IndexName;

@@ -14,7 +14,7 @@ use super::restore_plan::Plan;
 use crate::keys::parse_database;
 use client::Client;
 use eviction::Databases;
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use terminal::show;
 use transfer::connections::redis_databases::DatabaseMap;

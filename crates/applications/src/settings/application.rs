@@ -5,7 +5,7 @@
 use std::ops::Not;
 
 use eviction::{Databases, Policy, Rule};
-use names::Numbering;
+use record_names::Numbering;
 use serde::{Deserialize, Serialize};
 
 use crate::settings::durability::Durability;

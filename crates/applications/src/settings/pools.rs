@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use eviction::{Databases, Policy, Pool, Rule, Rules};
-use names::STORED_DATABASE_COUNT;
+use record_names::STORED_DATABASE_COUNT;
 
 use crate::settings::application::Application;
 use crate::settings::stored::Settings;

@@ -1,7 +1,7 @@
 //! Tests of tasks, with the changes that a server makes for them.
 
 use crate::settings::{Kind, Moment};
-use names::Pinned;
+use record_names::Pinned;
 
 use super::*;
 use crate::changes::{self, next_id};

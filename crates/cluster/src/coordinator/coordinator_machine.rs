@@ -118,7 +118,7 @@ pub(super) struct Registration {
     /// The highest epoch in data that the server brings from elsewhere.
     pub(super) brings: Epoch,
     /// The databases that are pinned in that data.
-    pub(super) pinned: names::Pinned,
+    pub(super) pinned: record_names::Pinned,
 }
 
 /// A server's request for changes.

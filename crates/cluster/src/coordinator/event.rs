@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use names::{Form, Pinned};
+use record_names::{Form, Pinned};
 use serde::{Deserialize, Serialize};
 
 use super::elastic::{By, Elastic};

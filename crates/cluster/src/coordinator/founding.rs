@@ -13,7 +13,7 @@
 //! *awaits data* founds a cluster in no other way (R210).
 
 use hashring::Ring;
-use names::Pinned;
+use record_names::Pinned;
 
 use super::coordinator_machine::{Coordinator, Registration};
 use super::departures::two_copies;
@@ -82,8 +82,12 @@ impl Coordinator {
         if !self.settings.awaits_data || mutant!("queues copied in the order of their slots") {
             return Vec::new();
         }
-        let settings = names::token_of(&names::of_key(names::SYSTEM_DATABASE, names::SETTINGS_KEY));
-        let pinned = self.map.forms().pinned.iter().map(|it| names::pinned_slot(it).first_token());
+        let settings = record_names::token_of(&record_names::of_key(
+            record_names::SYSTEM_DATABASE,
+            record_names::SETTINGS_KEY,
+        ));
+        let pinned =
+            self.map.forms().pinned.iter().map(|it| record_names::pinned_slot(it).first_token());
         pinned.chain([settings]).map(|token| self.map.ring().slot_of(token)).collect()
     }
 

@@ -126,7 +126,10 @@ impl Coordinator {
             let address = self.map.known_servers().get(&id).map(|server| server.address.clone());
             Holder { server: id, address: address.unwrap_or_default(), slots, bytes }
         };
-        let settings_token = names::token_of(&names::of_key(names::SYSTEM_DATABASE, SETTINGS_KEY));
+        let settings_token = record_names::token_of(&record_names::of_key(
+            record_names::SYSTEM_DATABASE,
+            SETTINGS_KEY,
+        ));
         let mut recovery = Recovery {
             settings_slot: Some(self.map.ring().slot_of(settings_token).index()),
             slots: unserved.len(),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bitcask::reserved::PREFIX;
 
-use names::varint::{put_bytes, take_bytes};
+use record_names::varint::{put_bytes, take_bytes};
 use records::{Announcement, Classes, Events, Gap};
 
 use crate::txn::codec::{Wire, wire};
@@ -36,7 +36,8 @@ impl Wire for Gap {
     }
 
     fn take(input: &mut &[u8]) -> Option<Self> {
-        let database = *input.split_off_first().filter(|it| **it < names::STORED_DATABASE_COUNT)?;
+        let database =
+            *input.split_off_first().filter(|it| **it < record_names::STORED_DATABASE_COUNT)?;
         Some(Self { database, classes: Classes::take(input)? })
     }
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bitcask::reserved::PREFIX;
-use names::PagesId;
+use record_names::PagesId;
 
 use super::messages::{Read, Reply, Settle};
 use crate::map::slot_set::SlotSet;
@@ -117,7 +117,7 @@ pub fn is_recorded(name: &[u8], left_out: u64) -> bool {
 /// Returns whether a name is that of a key or a marked page of one of these databases.
 #[must_use]
 pub fn is_left_out(name: &[u8], left_out: u64) -> bool {
-    let of_key = names::users_key_in(name).map(|(database, _)| database);
+    let of_key = record_names::users_key_in(name).map(|(database, _)| database);
     let database = of_key.or_else(|| PagesId::in_name(name)?.cache_database());
     database.and_then(|it| left_out.checked_shr(it.into())).is_some_and(|bits| bits & 1 == 1)
 }

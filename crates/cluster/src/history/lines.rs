@@ -4,7 +4,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use names::{Pinned, STORED_DATABASE_COUNT};
+use record_names::{Pinned, STORED_DATABASE_COUNT};
 
 use super::messages::{Page, Range, Read, Refusal, Reply, Request, Settle, SlotPage, Stored, Take};
 use super::moment::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use names::Pinned;
+use record_names::Pinned;
 
 use super::error::{Fault, LineError};
 use super::limits::{

@@ -37,7 +37,7 @@ pub const LOAD_COUNT_MAX: usize = 4096;
 pub const WAIT_COUNT_MAX: usize = 4096;
 
 /// The most slots in a report of writes: one for each database.
-pub(super) const PINNED_SLOT_COUNT_MAX: usize = names::STORED_DATABASE_COUNT as usize;
+pub(super) const PINNED_SLOT_COUNT_MAX: usize = record_names::STORED_DATABASE_COUNT as usize;
 
 /// The longest change of the map, in bytes of JSON. A whole map with 4,096 slots of three members each and 1,000 servers takes
 /// about a quarter of this.

@@ -280,7 +280,7 @@ impl Map {
     /// Returns the slot that has all keys of a database while it is pinned.
     #[must_use]
     pub fn pinned_slot(&self, database: u8) -> SlotId {
-        self.ring.slot_of(names::pinned_slot(database).first_token())
+        self.ring.slot_of(record_names::pinned_slot(database).first_token())
     }
 
     /// Returns the slots of the pinned databases.

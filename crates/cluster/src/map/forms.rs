@@ -12,7 +12,7 @@
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
 use bitcask::reserved::is_reserved;
-use names::{Form, Pinned, STORED_DATABASE_COUNT, database_and_form};
+use record_names::{Form, Pinned, STORED_DATABASE_COUNT, database_and_form};
 use serde::{Deserialize, Serialize};
 
 /// The forms of all databases.
@@ -195,9 +195,9 @@ mod tests {
             for database in 0..STORED_DATABASE_COUNT {
                 let name = forms.pinned.name(database, b"k");
                 assert_eq!(shared.admits(&name), closed != Some(database), "{database}");
-                assert!(!shared.admits(&names::in_other_form(&name).unwrap()), "{database}");
+                assert!(!shared.admits(&record_names::in_other_form(&name).unwrap()), "{database}");
             }
-            assert!(shared.admits(&names::of_key(names::SYSTEM_DATABASE, b"k")));
+            assert!(shared.admits(&record_names::of_key(record_names::SYSTEM_DATABASE, b"k")));
         }
     }
 
@@ -213,22 +213,22 @@ mod tests {
             (all, 1, false),
             (pinned, 2, false),
             (Pinned::NONE, 2, false),
-            (all, names::SYSTEM_DATABASE, true),
+            (all, record_names::SYSTEM_DATABASE, true),
         ] {
             assert_eq!(forms.admits(&set.name(database, b"k")), is_admitted, "{set:?} {database}");
         }
-        assert!(forms.admits(&names::PagesId(1).page(1)));
+        assert!(forms.admits(&record_names::PagesId(1).page(1)));
     }
 
     #[test]
     fn only_names_of_the_other_form_of_an_open_database_are_left_over_r106() {
         let forms = Forms { pinned: Pinned::from_iter([0, 2]), closed: Some(2), change_count: 2 };
         let left_over = |set: Pinned| {
-            let databases = [0, 1, 2, names::SYSTEM_DATABASE];
+            let databases = [0, 1, 2, record_names::SYSTEM_DATABASE];
             databases.map(|database| forms.is_left_over(&set.name(database, b"k")))
         };
         assert_eq!(left_over(Pinned::NONE), [true, false, false, false]);
         assert_eq!(left_over(Pinned(u64::MAX)), [false, true, false, false]);
-        assert!(!forms.is_left_over(&names::PagesId(1).page(1)));
+        assert!(!forms.is_left_over(&record_names::PagesId(1).page(1)));
     }
 }

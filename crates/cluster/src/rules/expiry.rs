@@ -3,7 +3,7 @@
 //! A write that has run before the deadline may renew the value, and commit after the deadline.
 //! Only the primary knows of every such write.
 
-use names::FieldExpiry;
+use record_names::FieldExpiry;
 
 /// How long after its deadline a value may still be renewed. Merges keep it as long, and no client
 /// waits as long for a commit.

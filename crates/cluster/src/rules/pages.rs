@@ -1,6 +1,6 @@
 //! The pages of collections are records that only a change of their head changes (R52, R53).
 
-use names::{is_page, key_in};
+use record_names::{is_page, key_in};
 
 /// Returns whether a transaction must lock a record, or check its version. A page is read only through
 /// its head, whose lock or version stands for it (R53).

@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bitcask::reserved::is_clearing;
-use names::FieldExpiry;
+use record_names::FieldExpiry;
 
 use super::replication::Phase;
 use super::server_machine::Server;
@@ -117,7 +117,7 @@ impl Expired {
 /// Returns the events that tell clients' caches of changes of these records.
 fn invalidations_of<'n>(names: impl Iterator<Item = &'n Bytes>, classes: Classes) -> Events {
     let mut events = Events::default();
-    for name in names.filter(|name| names::key_in(name).is_some() || is_clearing(name)) {
+    for name in names.filter(|name| record_names::key_in(name).is_some() || is_clearing(name)) {
         events.push(Event::changed(name, b""), classes);
     }
     events
@@ -241,7 +241,7 @@ impl Server {
             || mutant!("caches miss the changes of an older setting");
         let mut keys = Vec::new();
         for name in names {
-            let is_key = names::key_in(name).is_some();
+            let is_key = record_names::key_in(name).is_some();
             if is_key && !are_keys_named || is_clearing(name) {
                 events.push(Event::changed(name, b""), classes);
             }

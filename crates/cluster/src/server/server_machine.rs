@@ -50,7 +50,7 @@ pub struct Identity {
     /// none.
     pub brings: Epoch,
     /// The databases that are pinned in that data.
-    pub pinned: names::Pinned,
+    pub pinned: record_names::Pinned,
 }
 
 impl Identity {

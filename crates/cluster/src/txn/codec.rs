@@ -76,11 +76,11 @@ pub(crate) use wire;
 
 impl Wire for u64 {
     fn put(&self, out: &mut Vec<u8>) {
-        names::varint::put_number(*self, out);
+        record_names::varint::put_number(*self, out);
     }
 
     fn take(input: &mut &[u8]) -> Option<Self> {
-        names::varint::take_number(input)
+        record_names::varint::take_number(input)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use names::token_of;
+use record_names::token_of;
 use records::budget::Budget;
 use smallvec::SmallVec;
 

@@ -1,7 +1,7 @@
 //! The transaction of a [group](crate::ways::batch). Each attempt locks the hot key first, and only
 //! then collects the keys of the group's members (R66).
 
-use names::token_of;
+use record_names::token_of;
 use records::budget::Budget;
 
 use super::event::{Plan, TxnAction};

@@ -92,7 +92,7 @@ impl Found {
     /// Returns whether the key is live, and the run needs more of its value than was read.
     pub(super) fn lacks_value_for(&self, used: KeyNeed) -> bool {
         let has_enough = match (used, &self.value) {
-            (KeyNeed::Value, Some(value)) => names::outlined_len(value).is_none(),
+            (KeyNeed::Value, Some(value)) => record_names::outlined_len(value).is_none(),
             (KeyNeed::Value | KeyNeed::Outline, None) => false,
             _ => true,
         };

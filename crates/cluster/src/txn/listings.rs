@@ -19,7 +19,7 @@
 use std::collections::BTreeSet;
 
 use memchr::memmem;
-use names::token_of;
+use record_names::token_of;
 
 use super::codec::wire;
 use super::limits::Setting;
@@ -60,7 +60,7 @@ pub(super) struct LockedListings {
 impl Pattern {
     /// Returns whether a write of the record `name` can change which keys match.
     pub(crate) fn covers(&self, name: &[u8]) -> bool {
-        match names::key_in(name) {
+        match record_names::key_in(name) {
             Some((database, key)) => self.matches(database, key),
             None => bitcask::reserved::cleared_database(name) == Some(self.database),
         }
@@ -167,7 +167,7 @@ impl Transaction {
 
 #[cfg(test)]
 mod tests {
-    use names::Pinned;
+    use record_names::Pinned;
 
     use super::*;
 
@@ -175,13 +175,13 @@ mod tests {
     fn a_pattern_covers_its_keys_in_either_form_and_the_clearing_of_its_database_r193() {
         let pattern = Pattern { database: 3, needle: Bytes::from(*b"lock:") };
         let pinned = Pinned::from_iter([3]);
-        let key = names::of_key(3, b"a:lock:1");
+        let key = record_names::of_key(3, b"a:lock:1");
         let clearing_over = |key| bitcask::reserved::clearing_over(key).unwrap();
         for name in [&*key, &*pinned.name(3, b"lock:"), clearing_over(&key)] {
             assert!(pattern.covers(name), "{}", name.escape_ascii());
         }
-        let page = names::PagesId::new(&key, 7).page(1);
-        let others = [names::of_key(3, b"lock"), names::of_key(4, b"lock:1")];
+        let page = record_names::PagesId::new(&key, 7).page(1);
+        let others = [record_names::of_key(3, b"lock"), record_names::of_key(4, b"lock:1")];
         for name in [&*others[0], &*others[1], b"lock:1", &page, clearing_over(b"lock:1")] {
             assert!(!pattern.covers(name), "{}", name.escape_ascii());
         }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use names::token_of;
+use record_names::token_of;
 use records::budget::{Budget, Exit};
 
 use super::committing::Share;

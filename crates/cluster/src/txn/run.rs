@@ -18,7 +18,7 @@
 use std::collections::BTreeMap;
 
 use hashring::Ring;
-use names::{PagesId, slot_token_of};
+use record_names::{PagesId, slot_token_of};
 use records::budget::{Budget, Exit};
 
 use super::event::{Need, Supply};

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use names::{Cut, PagesId};
+use record_names::{Cut, PagesId};
 use records::budget::Budget;
 
 use super::steps::{CHANGES_LEN_MAX, Edit};

@@ -13,7 +13,7 @@
 //! Votes write the changes twice. So a standalone server commits in one step if its free space, not
 //! counting the reserve, is under three times their size, or if a value exceeds 64 MiB.
 
-use names::PagesId;
+use record_names::PagesId;
 use records::budget::Budget;
 
 use super::steps::{Edit, VotePart};

@@ -5,7 +5,7 @@
 //! keys, it checks afterwards that none has a new version or has become pending (R45).
 
 use hashring::Ring;
-use names::{is_page, slot_token_of};
+use record_names::{is_page, slot_token_of};
 use records::budget::{Allowance, Exit, Spent};
 use smallvec::SmallVec;
 
@@ -47,7 +47,7 @@ pub trait Copies {
         len_max: usize,
     ) -> Result<Option<Current<'_>>, Unanswered>;
 
-    /// Does the same, but may return the [outline](names::outlined_len) of a long string.
+    /// Does the same, but may return the [outline](record_names::outlined_len) of a long string.
     ///
     /// # Errors
     /// As [`value`](Self::value).

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use names::{Deadlines, FieldExpiry, Name, PagesId, is_page, slot_token_of};
+use record_names::{Deadlines, FieldExpiry, Name, PagesId, is_page, slot_token_of};
 use records::budget::{Allowance, Exit, Spent};
 use smallvec::SmallVec;
 

@@ -2,7 +2,7 @@
 
 use cluster::coordinator::{Answer, Command, Event};
 use cluster::{Change, Planted, ServerId, Slot, ToEcs};
-use names::Form;
+use record_names::Form;
 
 use crate::play::{Play, id};
 

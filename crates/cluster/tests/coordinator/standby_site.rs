@@ -72,9 +72,9 @@ fn the_slots_of_the_settings_and_of_pinned_databases_are_copied_first_r211() {
         let play = promoted_site(Settings { slot_count: 4096, learner_count_max: 3, ..small() });
         play.map().slots().filter(|(_, slot)| slot.learner.is_some()).map(|(id, _)| id).collect()
     };
-    let settings = names::of_key(names::SYSTEM_DATABASE, names::SETTINGS_KEY);
-    let mut urgent: Vec<_> = PINNED.iter().map(names::pinned_slot).collect();
-    urgent.push(names::token_of(&settings).slot());
+    let settings = record_names::of_key(record_names::SYSTEM_DATABASE, record_names::SETTINGS_KEY);
+    let mut urgent: Vec<_> = PINNED.iter().map(record_names::pinned_slot).collect();
+    urgent.push(record_names::token_of(&settings).slot());
     urgent.sort();
     assert_eq!(first_copies(), urgent);
 

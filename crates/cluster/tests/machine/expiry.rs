@@ -8,7 +8,7 @@ use cluster::txn::{Found, Plan, Step};
 use cluster::{
     Action, Ask, Bytes, Condition, Event, ListMark, ListState, Lsn, Reply, Storage as _, Update,
 };
-use names::FieldExpiry;
+use record_names::FieldExpiry;
 use sim::hosts::disk::Disk as _;
 
 use crate::deferred::led;

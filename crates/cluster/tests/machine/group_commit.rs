@@ -230,7 +230,7 @@ fn ended_by(reply: Reply) -> (Progress, Group<&'static str>) {
     let mut group = ran(vec![party("aq", SMALL), party("q", Writer { count: 0, ..SMALL })]);
     let host = Host::new(Vec::new());
     let ring: &Ring = host.machine.map().ring();
-    let failed = [ring.slot_of(names::token_of(b"a"))];
+    let failed = [ring.slot_of(record_names::token_of(b"a"))];
     let outcome = TryOutcome::Replied(reply);
     (group.take_outcome(Time(0), &outcome, &failed, ring, &mut CallHistory::default()), group)
 }

@@ -13,7 +13,7 @@ use cluster::ways::Budget;
 use cluster::{
     Ask, Bytes, Compute, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _, Time,
 };
-use names::{Cut, PagesId, Subtree};
+use record_names::{Cut, PagesId, Subtree};
 use sim::workloads::client::slot_of;
 
 use crate::heard::assert_caught;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bitcask::reserved::PREFIX;
 use cluster::txn::{Edit, Lock, Name, Read, Step};
 use cluster::{Ask, Storage as _, Sweep, Update};
-use names::PagesId;
+use record_names::PagesId;
 
 use crate::heard::assert_caught;
 use crate::host::{B, Host, put, slot};

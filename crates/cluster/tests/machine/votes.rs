@@ -564,7 +564,7 @@ fn only_a_long_attempt_that_has_not_read_an_expired_value_may_delete_it_r61() {
 fn pages_are_staged_only_under_the_lock_of_their_owner_r63() {
     assert_caught(&["pages staged without a lock"], || {
         let mut host = alone();
-        let page = Edit { key: names::PagesId(1).page(1).into(), ..edit("") };
+        let page = Edit { key: record_names::PagesId(1).page(1).into(), ..edit("") };
         let stage = Step::Stage(name(2), Bytes::from(*b"k"), vec![page]);
         ask(&mut host, lock(2, "k"));
         assert_eq!(ask(&mut host, stage.clone()), YES);
@@ -580,7 +580,7 @@ fn staged_pages_wait_at_a_full_disk_only_if_eviction_can_make_space_r93() {
         host.machine.note_evictable(can_evict);
         ask(&mut host, lock(1, "k"));
         host.storage.is_low = true;
-        let page = Edit { key: names::PagesId(1).page(1).into(), ..edit("") };
+        let page = Edit { key: record_names::PagesId(1).page(1).into(), ..edit("") };
         let stage = Step::Stage(name(1), Bytes::from(*b"k"), vec![page]);
         host.ask("", Ask::Step(Box::new(stage)));
         assert_eq!(host.last_reply(), Some(Reply::Refused(expected)));

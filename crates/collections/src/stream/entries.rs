@@ -2,7 +2,7 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use names::varint::{number_len, put_bytes, put_number, take_bytes, take_number};
+use record_names::varint::{number_len, put_bytes, put_number, take_bytes, take_number};
 use resp::Writer;
 
 use super::group::Group;

@@ -2,7 +2,7 @@
 
 use std::ops::{ControlFlow, Range, RangeInclusive};
 
-use names::varint::{put_bytes, put_number, take_number};
+use record_names::varint::{put_bytes, put_number, take_number};
 
 use super::id::Id;
 use crate::failure::Outcome;

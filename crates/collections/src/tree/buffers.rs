@@ -5,7 +5,7 @@
 //! buffer: { length | element } …        the outermost element first
 //! ```
 
-use names::varint::{put_bytes, take_bytes};
+use record_names::varint::{put_bytes, take_bytes};
 
 use super::node::{digit_count, overwrite_front};
 use crate::spares::ReusedBytes;

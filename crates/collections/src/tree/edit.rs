@@ -7,7 +7,7 @@
 
 use std::ops::Range;
 
-use names::Subtree;
+use record_names::Subtree;
 use smallvec::SmallVec;
 
 use super::node::{Child, Entry, Node};

@@ -9,8 +9,8 @@
 //! A list with elements in its [`Buffers`] has a type of its own too, and adds these.
 
 use bitcask::reserved::{BUFFERED_LIST, EXPIRING_HASH, PAGED_STRING, PREFIX};
-use names::varint::{put_bytes, put_number, take_bytes, take_number};
-use names::{FieldExpiry, PagesId};
+use record_names::varint::{put_bytes, put_number, take_bytes, take_number};
+use record_names::{FieldExpiry, PagesId};
 use smallvec::SmallVec;
 
 use super::buffers::Buffers;

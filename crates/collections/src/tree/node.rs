@@ -4,10 +4,10 @@
 //! level 1 | { key length | value length | key | value } …
 //! ```
 //!
-//! Numbers are LEB128 (see [`names::varint`]). A leaf has level 0 and the tree's entries. An
+//! Numbers are LEB128 (see [`record_names::varint`]). A leaf has level 0 and the tree's entries. An
 //! inner node has one entry for each child, whose value is the child's page and its number of elements.
 //! The key is above all keys of the child before, and not above any of its own. That of a first child
-//! means nothing. The sweep reads inner nodes too (`names/cut.rs`).
+//! means nothing. The sweep reads inner nodes too (`record_names/cut.rs`).
 //!
 //! In memory a node also has the offsets of its entries, so a search is binary. An inner node has the
 //! sums of its children's counts, and the beginnings of their keys. Entries, children and counts
@@ -16,7 +16,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use names::varint::{number_len, overwrite_number, put_number, take_len, take_number};
+use record_names::varint::{number_len, overwrite_number, put_number, take_len, take_number};
 
 use super::Key;
 use super::shared_node::SharedNode;

@@ -10,7 +10,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use names::PagesId;
+use record_names::PagesId;
 
 use super::node::Node;
 use super::shared_node::SharedNode;

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell, RefMut};
 use std::ops::Deref;
 use std::rc::Rc;
 
-use names::{PagesId, Subtree};
+use record_names::{PagesId, Subtree};
 
 use super::node::{Child, Node};
 use super::node_cache::NodeCache;

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use fastrand::Rng;
-use names::PagesId;
+use record_names::PagesId;
 
 use super::{End, Node, Order, Pages, Place, Seeker, SharedNode, Source, Tree};
 

@@ -6,8 +6,8 @@
 
 use applications::{Application, DISK_FOR_COPY, MEMORY_FOR_COPY, Milestone, Share, Shares, Task};
 use eviction::Databases;
-use names::pinned_slot;
 use node::Node;
+use record_names::pinned_slot;
 
 use crate::context::server_context::ServerContext;
 

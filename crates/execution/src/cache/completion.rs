@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use applications::Settings;
 use eviction::Databases;
-use names::{SYSTEM_DATABASE, token_of};
 use node::Node;
+use record_names::{SYSTEM_DATABASE, token_of};
 use redis::{EVICTION_KEY, Request};
 
 use crate::context::server_context::ServerContext;
@@ -26,7 +26,7 @@ pub(super) fn complete(
     stored: Option<&[u8]>,
 ) {
     let map = node.map();
-    let slot = node.slot_of(token_of(&names::of_key(SYSTEM_DATABASE, EVICTION_KEY)));
+    let slot = node.slot_of(token_of(&record_names::of_key(SYSTEM_DATABASE, EVICTION_KEY)));
     let is_primary = map.slot(slot).primary_id() == Some(node.identity().0);
     if !is_primary {
         return;

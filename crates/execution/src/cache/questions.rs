@@ -18,8 +18,8 @@ use std::sync::Arc;
 use applications::Needed;
 use cluster::{Feature, Level, Map, ServerId};
 use eviction::{Databases, Report};
-use names::token_of;
 use node::{Node, engine_slot};
+use record_names::token_of;
 use redis::cache::HotKey;
 use resp::{Arg, Protocol, Reply, Writer, read_reply};
 

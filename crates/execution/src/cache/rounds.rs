@@ -14,8 +14,8 @@ use cluster::Time;
 use cluster::fence::SettingsRead;
 use crossbeam_channel::{Sender, bounded};
 use eviction::{Admissions, Databases, Plan, Planner, Tightness};
-use names::{Numbering, SYSTEM_DATABASE};
 use node::{Node, wall_clock};
+use record_names::{Numbering, SYSTEM_DATABASE};
 use redis::{EVICTION_KEY, OwnChannels};
 
 use super::application_events::ApplicationEvents;
@@ -201,7 +201,7 @@ impl Rounds {
         let settings = &Arc::new(settings);
         let context = Arc::clone(&self.context);
         let node = Arc::clone(&self.node);
-        context.store.measure(settings.counted_databases().0, names::summarize_head);
+        context.store.measure(settings.counted_databases().0, record_names::summarize_head);
         let before = context.rounds.replace_measured_settings(Some(Arc::clone(settings)));
         let others = questions::ask_reports(&node);
         let map = node.map();

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use cluster::ways::ClientWait;
-use names::token_of;
 use net::Pusher;
 use node::request_counts::note_blocked;
 use node::wall_clock;
+use record_names::token_of;
 use redis::host::{AwaitedKey, Connection, Retries, Servers};
 use redis::{Request, RunTime};
 

@@ -5,8 +5,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bitcask::KeyCounts;
-use names::STORED_DATABASE_COUNT;
 use node::Node;
+use record_names::STORED_DATABASE_COUNT;
 
 /// Counting examines all keys that lie near expired ones, and so can be slow. A count that took
 /// over 5 ms is cached for this multiple of its duration, so that counting uses half a percent of

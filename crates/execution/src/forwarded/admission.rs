@@ -1,8 +1,8 @@
 //! Decides whether to execute a forwarded request. Its application must still own its databases
 //! (R126), and its sender must not be behind the fence (R177).
 
-use names::{SETTINGS_KEY, SYSTEM_DATABASE};
 use node::Attempt;
+use record_names::{SETTINGS_KEY, SYSTEM_DATABASE};
 use redis::{Request, Shared};
 
 /// What becomes of a forwarded request.
@@ -33,5 +33,5 @@ impl Admission {
 fn reads_settings(request: &Request<'_>) -> bool {
     request.is_simple()
         && request.is_read()
-        && *request.key() == *names::of_key(SYSTEM_DATABASE, SETTINGS_KEY)
+        && *request.key() == *record_names::of_key(SYSTEM_DATABASE, SETTINGS_KEY)
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use access::Login;
 use cluster::{Feature, SlotId, SlotSet};
-use names::Pinned;
 use node::Node;
+use record_names::Pinned;
 use redis::indexes::{Definition, failure_of};
 use redis::memory_limits::request_len_max;
 use search::schema::KeyType;

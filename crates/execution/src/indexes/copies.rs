@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use bitcask::{Lsn, ScanHash, SlotId, Store};
 use collections::{Keys, Outcome, PresentValue, Saved, Written};
-use names::PagesId;
 use node::{Node, wall_clock};
+use record_names::PagesId;
 use redis::CallContext;
 use redis::indexes::{Definition, DocumentReader, has_pages};
 use redis::memory_limits::request_len_max;
@@ -187,7 +187,7 @@ impl<'a> IndexedCopies<'a> {
             left_len: Some(pages_len_max),
         };
         let reader = DocumentReader { cx: &self.cx, key_type: self.key_type, fields };
-        match reader.read(names::key_of(&place.name), found.value, &mut records) {
+        match reader.read(record_names::key_of(&place.name), found.value, &mut records) {
             Ok(None) => Ok(None),
             Ok(Some(document)) => {
                 let version = found.lsn.0;

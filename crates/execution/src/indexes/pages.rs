@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
 use bitcask::SlotId;
-use names::PagesId;
+use record_names::PagesId;
 use search::Progress;
 
 /// Maximum number of recorded collections: about 16 MiB. A slot whose collection does not fit is

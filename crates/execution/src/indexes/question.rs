@@ -8,12 +8,12 @@
 //! answer:   one string: 0 not now | 1 being built | 2 and an error | 3, slots, and a part or a summary
 //! ```
 //!
-//! Numbers are [varints](names::varint). Byte strings are prefixed with their length, and lists
+//! Numbers are [varints](record_names::varint). Byte strings are prefixed with their length, and lists
 //! with their count.
 
 use cluster::SlotSet;
 use cluster::txn::Wire as _;
-use names::varint::{put_bytes, put_number, take_bytes, take_number};
+use record_names::varint::{put_bytes, put_number, take_bytes, take_number};
 use search::Counts;
 
 /// The first word of a question.

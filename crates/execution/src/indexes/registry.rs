@@ -9,7 +9,7 @@ use bitcask::reserved::cleared_database;
 use bitcask::{Observer, SLOT_COUNT, SlotId, Store};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use eviction::{Holdings, Report, Rules};
-use names::PagesId;
+use record_names::PagesId;
 use redis::indexes::{Catalog, Definition, KnownIndexes};
 use search::schema::KeyType;
 use search::{LiveIndex, Progress, Summary, View};
@@ -75,7 +75,7 @@ impl Table {
     }
 
     fn note_key(&self, slot: SlotId, name: &[u8]) {
-        if let Some((database, _)) = names::key_in(name) {
+        if let Some((database, _)) = record_names::key_in(name) {
             self.of_database(database).for_each(|index| index.note(slot.index(), name));
         }
     }
@@ -358,10 +358,10 @@ mod tests {
     #[test]
     fn a_write_to_another_database_leaves_no_note_in_any_index_r175() {
         let indexes = indexes_in(&[1; 256]);
-        publish(&indexes, &names::of_key(2, b"sorted"));
+        publish(&indexes, &record_names::of_key(2, b"sorted"));
         publish(&indexes, &PagesId(1).page(7));
         assert_eq!(indexes.memory_len(), 0);
-        publish(&indexes, &names::of_key(1, b"hash"));
+        publish(&indexes, &record_names::of_key(1, b"hash"));
         assert!(indexes.live().iter().all(|(_, index)| index.memory_len() > 0));
     }
 
@@ -372,7 +372,7 @@ mod tests {
         let mut anchors = Vec::new();
         let progress = indexes.note_owners(&|| false, |_, anchor| {
             anchors.push(anchor.to_vec());
-            Some(names::of_key(1, b"hash").into())
+            Some(record_names::of_key(1, b"hash").into())
         });
         assert_eq!((progress, anchors), (Progress::Done, vec![PagesId(1).anchor()]));
         let have_notes = indexes.live().into_iter().map(|(_, index)| index.memory_len() > 0);
@@ -382,8 +382,8 @@ mod tests {
     #[test]
     fn a_sibling_loses_its_index_before_a_larger_one_that_serves_r175() {
         let indexes = indexes_in(&[1, 2]);
-        publish(&indexes, &names::of_key(1, &[b'k'; 9000]));
-        publish(&indexes, &names::of_key(2, &[b'k'; 1000]));
+        publish(&indexes, &record_names::of_key(1, &[b'k'; 9000]));
+        publish(&indexes, &record_names::of_key(2, &[b'k'; 1000]));
         let owner_of = |database| Owner { is_sibling: database == 2, home: Some(database) };
         indexes.limit(indexes.memory_len() - 1, owner_of);
         assert_eq!(Vec::from_iter(indexes.live().iter().map(|(it, _)| it.database)), [1]);

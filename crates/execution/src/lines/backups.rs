@@ -109,7 +109,7 @@ impl Backup {
         if step == b"pull" || matches!(self, Self::Pulling(_)) {
             // Only a permission without a prefix covers the empty key.
             login.check(Need::Read(b""))?;
-            (0..names::DATABASE_COUNT).try_for_each(|it| login.check(Need::Database(it)))?;
+            (0..record_names::DATABASE_COUNT).try_for_each(|it| login.check(Need::Database(it)))?;
         }
         Ok(())
     }

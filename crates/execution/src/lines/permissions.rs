@@ -95,7 +95,7 @@ fn has_reserved_key(request: &Request<'_>) -> bool {
 
 fn has_reserved_value(request: &Request<'_>) -> bool {
     matches!(request, Request::Put { value, .. }
-        | Request::With(With { value: Some(value), .. }) if names::is_head(value))
+        | Request::With(With { value: Some(value), .. }) if record_names::is_head(value))
 }
 
 /// Checks that the user may run the equivalent Redis command, and may use database 0.

@@ -109,8 +109,8 @@ impl Pull {
     /// Covers as many of the leading keys as fit into one answer, and at least one.
     fn system_values(&self, keys: &[u8], login: &Login, node: &Node) -> Result<String, String> {
         let keys: Vec<&[u8]> = keys.split(|byte| *byte == b' ').collect();
-        let name_of = |key| names::of_key(names::SYSTEM_DATABASE, key);
-        let slot_of = |key| engine_slot(node.slot_of(names::token_of(&name_of(key))));
+        let name_of = |key| record_names::of_key(record_names::SYSTEM_DATABASE, key);
+        let slot_of = |key| engine_slot(node.slot_of(record_names::token_of(&name_of(key))));
         let explain = |error| explain(&error, node);
         let slots = keys.iter().copied().map(slot_of).collect();
         let store = self.copy.open_system_keys(slots).map_err(explain)?;
@@ -168,7 +168,7 @@ impl Pull {
             firsts.iter().filter(|it| is_chosen(it)).map(own_slot).collect();
         self.pass = None;
         let counts = node.key_counts_of(&slots);
-        let wanted = names::databases_in(self.copy.databases);
+        let wanted = record_names::databases_in(self.copy.databases);
         let key_count = wanted.filter_map(|database| counts.get(usize::from(database))).sum();
         let memory = context.memory.read();
         let headroom_len = headroom_len(memory.limit_len, resident_len().unwrap_or(0));
@@ -287,7 +287,7 @@ fn with_whole_string(
     record: Record,
     node: &Node,
 ) -> bitcask::Result<Record> {
-    let Some(head) = record.value.as_deref().filter(|it| names::is_paged_string(it)) else {
+    let Some(head) = record.value.as_deref().filter(|it| record_names::is_paged_string(it)) else {
         return Ok(record);
     };
     loop {
@@ -302,10 +302,10 @@ fn with_whole_string(
 
 /// Encodes a string or a small collection as a single piece. Returns `false` for any other record.
 fn encode(record: &Record, body: &mut PieceBody) -> bool {
-    let Some((database, key)) = names::users_key_in(&record.key) else { return false };
+    let Some((database, key)) = record_names::users_key_in(&record.key) else { return false };
     let Some(value) = &record.value else { return false };
     let head = PieceHead { database, key, end_ms: record.expires_at_ms, number: 1, is_last: true };
-    if names::is_head(value) {
+    if record_names::is_head(value) {
         return encode_small_collection(head, value, body);
     }
     body.begin(head, Part::String);
@@ -316,7 +316,7 @@ fn encode(record: &Record, body: &mut PieceBody) -> bool {
 /// Appends a key as an array: slot, database, key, expiry or -1, whether any fields expire, and
 /// then a string's value or the reply to `TYPE`.
 fn write_key(pass: &Pass, slot: SlotId, record: &Record, mut cx: CallContext, out: &mut Vec<u8>) {
-    let Some((database, key)) = names::users_key_in(&record.key) else { return };
+    let Some((database, key)) = record_names::users_key_in(&record.key) else { return };
     let Some(value) = &record.value else { return };
     // A hash's record may expire with its last field, which differs from the key's own expiry.
     let field_expiry = FieldExpiry::in_head(value);
@@ -328,9 +328,9 @@ fn write_key(pass: &Pass, slot: SlotId, record: &Record, mut cx: CallContext, ou
     writer.bulk(key);
     writer.integer(end_ms.map_or(-1, |ms| ms.try_into().unwrap_or(i64::MAX)));
     writer.integer(field_expiry.is_some().into());
-    if names::is_paged_string(value) {
+    if record_names::is_paged_string(value) {
         writer.error("ERR a page of this key is missing");
-    } else if names::is_head(value) {
+    } else if record_names::is_head(value) {
         cx.database = database;
         let records = &mut SlotRecords::new(&pass.store, slot, cx);
         writer.raw(&execute(records, cx, vec![b"TYPE".into(), key.into()]));

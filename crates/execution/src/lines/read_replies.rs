@@ -21,7 +21,7 @@ pub(crate) fn answer(
     replies: &mut Replies,
 ) {
     match found {
-        Some(found) if names::is_head(found.value) => {
+        Some(found) if record_names::is_head(found.value) => {
             let kind = if has_version { Kind::Read } else { Kind::Get };
             refuse(kind, key, node::COLLECTION_REASON, dialect, replies.buffer());
         }

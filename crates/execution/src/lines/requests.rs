@@ -211,7 +211,7 @@ pub(super) fn answer(
     dialect: Dialect,
     out: &mut Vec<u8>,
 ) {
-    let key = names::key_of(name);
+    let key = record_names::key_of(name);
     match outcome {
         OperationOutcome::Replied(MachineReply::Refused(Refusal::NotResponsible)) => {
             let ranges = (dialect == Dialect::Toronto).then(|| node.ranges(false));
@@ -245,8 +245,10 @@ fn encode(
     let echo = echo.unwrap_or_default().into();
     let reply = match machine_reply {
         // The string was split into pages while the read waited. A retry reads it from those pages.
-        MachineReply::Value(Some((value, _))) if names::is_paged_string(value) => Reply::Stopped,
-        MachineReply::Value(Some((value, _))) if names::is_head(value) => {
+        MachineReply::Value(Some((value, _))) if record_names::is_paged_string(value) => {
+            Reply::Stopped
+        }
+        MachineReply::Value(Some((value, _))) if record_names::is_head(value) => {
             return refuse(kind, key, node::COLLECTION_REASON, dialect, out);
         }
         MachineReply::Value(Some((value, lsn))) => {

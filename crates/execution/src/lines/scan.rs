@@ -22,10 +22,10 @@ use std::sync::Arc;
 use access::Login;
 use bitcask::{Lsn, Record, Records, SLOT_COUNT, SlotId, Store};
 use cluster::{ListMark, Refusal, Reply as MachineReply};
-use names::key_of;
 use net::Replies;
 use node::{Node, Pipeline, engine_slot};
 use protocol::{Dialect, Reply};
+use record_names::key_of;
 
 /// An answer ends once its entries reach this size, even if more entries were requested.
 const ANSWER_LEN_MAX: usize = 1024 * 1024;
@@ -93,7 +93,7 @@ impl Source<'_> {
     /// Replaces the head of a paged string by the key's current, whole value (R91). The error tells
     /// whether a retry may succeed.
     fn whole(&self, record: Record, replies: &mut Replies) -> Result<Record, ScanEnd> {
-        let has_pages = record.value.as_deref().is_some_and(names::is_paged_string);
+        let has_pages = record.value.as_deref().is_some_and(record_names::is_paged_string);
         if !has_pages || !self.may_show(&record.key) {
             return Ok(record);
         }
@@ -216,7 +216,7 @@ impl Scanner {
                 }
                 // Count a skipped collection towards the size limit, so that a large slot is split
                 // over many answers.
-                Some(Ok(Record { key, value: Some(head), .. })) if names::is_head(&head) => {
+                Some(Ok(Record { key, value: Some(head), .. })) if record_names::is_head(&head) => {
                     len += key.len() + head.len();
                     at.key = key;
                 }

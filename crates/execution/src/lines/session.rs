@@ -14,7 +14,6 @@ use client_memory::{LargeValue, SPARE};
 use cluster::router::Halt;
 use cluster::{Level, Refusal, Time};
 use hashring::Token;
-use names::{Pinned, SinglePage, key_of, token_of};
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
 use node::{
     BATCH_COUNT_MAX, KeyRead, MultiKey, Node, OperationOutcome, Outcomes, Pipeline, engine_slot,
@@ -23,6 +22,7 @@ use node::{copies, request_counts};
 use protocol::{
     Condition, Error, Framer, Limits, MultiKeyReply, Range, Reply, Request, With, write_ranges,
 };
+use record_names::{Pinned, SinglePage, key_of, token_of};
 use redis::SITE_CLOSED;
 
 use super::audit::{self, ANNOUNCE_REQUEST, LoggedActs};
@@ -558,7 +558,7 @@ impl LineSession {
         };
         let mut paged = None;
         let answer = |found: Option<Found<'_>>| match found {
-            Some(head) if names::is_paged_string(head.value) => {
+            Some(head) if record_names::is_paged_string(head.value) => {
                 paged = Some((SinglePage::in_head(head.value), Found { value: &[], ..head }));
             }
             found => reply_with(found),
@@ -728,12 +728,12 @@ impl LineSession {
         let (mut buf, slot) = (Vec::new(), self.node.slot_of(token));
         let slot = engine_slot(slot);
         let found = self.context.store.get(slot, key, &mut buf).ok()??;
-        if names::is_paged_string(found.value) {
+        if record_names::is_paged_string(found.value) {
             // An edit may happen between the reads of two pages, but the value is only a guess
             // anyway.
             return copies::read_paged_string(&self.context.store, slot, found.value).ok()?;
         }
-        (!names::is_head(found.value)).then(|| found.value.to_vec())
+        (!record_names::is_head(found.value)).then(|| found.value.to_vec())
     }
 
     fn gather<'a>(

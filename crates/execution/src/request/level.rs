@@ -1,8 +1,8 @@
 //! Derives from the cluster map what Redis commands need to know.
 
 use cluster::{Level, Map};
-use names::cursors::ScanOrder;
 use node::{Node, wall_clock};
+use record_names::cursors::ScanOrder;
 use redis::CallContext;
 
 /// Returns whether a server may execute commands with this map. A new server's map is empty, and an

@@ -3,8 +3,8 @@
 use cluster::SlotId;
 use cluster::router::{Access, Route};
 use cluster::ways::{Budget, Choice, Exit, Nature, Profile, Way, choose};
-use names::{cached_token_of, token_of};
 use node::server::{ServerView, spans_slots};
+use record_names::{cached_token_of, token_of};
 use redis::Request;
 
 /// Returns the properties that decide a request's execution path.
@@ -60,7 +60,7 @@ pub(super) fn route_of(
         // String keys seldom repeat soon, so their tokens are not cached.
         None if request.is_simple() => token_of(key),
         None => match request.implied_database() {
-            Some(database) => names::pinned_slot(database).first_token(),
+            Some(database) => record_names::pinned_slot(database).first_token(),
             None => cached_token_of(key),
         },
     };

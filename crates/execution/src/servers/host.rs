@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use cluster::feed::Classes;
-use names::{Pinned, token_of};
 use node::request_counts::Kind;
+use record_names::{Pinned, token_of};
 use redis::cache::HotKey;
 use redis::host::{Caches, Compactions, MemoryUsage, Servers, Status, Tenancy};
 use redis::{Exchange, Facts, Failure, KeyPage, KeySearch, Request};

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use bitcask::KeyCounts;
 use cluster::{Map, ServerId, SlotId};
-use names::DATABASE_COUNT;
 use node::Node;
+use record_names::DATABASE_COUNT;
 use redis::Exchange;
 use rustix::time::{ClockId, clock_gettime};
 

@@ -8,8 +8,8 @@
 
 use cluster::txn::Wire;
 use cluster::{SlotId, SlotSet};
-use names::varint::{put_bytes, put_number, take_bytes, take_len, take_number};
 use node::{CURSOR_END, KeyQuery, Listed, Node, SlotKeys};
+use record_names::varint::{put_bytes, put_number, take_bytes, take_len, take_number};
 use redis::KeyPage;
 
 /// The keys that one or more primaries have listed.
@@ -84,5 +84,5 @@ pub(super) fn arc_page(node: &Node, database: u8, cursor: u64, count: usize) -> 
 
 /// Returns the slot that holds all keys of a database while the database is pinned.
 pub(super) fn pinned_slot(node: &Node, database: u8) -> SlotId {
-    node.slot_of(names::pinned_slot(database).first_token())
+    node.slot_of(record_names::pinned_slot(database).first_token())
 }

@@ -10,8 +10,8 @@
 //! answers.
 
 use cluster::SlotId;
-use names::cursors::scan_hash_in;
 use node::Node;
+use record_names::cursors::scan_hash_in;
 use redis::{KeyPage, KeySearch};
 
 use super::handle::ServerHandle;

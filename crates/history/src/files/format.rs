@@ -16,7 +16,7 @@ use std::io::{self, Read};
 
 use cluster::history::{Position, SourceId};
 use cluster::{Epoch, Forms, Level, Lsn, Record, SlotId};
-use names::varint::{put_bytes, put_number, take_bytes, take_len, take_number};
+use record_names::varint::{put_bytes, put_number, take_bytes, take_len, take_number};
 use serde::{Deserialize, Serialize};
 
 use super::flaw::Flaw;

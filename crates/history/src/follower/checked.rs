@@ -2,7 +2,7 @@
 
 use applications::Settings;
 use cluster::{Forms, SlotId};
-use names::{SETTINGS_KEY, SYSTEM_DATABASE};
+use record_names::{SETTINGS_KEY, SYSTEM_DATABASE};
 
 use crate::files::{Body, FileName, FileReader, Flaw, Folder, Link};
 
@@ -31,8 +31,8 @@ impl Checked {
     /// # Errors
     /// The file is not whole, or has settings of a later version.
     pub fn read(folder: &dyn Folder, name: FileName) -> Result<Self, Flaw> {
-        let settings_name = names::of_key(SYSTEM_DATABASE, SETTINGS_KEY);
-        let on_full_ring = names::token_of(&settings_name).slot().index();
+        let settings_name = record_names::of_key(SYSTEM_DATABASE, SETTINGS_KEY);
+        let on_full_ring = record_names::token_of(&settings_name).slot().index();
         // The head does not tell how many slots the ring has, so each possible place is read.
         let may_have_settings =
             |slot: SlotId| (0..u16::BITS).any(|shift| on_full_ring >> shift == slot.index());

@@ -32,7 +32,7 @@ impl Program for Eviction {
 }
 
 fn database_of(name: &[u8]) -> Option<u8> {
-    names::key_in(name).map(|(database, _)| database)
+    record_names::key_in(name).map(|(database, _)| database)
 }
 
 impl Node {

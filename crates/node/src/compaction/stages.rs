@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use cluster::txn::is_reply;
 use cluster::{Role, SlotId};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use names::PagesId;
+use record_names::PagesId;
 
 use super::{CompactionStage, folder, peers};
 use crate::node::Node;

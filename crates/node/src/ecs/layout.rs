@@ -11,7 +11,7 @@
 use bitcask::{ScanHash, SlotId, Store};
 use cluster::lines::Welcome;
 use hashring::{Ring, SLOT_COUNT};
-use names::{Form, Pinned, STORED_DATABASE_COUNT, database_and_form, pinned_slot, token_of};
+use record_names::{Form, Pinned, STORED_DATABASE_COUNT, database_and_form, pinned_slot, token_of};
 
 use super::standalone;
 use crate::storage::conversions::engine_slot;

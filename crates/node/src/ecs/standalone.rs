@@ -15,7 +15,7 @@ use bitcask::{Lsn, Store};
 use cluster::coordinator::{Action, ConnectionId, Coordinator, Event, Settings};
 use cluster::lines::Welcome;
 use cluster::{Config, Epoch, Forms, FromEcs, Level, Time, ToEcs};
-use names::Pinned;
+use record_names::Pinned;
 
 pub use super::layout::Layout;
 

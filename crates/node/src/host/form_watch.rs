@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::PoisonError;
 
-use names::Pinned;
+use record_names::Pinned;
 
 use crate::node::Node;
 

@@ -240,7 +240,7 @@ impl Start {
             is_complete,
             is_standby: self.is_standby,
             brings: if has_map { Epoch(0) } else { standalone::highest_epoch(&self.store) },
-            pinned: if is_founder { layout.pinned } else { names::Pinned::NONE },
+            pinned: if is_founder { layout.pinned } else { record_names::Pinned::NONE },
         })
     }
 }

@@ -132,7 +132,7 @@ impl Node {
     pub fn key_counts_of(&self, slots: &BTreeSet<bitcask::SlotId>) -> Vec<usize> {
         let all = self.store.key_counts_by_database(slots.iter().copied());
         let mut counts: Vec<_> = all.iter().map(|counts| counts.live).collect();
-        counts.resize(counts.len().max(names::DATABASE_COUNT.into()), 0);
+        counts.resize(counts.len().max(record_names::DATABASE_COUNT.into()), 0);
         counts
     }
 

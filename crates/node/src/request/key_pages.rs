@@ -1,6 +1,6 @@
 //! Lists and counts keys for `SCAN` and `DBSIZE`, from the keydir alone.
 //!
-//! A [cursor](names::cursors) is a position on the ring. A *page* here is the keys that one call
+//! A [cursor](record_names::cursors) is a position on the ring. A *page* here is the keys that one call
 //! returns. It covers whole slots, and a part of a slot only if the slot is large. Each slot's keys
 //! come from its primary, which knows every acknowledged write.
 //!
@@ -14,8 +14,8 @@ use bitcask::reserved::{DATABASE_PREFIX_LEN, is_reserved};
 use bitcask::{KeyCounts, ScanHash};
 use cluster::{SlotId, SlotSet};
 use memchr::memmem::Finder;
-use names::cursors::{PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, at_scan_hash, scan_hash_in};
-use names::varint::put_bytes;
+use record_names::cursors::{PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, at_scan_hash, scan_hash_in};
+use record_names::varint::put_bytes;
 
 use crate::node::Node;
 use crate::request::listing::Listed;

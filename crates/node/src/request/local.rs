@@ -17,8 +17,8 @@ use bitcask::{CACHED_LEN_MAX, Intent};
 use client_memory::{LargeValue, SPARE};
 use cluster::router::Access;
 use cluster::{Refusal, Reply, SlotId};
-use names::slot_token_of;
 use net::LARGE_REPLY_LEN;
+use record_names::slot_token_of;
 use smallvec::SmallVec;
 
 use crate::node::Node;

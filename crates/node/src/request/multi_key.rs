@@ -13,9 +13,9 @@ use cluster::ways::batch::BatchTime;
 use cluster::ways::read::Unanswered;
 use cluster::ways::{Budget, Way};
 use cluster::{Current, Lsn, NewState, Records, Refusal, Reply, SlotId};
-use names::{PagedString, Pinned, key_of, token_of};
 use net::Replies;
 use protocol::{Change, Dialect, MultiKeyReply, Snapshot, Transaction};
+use record_names::{PagedString, Pinned, key_of, token_of};
 
 use crate::metrics::failed_requests;
 use crate::node::Node;
@@ -87,7 +87,7 @@ impl MultiKey<'_> {
     #[must_use]
     pub fn has_reserved_value(&self) -> bool {
         let Self::Transaction(transaction) = self else { return false };
-        transaction.changes.iter().filter_map(|it| it.value.as_deref()).any(names::is_head)
+        transaction.changes.iter().filter_map(|it| it.value.as_deref()).any(record_names::is_head)
     }
 
     /// Replaces each key with its stored name, given that these databases are pinned.
@@ -262,7 +262,7 @@ fn read_unless_paged(
 ) -> Result<Option<(Lsn, Vec<u8>)>, Refusal> {
     let mut paged = None;
     records.read(records.slot_of(key), key, &mut |current| match current {
-        Some(head) if names::is_paged_string(head.value) => {
+        Some(head) if record_names::is_paged_string(head.value) => {
             paged = Some((head.version, head.value.to_vec()));
         }
         current => look(current),
@@ -334,7 +334,7 @@ fn read_item(
     let failure = |reason| Some(format!("{}: {reason}", key_of(key).escape_ascii()));
     let mut is_collection = false;
     let paged = read_unless_paged(records, key, |current| {
-        is_collection = current.is_some_and(|it| names::is_head(it.value));
+        is_collection = current.is_some_and(|it| record_names::is_head(it.value));
         *values_len += current.map_or(0, |it| it.value.len());
         let found = current.map(|it| (it.version.0, it.value.into()));
         MultiKeyReply::SnapshotItem { key: key_of(key).into(), found }.encode_into(out);

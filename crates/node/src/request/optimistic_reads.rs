@@ -40,7 +40,7 @@ pub trait Published {
         buf: &'b mut Vec<u8>,
     ) -> Result<Option<Current<'b>>, Unreadable>;
 
-    /// Like [`live_value`](Self::live_value), but may return the [outline](names::outlined_len) of
+    /// Like [`live_value`](Self::live_value), but may return the [outline](record_names::outlined_len) of
     /// a long string.
     fn live_outline<'b>(
         &self,

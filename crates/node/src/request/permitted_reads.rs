@@ -3,7 +3,7 @@
 
 use bitcask::{CACHED_LEN_MAX, Found, Intent};
 use cluster::{Extent, Forms, SlotId, Time, has_just_expired};
-use names::SinglePage;
+use record_names::SinglePage;
 
 use crate::clock;
 use crate::node::Node;
@@ -139,7 +139,7 @@ impl Node {
 
     /// Returns the version of a key, if this server may read its slot now. It waits for no sync.
     pub fn version_by_permit(&self, name: &[u8]) -> Option<u64> {
-        let slot = self.slot_of(names::token_of(name));
+        let slot = self.slot_of(record_names::token_of(name));
         let read = || {
             let newest = self.store.entry(engine_slot(slot), name);
             Some(newest.map_or_else(|| self.store.horizon(engine_slot(slot)), |it| it.lsn).0)
@@ -155,7 +155,7 @@ impl Node {
         let mut buf = Vec::new();
         bitcask::counting_uses(false, || {
             let found = self.store.get_up_to(engine_slot(slot), key, len_max, &mut buf);
-            matches!(found, Ok(Some(head)) if names::is_paged_string(head.value))
+            matches!(found, Ok(Some(head)) if record_names::is_paged_string(head.value))
         })
     }
 }

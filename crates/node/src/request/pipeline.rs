@@ -13,8 +13,8 @@ use cluster::router::{
 use cluster::ways::Way;
 use cluster::ways::batch::GroupId;
 use cluster::{Map, ServerId, Time};
-use names::Pinned;
 use net::SMALL_REPLY_LEN;
+use record_names::Pinned;
 
 use crate::node::Node;
 use crate::request::front_end::{AnyWay, Client, Tries};

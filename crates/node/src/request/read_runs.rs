@@ -8,8 +8,8 @@ use cluster::router::Access;
 use cluster::txn::READ_LEN_MAX;
 use cluster::ways::read::{Copies, Reader, Unanswered};
 use cluster::{Compute, Current, Entry, Refusal, Reply, SlotId, Time};
-use names::token_of;
 use net::LARGE_REPLY_LEN;
+use record_names::token_of;
 
 use crate::clock;
 use crate::node::Node;

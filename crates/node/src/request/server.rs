@@ -119,7 +119,7 @@ pub trait RequestHost: ServerView {
 /// Returns whether no single primary of a cluster can execute a request that names these keys: they
 /// lie in several slots, there are too many, or there are none.
 pub fn spans_slots<'k>(server: &impl ServerView, keys: impl Iterator<Item = &'k [u8]>) -> bool {
-    let mut slots = keys.map(|key| server.slot_of(names::token_of(key)));
+    let mut slots = keys.map(|key| server.slot_of(record_names::token_of(key)));
     let Some(first) = slots.next() else { return true };
     let has_other_slot = slots.by_ref().take(KEY_COUNT_MAX - 1).any(|slot| slot != first);
     // A request with more keys is a batch too, which works in pieces.

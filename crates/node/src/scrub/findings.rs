@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use bitcask::{Finding, SlotId, Store};
-use names::PagesId;
 use protocol::escape::{Place, escape_into};
+use record_names::PagesId;
 
 use crate::node::Node;
 
@@ -89,7 +89,7 @@ pub(super) fn describe(store: &Store, slot: SlotId, name: &[u8]) -> String {
         return format!("a record of a transaction in slot {}", slot.index());
     };
     let anchor = store.record(slot, &id.anchor()).ok().flatten().and_then(|record| record.value);
-    let owner = anchor.filter(|value| names::Cut::parse(value).is_none());
+    let owner = anchor.filter(|value| record_names::Cut::parse(value).is_none());
     match owner.as_deref().and_then(describe_key) {
         Some(key) => format!("a page of {key}"),
         None => format!("a page of a collection in slot {}", slot.index()),
@@ -97,7 +97,7 @@ pub(super) fn describe(store: &Store, slot: SlotId, name: &[u8]) -> String {
 }
 
 fn describe_key(name: &[u8]) -> Option<String> {
-    let (database, key) = names::key_in(name)?;
+    let (database, key) = record_names::key_in(name)?;
     let mut shown = Vec::new();
     escape_into(key.get(..SHOWN_LEN_MAX).unwrap_or(key), Place::Key, &mut shown);
     let rest = if key.len() > SHOWN_LEN_MAX { "…" } else { "" };

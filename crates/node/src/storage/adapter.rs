@@ -42,7 +42,7 @@ use cluster::{
     RequestEntry, SlotId, Storage,
 };
 use crossbeam_channel::Sender;
-use names::FieldExpiry;
+use record_names::FieldExpiry;
 use smallvec::SmallVec;
 
 use crate::storage::conversions::{

@@ -9,7 +9,7 @@ use bitcask::{Config, Lsn, Op, Result, ScanHash, SlotId, Store, Write};
 use cluster::Forms;
 use cluster::history::settled_edits;
 use cluster::txn::{Edit, Name, committed_edits};
-use names::PagedString;
+use record_names::PagedString;
 
 use super::conversions::engine_slot;
 
@@ -99,7 +99,7 @@ pub fn delete_left_overs(store: &Store, forms: Forms) -> Result<()> {
     let lsn = Lsn(store.highest_lsn().0.saturating_add(1));
     for slot in SlotId::all().filter(|slot| store.has_slot(*slot)) {
         publish_pending(store, slot);
-        for database in 0..names::STORED_DATABASE_COUNT {
+        for database in 0..record_names::STORED_DATABASE_COUNT {
             let mut next = Some(ScanHash::FIRST);
             while let Some(from) = next {
                 let names;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bitcask::Store;
 use cluster::SlotId;
-use names::FieldExpiry;
+use record_names::FieldExpiry;
 
 use crate::node::Node;
 use crate::storage::conversions::engine_slot;

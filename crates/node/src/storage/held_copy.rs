@@ -14,7 +14,7 @@ use std::collections::{BTreeSet, HashSet};
 use bitcask::{Clock, Config, Record, Result, ScanHash, SlotId, Snapshot, Store};
 use cluster::Forms;
 use cluster::txn::Name;
-use names::{DATABASE_COUNT, PagesId};
+use record_names::{DATABASE_COUNT, PagesId};
 
 use super::backups::Turn;
 use super::copies;
@@ -164,7 +164,7 @@ impl Selection {
 
 /// Returns whether a name is that of a clearing, a vote or the like, which may concern any key.
 fn is_internal(name: &[u8]) -> bool {
-    names::users_key_in(name).is_none() && !names::is_page(name)
+    record_names::users_key_in(name).is_none() && !record_names::is_page(name)
 }
 
 impl Pass {
@@ -249,7 +249,7 @@ impl Pass {
             }
             let databases = self.databases;
             let first_from = |slot, least| {
-                let database = names::databases_in(databases).find(|it| *it >= least)?;
+                let database = record_names::databases_in(databases).find(|it| *it >= least)?;
                 Some(NamePage { slot, database, from: ScanHash::FIRST })
             };
             let page = self.next_page.take();

@@ -3,7 +3,7 @@
 //!
 //! A collection's size is an estimate: its pages times the mean page of its slot.
 
-use names::STORED_DATABASE_COUNT;
+use record_names::STORED_DATABASE_COUNT;
 
 /// How many of each database's largest collections are kept.
 pub const LARGEST_COUNT_MAX: usize = 10;
@@ -38,7 +38,7 @@ impl Default for PageSizes {
 impl PageSizes {
     /// Notes that the pages of the collection with this [name](names) have `len` bytes.
     pub(super) fn note(&mut self, name: &[u8], len: u64) {
-        let Some((database, key)) = names::key_in(name) else { return };
+        let Some((database, key)) = record_names::key_in(name) else { return };
         let Some(pages) = self.0.get_mut(usize::from(database)) else { return };
         pages.len += len;
         let index = pages.largest.partition_point(|known| known.len >= len);
@@ -67,7 +67,7 @@ mod tests {
     fn each_database_keeps_its_ten_largest_and_the_sum_of_all() {
         let mut sizes = PageSizes::default();
         for len in [5, 1, 11, 9, 2, 7, 3, 10, 8, 4, 6] {
-            sizes.note(&names::of_key(3, len.to_string().as_bytes()), len);
+            sizes.note(&record_names::of_key(3, len.to_string().as_bytes()), len);
         }
         sizes.note(b"other", 99);
         let lens: Vec<_> = sizes.largest_in(3).iter().map(|large| large.len).collect();

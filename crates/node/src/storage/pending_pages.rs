@@ -23,7 +23,8 @@ pub(crate) struct PendingPages {
 impl PendingPages {
     /// Keeps an appended record if it is part of a collection.
     pub(crate) fn keep(&mut self, slot: SlotId, record: &Record) {
-        let is_part = |value: &[u8]| names::is_head(value) || names::is_page(&record.key);
+        let is_part =
+            |value: &[u8]| record_names::is_head(value) || record_names::is_page(&record.key);
         if record.value.as_deref().is_some_and(is_part) {
             if self.len + record.byte_len() > LEN_MAX {
                 *self = Self::default();
@@ -50,7 +51,7 @@ impl PendingPages {
 mod tests {
     use bitcask::{Config, Store};
     use cluster::{Position, Storage};
-    use names::PagesId;
+    use record_names::PagesId;
 
     use super::*;
     use crate::storage::adapter::NodeStorage;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use bitcask::Store;
 use cluster::{CutSweep, Epoch, Lsn, Owner, Reply, SlotId, Sweep, Time, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use names::{Cut, FieldExpiry, PagesId};
+use record_names::{Cut, FieldExpiry, PagesId};
 
 use crate::node::Node;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
@@ -153,7 +153,7 @@ fn read_owner(store: &Store, slot: SlotId, id: PagesId, now_ms: u64) -> bitcask:
         Owner::Live { until_ms } => {
             let expiry = head.value.as_deref().and_then(FieldExpiry::in_head);
             let first_field_ms = expiry.map(|expiry| expiry.first_ms);
-            let summary = head.value.as_deref().and_then(names::summarize_head);
+            let summary = head.value.as_deref().and_then(record_names::summarize_head);
             let page_count = summary.map_or(0, |summary| summary.page_count);
             Anchored::Live(Live { owner, version: head.lsn, until_ms, first_field_ms, page_count })
         }

@@ -20,8 +20,8 @@ use std::time::Duration;
 
 use access::{ApplicationRights, DEFAULT_USER, application_password};
 use applications::{ConnectionId, Grant};
-use names::Numbering;
 use protocol::Credentials;
+use record_names::Numbering;
 
 use super::directory::Admitted;
 use super::local::LocalApplication;

@@ -36,7 +36,7 @@ impl Selection {
 
 fn number_in(select: &Call<'_>) -> Option<u8> {
     let number = u8::try_from(select.integer(1).ok()?).ok()?;
-    (number < names::DATABASE_COUNT).then_some(number)
+    (number < record_names::DATABASE_COUNT).then_some(number)
 }
 
 /// Returns whether a command works on keys. Channels belong to all databases of an application.

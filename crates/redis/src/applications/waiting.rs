@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use names::Numbering;
+use record_names::Numbering;
 use resp::Arg;
 
 use super::local::LocalApplication;

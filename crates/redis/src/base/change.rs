@@ -5,7 +5,7 @@
 
 use bitcask::reserved::PREFIX;
 use collections::{PresentValue, Written};
-use names::{FieldExpiry, is_head};
+use record_names::{FieldExpiry, is_head};
 
 /// What a command does to a key.
 #[derive(Clone, Debug, PartialEq, Eq)]

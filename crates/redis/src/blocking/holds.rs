@@ -69,7 +69,7 @@ pub(crate) fn leaves_for_waiters(
     now_ms: u64,
     records: &mut RunRecords<'_>,
 ) -> Outcome<bool> {
-    let Some((database, key)) = names::key_in(name) else { return Ok(false) };
+    let Some((database, key)) = record_names::key_in(name) else { return Ok(false) };
     let conditions = records.stored.awaited(name);
     // Two blocked clients must not wait for each other.
     if conditions.is_empty()

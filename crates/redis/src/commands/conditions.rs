@@ -96,10 +96,10 @@ fn delex(
         (Some(current), [option, given]) => (current.value, option, given),
         _ => return Err(call.wrong_arity()),
     };
-    if names::is_paged_string(value) {
+    if record_names::is_paged_string(value) {
         return Ok(Change::NeedsPages);
     }
-    if names::is_head(value) {
+    if record_names::is_head(value) {
         return Err("ERR Key should be of string type if conditions are specified".into());
     }
     let comparison = Comparison::parse(option)

@@ -2,7 +2,7 @@
 
 use collections::Keys as _;
 use collections::collection::Database;
-use names::is_head;
+use record_names::is_head;
 use resp::Writer;
 
 use crate::base::change::Change;
@@ -68,7 +68,7 @@ impl Transfer<'_> {
 
 /// A document has a head too, but is one record like a string.
 fn may_have_pages(value: &[u8]) -> bool {
-    is_head(value) && names::document::text_in(value).is_none()
+    is_head(value) && record_names::document::text_in(value).is_none()
 }
 
 fn rename_key_use(_: &Call<'_>, index: usize) -> KeyUse {

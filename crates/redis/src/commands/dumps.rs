@@ -132,7 +132,7 @@ fn read_value(
         return Documents::new(call, keyspace).stored_form(&value);
     }
     payload::check_len(&value, call.cx.value_len_max)?;
-    if names::is_head(&value) { Err(Failure::RESERVED_VALUE) } else { Ok(value) }
+    if record_names::is_head(&value) { Err(Failure::RESERVED_VALUE) } else { Ok(value) }
 }
 
 fn read_collection<'d>(

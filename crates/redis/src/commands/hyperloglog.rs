@@ -32,7 +32,7 @@ impl Stored {
     fn of(current: Option<PresentValue<'_>>) -> Outcome<Self> {
         match current {
             None => Ok(Self { sketch: HyperLogLog::new(), expires_at_ms: None }),
-            Some(head) if names::is_head(head.value) => Err(Failure::WRONG_TYPE),
+            Some(head) if record_names::is_head(head.value) => Err(Failure::WRONG_TYPE),
             Some(PresentValue { value, expires_at_ms }) => {
                 Ok(Self { sketch: HyperLogLog::parse(value)?, expires_at_ms })
             }

@@ -2,7 +2,7 @@
 
 use collections::collection::Head;
 use collections::{Keys as _, PresentValue};
-use names::{PagedString, document};
+use record_names::{PagedString, document};
 use resp::{Writer, parse_integer};
 
 use crate::base::change::Change;
@@ -109,7 +109,9 @@ fn encoding(
     describe(current, out, |value, out| match Head::parse(value) {
         Some(head) => out.bulk(head.names().1),
         None if parse_integer(value).is_some() => out.bulk("int"),
-        None if value.len() <= EMBEDDED_LEN_MAX && !names::is_head(value) => out.bulk("embstr"),
+        None if value.len() <= EMBEDDED_LEN_MAX && !record_names::is_head(value) => {
+            out.bulk("embstr")
+        }
         None => out.bulk("raw"),
     })
 }
@@ -193,7 +195,7 @@ fn memory_usage(
         out.null();
         return Ok(Change::Same);
     };
-    let len = if let Some(len) = names::outlined_len(value) {
+    let len = if let Some(len) = record_names::outlined_len(value) {
         len
     } else if let Some(string) = PagedString::parse(value) {
         string.layout.len

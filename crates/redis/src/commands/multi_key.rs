@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use collections::Keys as _;
-use names::is_head;
+use record_names::is_head;
 use resp::{Arg, Writer};
 
 use super::keys;

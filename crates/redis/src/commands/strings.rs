@@ -171,8 +171,8 @@ fn set(
     let options = Options::parse(call, 3, Verb::Set)?;
     let expires_at_ms = options.expires_at_ms(call)?;
     let value = current.map(|current| current.value);
-    if let Some(head) = value.filter(|it| options.reads_value() && names::is_head(it)) {
-        let is_string = names::is_paged_string(head);
+    if let Some(head) = value.filter(|it| options.reads_value() && record_names::is_head(it)) {
+        let is_string = record_names::is_paged_string(head);
         return if is_string { Ok(Change::NeedsPages) } else { Err(Failure::WRONG_TYPE) };
     }
     let is_refused = match options.condition {
@@ -338,7 +338,7 @@ pub(super) fn look_at_string<T>(
     let mut seen = None;
     look_at_whole(&call.cx, keyspace, key, |current| {
         let (value, _) = parts(current);
-        seen = (!names::is_head(value)).then(|| look(value));
+        seen = (!record_names::is_head(value)).then(|| look(value));
     })?;
     seen.ok_or(Failure::WRONG_TYPE)
 }

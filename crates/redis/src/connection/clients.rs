@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use names::Numbering;
+use record_names::Numbering;
 
 use crate::base::digits::count;
 use crate::connection::activity::Activity;
@@ -130,7 +130,7 @@ impl Clients {
 
     /// Returns how many connections have selected each stored database.
     pub(crate) fn counts_by_database(&self) -> Vec<u64> {
-        let mut counts = vec![0; names::STORED_DATABASE_COUNT.into()];
+        let mut counts = vec![0; record_names::STORED_DATABASE_COUNT.into()];
         for info in self.lock().values() {
             if let Some(count) = counts.get_mut(usize::from(info.database)) {
                 *count += 1;

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 use access::{Login, Need};
-use names::Numbering;
+use record_names::Numbering;
 
 use crate::base::failure::Outcome;
 use crate::base::flag::Flag;
@@ -53,7 +53,7 @@ pub(crate) fn check_user(login: &Login) -> Outcome<()> {
     if login.numbering().home().is_some() && !login.is_pending() {
         return Ok(());
     }
-    let databases = (0..names::DATABASE_COUNT).map(Need::Database);
+    let databases = (0..record_names::DATABASE_COUNT).map(Need::Database);
     let needs = [Need::Admin, Need::Command("monitor"), Need::Read(b"")];
     if needs.into_iter().chain(databases).all(|need| login.check(need).is_ok()) {
         return Ok(());

@@ -1,7 +1,7 @@
 //! Says whose connections a client may see and end, so that no application reaches another (R122).
 
 use eviction::Databases;
-use names::Numbering;
+use record_names::Numbering;
 use resp::{Arg, parse_integer};
 
 use crate::connection::clients::ClientInfo;

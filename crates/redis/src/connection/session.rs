@@ -269,14 +269,14 @@ impl Session {
     }
 
     /// Takes the pinned databases after one has changed its form, which fails all watches (R106).
-    pub fn follow_forms(&mut self, pinned: names::Pinned) {
+    pub fn follow_forms(&mut self, pinned: record_names::Pinned) {
         self.cx.pinned = pinned;
         self.queue.fail_watches();
     }
 
     /// Takes the pinned databases after `change_count` changes of forms. The watches stay if each
     /// change can be seen in a database that is not the connection's.
-    pub fn follow_changed_forms(&mut self, pinned: names::Pinned, change_count: u32) {
+    pub fn follow_changed_forms(&mut self, pinned: record_names::Pinned, change_count: u32) {
         let changed = self.cx.pinned.0 ^ pinned.0;
         if changed.count_ones() == change_count && changed & self.cx.numbering.mask() == 0 {
             self.cx.pinned = pinned;

@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use names::STORED_DATABASE_COUNT;
+use record_names::STORED_DATABASE_COUNT;
 use resp::{Writer, parse_integer};
 
 use crate::base::digits::count;

@@ -1,7 +1,7 @@
 //! Executes commands that read on a copy of a store, such as a backup.
 
 use bitcask::{SlotId, Store};
-use names::FieldExpiry;
+use record_names::FieldExpiry;
 use records::{Current, Entry, Look, NewState, Records, Refusal};
 use resp::Writer;
 

@@ -95,7 +95,7 @@ impl Part {
     /// Returns the type of its key, as `TYPE` does.
     pub fn type_name(self) -> &'static str {
         match self {
-            Self::Document => names::document::TYPE_NAME,
+            Self::Document => record_names::document::TYPE_NAME,
             _ if self >= Self::Groups => "stream",
             _ => self.name(),
         }

@@ -12,7 +12,7 @@ use crate::copies::pieces::Part;
 /// Encodes a document, or the collection whose head is `value`, as one piece. Returns `false` for a
 /// stream, and for a value with pages or expiring fields.
 pub fn encode_small_collection(piece: PieceHead<'_>, value: &[u8], body: &mut PieceBody) -> bool {
-    if let Some(text) = names::document::text_in(value) {
+    if let Some(text) = record_names::document::text_in(value) {
         body.begin(piece, Part::Document);
         body.add_row(&[text]);
         return true;

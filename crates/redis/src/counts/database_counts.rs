@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use names::STORED_DATABASE_COUNT;
+use record_names::STORED_DATABASE_COUNT;
 
 /// The time that recent counts cover. It is long enough for a single slow command to be noticed.
 pub const RECENT: Duration = Duration::from_secs(10);

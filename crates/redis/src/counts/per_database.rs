@@ -4,7 +4,7 @@
 //! ones. So its next owner begins at zero, and the sums that an administrator sees never fall.
 
 use eviction::Databases;
-use names::STORED_DATABASE_COUNT;
+use record_names::STORED_DATABASE_COUNT;
 
 /// Whose counts a client may see.
 #[derive(Clone, Copy, Debug)]

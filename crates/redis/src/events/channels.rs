@@ -69,7 +69,9 @@ impl Shared {
             }
             let mut reached = Subscribers::new();
             for event in events.by_ref().take(BATCH_COUNT) {
-                let Some((database, key)) = names::users_key_in(event.name) else { continue };
+                let Some((database, key)) = record_names::users_key_in(event.name) else {
+                    continue;
+                };
                 for (audience, letter) in
                     audiences(&[event.class], database, has_letter, &applications)
                 {

@@ -130,7 +130,9 @@ fn stored_function(function: &Reply<'_>) -> Option<Function> {
 /// Returns the sources of all libraries, if a stored record is the one that has them.
 #[must_use]
 pub fn sources_in(name: &[u8], value: &[u8]) -> Option<Vec<Vec<u8>>> {
-    if names::key_in(name)? != (names::SYSTEM_DATABASE, crate::system_keys::LIBRARIES_KEY) {
+    if record_names::key_in(name)?
+        != (record_names::SYSTEM_DATABASE, crate::system_keys::LIBRARIES_KEY)
+    {
         return None;
     }
     sources_of(value)

@@ -122,8 +122,8 @@ pub trait Servers {
     fn is_cluster(&self) -> bool;
 
     /// Returns the databases that are pinned now.
-    fn pinned(&self) -> names::Pinned {
-        names::Pinned::NONE
+    fn pinned(&self) -> record_names::Pinned {
+        record_names::Pinned::NONE
     }
 
     /// Returns the way to the subscribers of all servers.

@@ -10,7 +10,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use names::{SYSTEM_DATABASE, databases_in};
+use record_names::{SYSTEM_DATABASE, databases_in};
 use resp::{Protocol, Reply, Writer, read_reply};
 use search::Schema;
 

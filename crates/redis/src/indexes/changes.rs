@@ -52,7 +52,9 @@ pub(crate) fn change(
 /// Drops all indexes of some stored databases.
 pub(crate) fn drop_all(databases: u64, call_cx: CallContext, cx: &mut Context<'_>) -> Outcome<()> {
     let catalog = cx.session.shared.indexes.read(cx.servers(), call_cx)?;
-    for database in names::databases_in(databases & databases_of(catalog.version.as_deref())?) {
+    for database in
+        record_names::databases_in(databases & databases_of(catalog.version.as_deref())?)
+    {
         change(database, call_cx, cx, |definitions| {
             definitions.clear();
             Ok(())

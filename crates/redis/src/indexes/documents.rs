@@ -23,7 +23,7 @@ pub struct DocumentReader<'a> {
 /// Returns whether a value is the head of a collection that stores its elements in further records.
 #[must_use]
 pub fn has_pages(value: &[u8]) -> bool {
-    names::PagesId::in_head(value).is_some()
+    record_names::PagesId::in_head(value).is_some()
 }
 
 impl DocumentReader<'_> {
@@ -36,7 +36,7 @@ impl DocumentReader<'_> {
         let document_of =
             |body, changes_at_ms| Document { version: 0, expires_at_ms: None, changes_at_ms, body };
         if self.key_type == KeyType::Json {
-            let text = names::document::text_in(value);
+            let text = record_names::document::text_in(value);
             return Ok(text.map(|text| document_of(Body::Json(text.to_vec()), None)));
         }
         if Head::parse(value).is_none_or(|head| head.kind != Kind::Hash) {

@@ -8,7 +8,7 @@
 //! An envelope is a push of RESP3. No command or script can reply with one. It is forwarded and
 //! recorded like any reply (R47), so its messages survive a failover and leave once (R56).
 
-use names::Name;
+use record_names::Name;
 use resp::{Protocol, Writer, parse_integer};
 use smallvec::SmallVec;
 

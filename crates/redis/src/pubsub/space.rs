@@ -15,7 +15,7 @@ use std::borrow::Cow;
 
 use applications::Settings;
 use eviction::Databases;
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use resp::parse_integer;
 
 use crate::pubsub::subscriptions::Kind;

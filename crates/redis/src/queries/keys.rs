@@ -3,7 +3,7 @@
 
 use std::ops::ControlFlow;
 
-use names::cursors::{to_long, to_short};
+use record_names::cursors::{to_long, to_short};
 use resp::{Writer, parse_integer};
 
 use crate::base::failure::{Failure, Outcome};

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bitcask::{SLOT_COUNT, ScanHash};
-use names::Pinned;
-use names::cursors::{
+use record_names::Pinned;
+use record_names::cursors::{
     PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, ScanOrder, at_scan_hash, scan_hash_in,
 };
 
@@ -62,7 +62,7 @@ pub(super) struct Placed {
 
 impl Placed {
     pub(super) fn new(order: ScanOrder, name: &[u8]) -> Self {
-        Self { cursor: order.cursor_of(name), key: names::key_of(name).to_vec() }
+        Self { cursor: order.cursor_of(name), key: record_names::key_of(name).to_vec() }
     }
 
     /// Returns what sorts before all keys of a cursor.

@@ -5,7 +5,7 @@ use std::sync::{Arc, MutexGuard};
 
 use access::Login;
 use bitcask::ScanHash;
-use names::cursors::{
+use record_names::cursors::{
     PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, ScanOrder, at_scan_hash, scan_hash_in,
 };
 use resp::Writer;
@@ -71,7 +71,7 @@ impl<'a> RunView<'a> {
     }
 
     pub(crate) fn note_change(&mut self, change: &ListedChange, order: ScanOrder) {
-        let Some((database, key)) = names::key_in(&change.name) else { return };
+        let Some((database, key)) = record_names::key_in(&change.name) else { return };
         let own = self.databases.entry(database).or_default();
         for index in own.indexes.values_mut() {
             index.unread_keys.insert(key.to_vec());

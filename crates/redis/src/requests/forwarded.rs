@@ -35,7 +35,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use access::Login;
 use eviction::Databases;
-use names::{Numbering, Pinned};
+use record_names::{Numbering, Pinned};
 use resp::{Arg, parse_integer};
 use smallvec::SmallVec;
 
@@ -144,8 +144,8 @@ fn marked_context(marks: &[u8], mut cx: CallContext) -> Option<CallContext> {
             _ => return None,
         }
     }
-    let is_known =
-        cx.database < names::STORED_DATABASE_COUNT || cx.database == names::SYSTEM_DATABASE;
+    let is_known = cx.database < record_names::STORED_DATABASE_COUNT
+        || cx.database == record_names::SYSTEM_DATABASE;
     is_known.then_some(cx)
 }
 

@@ -1,4 +1,4 @@
-//! Which keys of a request need no more than the [outline](names::outlined_len) of a long string.
+//! Which keys of a request need no more than the [outline](record_names::outlined_len) of a long string.
 //!
 //! A server reads a request's keys before it runs: into its cache, or from their primaries. For these
 //! keys it leaves a long string unread. A run that needs one after all reads it then, so a wrong

@@ -210,10 +210,10 @@ impl Request<'_> {
         // Each changed key may meet a database's limit (R93), or a blocked client (R90).
         let has_added = !guard.drains.is_drain();
         let refused = records.settings.refused;
-        for (name, written) in changes.iter().filter(|(name, _)| !names::is_page(name)) {
+        for (name, written) in changes.iter().filter(|(name, _)| !record_names::is_page(name)) {
             if has_added
                 && written.is_some()
-                && names::key_in(name).is_some_and(|(database, _)| refused.has(database))
+                && record_names::key_in(name).is_some_and(|(database, _)| refused.has(database))
             {
                 return Err(OVER_LIMIT);
             }

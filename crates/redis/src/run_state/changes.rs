@@ -5,7 +5,7 @@ use std::cell::Cell;
 use collections::Written;
 use foldhash::fast::RandomState;
 use indexmap::IndexMap;
-use names::Name;
+use record_names::Name;
 
 /// The changes of keys and pages, in the order in which their names first changed.
 pub(crate) type Changes = IndexMap<Name, Written, RandomState>;

@@ -48,7 +48,7 @@ impl<'r> Guard<'r> {
             script::check_time()?;
         }
         let (Some(call), Some(login)) = (self.active.call, self.login) else { return Ok(()) };
-        names::key_in(name).map_or(Ok(()), |(_, key)| check_key(login, call, 0, key))
+        record_names::key_in(name).map_or(Ok(()), |(_, key)| check_key(login, call, 0, key))
     }
 
     /// Checks that the running script may give a command.

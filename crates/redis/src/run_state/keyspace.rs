@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashSet};
 use collections::{Keys, PresentValue, Saved, Written};
 use foldhash::HashMap;
 use foldhash::fast::FixedState;
-use names::{Name, PagesId, is_page};
+use record_names::{Name, PagesId, is_page};
 use records::Extent;
 use records::budget::Exit;
 use resp::Writer;
@@ -370,7 +370,7 @@ impl Keyspace<'_> {
         self.store(key, written)
     }
 
-    /// Gives a key's value to `look`, or only the [outline](names::outlined_len) of a long string.
+    /// Gives a key's value to `look`, or only the [outline](record_names::outlined_len) of a long string.
     pub(crate) fn read_outline(
         &mut self,
         key: &[u8],
@@ -618,7 +618,7 @@ impl Keys for Keyspace<'_> {
 
     fn new_pages_id(&mut self, owner: &[u8]) -> PagesId {
         let mut id = PagesId::new(owner, fastrand::u128(..) | 1);
-        if let Some((database, _)) = names::users_key_in(owner)
+        if let Some((database, _)) = record_names::users_key_in(owner)
             && self.source.records.settings.disposable.has(database)
         {
             id = id.of_cache(database);

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use collections::Written;
 use collections::collection::DELETED_COUNT_MAX;
-use names::{Cut, PagesId};
+use record_names::{Cut, PagesId};
 
 use crate::run_state::keyspace::Keyspace;
 

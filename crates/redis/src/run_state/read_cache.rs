@@ -80,7 +80,7 @@ impl<'a> ReadCache<'a> {
         let look_and_keep = &mut |current: Option<PresentValue<'_>>| {
             look(current);
             let Some(PresentValue { value, expires_at_ms }) = current else { return };
-            if wanted == Extent::Outline && names::outlined_len(value).is_some() {
+            if wanted == Extent::Outline && record_names::outlined_len(value).is_some() {
                 self.values.entry(key.to_vec()).or_default();
             }
             if value.len() < CACHED_LEN_MIN || self.len + value.len() > LEN_MAX {

@@ -8,7 +8,7 @@ use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 use access::Login;
 use collections::PresentValue;
 use foldhash::quality::FixedState;
-use names::{PagedString, Pinned, SinglePage};
+use record_names::{PagedString, Pinned, SinglePage};
 use resp::{Arg, parse_integer};
 
 use crate::base::change::Change;
@@ -475,7 +475,7 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn is_valid_key(&self, name: &[u8]) -> bool {
-        names::key_in(name).is_some_and(|(_, key)| self.call.cx.check_key_len(key).is_ok())
+        record_names::key_in(name).is_some_and(|(_, key)| self.call.cx.check_key_len(key).is_ok())
     }
 
     /// Returns how many arguments and watched keys it has. It has no more keys than that.
@@ -581,7 +581,7 @@ impl<'a> Request<'a> {
         first.filter(|call| call.cx.is_noloop).map(|call| call.cx.client_id)
     }
 
-    /// Returns whether it needs no more of a string than its [outline](names::outlined_len).
+    /// Returns whether it needs no more of a string than its [outline](record_names::outlined_len).
     #[must_use]
     #[inline]
     pub fn needs_only_outline(&self) -> bool {

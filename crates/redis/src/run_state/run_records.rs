@@ -130,7 +130,9 @@ impl RunRecords<'_> {
     /// Takes a change when the request has run, at most once for each key.
     pub(crate) fn write(&mut self, key: &[u8], written: Written) {
         let slot = self.stored.slot_of(key);
-        if self.notes.may_have_deadline && !names::is_page(key) && self.revives(slot, key, &written)
+        if self.notes.may_have_deadline
+            && !record_names::is_page(key)
+            && self.revives(slot, key, &written)
         {
             // Readers may have seen the value go, so the request runs again at a later time.
             self.stored.exit(Exit::Expiry);
@@ -141,7 +143,7 @@ impl RunRecords<'_> {
         };
         self.stored.write(slot, key, state);
         self.notes.announcer.note_change(slot);
-        if self.wants_class(Classes::CHANGED) && names::key_in(key).is_some() {
+        if self.wants_class(Classes::CHANGED) && record_names::key_in(key).is_some() {
             self.notes.announcer.push(slot, KeyEvent::changed(key, self.settings.noloop_client));
         }
     }

@@ -17,7 +17,7 @@ use bitcask::reserved::PREFIX;
 use collections::collection::Database;
 use collections::string::{Parts, Patch, within};
 use collections::{PresentValue, single_page};
-use names::{SinglePage, is_head, is_paged_string};
+use record_names::{SinglePage, is_head, is_paged_string};
 use resp::Writer;
 
 use crate::base::change::Change;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bitcask::Lsn;
 use collections::{PresentValue, Written};
 use hashring::SlotId;
-use names::{Deadlines, FieldExpiry};
+use record_names::{Deadlines, FieldExpiry};
 use records::budget::Exit;
 use records::{Current, Entry, Look, NewState, Records, Refusal};
 

@@ -1,6 +1,6 @@
 //! Whose script it is: an application's, or a plain client's.
 
-use names::{Numbering, STORED_DATABASE_COUNT};
+use record_names::{Numbering, STORED_DATABASE_COUNT};
 
 /// An application, by its stored database 0, or all plain clients together. A forwarded request
 /// has the same owner as at its client's server.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bitcask::reserved::clearing_of;
 use bitcask::{SLOT_COUNT, ScanHash};
 use eviction::Databases;
-use names::cursors::{at_scan_hash, scan_hash_in};
+use record_names::cursors::{at_scan_hash, scan_hash_in};
 use resp::Writer;
 
 use crate::base::digits::count;

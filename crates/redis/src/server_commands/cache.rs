@@ -167,7 +167,7 @@ fn hot_keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
     let all = cx.servers().caches().hot_keys();
     let inquiry = cx.inquiry();
     let shown = all.iter().filter_map(|hot| {
-        let (database, key) = names::users_key_in(&hot.name)?;
+        let (database, key) = record_names::users_key_in(&hot.name)?;
         let may_know = inquiry.may_read(key) && inquiry.check_database(database).is_ok();
         may_know.then_some((hot, call.cx.numbering.number_of(database)?, key))
     });

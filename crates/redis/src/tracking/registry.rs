@@ -136,7 +136,7 @@ impl Table {
         if self.is_outdated(name, version_of) {
             self.invalidate(name, writer, due);
         }
-        if let Some(earlier) = names::in_other_form(name) {
+        if let Some(earlier) = record_names::in_other_form(name) {
             self.invalidate(&earlier, writer, due);
         }
     }
@@ -144,7 +144,7 @@ impl Table {
     /// Ends the tracking of a key. A `writer` with `NOLOOP` hears nothing, and goes on tracking it:
     /// it may have read the key again since its write.
     fn invalidate(&mut self, name: &[u8], writer: Option<i64>, due: &mut Due) {
-        let (Some(tracked), Some((_, key))) = (self.take(name), names::key_in(name)) else {
+        let (Some(tracked), Some((_, key))) = (self.take(name), record_names::key_in(name)) else {
             return;
         };
         for id in tracked.ids {
@@ -184,7 +184,7 @@ impl Table {
         applications: &Known,
         lists: &mut BTreeMap<i64, BTreeSet<Vec<u8>>>,
     ) {
-        let Some((database, key)) = names::users_key_in(name) else { return };
+        let Some((database, key)) = record_names::users_key_in(name) else { return };
         for (_, ids) in self.prefixes.iter().filter(|(prefix, _)| key.starts_with(prefix)) {
             for id in ids {
                 let Some(tracker) = self.clients.get(id) else { continue };

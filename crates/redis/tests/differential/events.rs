@@ -27,7 +27,7 @@ pub(crate) struct Heard {
 impl Heard {
     pub(crate) fn add(&mut self, KeyEvent { class, what, name }: KeyEvent<'_>) {
         if self.classes.contains(&class) {
-            let (database, key) = names::key_in(name).unwrap();
+            let (database, key) = record_names::key_in(name).unwrap();
             let channel = format!("__keyspace@{database}__:{}", key.escape_ascii());
             self.events.entry(channel).or_default().push(what.escape_ascii().to_string());
         }

@@ -123,7 +123,11 @@ fn a_hash_vanishes_with_its_last_field_and_keeps_its_own_expiry_r73() {
         assert_eq!(local.ask("OBJECT ENCODING h"), "$listpackex");
         lines.split(", ").for_each(|line| _ = local.sorted(line));
         assert_eq!(local.ask("PEXPIRETIME h"), own, "{lines}");
-        assert_eq!(local.records[&*names::of_key(local.cx.database, b"h")].1, end_ms, "{lines}");
+        assert_eq!(
+            local.records[&*record_names::of_key(local.cx.database, b"h")].1,
+            end_ms,
+            "{lines}"
+        );
     }
 }
 
@@ -164,7 +168,7 @@ fn no_command_pays_for_all_expired_fields_r73() {
     assert_eq!(local.remove_expired(95), ":4900\r\n");
     assert!(local.costs.write_count <= 40, "{:?}", local.costs);
     assert_eq!(local.remove_expired(u16::MAX), ":0\r\n");
-    let id = names::PagesId::in_head(&local.records[&b"h"[..]].0).unwrap();
+    let id = record_names::PagesId::in_head(&local.records[&b"h"[..]].0).unwrap();
     assert!(local.records.keys().all(|name| !name.starts_with(&id.page(0))), "it needs no pages");
     assert_eq!(FieldExpiry::in_head(&local.records[&b"h"[..]].0).unwrap().first_ms, 105);
 }
@@ -183,8 +187,8 @@ fn a_removal_of_expired_fields_ends_after_256_kib() {
 fn a_scan_and_the_check_of_deadlines_notice_any_missing_page() {
     let mut whole = stopped(64);
     whole.fill(20, "v");
-    let id = names::PagesId::in_head(&whole.records[&b"h"[..]].0).unwrap();
-    for page in whole.records.keys().filter(|it| names::is_page(it) && **it != id.anchor()) {
+    let id = record_names::PagesId::in_head(&whole.records[&b"h"[..]].0).unwrap();
+    for page in whole.records.keys().filter(|it| record_names::is_page(it) && **it != id.anchor()) {
         let mut local = whole.clone();
         local.records.remove(page);
         let checked = local.reply_to(Request::check_field_deadlines(b"h", local.cx));

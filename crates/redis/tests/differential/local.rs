@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use bitcask::Lsn;
 use bitcask::reserved::PREFIX;
 use hashring::SlotId;
-use names::{Cut, PagesId};
+use record_names::{Cut, PagesId};
 use records::budget::{Allowance, Exit};
 use records::{Announcement, Classes, Entry, Look, NewState, Records, Refusal};
 use redis::run::RunSettings;
@@ -80,7 +80,7 @@ impl Local {
     }
 
     fn live_keys(&self) -> impl Iterator<Item = (&[u8], PresentValue<'_>)> {
-        let keys = self.records.keys().filter(|name| !names::is_page(name));
+        let keys = self.records.keys().filter(|name| !record_names::is_page(name));
         keys.filter_map(|name| Some((&name[..], self.current(name)?)))
     }
 
@@ -164,7 +164,7 @@ impl Local {
                 out.simple("OK");
             }
             [b"KEYS", b"*"] => {
-                let keys = self.live_keys().filter_map(|(name, _)| names::key_in(name));
+                let keys = self.live_keys().filter_map(|(name, _)| record_names::key_in(name));
                 let keys: Vec<_> = keys.filter(|it| it.0 == self.cx.database).collect();
                 out.array(keys.len());
                 keys.iter().for_each(|(_, key)| out.bulk(key));
@@ -248,7 +248,7 @@ impl Records for Local {
 
     /// Events keep their order only within a slot.
     fn slot_of(&self, key: &[u8]) -> SlotId {
-        if self.heard.is_some() { SlotId::FIRST } else { names::token_of(key).slot() }
+        if self.heard.is_some() { SlotId::FIRST } else { record_names::token_of(key).slot() }
     }
 
     fn announce(&mut self, _: SlotId, announcement: Announcement) {

@@ -1,6 +1,6 @@
 //! What large requests read, write and reserve, and their limits.
 
-use names::Cut;
+use record_names::Cut;
 use records::budget::Allowance;
 use redis::Request;
 use redis::memory_limits::NO_MEMORY;

@@ -1,7 +1,7 @@
 //! Large strings in pages (R91).
 
 use bitcask::reserved::PREFIX;
-use names::{PagedString, PagesId, SinglePage, is_page, is_paged_string};
+use record_names::{PagedString, PagesId, SinglePage, is_page, is_paged_string};
 use redis::Request;
 
 use super::compare::{Side as _, compare_sequence};
@@ -39,7 +39,7 @@ impl Local {
                 Some(self.records.get(&id.page(numbers[0]))?.0.clone())
             };
             let value = string.read(read_page).unwrap();
-            let (database, key) = names::key_in(&name).unwrap();
+            let (database, key) = record_names::key_in(&name).unwrap();
             self.cx.database = database;
             assert_eq!(self.say(&[b"GET", key]).text, value);
             count += 1;

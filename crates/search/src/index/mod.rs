@@ -41,7 +41,7 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
-use names::Form;
+use record_names::Form;
 use roaring::RoaringBitmap;
 
 use crate::document::{Document, Entry, FieldEntry, Misfit, Values};
@@ -133,7 +133,7 @@ pub(crate) struct Index {
 
 /// Returns whether a stored name has the pinned form.
 fn is_pinned(name: &[u8]) -> bool {
-    matches!(names::database_and_form(name), Some((_, Form::Pinned)))
+    matches!(record_names::database_and_form(name), Some((_, Form::Pinned)))
 }
 
 impl Row {
@@ -201,7 +201,7 @@ impl Index {
     pub(crate) fn put(&mut self, place: &Place, document: &Document, entry: Entry) {
         self.remove(place);
         let id = self.free_ids.pop().unwrap_or_else(|| self.rows.next_id());
-        let key_offset = place.name.len() - names::key_of(&place.name).len();
+        let key_offset = place.name.len() - record_names::key_of(&place.name).len();
         let mut row = Row {
             name: place.name.as_slice().into(),
             version: document.version,

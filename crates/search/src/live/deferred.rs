@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use names::Form;
+use record_names::Form;
 
 use crate::document::Document;
 use crate::error::Result;
@@ -44,7 +44,8 @@ impl Deferred {
     fn have_one_form(&self, main: &Index, changes: &[Change<'_>]) -> bool {
         // All deferred changes have the same form.
         let places = self.documents.keys().take(1).chain(changes.iter().map(|(place, _)| *place));
-        let forms = places.filter_map(|it| names::database_and_form(&it.name)).map(|it| it.1);
+        let forms =
+            places.filter_map(|it| record_names::database_and_form(&it.name)).map(|it| it.1);
         let is_only = |form| main.has_only(form) && forms.clone().all(|other| other == form);
         [Form::Spread, Form::Pinned].into_iter().any(is_only)
     }
@@ -94,7 +95,8 @@ impl Deferred {
             for (place, document) in &self.documents {
                 document.iter().for_each(|it| index.put(place, it, it.entry(schema)));
             }
-            let keys = self.documents.keys().map(|it| names::key_of(&it.name).to_vec()).collect();
+            let keys =
+                self.documents.keys().map(|it| record_names::key_of(&it.name).to_vec()).collect();
             self.supplement = Some(Arc::new(Supplement { index, keys }));
         }
         self.supplement.clone()
@@ -145,7 +147,7 @@ impl Supplement {
 
 #[cfg(test)]
 mod tests {
-    use names::Pinned;
+    use record_names::Pinned;
 
     use super::*;
     use crate::document::Body;

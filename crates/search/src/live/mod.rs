@@ -168,7 +168,7 @@ impl LiveIndex {
     }
 
     fn covers(&self, name: &[u8]) -> bool {
-        let Some((database, key)) = names::key_in(name) else { return false };
+        let Some((database, key)) = record_names::key_in(name) else { return false };
         database == self.database && self.first_schema.covers(key)
     }
 
@@ -273,7 +273,7 @@ impl LiveIndex {
             }
         }
         for (place, cause) in &backlog.unreadable {
-            let key = names::key_of(&place.name);
+            let key = record_names::key_of(&place.name);
             if has_slot(place.slot) && view.has_key.is_none_or(|has_key| has_key(key)) {
                 return Err(match cause {
                     Error::Busy => Error::Busy,

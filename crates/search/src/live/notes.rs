@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use names::varint::{put_bytes, put_number, take_bytes, take_number};
+use record_names::varint::{put_bytes, put_number, take_bytes, take_number};
 
 use crate::index::Place;
 

@@ -275,7 +275,8 @@ impl World {
     ) -> Option<String> {
         // What they change.
         let keys = || records.iter().filter(|it| !it.is_request_only()).map(|it| &*it.key);
-        let databases: BTreeSet<u8> = keys().filter_map(names::key_in).map(|it| it.0).collect();
+        let databases: BTreeSet<u8> =
+            keys().filter_map(record_names::key_in).map(|it| it.0).collect();
         if keys().any(|key| is_ledger(key) || is_clearing(key)) {
             return Some("R140: a vote, a decision or a flush is answered early".to_owned());
         }

@@ -78,7 +78,7 @@ impl Plan {
 
     /// Returns the mark that a server gives to a Redis client's write of this key.
     pub fn durability_of(&self, name: &[u8]) -> Durability {
-        match names::key_in(name) {
+        match record_names::key_in(name) {
             Some((database, _)) if self.is_relaxed(database) => Durability::Relaxed(database),
             _ => Durability::Synced,
         }

@@ -833,7 +833,7 @@ impl Storage for SimStorage {
     /// Like the engine it counts in memory, so a key whose record cannot be read counts too.
     fn key_count(&self, slot: SlotId, database: u8) -> usize {
         let is_counted = |key: &&Bytes| {
-            names::key_in(key).is_some_and(|(of, _)| of == database)
+            record_names::key_in(key).is_some_and(|(of, _)| of == database)
                 && self.newest(slot, key).is_some_and(|entry| entry.is_live)
         };
         self.get(slot).map_or(0, |s| s.newest.keys().filter(is_counted).count())

@@ -647,7 +647,7 @@ impl Storage for EngineStorage {
         self.adapter().expires_at_ms(slot, key)
     }
 
-    fn field_expiry(&self, slot: SlotId, key: &[u8]) -> Option<names::FieldExpiry> {
+    fn field_expiry(&self, slot: SlotId, key: &[u8]) -> Option<record_names::FieldExpiry> {
         self.adapter().field_expiry(slot, key)
     }
 

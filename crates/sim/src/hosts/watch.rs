@@ -159,8 +159,8 @@ impl Storage for Watch<'_> {
         if self.backed.contains(&slot) && self.permits.covers(slot, key) {
             self.note(slot, "publishes a record of a key that was not kept from readers");
         }
-        let is_page = names::is_page(key);
-        if is_page || !key.is_empty() && names::key_in(key).is_some() {
+        let is_page = record_names::is_page(key);
+        if is_page || !key.is_empty() && record_names::key_in(key).is_some() {
             let before = self.published.replace((slot, lsn, is_page));
             if before.is_some_and(|it| (it.0, it.1) == (slot, lsn) && (it.2 || is_page)) {
                 self.note(slot, "publishes half a change of pages");
@@ -197,7 +197,7 @@ impl Storage for Watch<'_> {
         self.disk.expires_at_ms(slot, key)
     }
 
-    fn field_expiry(&self, slot: SlotId, key: &[u8]) -> Option<names::FieldExpiry> {
+    fn field_expiry(&self, slot: SlotId, key: &[u8]) -> Option<record_names::FieldExpiry> {
         self.disk.field_expiry(slot, key)
     }
 

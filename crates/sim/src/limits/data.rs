@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bitcask::{Config, Lsn, SimWorld, Store, Write};
 use cluster::SlotId;
 use eviction::Candidate;
-use names::{PagesId, is_page, token_of};
+use record_names::{PagesId, is_page, token_of};
 use records::{Current, Entry, Look, NewState, Records, Refusal};
 use redis::Request;
 use redis::run::RunSettings;
@@ -178,7 +178,7 @@ impl Records for Data {
             self.written_len += record_len;
             self.records.insert(name.to_vec(), Stored { value, expires_at_ms, record_len });
         }
-        if !is_page(name) && names::users_key_in(name).is_some() {
+        if !is_page(name) && record_names::users_key_in(name).is_some() {
             self.written_keys.push(name.to_vec());
         }
     }

@@ -267,7 +267,7 @@ impl Cluster {
 
     fn make_round(&mut self, index: usize) -> Result<(), String> {
         // Exchange the reports, and plan.
-        self.data.store.measure(self.settings.counted_databases().0, names::summarize_head);
+        self.data.store.measure(self.settings.counted_databases().0, record_names::summarize_head);
         let mut others = Vec::new();
         for other in (0..self.servers.len()).filter(|other| *other != index) {
             if self.is_reachable(index) && self.is_reachable(other) && self.rng.u8(..20) > 0 {

@@ -135,7 +135,7 @@ fn a_power_cut_at_any_write_of_a_large_change_leaves_all_of_it_or_nothing_r69() 
 /// Returns the most bytes that one step has written. Of votes and commits only the values count.
 fn largest_step_len(world: &World) -> usize {
     let len_of = |Record { key, value, .. }: Record| {
-        if names::is_page(&key) || names::key_in(&key).is_some() {
+        if record_names::is_page(&key) || record_names::key_in(&key).is_some() {
             Edit { key, value, expires_at_ms: None }.byte_len()
         } else {
             value.map_or(0, |value| value.len())

@@ -70,7 +70,7 @@ pub enum ClientAction {
 
 /// Returns the slot of a key when the ring is cut into `slot_count` equal pieces: with a power of two, the token's first bits.
 pub fn slot_of(key: &[u8], slot_count: u16) -> SlotId {
-    let high = names::token_of(key).0 >> 64;
+    let high = record_names::token_of(key).0 >> 64;
     let index = (high * u128::from(slot_count)) >> 64;
     SlotId::new(u16::try_from(index).unwrap()).unwrap()
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use cluster::coordinator::{Command, Entry};
 use cluster::{Ask, Bytes, Compute, NewState, Record, Records, Reply, SlotId, Update};
-use names::{Form, Pinned, database_and_form};
+use record_names::{Form, Pinned, database_and_form};
 
 use crate::check::early_replies::Promises;
 use crate::hosts::asks::Owner;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bitcask::ScanHash;
 use cluster::{Ask, Bytes, Lsn};
-use names::Pinned;
+use record_names::Pinned;
 
 use crate::workloads::client::slot_of;
 use crate::world::World;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bitcask::{Config, Error, Lsn, Share, SimDisk, SlotId, Store, SyncPolicy, Write};
 use cluster::Planted;
-use names::PagesId;
+use record_names::PagesId;
 
 /// Their tombstones are larger than the reserve.
 const PAGE_COUNT: u64 = 200_000;

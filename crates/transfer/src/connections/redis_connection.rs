@@ -8,7 +8,7 @@ use std::time::Duration;
 use access::application_password::has_shape;
 use client::{Client, Config, Credentials, Tls};
 use cluster::Level;
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use resp::{Reply, read_reply, write_request};
 use rustix::net::RecvFlags;

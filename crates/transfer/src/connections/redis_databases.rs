@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use serde::{Deserialize, Serialize};
 
 use terminal::show;

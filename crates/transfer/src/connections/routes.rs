@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 
 use super::scope::Scope;
 

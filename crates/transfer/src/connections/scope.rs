@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use applications::{Description, Stage, Task};
 use client::{Client, Config};
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use resp::Reply;
 
 use super::redis_connection::RedisConnection;

@@ -7,7 +7,7 @@ use std::fmt;
 
 use applications::{Application, Durability, Kind, PlainSettings, Settings, Stage, Work};
 use eviction::Policy;
-use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
+use record_names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
 
 /// An application in a backup. A file has it as JSON, followed by its libraries.

@@ -27,7 +27,7 @@ use std::path::Path;
 use applications::PlainSettings;
 use cluster::{Feature, Level};
 use history::frames::{FrameError, Framer, Frames, OVERHEAD_LEN};
-use names::STORED_DATABASE_COUNT;
+use record_names::STORED_DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use redis::piece_body::{PieceBody, PieceHead};
 use rmp::{Marker, decode, encode};

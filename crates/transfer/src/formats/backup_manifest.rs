@@ -222,7 +222,7 @@ pub fn held(ranges: &[Range], server: &str) -> Slots {
 
 /// Returns the slot of the record with this name.
 pub fn slot_of(key: &[u8]) -> u16 {
-    names::token_of(key).slot().index()
+    record_names::token_of(key).slot().index()
 }
 
 #[cfg(test)]

@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn only_the_newest_record_of_a_name_is_live_unless_it_is_cleared_or_has_expired_r136() {
         let other_slot = SlotId::new(1).unwrap();
-        let other_database = names::of_key(1, b"cleared");
+        let other_database = record_names::of_key(1, b"cleared");
         let records = [
             (SlotId::FIRST, put(1, b"cleared", None), false),
             (other_slot, put(1, b"cleared", None), true),

@@ -12,7 +12,7 @@ use bitcask::{Op, Store, Write};
 use client::Interrupt;
 use cluster::{Bytes, Record, SlotId};
 use history::{Folder, Plan};
-use names::SYSTEM_DATABASE;
+use record_names::SYSTEM_DATABASE;
 
 use tempfile::TempDir;
 
@@ -54,9 +54,9 @@ impl Survey {
                 let value_len = record.value.as_ref().map_or(0, |value| value.len());
                 *lens.entry(slot).or_default() +=
                     (Record::HEAD_LEN + record.key.len() + value_len) as u64;
-                let is_users = names::users_key_in(&record.key).is_some();
+                let is_users = record_names::users_key_in(&record.key).is_some();
                 key_count_max += u64::from(is_users && record.value.is_some());
-                if matches!(names::key_in(&record.key), Some((SYSTEM_DATABASE, _)))
+                if matches!(record_names::key_in(&record.key), Some((SYSTEM_DATABASE, _)))
                     && system.get(&record.key).is_none_or(|old| old.lsn <= record.lsn)
                 {
                     system.insert(record.key.clone(), record);
@@ -64,7 +64,8 @@ impl Survey {
             }
         }
         let value_of = |key: &Vec<u8>| {
-            let value = system.get(&*names::of_key(SYSTEM_DATABASE, key))?.value.as_deref()?;
+            let value =
+                system.get(&*record_names::of_key(SYSTEM_DATABASE, key))?.value.as_deref()?;
             Some((key.clone(), value.to_vec()))
         };
         let values_of = |keys: &[Vec<u8>]| Ok(keys.iter().filter_map(value_of).collect());

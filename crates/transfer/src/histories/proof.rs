@@ -8,7 +8,7 @@ use bitcask::{Lsn, Record, SlotId, Store};
 use client::Interrupt;
 use cluster::SKEW_MAX_MS;
 use history::{Folder, Plan};
-use names::STORED_DATABASE_COUNT;
+use record_names::STORED_DATABASE_COUNT;
 
 use super::moment_store::{Survey, build};
 use crate::keys::piece::shown_key;
@@ -38,7 +38,7 @@ pub fn examine(
         examined.broken.extend(stored::broken_collections(built.path(), |_| true)?);
         visit_live(&stored::open(built.path())?, plan.moment.time_ms(), |_, record| {
             let database =
-                names::users_key_in(&record.key).map(|(database, _)| usize::from(database));
+                record_names::users_key_in(&record.key).map(|(database, _)| usize::from(database));
             if let Some(count) = database.and_then(|it| examined.key_counts.get_mut(it)) {
                 *count += 1;
             }
@@ -95,7 +95,7 @@ impl Differences {
                                 != (&record.value, record.expires_at_ms)
                     }
                     // Version 0.1.15 left no mark on the pages of a database that is left out.
-                    None => plan.left_out == 0 || !names::is_page(&record.key),
+                    None => plan.left_out == 0 || !record_names::is_page(&record.key),
                 };
                 if differs {
                     self.note(slot, &record.key);
@@ -109,7 +109,7 @@ impl Differences {
     fn note(&mut self, slot: SlotId, name: &[u8]) {
         self.count += 1;
         if self.named.len() < NAMED_COUNT_MAX {
-            self.named.push(match names::users_key_in(name) {
+            self.named.push(match record_names::users_key_in(name) {
                 Some((database, key)) => format!("key {}", shown_key(database, key)),
                 None => format!("a page or a setting in slot {}", slot.index()),
             });

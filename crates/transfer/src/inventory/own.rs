@@ -4,7 +4,7 @@ use std::io;
 
 use applications::Stage;
 use client::Client;
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 
 use super::events;

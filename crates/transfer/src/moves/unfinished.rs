@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use client::Client;
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use resp::Reply;
 
 use crate::connections::redis_connection::{RedisConnection, error_of};

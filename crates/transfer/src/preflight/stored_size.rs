@@ -107,7 +107,7 @@ pub(super) fn record_overhead_len(route: &Route) -> u64 {
 pub(super) fn head_len(part: Part) -> u64 {
     match part {
         Part::String => 0,
-        Part::Document => names::document::HEAD_LEN as u64,
+        Part::Document => record_names::document::HEAD_LEN as u64,
         Part::Hash | Part::List | Part::Set | Part::SortedSet => HEAD_LEN,
         _ => STREAM_HEAD_LEN,
     }

@@ -6,7 +6,7 @@ use std::{io, thread};
 
 use applications::Description;
 use client::{Client, Config};
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use resp::Reply;
 
 use super::policy::Policy;

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use client::Config;
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 
 use super::link::Link;
 use crate::connections::redis_connection::RedisConnection;

@@ -6,7 +6,7 @@ const SUFFIX_LEN_MAX: usize = 32;
 /// Returns the staging key of `key`. It is in the same slot, so that renaming copies no page. It is
 /// the same in each run, so that a repeated restore replaces what an interrupted one has left.
 pub(crate) fn staging_key(database: u8, key: &[u8], key_len_max: usize) -> Vec<u8> {
-    let slot_of = |key: &[u8]| names::token_of(&names::of_key(database, key)).slot();
+    let slot_of = |key: &[u8]| record_names::token_of(&record_names::of_key(database, key)).slot();
     let slot = slot_of(key);
     let start = key.get(..key_len_max.saturating_sub(SUFFIX_LEN_MAX)).unwrap_or(key);
     let mut staging =
@@ -31,7 +31,8 @@ mod tests {
     fn a_staging_key_is_in_the_slot_of_its_key_and_within_the_limit() {
         let cut_tag = format!("{{{}}}", "t".repeat(62));
         for database in [0, 1] {
-            let slot_of = |key: &[u8]| names::token_of(&names::of_key(database, key)).slot();
+            let slot_of =
+                |key: &[u8]| record_names::token_of(&record_names::of_key(database, key)).slot();
             for key in ["jobs", "{tag}jobs", "open{", &cut_tag].map(str::as_bytes) {
                 let staging = staging_key(database, key, 64);
                 assert!(staging != key && staging.len() <= 64);

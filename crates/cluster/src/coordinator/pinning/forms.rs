@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use names::{Form, Pinned};
+use record_names::{Form, Pinned};
 
 use crate::coordinator::coordinator_machine::Coordinator;
 use crate::coordinator::draft::Draft;
@@ -73,7 +73,7 @@ impl Coordinator {
             slot.primary.is_some() && slot.members().all(|member| self.is_seen(now, member))
         };
         if forms.closed.is_some()
-            || database >= names::STORED_DATABASE_COUNT
+            || database >= record_names::STORED_DATABASE_COUNT
             || !self.map.slots().all(|(_, slot)| can_count(slot))
         {
             return Answer::NotNow;

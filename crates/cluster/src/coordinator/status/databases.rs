@@ -68,7 +68,7 @@ impl UnownedDatabase {
             let shares = shares.iter().filter(|share| share.database == database);
             Self { database, keys: shares.map(|share| share.keys).fold(0, u64::saturating_add) }
         };
-        (0..names::STORED_DATABASE_COUNT).map(sum_of).filter(|sum| sum.keys > 0).collect()
+        (0..record_names::STORED_DATABASE_COUNT).map(sum_of).filter(|sum| sum.keys > 0).collect()
     }
 
     /// Returns a sentence that says how to take the database back.
@@ -116,13 +116,13 @@ impl DatabaseStatus {
 impl Status {
     /// Adds up the shares of all servers, and names the databases that should be pinned.
     pub fn add_databases<'s>(&mut self, shares: impl Iterator<Item = &'s DatabaseStatus> + Clone) {
-        for database in 0..names::STORED_DATABASE_COUNT {
+        for database in 0..record_names::STORED_DATABASE_COUNT {
             let is_pinned = self.pinned.iter().any(|pinned| pinned.database == database);
             let mut sum = DatabaseStatus { database, is_pinned, ..DatabaseStatus::default() };
             let shares = shares.clone().filter(|share| share.database == database);
             // One server that knows an owner is enough, because the others may have old settings.
-            sum.is_unowned =
-                database >= names::DATABASE_COUNT && shares.clone().all(|share| share.is_unowned);
+            sum.is_unowned = database >= record_names::DATABASE_COUNT
+                && shares.clone().all(|share| share.is_unowned);
             for share in shares {
                 sum.keys = sum.keys.saturating_add(share.keys);
                 sum.bytes = sum.bytes.saturating_add(share.bytes);

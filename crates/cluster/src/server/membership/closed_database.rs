@@ -35,7 +35,7 @@ impl Server {
     /// pending record or open vote has a key of the database.
     fn is_count_final(&self, slot: SlotId, database: u8, now: Time) -> bool {
         let is_key = |name: &[u8]| {
-            !name.is_empty() && names::key_in(name).is_some_and(|(of, _)| of == database)
+            !name.is_empty() && record_names::key_in(name).is_some_and(|(of, _)| of == database)
         };
         let has_pending_key = self
             .local_slot(slot)

@@ -163,7 +163,7 @@ fn whole_slot_records(storage: &dyn Storage, slot: SlotId) -> Vec<Record> {
     let old_count = requests.len().saturating_sub(LISTED_REQUEST_COUNT_MAX);
     let requests = requests.into_iter().skip(old_count);
     let requests = requests.map(|it| Proposal::request_only(it.request).into_record(it.lsn));
-    let clearings = (0..names::STORED_DATABASE_COUNT).map(clearing_of).filter_map(|key| {
+    let clearings = (0..record_names::STORED_DATABASE_COUNT).map(clearing_of).filter_map(|key| {
         storage.newest(slot, key).map(|entry| Record::tombstone(entry.lsn, key.into()))
     });
     requests.chain(clearings).collect()

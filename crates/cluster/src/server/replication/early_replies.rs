@@ -73,9 +73,9 @@ impl EarlyReplies {
 /// still be answered early: only keys of that database qualify (R138). The keys of pages and stored
 /// replies name no database, so the other records of their atomic batch decide.
 fn belongs_to(database: u8, name: &[u8]) -> bool {
-    match names::key_in(name) {
+    match record_names::key_in(name) {
         Some((of, _)) => of == database || mutant!("a relaxed change of another database"),
-        None => names::is_page(name) || ledger::is_reply(name),
+        None => record_names::is_page(name) || ledger::is_reply(name),
     }
 }
 

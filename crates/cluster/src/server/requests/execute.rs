@@ -11,7 +11,7 @@
 //! refused, as is one that takes too long, and its router then runs it as a transaction. An update
 //! that meets a locked key waits, and runs again.
 
-use names::SinglePage;
+use record_names::SinglePage;
 use records::budget::Exit;
 
 use super::open_batch::{OpenBatch, OpenChange};

@@ -138,9 +138,9 @@ impl Server {
             if purpose != Purpose::Drain && self.would_grow(changes.clone(), storage) {
                 return Err(self.refusal_of_growth());
             }
-            let settings = Some((names::SYSTEM_DATABASE, names::SETTINGS_KEY));
+            let settings = Some((record_names::SYSTEM_DATABASE, record_names::SETTINGS_KEY));
             let changes_only_settings =
-                changes.clone().map(|change| names::key_in(change.key)).eq([settings]);
+                changes.clone().map(|change| record_names::key_in(change.key)).eq([settings]);
             let len = (extra_len + changes.map(ChangeSize::record_len).sum::<usize>()) as u64;
             // Full memory leaves drains no bytes. A new value of the settings takes no memory, and
             // may be what lets an application's clients in again (R160).

@@ -7,7 +7,7 @@
 //! Of two entries of a client, the one with the higher lsn wins. Entries count as memory of keys,
 //! and a client can release its own with `forget`.
 
-use names::SinglePage;
+use record_names::SinglePage;
 
 use super::operation::ClientOperation;
 use super::packed_reply;

@@ -474,7 +474,7 @@ mod tests {
 
     #[test]
     fn stored_parts_are_resolved_from_the_pages_to_the_head_whatever_their_places_r69() {
-        let id = names::PagesId::new(b"k", 7);
+        let id = record_names::PagesId::new(b"k", 7);
         let parts = [b"k".to_vec(), id.page(1), id.anchor()].map(|key| {
             let edit = Edit { key: key.into(), value: None, expires_at_ms: None };
             Some(Vote { read: Vec::new(), edits: vec![edit], ..vote(1, "") })
@@ -489,7 +489,7 @@ mod tests {
 
     #[test]
     fn an_open_vote_names_the_records_of_all_its_open_parts_r106() {
-        let page = names::PagesId::new(b"k", 7).page(1);
+        let page = record_names::PagesId::new(b"k", 7).page(1);
         let parts = [page.clone(), b"k".to_vec()].map(|key| {
             let edit = Edit { key: key.into(), value: None, expires_at_ms: None };
             Some(Vote { read: Vec::new(), edits: vec![edit], ..vote(1, "") })

@@ -34,7 +34,8 @@ impl Server {
         let holder = self.transactions.tables.get(&slot).and_then(|table| table.unvoted(attempt));
         let has_lock = holder.is_some_and(|holder| holder.keys.contains_key(collection_key))
             || mutant!("pages staged without a lock");
-        let are_pages = !pages.is_empty() && pages.iter().all(|page| names::is_page(&page.key));
+        let are_pages =
+            !pages.is_empty() && pages.iter().all(|page| record_names::is_page(&page.key));
         if !has_lock || !are_pages {
             return Ok(Outcome::Immediate(reply_without_record(Answer::No)));
         }

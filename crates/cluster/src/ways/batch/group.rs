@@ -21,7 +21,7 @@
 use std::time::Duration;
 
 use hashring::Ring;
-use names::token_of;
+use record_names::token_of;
 use records::budget::{Budget, Exit};
 
 use super::member::{BatchTime, ConnectionMembers, MemberState};

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use names::{PagesId, is_page};
+use record_names::{PagesId, is_page};
 use records::budget::{Allowance, Budget, Exit, Spent};
 
 use super::member::{BatchMember, MemberRun, MemberState};

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use foldhash::fast::{FixedState, RandomState};
 use hashbrown::HashMap;
-use names::token_of;
+use record_names::token_of;
 use smallvec::SmallVec;
 
 use super::member::ConnectionMembers;

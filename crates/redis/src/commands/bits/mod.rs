@@ -167,7 +167,7 @@ fn bitop(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> 
             }
         })?;
     }
-    if names::is_head(&result) {
+    if record_names::is_head(&result) {
         return Err(Failure::RESERVED_VALUE);
     }
     out.integer(count(result.len()));

@@ -6,7 +6,7 @@
 
 use collections::{Keys as _, PresentValue};
 use json::{Cost, Detail, Layout, Meter, Path, TextWriter, Value};
-use names::document;
+use record_names::document;
 
 use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag;

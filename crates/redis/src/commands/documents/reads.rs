@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use json::{Cost, Detail, Layout, Meter, Path, TextWriter, Tilde, Value};
-use names::document;
+use record_names::document;
 use resp::{Protocol, Writer};
 
 use super::access::{Documents, NO_KEY, check_arg_count, nearest, no_match};

@@ -176,7 +176,7 @@ fn commands_use_few_pages_of_a_large_collection() {
 fn a_command_that_misses_pages_fails_and_changes_nothing() {
     let mut store = large();
     store.fill("hset compact", 400, |it| format!("{it} v"));
-    store.records.retain(|name, _| !names::is_page(name));
+    store.records.retain(|name, _| !record_names::is_page(name));
     for line in [
         "hset compact new v",
         &format!("hset compact 1 {:065}", 0),

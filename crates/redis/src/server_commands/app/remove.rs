@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use applications::{Needed, Removal, RemovalStep};
 use eviction::Databases;
-use names::Numbering;
+use record_names::Numbering;
 use resp::Writer;
 
 use super::commands::{change, log_change, name_in};

@@ -191,7 +191,7 @@ fn delete_documents(
     // A key may get a value of another type between the search and its deletion.
     let type_name = match definition.schema.key_type {
         KeyType::Hash => "hash",
-        KeyType::Json => names::document::TYPE_NAME,
+        KeyType::Json => record_names::document::TYPE_NAME,
     };
     let args = ["*", "NOCONTENT", "LIMIT", "0", DELETED_COUNT].map(str::as_bytes);
     let mut search = ParsedSearch::new(Arc::clone(definition), args.into(), call.cx.now_ms)?;

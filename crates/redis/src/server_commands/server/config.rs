@@ -275,7 +275,7 @@ fn show_databases(databases: &BTreeSet<u8>) -> String {
 
 /// Parses numbers of databases, which commas or spaces separate.
 fn parse_databases(list: &[u8]) -> Result<BTreeSet<u8>, String> {
-    let last = names::DATABASE_COUNT - 1;
+    let last = record_names::DATABASE_COUNT - 1;
     let parse = |word: &[u8]| {
         let number = resp::parse_integer(word).and_then(|number| u8::try_from(number).ok());
         let error = || format!("expected numbers from 0 to {last}, as in 1,2");

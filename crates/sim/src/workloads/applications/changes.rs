@@ -40,7 +40,7 @@ impl World {
         let name = &operation.name;
         let new_id = changes::next_id(settings);
         let is_empty = &mut |database| {
-            !(names::DATABASE_COUNT..FIRST_FREE_DATABASE).contains(&database)
+            !(record_names::DATABASE_COUNT..FIRST_FREE_DATABASE).contains(&database)
                 && self.is_empty(database)
         };
         let pinned = self.ecs.map.forms().pinned;

@@ -72,12 +72,15 @@ impl World {
             return;
         }
         let is_used = |(_, key): &(u8, &[u8])| KEYS.iter().any(|it| it.as_bytes() == *key);
-        let outcome = match (names::key_in(&record.key).filter(is_used), record.value.as_deref()) {
-            (Some((database, _)), Some(value)) => self.check_write(database, &record.key, value),
-            (Some((database, _)), None) => self.check_delete(database, &record.key),
-            (None, Some(value)) if record.key == settings_name() => self.check_settings(value),
-            (None, _) => Ok(()),
-        };
+        let outcome =
+            match (record_names::key_in(&record.key).filter(is_used), record.value.as_deref()) {
+                (Some((database, _)), Some(value)) => {
+                    self.check_write(database, &record.key, value)
+                }
+                (Some((database, _)), None) => self.check_delete(database, &record.key),
+                (None, Some(value)) if record.key == settings_name() => self.check_settings(value),
+                (None, _) => Ok(()),
+            };
         if let Err(what) = outcome {
             self.fail(what);
         }

@@ -75,7 +75,7 @@ pub(super) fn attempt_in(bytes: &[u8]) -> Option<usize> {
 fn owner_of(database: u8, settings: &Settings) -> &str {
     match settings.application_of(database) {
         Some((name, _)) => name,
-        None if database < names::DATABASE_COUNT => PLAIN_OWNER,
+        None if database < record_names::DATABASE_COUNT => PLAIN_OWNER,
         None => "nobody",
     }
 }
@@ -88,7 +88,7 @@ impl Ledger {
         };
         Self {
             writes: BTreeMap::new(),
-            tenures: (0..names::STORED_DATABASE_COUNT).map(first_tenure).collect(),
+            tenures: (0..record_names::STORED_DATABASE_COUNT).map(first_tenure).collect(),
             openings: BTreeSet::new(),
             closed: BTreeSet::new(),
             swapped: BTreeSet::new(),

@@ -38,7 +38,7 @@ use applications::{Logins, Settings};
 use cluster::fence::{Fence, Pass, SettingsRead};
 use cluster::{Ask, Bytes, Reply};
 use fastrand::Rng;
-use names::SYSTEM_DATABASE;
+use record_names::SYSTEM_DATABASE;
 
 use crate::plan::{Kind, Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};
@@ -102,7 +102,7 @@ struct Server {
 }
 
 fn settings_name() -> Bytes {
-    Bytes::from(&*names::of_key(SYSTEM_DATABASE, redis::EVICTION_KEY))
+    Bytes::from(&*record_names::of_key(SYSTEM_DATABASE, redis::EVICTION_KEY))
 }
 
 impl Plan {
@@ -129,7 +129,7 @@ impl Plan {
         plan.policy = Policy::Always;
         plan.clients = 1;
         if seed.is_multiple_of(2) {
-            plan.settings.pinned = [names::STORED_DATABASE_COUNT - 1].into_iter().collect();
+            plan.settings.pinned = [record_names::STORED_DATABASE_COUNT - 1].into_iter().collect();
         }
         if seed % 8 == 6 { plan.with_busy_servers() } else { plan }
     }

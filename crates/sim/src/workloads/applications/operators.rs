@@ -12,7 +12,7 @@ use applications::{
     Settings, Stage, Task,
 };
 use cluster::{Ask, Bytes, Condition, Lsn, Reply};
-use names::Numbering;
+use record_names::Numbering;
 
 use super::changes::Change;
 use super::ledger::{Content, value_of};

@@ -12,10 +12,10 @@ use cluster::ways::{Allowance, Budget};
 use cluster::{Ask, Bytes, Map, Permits, Reply, SlotId, Time, router};
 use execution::{Admission, Job, Tag};
 use hashring::Token;
-use names::Numbering;
 use node::Attempt;
 use node::front_end::{LocalRequest as _, RoutedRequest as _};
 use node::server::{BorrowedMap, RequestState, ServerView, WriteRules};
+use record_names::Numbering;
 use redis::CallContext;
 
 use super::Applications;

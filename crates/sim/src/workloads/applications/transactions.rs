@@ -56,7 +56,7 @@ impl World {
         self.check_read(owner, sent_at, found[0].value.as_deref().unwrap_or_default());
 
         let key = self.attempts[lock.attempt].key.clone();
-        let number = origin.numbering.number_of(names::key_in(&key)?.0)?;
+        let number = origin.numbering.number_of(record_names::key_in(&key)?.0)?;
         let value = Some(value_of(self.attempts.len()).into_bytes().into());
         let edit = Edit { key: key.clone(), value, expires_at_ms: None };
         let commit = Commit {

@@ -43,7 +43,7 @@ pub fn draw_for_change_of_form(rng: &mut Rng) -> Vec<Client> {
 /// Pins the database while workers wait, and gives them the time that R106 allows to follow.
 fn pin_and_produce(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT + client.draw(SECOND));
-    client.host.state().store.pinned = names::Pinned::from_iter([0]);
+    client.host.state().store.pinned = record_names::Pinned::from_iter([0]);
     client.host.pause(SECOND + 10 * MS);
     produce(client);
 }
@@ -236,7 +236,7 @@ fn forge(client: &mut Connection<'_>) {
     client.host.pause(BEGIN_AT);
     client.insist(&["RPUSH", "victim", &"x".repeat(100), &"y".repeat(100)]);
     let head = client.host.state().store.records[&b"victim"[..]].clone();
-    let page = names::PagesId::in_head(&head).unwrap().page(1);
+    let page = record_names::PagesId::in_head(&head).unwrap().page(1);
     client.insist(&[&b"SET"[..], b"string", &head]);
     client.insist(&[&b"SET"[..], &page, b"value"]);
     if client.insist(&["TYPE", "string"]) != b"+none\r\n" {

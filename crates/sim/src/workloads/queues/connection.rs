@@ -203,7 +203,7 @@ impl Servers for Host<'_> {
         self.peers.world.used_server_count > 1
     }
 
-    fn pinned(&self) -> names::Pinned {
+    fn pinned(&self) -> record_names::Pinned {
         self.state().store.pinned
     }
 
@@ -212,7 +212,7 @@ impl Servers for Host<'_> {
     }
 
     fn slot_of(&self, key: &[u8]) -> u16 {
-        names::token_of(key).slot().index()
+        record_names::token_of(key).slot().index()
     }
 
     fn status(&self) -> &dyn Status {

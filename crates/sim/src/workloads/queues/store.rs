@@ -17,7 +17,7 @@ pub const GROUPS: [&str; 2] = ["mail", "audit"];
 pub struct Store {
     pub records: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Whether database 0 is pinned.
-    pub pinned: names::Pinned,
+    pub pinned: record_names::Pinned,
     /// How many pages the last request has read.
     pub page_count: usize,
     /// The length of the stream, unless a write may have changed it.
@@ -38,8 +38,9 @@ impl Store {
         let mut reply = Vec::new();
         self.page_count = 0;
         self.is_held = false;
-        self.entry_count
-            .take_if(|_| request.is_write() && names::key_of(request.key()) == STREAM.as_bytes());
+        self.entry_count.take_if(|_| {
+            request.is_write() && record_names::key_of(request.key()) == STREAM.as_bytes()
+        });
         let notices = request.run_on(self, &RunSettings::at_ms(request.now_ms()), &mut reply);
         if *request.call().args[0] == *b"XREADGROUP" && reply.starts_with(b"*1") {
             *self.given_counts.entry(request.call().args[2].to_vec()).or_default() += 1;
@@ -74,7 +75,7 @@ impl Records for Store {
     }
 
     fn read(&mut self, _: SlotId, name: &[u8], look: Look<'_>) -> Result<(), Refusal> {
-        self.page_count += usize::from(names::is_page(name));
+        self.page_count += usize::from(record_names::is_page(name));
         look(self.records.get(name).map(|value| Current {
             value,
             expires_at_ms: None,

@@ -105,7 +105,7 @@ impl CachedKey {
 }
 
 fn database_of(name: &[u8]) -> u8 {
-    names::key_in(name).unwrap().0
+    record_names::key_in(name).unwrap().0
 }
 
 impl World {

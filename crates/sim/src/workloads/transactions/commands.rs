@@ -4,10 +4,10 @@ use std::sync::{Arc, Mutex};
 
 use cluster::ways::{Allowance, Budget, Way};
 use execution::{EndWatch, Job};
-use names::Pinned;
 use node::server::RequestHost;
 use node::{Client, MultiKey, MultiKeyJob, Pipeline, wall_clock};
 use protocol::{Change, Expected, Transaction};
+use record_names::Pinned;
 use redis::CallContext;
 
 use super::drills::PIECE_LEN;

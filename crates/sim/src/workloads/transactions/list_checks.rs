@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cluster::{Current, Entry, Lsn, NewState, Refusal, SlotId};
 use cluster::{Owner, Record, Reply};
-use names::{Cut, PagesId, is_page};
+use record_names::{Cut, PagesId, is_page};
 use redis::run::RunSettings;
 use resp::{Protocol, Writer};
 
@@ -202,7 +202,7 @@ struct Committed<'a>(&'a Evidence<'a>, Vec<Vec<u8>>);
 
 impl cluster::Records for Committed<'_> {
     fn slot_of(&self, name: &[u8]) -> SlotId {
-        names::token_of(name).slot()
+        record_names::token_of(name).slot()
     }
 
     fn read(
@@ -337,14 +337,14 @@ impl Evidence<'_> {
             return Ok(Vec::new());
         };
         let (mut records, mut found, mut expected) = (Committed(self, Vec::new()), vec![], vec![]);
-        let is_string = !names::is_head(head) || names::is_paged_string(head);
+        let is_string = !record_names::is_head(head) || record_names::is_paged_string(head);
         let command = if is_string {
             workload.command("GET", &[key], Vec::new())
         } else {
             workload.command("LRANGE", &[key], vec!["0".into(), "-1".into()])
         };
         let mut cx = lists::context();
-        cx.pinned = names::Pinned::NONE.matching(name);
+        cx.pinned = record_names::Pinned::NONE.matching(name);
         workload.parse(&[command], cx).run_on(
             &mut records,
             &RunSettings::at_ms(cx.now_ms),

@@ -27,7 +27,7 @@ const LONG_LEN: usize = 32;
 /// Returns two keys of different slots in database 0, and three in database 1 of which two share a tag.
 pub fn draw_keys(slot_count: u16, rng: &mut Rng) -> Vec<(SlotId, Bytes)> {
     let place = |database, key: String| {
-        let name = Bytes::from(names::of_key(database, key.as_bytes()));
+        let name = Bytes::from(record_names::of_key(database, key.as_bytes()));
         (slot_of(&name, slot_count), name)
     };
     let tag = rng.u16(..);

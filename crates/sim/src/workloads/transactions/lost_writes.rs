@@ -4,7 +4,7 @@
 //! the same, the checks find that it has read a version which no committed record has.
 
 use cluster::{Lsn, Owner, Reply, SlotId, Sweep};
-use names::PagesId;
+use record_names::PagesId;
 
 use super::Transactions;
 use super::steps::Waiter;

@@ -9,7 +9,7 @@ use cluster::{
     Ask, Bytes, Compute, Current, CutSweep, Entry, Epoch, NewState, Record, Records, Refusal,
     Reply, SlotId, Sweep, Update,
 };
-use names::{Cut, PagesId};
+use record_names::{Cut, PagesId};
 
 use super::steps::Waiter;
 use super::{BURST_EVERY, Happening};
@@ -89,7 +89,7 @@ impl World {
     /// Returns the published pages and anchors of a slot at a server.
     fn list_pages(&self, node: usize, slot: SlotId) -> impl Iterator<Item = Record> + use<> {
         let all = self.servers[node].disk.published(slot).into_iter();
-        all.filter(|record| record.value.is_some() && names::is_page(&record.key))
+        all.filter(|record| record.value.is_some() && record_names::is_page(&record.key))
     }
 
     /// Lets a server begin a sweep for each anchor of the slots that it leads.

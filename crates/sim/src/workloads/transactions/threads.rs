@@ -194,7 +194,7 @@ impl World {
             let node = rng.usize(..self.servers.len().min(count));
             let host = &self.servers[node];
             let map = host.machine.as_ref().filter(|_| host.takes_requests())?.map();
-            let is_pinned = |pinned: names::Pinned| pinned.has(self.plan.shared_database());
+            let is_pinned = |pinned: record_names::Pinned| pinned.has(self.plan.shared_database());
             if map.level() < cluster::Level::OLDEST
                 || is_pinned(map.forms().pinned) != is_pinned(self.plan.settings.pinned)
             {

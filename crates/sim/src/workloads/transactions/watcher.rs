@@ -11,9 +11,9 @@ use std::time::Duration;
 use cluster::feed::{Announcement, Classes, Event, Events};
 use cluster::ways::{Allowance, Exit};
 use cluster::{Lsn, NewState, Records, Refusal, Reply, SlotId};
-use names::is_page;
 use node::simulation::{self, Delay, RunOf, RunOn};
 use node::wall_clock;
+use record_names::is_page;
 use records::{Current, Entry, Look};
 use redis::{Notices, RESULT_GONE, Tally};
 
@@ -293,7 +293,7 @@ impl Records for Watched<'_> {
         self.records.slot_of(key)
     }
 
-    fn read_ahead(&mut self, id: names::PagesId, numbers: &[u64]) {
+    fn read_ahead(&mut self, id: record_names::PagesId, numbers: &[u64]) {
         self.records.read_ahead(id, numbers);
     }
 

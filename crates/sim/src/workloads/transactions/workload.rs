@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use cluster::{Bytes, Lsn, SlotId};
 use fastrand::Rng;
-use names::{Numbering, Pinned};
+use record_names::{Numbering, Pinned};
 
 use super::caches::Evicted;
 use super::commands::Command;
@@ -150,7 +150,7 @@ impl std::fmt::Debug for Workload {
 
 /// Returns whether a key is one of this workload.
 pub fn is_of_transactions(key: &[u8]) -> bool {
-    names::key_in(key).is_some_and(|(_, key)| key.starts_with(b"txn"))
+    record_names::key_in(key).is_some_and(|(_, key)| key.starts_with(b"txn"))
 }
 
 /// Returns the run that a value or a reply names.
@@ -175,7 +175,7 @@ impl Workload {
     /// Moves the second key of each slot into database 1, which is a cache.
     pub fn add_cache_database(&mut self) {
         for (_, key) in self.keys.iter_mut().skip(1).step_by(2) {
-            *key = Bytes::from(&*names::of_key(1, key));
+            *key = Bytes::from(&*record_names::of_key(1, key));
         }
     }
 
@@ -183,7 +183,7 @@ impl Workload {
     pub fn add_second_database(&mut self) {
         for (index, (_, key)) in self.keys.iter_mut().enumerate() {
             if matches!(index, 1 | 3 | 6 | 7) {
-                *key = Bytes::from(&*names::of_key(1, key));
+                *key = Bytes::from(&*record_names::of_key(1, key));
             }
         }
     }
@@ -193,12 +193,12 @@ impl Workload {
         if self.numbering.number_of(database).is_none() {
             self.numbering = Numbering::of_application(&[0, database]).unwrap();
         }
-        let is_shared = |name: &[u8]| names::key_in(name).unwrap().0 == 1;
+        let is_shared = |name: &[u8]| record_names::key_in(name).unwrap().0 == 1;
         let has_any = self.keys.iter().any(|(_, name)| is_shared(name));
         for (index, (slot, name)) in self.keys.iter_mut().enumerate() {
             if is_shared(name) || !has_any && index % 2 == 1 {
                 let pinned = Pinned::from_iter([database]);
-                *name = Bytes::from(&*pinned.name(database, names::key_of(name)));
+                *name = Bytes::from(&*pinned.name(database, record_names::key_of(name)));
                 *slot = slot_of(name, slot_count);
             }
         }
@@ -262,7 +262,7 @@ impl Workload {
 
     /// Returns the database of a key, and the key as its clients write it.
     pub fn key_of(&self, key: usize) -> (u8, String) {
-        let (database, key) = names::key_in(&self.keys[key].1).unwrap();
+        let (database, key) = record_names::key_in(&self.keys[key].1).unwrap();
         (database, String::from_utf8_lossy(key).into_owned())
     }
 }

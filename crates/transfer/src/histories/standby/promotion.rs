@@ -13,8 +13,8 @@ use std::{fs, io};
 use applications::{Settings, Site};
 use bitcask::{Lsn, SlotId, Store, Write};
 use history::follower::Ending;
-use names::{SETTINGS_KEY, SYSTEM_DATABASE};
 use node::promotion::{MANIFEST_NAME, PROMOTED_NAME, Promotion};
+use record_names::{SETTINGS_KEY, SYSTEM_DATABASE};
 
 use super::folder::{StandbyFolder, State, remove_if_there, replace_json};
 use super::store::StandbyStore;
@@ -69,9 +69,9 @@ pub(super) struct StoredSettings {
 impl StoredSettings {
     /// Reads the settings as they are at the moment of an ending.
     pub(super) fn read(store: &Store, ending: &Ending) -> io::Result<Self> {
-        let name = names::of_key(SYSTEM_DATABASE, SETTINGS_KEY).into_owned();
+        let name = record_names::of_key(SYSTEM_DATABASE, SETTINGS_KEY).into_owned();
         let slot_count = u16::try_from(ending.positions.len()).map_err(io::Error::other)?;
-        let ring_slot = hashring::Ring::new(slot_count).slot_of(names::token_of(&name));
+        let ring_slot = hashring::Ring::new(slot_count).slot_of(record_names::token_of(&name));
         let slot = node::engine_slot(ring_slot);
         let stored = match ending.settled.get(&(ring_slot, name.as_slice().into())) {
             Some(settled) => settled.value.as_deref().map(<[u8]>::to_vec),

@@ -127,8 +127,10 @@ impl Current {
 
     /// Returns the indexes of one of the databases 0 to 15, if this record has them.
     fn indexes_in(&self, record: &Record) -> Option<Vec<SavedIndex>> {
-        let (names::SYSTEM_DATABASE, key) = names::key_in(&record.key)? else { return None };
-        let database = (0..names::DATABASE_COUNT).find(|it| definitions_key(*it) == key)?;
+        let (record_names::SYSTEM_DATABASE, key) = record_names::key_in(&record.key)? else {
+            return None;
+        };
+        let database = (0..record_names::DATABASE_COUNT).find(|it| definitions_key(*it) == key)?;
         let value =
             record.value.as_deref().filter(|_| self.slots.contains(&slot_of(&record.key)))?;
         SavedIndex::all_in(value, database)
@@ -141,12 +143,12 @@ impl Current {
             return None;
         }
         let mut value = record.value.filter(|_| self.slots.contains(&slot_of(&record.key)))?;
-        let (database, key) = names::users_key_in(&record.key)?;
+        let (database, key) = record_names::users_key_in(&record.key)?;
         let (key, end) = (key.to_vec(), record.expires_at_ms.map(End));
-        if names::is_paged_string(&value) {
+        if record_names::is_paged_string(&value) {
             let whole = paged_string(&self.store, slot, database, &key, &value);
             value = whole.map_err(|why| left_out.push(why)).ok()?;
-        } else if names::is_head(&value) {
+        } else if record_names::is_head(&value) {
             self.collection = Some(Collection::new(&self.store, slot, &record.key, &value, end));
             return None;
         }

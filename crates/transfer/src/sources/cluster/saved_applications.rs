@@ -8,7 +8,7 @@ use applications::Settings;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::SlotId;
-use names::SYSTEM_DATABASE;
+use record_names::SYSTEM_DATABASE;
 use redis::functions::sources_of;
 use redis::indexes::{SavedIndex, definitions_key};
 use redis::{EVICTION_KEY, LibraryKeys};
@@ -118,7 +118,7 @@ fn read_folder(folder: &Path, keys: &[&Vec<u8>], values: &mut Values) -> io::Res
     let store = stored::open(folder)?;
     let committed = stored::committed_in(folder);
     for key in keys {
-        let name = names::of_key(SYSTEM_DATABASE, key);
+        let name = record_names::of_key(SYSTEM_DATABASE, key);
         // Nothing tells how many slots the ring had, so the key is looked for in each of its places.
         let places = (0..=hashring::SLOT_COUNT.ilog2()).map(|shift| slot_of(&name) >> shift);
         for slot in places.filter_map(SlotId::new).filter(|slot| store.has_slot(*slot)) {
@@ -131,7 +131,7 @@ fn read_folder(folder: &Path, keys: &[&Vec<u8>], values: &mut Values) -> io::Res
 }
 
 fn is_in(slots: &Slots, key: &[u8]) -> bool {
-    slots.contains(&slot_of(&names::of_key(SYSTEM_DATABASE, key)))
+    slots.contains(&slot_of(&record_names::of_key(SYSTEM_DATABASE, key)))
 }
 
 /// Reads the settings, and then the libraries and indexes of the applications that are wanted.

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use bitcask::{Clock, Config, Lsn, ReadOnlyDisk, SlotId, Store, SyncPolicy};
 use cluster::Forms;
 use cluster::txn::Name;
-use names::FieldExpiry;
 use node::copies;
+use record_names::FieldExpiry;
 use redis::copy_reads::{SlotRecords, execute};
 use redis::{CallContext, Request};
 use resp::{Reply, read_reply};
@@ -69,10 +69,12 @@ pub fn broken_collections(
         settle(&store, slot, committed.as_deref())?;
         for record in store.records(slot, Lsn::default()).map_err(io::Error::other)? {
             let record = record.map_err(io::Error::other)?;
-            let Some(head) = record.value.filter(|value| names::is_head(value)) else { continue };
-            let key = names::key_in(&record.key).filter(|_| is_wanted(&record.key));
+            let Some(head) = record.value.filter(|value| record_names::is_head(value)) else {
+                continue;
+            };
+            let key = record_names::key_in(&record.key).filter(|_| is_wanted(&record.key));
             let Some((database, key)) = key else { continue };
-            if names::is_paged_string(&head) {
+            if record_names::is_paged_string(&head) {
                 broken.extend(paged_string(&store, slot, database, key, &head).err());
                 continue;
             }
@@ -131,7 +133,7 @@ impl Collection {
         head: &[u8],
         end: Option<End>,
     ) -> Self {
-        let (database, key) = names::key_in(stored_name).unwrap_or_default();
+        let (database, key) = record_names::key_in(stored_name).unwrap_or_default();
         let mut cx = CallContext::new(CEILINGS);
         cx.pinned = cx.pinned.matching(stored_name);
         cx.database = database;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use names::DATABASE_COUNT;
+use record_names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use serde_json::value::RawValue;
 

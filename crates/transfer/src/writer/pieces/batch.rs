@@ -103,7 +103,8 @@ impl Batch {
             last.is_last = is_last;
             return;
         }
-        let count = self.write_counts.entry(names::of_key(database, &key).into()).or_default();
+        let count =
+            self.write_counts.entry(record_names::of_key(database, &key).into()).or_default();
         self.writes.push(Write {
             index: self.writes.len(),
             place,
@@ -153,7 +154,7 @@ impl Write {
     }
 
     fn slot(&self) -> SlotId {
-        names::token_of(&names::of_key(self.database, &self.key)).slot()
+        record_names::token_of(&record_names::of_key(self.database, &self.key)).slot()
     }
 }
 
