@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use client::{Outcome, PutOptions, Range, Stored};
 
-use crate::answer::Answer;
 use crate::data::copy_server;
 use crate::inside::strings;
 use crate::keys;
 use crate::session::Session;
 use crate::shell::contents;
+use terminal::answer::Answer;
 use terminal::show;
 use transfer::connections::server_info;
 

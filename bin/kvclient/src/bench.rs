@@ -7,8 +7,8 @@ use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::answer::Answer;
 use crate::session::Session;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 
 /// The program's name.

@@ -6,8 +6,8 @@ use std::io::{self, Write};
 use record_names::DATABASE_COUNT;
 use resp::Reply;
 
-use crate::answer::Answer;
 use crate::session::Session;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::show;
 use transfer::connections::redis_connection::prefix_pattern;

@@ -16,7 +16,7 @@
 //! ```
 //!
 //! `options` finds the options among a command's words. `transaction` queues the lines between
-//! `begin` and `commit`. `answer` turns results and errors into text. The crate `terminal` parses
+//! `begin` and `commit`. The crate `terminal` turns results and errors into text, parses
 //! typed input, prints stored bytes so that they can be typed again, defines the exit codes, and
 //! handles Ctrl-C.
 //!
@@ -24,7 +24,6 @@
 //! and with exit code 1 if work was left.
 
 mod announcement;
-mod answer;
 mod app;
 mod args;
 mod ask;

@@ -13,7 +13,6 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
 use client::{Client, Interrupt};
 
-use crate::answer::Answer;
 use crate::app;
 use crate::args::OneShot;
 use crate::ask::{self, Ask};
@@ -42,6 +41,7 @@ use crate::passwd;
 use crate::session::Session;
 use crate::shell::contents;
 use crate::standby;
+use terminal::answer::Answer;
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
 use transfer::connections::scope::Scope;

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use access::NewPassword;
 
-use crate::answer::Answer;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use transfer::formats::part::Part;
 

@@ -11,10 +11,10 @@ use std::io;
 use access::ClientFlags;
 use client::{Client, Config};
 
-use crate::answer::Answer;
 use crate::inside::entry::Entry;
 use crate::inside::link::Link;
 use crate::shell::transaction::Open;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use transfer::connections::redis_connection::RedisConnection;
 

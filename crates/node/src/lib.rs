@@ -63,7 +63,7 @@ pub use peer::broadcast::Broadcast;
 pub use peer::fence::read_stamp;
 pub use request::front_end::{Attempt, Client};
 pub use request::key_pages::{CURSOR_END, KeyQuery, SlotKeys};
-pub use request::multi_key::{COLLECTION_REASON, MultiKey};
+pub use request::multi_key::MultiKey;
 pub use request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 pub use request::outcomes::{OperationOutcome, Outcomes};
 pub use request::permitted_reads::KeyRead;

@@ -45,7 +45,8 @@ pub use other_dialects::Unsayable;
 pub use parser::peek;
 pub use ranges::{BadRanges, Range, parse_ranges, write_ranges};
 pub use reply::{
-    InfoPair, MultiKeyReply, NEEDS_CLUSTER, Reply, TLS_REQUIRED, TOO_MANY_CONNECTIONS,
+    COLLECTION_REASON, InfoPair, MultiKeyReply, NEEDS_CLUSTER, Reply, TLS_REQUIRED,
+    TOO_MANY_CONNECTIONS,
 };
 pub use request::Request;
 pub use verb::Verb;

@@ -4,6 +4,8 @@
 //! This crate is internal to `kvclient`, and promises nothing: any release may change all of it.
 
 pub mod advice;
+pub mod answer;
+pub mod confirmation;
 pub mod exit_status;
 pub mod lines;
 pub mod progress;

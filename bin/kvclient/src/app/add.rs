@@ -10,8 +10,8 @@ use super::admin::{Admin, unfinished};
 use super::args::{AddArgs, Copying, Keeping};
 use super::passwords::{self, Passwords};
 use super::report::Report;
-use super::{change, forms, refused, serving};
-use crate::answer::Answer;
+use super::{change, forms, serving};
+use terminal::answer::{Answer, refused};
 use terminal::exit_status::Status;
 
 const WITHOUT_USERS: &str = "without kvserver --users, anybody can enter any application";

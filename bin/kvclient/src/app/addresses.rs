@@ -20,8 +20,8 @@ use cluster::{Endpoint, coordinator};
 use resp::Reply;
 
 use super::admin::Admin;
-use crate::answer::{Answer, printable};
 use crate::cluster::{ecs_of, is_cluster, request_json};
+use terminal::answer::{Answer, printable};
 use terminal::server_address::join;
 use transfer::connections::server_info;
 

@@ -32,10 +32,9 @@ use client::{Client, Config, Interrupt};
 use resp::Reply;
 use serde::de::DeserializeOwned;
 
-use super::refused;
-use crate::answer::{Answer, printable};
 use crate::inside::link::explain;
 use crate::inside::strings::is_in_doubt;
+use terminal::answer::{Answer, printable, refused};
 use terminal::exit_status::Status;
 use transfer::connections::redis_connection::{RedisConnection, is_transient};
 
@@ -194,7 +193,7 @@ impl<'c> Admin<'c> {
 
     fn open(&mut self) -> io::Result<RedisConnection> {
         // The client finds a server that answers, and explains a refusal in its usual words.
-        self.client.ping().map_err(|error| io::Error::other(crate::answer::explain(&error)))?;
+        self.client.ping().map_err(|error| io::Error::other(terminal::answer::explain(&error)))?;
         let config = self.client.config();
         let config = Config { timeout: config.timeout + CONFIRMATION_MAX, ..config.clone() };
         RedisConnection::to(self.client.server().unwrap_or_default(), &config)

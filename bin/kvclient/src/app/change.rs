@@ -6,8 +6,8 @@ use super::admin::{Admin, Unconfirmed};
 use super::args::Copying;
 use super::report::{Report, joined, size};
 use super::{forms, listing, reshape};
-use crate::answer::Answer;
-use crate::cluster::confirmation::confirm;
+use terminal::answer::Answer;
+use terminal::confirmation::confirm;
 use terminal::show;
 
 /// Runs `app set`.

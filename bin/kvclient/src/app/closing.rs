@@ -4,11 +4,10 @@ use applications::{Description, Milestone, Task, Work};
 use serde_json::json;
 
 use super::admin::Admin;
-use super::refused;
 use super::report::Report;
 use super::worker::{Worker, check_exchangeable, excess_for, has_swapped, remove_leftovers};
-use crate::answer::Answer;
-use crate::cluster::confirmation::confirm;
+use terminal::answer::{Answer, refused};
+use terminal::confirmation::confirm;
 
 /// Runs `app close`.
 pub(super) fn close(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> {

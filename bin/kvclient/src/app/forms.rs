@@ -14,10 +14,9 @@ use cluster::coordinator;
 use record_names::DATABASE_COUNT;
 
 use super::admin::Admin;
-use super::refused;
-use crate::answer::Answer;
 pub(super) use crate::cluster::is_cluster;
 use crate::cluster::{ask, ecs_of, request_json};
+use terminal::answer::{Answer, refused};
 use terminal::exit_status::Status;
 
 use transfer::connections::scope::Scope;

@@ -16,9 +16,9 @@ use serde_json::{Value, json};
 use super::admin::{Admin, unfinished};
 use super::forms;
 use super::report::{Report, extend, fields, settings, size};
-use crate::answer::{Answer, printable};
 use crate::cluster::cache::relaxed_legend;
 use crate::cluster::table::{add_part, table};
+use terminal::answer::{Answer, printable};
 use terminal::show::{self, number};
 
 /// Most slow commands in the text of `show`. The JSON lists all.

@@ -33,11 +33,11 @@ use std::io;
 
 use client::Client;
 
-use crate::answer::Answer;
 use crate::cluster::history_note;
 use admin::Admin;
 use args::{AppArgs, Verb};
 use report::Report;
+use terminal::answer::Answer;
 use terminal::exit_status::{Status, complain};
 
 pub(crate) use add::{Added, add};
@@ -93,9 +93,4 @@ fn execute(admin: &mut Admin<'_>, verb: &Verb) -> Result<Report, Answer> {
         Verb::Password(args) => passwords::run(admin, args),
         Verb::Remove { name, yes } => change::remove(admin, name, *yes),
     }
-}
-
-/// Returns the answer for a command that is refused.
-pub(crate) fn refused(message: impl Into<String>) -> Answer {
-    Answer::failed(Status::Refused, message)
 }

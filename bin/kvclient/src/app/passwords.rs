@@ -17,10 +17,9 @@ use serde_json::json;
 use super::addresses::Addresses;
 use super::admin::{Admin, Unconfirmed};
 use super::args::PasswordArgs;
-use super::refused;
 use super::report::Report;
-use crate::answer::{Answer, printable};
-use crate::cluster::confirmation::confirm;
+use terminal::answer::{Answer, printable, refused};
+use terminal::confirmation::confirm;
 use terminal::show;
 use transfer::connections::redis_connection::RedisConnection;
 

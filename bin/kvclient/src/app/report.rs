@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 
 use super::addresses::Addresses;
 use super::worker::Worker;
-use crate::answer::{Answer, printable};
 use crate::cluster::cache::relaxed_note;
+use terminal::answer::{Answer, printable};
 use terminal::exit_status::{Status, complain};
 use terminal::show;
 

@@ -24,9 +24,9 @@ use super::admin::Admin;
 use super::args::Copying;
 use super::report::size;
 use super::worker::{Worker, check_exchangeable, has_swapped, remove_leftovers};
-use super::{forms, listing, refused, room};
-use crate::answer::Answer;
-use crate::cluster::confirmation::confirm;
+use super::{forms, listing, room};
+use terminal::answer::{Answer, refused};
+use terminal::confirmation::confirm;
 
 /// About how many keys, and how many bytes, are copied and compared in a second.
 const KEY_COUNT_PER_S: u64 = 20_000;

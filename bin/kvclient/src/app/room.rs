@@ -6,10 +6,10 @@ use applications::{DISK_FOR_COPY, MEMORY_FOR_COPY};
 use cluster::coordinator::ShareStatus;
 
 use super::admin::Admin;
+use super::listing;
 use super::report::size;
 use super::worker::Worker;
-use super::{listing, refused};
-use crate::answer::Answer;
+use terminal::answer::{Answer, refused};
 
 /// How long to wait for the servers' forecast. They need one round, and 0.1.16 never sends one.
 const FORECAST_WAIT_MAX: Duration = Duration::from_secs(5);

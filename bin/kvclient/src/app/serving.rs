@@ -11,9 +11,9 @@ use applications::{Description, Kind, Options};
 use eviction::Policy;
 
 use super::admin::Admin;
+use super::listing;
 use super::report::size;
-use super::{listing, refused};
-use crate::answer::Answer;
+use terminal::answer::{Answer, refused};
 use terminal::show;
 
 /// From this percentage of a limit on, the data nearly fills it. The status and the alerts warn at

@@ -12,9 +12,9 @@ use transfer::moves::unfinished::Unfinished;
 
 use super::admin::Admin;
 use super::report::size;
-use super::{change, forms, listing, refused};
-use crate::answer::Answer;
+use super::{change, forms, listing};
 use crate::inside::link::explain;
+use terminal::answer::{Answer, refused};
 
 /// A task that this command has begun, or has taken over.
 #[derive(Debug)]

@@ -12,8 +12,8 @@ use resp::Reply;
 
 use super::table::{add_part, bytes, table};
 use super::{history_note, is_cluster, printable};
-use crate::answer::Answer;
 use crate::keys::parse_database;
+use terminal::answer::Answer;
 use terminal::exit_status;
 use terminal::show::{self, number};
 use transfer::connections::redis_connection::RedisConnection;

@@ -15,8 +15,8 @@ use terminal::{progress, show};
 use transfer::threads::at_once;
 
 use super::{ClusterArgs, printable, servers};
-use crate::answer::{Answer, explain};
 use crate::session::Session;
+use terminal::answer::{Answer, explain};
 
 /// How often the progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

@@ -14,10 +14,10 @@
 use client::Coordinator;
 use cluster::coordinator::{self, Difference, ServerStatus};
 
-use super::confirmation::confirm;
 use super::status::difference_line;
 use super::{ask, printable, request_json};
-use crate::answer::Answer;
+use terminal::answer::Answer;
+use terminal::confirmation::confirm;
 use terminal::exit_status::Status;
 
 /// Shows where the server called `name` differs, and discards those copies if the operator agrees.

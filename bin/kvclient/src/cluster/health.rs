@@ -16,8 +16,8 @@ use cluster::coordinator::{Health, HistoryStatus};
 use cluster::{Standing, coordinator};
 
 use super::{ClusterArgs, find, printable, request_json, status};
-use crate::answer::Answer;
 use crate::session::Session;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use transfer::connections::server_info::figure;
 

@@ -11,7 +11,6 @@
 mod activity;
 pub(crate) mod cache;
 mod compact;
-pub(crate) mod confirmation;
 mod discard;
 mod health;
 pub(crate) mod history_note;
@@ -34,10 +33,10 @@ use clap::{Args, Parser, Subcommand};
 use client::{Client, Coordinator, Error};
 use serde::de::DeserializeOwned;
 
-use crate::answer::{Answer, explain, printable};
 use crate::session::Session;
 use process::units::{Bare, DurationError, parse_duration};
 use terminal::advice::is_turned_away;
+use terminal::answer::{Answer, explain, printable};
 use terminal::exit_status::Status;
 use terminal::server_address::parse_list;
 use transfer::connections::server_info::figure;

@@ -11,10 +11,10 @@
 use client::Coordinator;
 use cluster::coordinator::{Holder, Recovery};
 
-use super::confirmation::confirm;
 use super::table::{bytes, table};
 use super::{ask, printable, request_json};
-use crate::answer::Answer;
+use terminal::answer::Answer;
+use terminal::confirmation::confirm;
 use terminal::exit_status::Status;
 use terminal::show::count;
 

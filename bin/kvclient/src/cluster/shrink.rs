@@ -12,7 +12,7 @@ use terminal::exit_status::Status;
 use terminal::show::count;
 
 use super::{ask, request_json};
-use crate::answer::Answer;
+use terminal::answer::Answer;
 
 /// How often the hand-over is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

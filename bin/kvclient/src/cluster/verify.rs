@@ -25,8 +25,8 @@ use node::VerifyReport;
 
 use super::status::difference_line;
 use super::{ClusterArgs, find, printable, request_json};
-use crate::answer::{Answer, explain};
 use crate::session::Session;
+use terminal::answer::{Answer, explain};
 use terminal::exit_status::Status;
 use terminal::progress;
 use terminal::show;

@@ -14,8 +14,8 @@ use rustix::termios::{
 };
 
 use super::{ClusterArgs, find, status_or_nodes};
-use crate::answer::Answer;
 use crate::session::Session;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 
 /// The time between two statuses. Movement is visible, and the load on the ECS is negligible.

@@ -8,7 +8,7 @@ use client::Client;
 use indicatif::HumanBytes;
 
 use super::copy_standalone;
-use crate::answer::Answer;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::progress;
 use transfer::connections::server_info;

@@ -8,8 +8,8 @@ use client::{Client, Error};
 use indicatif::HumanBytes;
 
 use super::copy_cluster::no_backup;
-use crate::answer::Answer;
 use crate::ask::done;
+use terminal::answer::Answer;
 use terminal::progress;
 use terminal::show;
 use transfer::formats::backup_manifest::{are_all, held};

@@ -6,7 +6,7 @@ use transfer::formats::backup_manifest::{self, ServerCopy};
 use transfer::sources::cluster::linked_copies::{name_of, path_in};
 
 use super::copy_server::backup;
-use crate::answer::Answer;
+use terminal::answer::Answer;
 
 /// Makes the server copy its data into a subfolder of `folder` on its machine. `info` is the
 /// server's reply to `info`.

@@ -26,8 +26,8 @@ use transfer::connections::scope::Scope;
 use transfer::inventory::own;
 
 use super::restore_plan::{Wanted, adopted_first};
-use crate::answer::Answer;
 use crate::app::{Added, Passwords, add};
+use terminal::answer::Answer;
 
 /// Part of the error text for a digest that another application uses.
 const TAKEN_PASSWORD: &str = "has this password already";

@@ -10,9 +10,9 @@ use transfer::connections::scope::Scope;
 use super::restore_cluster::WITH_DATA;
 use super::restore_plan::{Plan, Wanted};
 use super::selection::Selection;
-use crate::answer::Answer;
 use crate::app::admin::Admin;
 use crate::app::worker::Worker;
+use terminal::answer::Answer;
 
 /// Checks that no other command works on an application that gets keys. An unfinished restore of
 /// the same restore point is taken over if it had the same options, or if this one replaces all

@@ -31,8 +31,8 @@ use super::restore_settings::PlainRestore;
 use super::selection::Selected;
 use super::{restore_applications, restore_inventory, rewind};
 use crate::announcement::announce;
-use crate::answer;
 use crate::cluster::history_note;
+use terminal::answer;
 
 pub(super) const WITH_DATA: &str = "--keep-existing restores the keys that it lacks, and --replace also overwrites those that it has";
 

@@ -12,10 +12,10 @@ use terminal::exit_status::{Status, complain};
 use transfer::connections::redis_connection::RedisConnection;
 
 use super::restore_cluster::applications_of;
-use crate::answer::Answer;
 use crate::app::admin::Admin;
 use crate::app::forms;
 use crate::cluster::cache::read_plain_settings;
+use terminal::answer::Answer;
 
 /// The settings that a restore gives to shared databases. The default value changes nothing.
 #[derive(Debug, Default)]

@@ -13,12 +13,12 @@ use transfer::preflight::admission::MEASURING_TIME;
 use super::restore_backup::Request;
 use super::rewind_in_place;
 use super::rewind_point::RestorePoint;
-use crate::answer::Answer;
 use crate::app::admin::Admin;
 use crate::app::report::Report;
 use crate::app::worker::{Worker, check_exchangeable, excess_for, has_swapped};
-use crate::app::{conclude, refused, room};
-use crate::cluster::confirmation::confirm;
+use crate::app::{conclude, room};
+use terminal::answer::{Answer, refused};
+use terminal::confirmation::confirm;
 
 /// Part of the error text when too few databases are free for a sibling.
 const TOO_FEW_DATABASES: &str = "of the databases for applications are free";

@@ -19,12 +19,11 @@ use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
 
 use super::pull::{self, Confirming};
 use super::rewind_point::RestorePoint;
-use crate::answer::Answer;
 use crate::app::admin::Admin;
-use crate::app::refused;
 use crate::app::report::Report;
 use crate::app::worker::{Worker, check_exchangeable};
-use crate::cluster::confirmation::confirm;
+use terminal::answer::{Answer, refused};
+use terminal::confirmation::confirm;
 
 /// Saves the `present` application to `file`, and replaces its data with the restore point's.
 pub(super) fn run(

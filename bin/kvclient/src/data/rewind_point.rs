@@ -14,8 +14,7 @@ use transfer::writer::store::{Rules, store_all};
 use super::restore_backup::{Backup, Pass, Request};
 use super::restore_plan::{Plan, Wanted};
 use super::selection::Selected;
-use crate::answer::Answer;
-use crate::app::refused;
+use terminal::answer::{Answer, refused};
 
 /// An application's state at the time of a backup.
 pub(super) struct RestorePoint<'r> {

@@ -36,10 +36,10 @@ use rcgen::KeyPair;
 use terminal::exit_status::{Status, complain};
 use transfer::formats::part::Part;
 
-use crate::answer::Answer;
 use folder::{Folder, cannot};
 use history::RemoteName;
 use plan::{Host, Machine, Plan};
+use terminal::answer::Answer;
 
 /// The words after `deploy`.
 #[derive(Args, Debug)]

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use client::{Client, Config};
 
 use super::entry::Entry;
-use crate::answer::Answer;
+use terminal::answer::Answer;
 
 use transfer::connections::redis_connection::RedisConnection;
 

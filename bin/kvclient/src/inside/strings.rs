@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use resp::Reply;
 
-use crate::answer::Answer;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::show;
 use transfer::connections::redis_connection::{RedisConnection, refused};

@@ -7,11 +7,11 @@ use super::cluster_state::{ask, ecs_absence, entry};
 use super::folder::Name;
 use super::process::{find, is_paused};
 use super::{Local, Result, ecs_nodes, refused, say};
-use crate::answer::Answer;
 use crate::cluster::ring::Ring;
 use crate::cluster::table::{percent, table};
 use crate::cluster::{ClusterArgs, Verb};
 use crate::session::Session;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 
 /// The number of letters in the ring's line. Each stands for a 64th of the ring.

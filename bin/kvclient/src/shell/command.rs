@@ -13,7 +13,6 @@ use std::time::Instant;
 use log::LevelFilter;
 use protocol::Expected;
 
-use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::bench;
 use crate::cluster::{self, ClusterArgs};
@@ -24,6 +23,7 @@ use crate::session::Session;
 use crate::shell::foreign_commands;
 use crate::shell::help::{self, Topic};
 use crate::shell::transaction::{self, Verb};
+use terminal::answer::Answer;
 use terminal::ttl;
 use terminal::words::{WordError, split_word, value};
 

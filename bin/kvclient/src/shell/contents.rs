@@ -4,8 +4,8 @@ use std::io::{self, Write};
 
 use resp::Reply;
 
-use crate::answer::Answer;
 use crate::session::Session;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::show;
 use transfer::connections::clock::Clock;

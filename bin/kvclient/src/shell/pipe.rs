@@ -7,11 +7,11 @@
 
 use std::io::{self, BufReader, Read, Write};
 
-use crate::answer::Answer;
 use crate::session::Session;
 use crate::shell::command::{self, Command};
 use crate::shell::help;
 use crate::shell::transaction;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::lines::{self, LINE_LEN_MAX, Line};
 

@@ -26,13 +26,13 @@ use rustyline::history::FileHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
 
-use crate::answer::Answer;
 use crate::bench;
 use crate::cluster::{self, Verb};
 use crate::session::Session;
 use crate::shell::command::{self, Command};
 use crate::shell::help::{self, TOPICS};
 use crate::shell::transaction;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::signals::Signals;
 

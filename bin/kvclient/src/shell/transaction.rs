@@ -13,10 +13,10 @@ use std::time::Duration;
 use client::{Client, Error, Outcome};
 use protocol::{CLAUSE_COUNT_MAX, Expected};
 
-use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::inside::strings::{self, Condition};
 use crate::session::Session;
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::show;
 use transfer::connections::server_info;

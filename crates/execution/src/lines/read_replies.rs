@@ -23,7 +23,7 @@ pub(crate) fn answer(
     match found {
         Some(found) if record_names::is_head(found.value) => {
             let kind = if has_version { Kind::Read } else { Kind::Get };
-            refuse(kind, key, node::COLLECTION_REASON, dialect, replies.buffer());
+            refuse(kind, key, protocol::COLLECTION_REASON, dialect, replies.buffer());
         }
         Some(found) if !has_version && is_large_and_plain(found.value, dialect) => {
             answer_large(key, found.value, dialect, replies);

@@ -249,7 +249,7 @@ fn encode(
             Reply::Stopped
         }
         MachineReply::Value(Some((value, _))) if record_names::is_head(value) => {
-            return refuse(kind, key, node::COLLECTION_REASON, dialect, out);
+            return refuse(kind, key, protocol::COLLECTION_REASON, dialect, out);
         }
         MachineReply::Value(Some((value, lsn))) => {
             match kind {

@@ -14,7 +14,7 @@ use cluster::ways::read::Unanswered;
 use cluster::ways::{Budget, Way};
 use cluster::{Current, Lsn, NewState, Records, Refusal, Reply, SlotId};
 use net::Replies;
-use protocol::{Change, Dialect, MultiKeyReply, Snapshot, Transaction};
+use protocol::{COLLECTION_REASON, Change, Dialect, MultiKeyReply, Snapshot, Transaction};
 use record_names::{PagedString, Pinned, key_of, token_of};
 
 use crate::metrics::failed_requests;
@@ -32,9 +32,6 @@ use crate::wall_clock;
 /// How long the reply to a transaction with an id is stored, so that a retry gets the same reply
 /// (R47).
 const REPLY_KEPT_MS: u64 = 120_000;
-
-/// Why the line protocol cannot read a key whose value is the head of a collection.
-pub const COLLECTION_REASON: &str = "the key holds a collection, which only Redis clients can read";
 
 /// Why the line protocol cannot read a string that lacks a page.
 const DAMAGED_REASON: &str = "a page of this key is missing or damaged";

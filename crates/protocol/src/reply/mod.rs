@@ -21,6 +21,9 @@ pub type InfoPair<'a> = (Cow<'a, str>, Cow<'a, str>);
 /// End of the error that refuses a request which needs a cluster: `with`, `forget`.
 pub const NEEDS_CLUSTER: &str = "needs a cluster";
 
+/// Why the line protocol cannot read a key whose value is the head of a collection.
+pub const COLLECTION_REASON: &str = "the key holds a collection, which only Redis clients can read";
+
 /// Beginning of the error that refuses a connection. The server reads nothing from it.
 pub const TOO_MANY_CONNECTIONS: &str = "too many connections";
 

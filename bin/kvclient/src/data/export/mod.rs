@@ -45,7 +45,7 @@ use self::snapshot::NoSnapshot;
 use super::local_backups::is_packed;
 use super::pull::with_retries;
 use crate::announcement::announce;
-use crate::answer::{self, Answer};
+use terminal::answer::{self, Answer};
 use terminal::exit_status::Status;
 use transfer::connections::scope::Scope;
 use transfer::connections::server_info;

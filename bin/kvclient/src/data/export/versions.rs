@@ -55,7 +55,9 @@ impl Versions {
             let present = match read {
                 Ok(present) => present.filter(|it| it.value == entry.value),
                 // The key has become a collection or a document.
-                Err(Error::Rejected { reason, .. }) if reason == node::COLLECTION_REASON => None,
+                Err(Error::Rejected { reason, .. }) if reason == protocol::COLLECTION_REASON => {
+                    None
+                }
                 Err(error) => return Err(io::Error::other(error)),
             };
             entry.version = Some(present.map_or(OUTDATED, |it| it.version));

@@ -4,60 +4,55 @@ use std::io::{self, Write};
 
 use client::Error;
 
-use terminal::exit_status::Status;
-use terminal::show;
+use crate::exit_status::Status;
+use crate::show;
 
 /// The answer to a command.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub struct Answer {
     /// The lines to show, at least one.
-    pub(crate) lines: Vec<String>,
+    pub lines: Vec<String>,
     /// A one-line form for pipes, if it differs from the lines.
-    pub(crate) short: Option<String>,
+    pub short: Option<String>,
     /// The command's outcome.
-    pub(crate) status: Status,
+    pub status: Status,
     /// Whether the lines report an error, and not a result.
-    pub(crate) is_error: bool,
+    pub is_error: bool,
     /// A problem to report in addition to a result.
-    pub(crate) complaint: Option<String>,
+    pub complaint: Option<String>,
 }
 
 impl Answer {
     /// Returns a result.
-    pub(crate) fn done(line: impl Into<String>) -> Self {
+    pub fn done(line: impl Into<String>) -> Self {
         Self::table(vec![line.into()], None)
     }
 
     /// Returns a result of several lines, and its short form.
-    pub(crate) fn table(lines: Vec<String>, short: Option<String>) -> Self {
+    pub fn table(lines: Vec<String>, short: Option<String>) -> Self {
         Self { lines, short, status: Status::Done, is_error: false, complaint: None }
     }
 
     /// Returns the answer that the key has no value.
-    pub(crate) fn not_found(key: &[u8]) -> Self {
+    pub fn not_found(key: &[u8]) -> Self {
         let line = format!("not found: {}", show::key(key));
         Self { status: Status::Refused, ..Self::done(line) }
     }
 
     /// Returns an error.
-    pub(crate) fn failed(status: Status, message: impl Into<String>) -> Self {
+    pub fn failed(status: Status, message: impl Into<String>) -> Self {
         Self { status, is_error: true, ..Self::done(message) }
     }
 
     /// Returns the message for an unknown outcome. `advice` says how to find out.
-    pub(crate) fn unknown(error: &Error, advice: &str) -> Self {
+    pub fn unknown(error: &Error, advice: &str) -> Self {
         let message = format!("{error}; it may or may not take effect: {advice}");
         Self::failed(Status::Unknown, message)
     }
 
     /// Writes the answer for a prompt, or its short form for a pipe. `error` is the prefix of each
     /// error line.
-    pub(crate) fn write(
-        &self,
-        out: &mut impl Write,
-        error: &str,
-        is_short: bool,
-    ) -> io::Result<()> {
+    pub fn write(&self, out: &mut impl Write, error: &str, is_short: bool) -> io::Result<()> {
         if let Some(complaint) = &self.complaint {
             writeln!(out, "{error} {complaint}")?;
         }
@@ -85,15 +80,20 @@ impl From<io::Error> for Answer {
     }
 }
 
+/// Returns the answer for a command that is refused.
+pub fn refused(message: impl Into<String>) -> Answer {
+    Answer::failed(Status::Refused, message)
+}
+
 /// Replaces control characters by spaces, so that untrusted text is safe to print on a terminal.
-pub(crate) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
 }
 
 /// Returns an error's message with advice, which may suggest another command of the prompt.
-pub(crate) fn explain(error: &Error) -> String {
-    if error.to_string().ends_with(node::COLLECTION_REASON) {
+pub fn explain(error: &Error) -> String {
+    if error.to_string().ends_with(protocol::COLLECTION_REASON) {
         return format!("{error}; `show` shows it");
     }
-    terminal::advice::explain(error)
+    crate::advice::explain(error)
 }

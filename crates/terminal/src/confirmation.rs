@@ -3,7 +3,7 @@
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 
 use crate::answer::Answer;
-use terminal::exit_status::Status;
+use crate::exit_status::Status;
 
 /// The answer that accepts the loss of data.
 const YES: &str = "yes";
@@ -12,7 +12,7 @@ const YES: &str = "yes";
 ///
 /// # Errors
 /// The command's answer, unless the operator agrees.
-pub(crate) fn confirm(lines: &[String], warning: &str) -> Result<(), Answer> {
+pub fn confirm(lines: &[String], warning: &str) -> Result<(), Answer> {
     let shown = lines.join("\n");
     if is_answered_yes(&format!("{shown}\n{warning} Continue? [{YES}/no] ")) {
         return Ok(());
