@@ -5,6 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
+use process::units::{Bare, DurationError, parse_duration_within};
+use terminal::server_address::{join, parse_server};
+use transfer::connections::redis_address::RedisOptions;
+use transfer::connections::redis_databases::parse_database;
+use transfer::restores::selection::Selection;
 
 use crate::app::args::{AppArgs, NameParser};
 use crate::cluster::ClusterArgs;
@@ -16,14 +21,9 @@ use crate::data::import::ImportArgs;
 use crate::data::record::RecordArgs;
 use crate::data::remote_backup::RemoteArgs;
 use crate::data::retention::KeepArgs;
-use crate::data::selection::Selection;
 use crate::deploy::DeployArgs;
 use crate::inside::entry::is_address;
-use crate::keys::parse_database;
 use crate::standby::StandbyArgs;
-use process::units::{Bare, DurationError, parse_duration_within};
-use terminal::server_address::{join, parse_server};
-use transfer::connections::redis_address::RedisOptions;
 
 /// Maximum value of `--timeout`: a day. A longer timeout is probably a mistake.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);

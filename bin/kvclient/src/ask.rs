@@ -4,15 +4,15 @@ use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use client::{Outcome, PutOptions, Range, Stored};
+use terminal::answer::Answer;
+use terminal::show;
+use transfer::connections::server_info;
 
 use crate::data::copy_server;
 use crate::inside::strings;
 use crate::keys;
 use crate::session::Session;
 use crate::shell::contents;
-use terminal::answer::Answer;
-use terminal::show;
-use transfer::connections::server_info;
 
 /// A request from the prompt, a pipe or the command line.
 #[derive(Debug, PartialEq, Eq)]

@@ -7,9 +7,10 @@ use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::session::Session;
 use terminal::answer::Answer;
 use terminal::exit_status::Status;
+
+use crate::session::Session;
 
 /// The program's name.
 const PROGRAM: &str = "kvbench";

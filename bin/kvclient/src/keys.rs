@@ -3,23 +3,16 @@
 
 use std::io::{self, Write};
 
-use record_names::DATABASE_COUNT;
 use resp::Reply;
-
-use crate::session::Session;
 use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::show;
 use transfer::connections::redis_connection::prefix_pattern;
 
+use crate::session::Session;
+
 /// Maximum number of keys that the prompt and a pipe show.
 const SHOWN_COUNT_MAX: usize = 10_000;
-
-/// Parses the number of a database.
-pub(crate) fn parse_database(text: &str) -> Result<u8, String> {
-    let number = text.parse().ok().filter(|number| *number < DATABASE_COUNT);
-    number.ok_or_else(|| format!("the databases are 0 to {}", DATABASE_COUNT - 1))
-}
 
 /// Writes the keys that begin with `prefix`, one per line, as they arrive.
 pub(crate) fn write(

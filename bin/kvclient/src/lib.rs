@@ -5,7 +5,7 @@
 //!   kvclient (terminal)     prompt ─┐                  ├──▶ client ──▶ server
 //!   echo … | kvclient       pipe ───┴▶ command ──▶ ask ┘
 //!   kvclient cluster …                     cluster ──▶ client ──▶ ECS
-//!   kvclient app …                         app ──▶ the command APP, and the ECS
+//!   kvclient app …                         app ──▶ transfer ──▶ the command APP, and the ECS
 //!   kvclient --app NAME …                  ask ──▶ inside ──▶ server, in Redis's protocol
 //!   kvclient bench …                       bench ──▶ the program kvbench
 //!   kvclient local …                       local ──▶ the programs ecs and kvserver
@@ -66,7 +66,7 @@ pub fn main() -> ExitCode {
         return done;
     }
     process::keep_new_files_private();
-    data::restore_history::join_time(&mut argv);
+    data::restore::join_time(&mut argv);
     let args = match options::sort(argv).and_then(guidance::parse) {
         Ok(args) => args,
         Err(error) => {

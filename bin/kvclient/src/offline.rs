@@ -15,11 +15,11 @@ use bitcask::VerifyReport;
 use client::Interrupt;
 use cluster::BackupLabel;
 use indicatif::HumanBytes;
-
 use terminal::exit_status::{Status, complain};
 use terminal::progress;
 use terminal::show::count;
 use terminal::signals::Signals;
+use transfer::backups::checks::check_folder;
 use transfer::formats::backup_manifest::{all_slots, label_of};
 use transfer::formats::part::Part;
 use transfer::sources::cluster::stored;
@@ -33,20 +33,12 @@ pub(crate) fn examine(
     folder: &Path,
     is_wanted: impl Fn(&[u8]) -> bool,
 ) -> Result<(String, bool), String> {
-    let report = check(folder).map_err(|error| error.to_string())?;
+    let report = check_folder(folder).map_err(|error| error.to_string())?;
     let broken = match report.is_clean() {
         true => stored::broken_collections(folder, is_wanted).map_err(|error| error.to_string())?,
         false => Vec::new(),
     };
     Ok((shown(&report, &broken), report.is_clean() && broken.is_empty()))
-}
-
-/// Checks every checksum in `folder`.
-pub(crate) fn check(folder: &Path) -> bitcask::Result<VerifyReport> {
-    let progress = progress::bar(progress::BYTES_SO_FAR, "checking", None);
-    bitcask::verify(folder, &mut |step| {
-        progress.set_position(step.done_len);
-    })
 }
 
 /// Formats a check's findings as lines. `broken` holds the reason for each unreadable collection.
@@ -82,7 +74,7 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
     if let Err(message) = check_target(target) {
         return Ok(refuse(&message));
     }
-    let report = match check(source) {
+    let report = match check_folder(source) {
         Ok(report) => report,
         Err(error @ bitcask::Error::Missing { .. }) => {
             return Ok(refuse(&format!(

@@ -12,6 +12,17 @@ use std::io::{self, IsTerminal as _, Read as _, Write as _};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
 use client::{Client, Interrupt};
+use terminal::answer::Answer;
+use terminal::exit_status::{Status, complain};
+use terminal::signals::Signals;
+use transfer::backups::checks;
+use transfer::backups::pull::{self, Confirming};
+use transfer::backups::remote_source::is_remote;
+use transfer::connections::scope::Scope;
+use transfer::connections::server_info;
+use transfer::histories::disk_folder::is_history;
+use transfer::moves::unfinished::Unfinished;
+use transfer::restores::request::Request;
 
 use crate::app;
 use crate::args::OneShot;
@@ -24,14 +35,10 @@ use crate::data::export;
 use crate::data::fetch;
 use crate::data::follow;
 use crate::data::import;
-use crate::data::pull::{self, Confirming};
 use crate::data::record;
 use crate::data::remote_backup::{self, RemoteArgs};
-use crate::data::remote_source::is_remote;
-use crate::data::restore_backup::Request;
-use crate::data::restore_cluster;
+use crate::data::restore;
 use crate::data::verify_cluster;
-use crate::data::verify_file;
 use crate::data::verify_history::Extent;
 use crate::deploy;
 use crate::keys;
@@ -41,13 +48,6 @@ use crate::passwd;
 use crate::session::Session;
 use crate::shell::contents;
 use crate::standby;
-use terminal::answer::Answer;
-use terminal::exit_status::{Status, complain};
-use terminal::signals::Signals;
-use transfer::connections::scope::Scope;
-use transfer::connections::server_info;
-use transfer::histories::disk_folder::is_history;
-use transfer::moves::unfinished::Unfinished;
 
 /// Runs one command.
 pub(crate) fn run(
@@ -239,7 +239,7 @@ fn read_backup(
             };
             Ok(standby::run(&request, interrupt))
         }
-        OneShot::Restore { backup, folder: Some(_), .. } if verify_file::is_file(&backup) => {
+        OneShot::Restore { backup, folder: Some(_), .. } if checks::is_file(&backup) => {
             complain(&"a file is restored into running servers: `kvclient restore FILE`");
             Ok(Status::Refused)
         }
@@ -253,7 +253,7 @@ fn read_backup(
         OneShot::Restore { backup, folder: None, from_part, selection, identity, .. } => {
             let identity = identity.as_deref();
             let request = Request { path: &backup, identity, from_part, application, selection };
-            with_client(session, |client| restore_cluster::run(client, &request))
+            with_client(session, |client| restore::run(client, &request))
         }
         other => unreachable!("{other:?} is run by the caller"),
     }

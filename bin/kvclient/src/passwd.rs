@@ -9,7 +9,6 @@ use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::Path;
 
 use access::NewPassword;
-
 use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use transfer::formats::part::Part;

@@ -10,13 +10,13 @@ use std::io;
 
 use access::ClientFlags;
 use client::{Client, Config};
+use terminal::answer::Answer;
+use terminal::exit_status::Status;
+use transfer::connections::redis_connection::RedisConnection;
 
 use crate::inside::entry::Entry;
 use crate::inside::link::Link;
 use crate::shell::transaction::Open;
-use terminal::answer::Answer;
-use terminal::exit_status::Status;
-use transfer::connections::redis_connection::RedisConnection;
 
 /// The error after `disconnect`.
 const NOT_CONNECTED: &str = "not connected; `connect <address> <port>` connects";

@@ -16,10 +16,15 @@
 //! | `inventory/` | lists what a running source has, and refuses what would not arrive |
 //! | `preflight/` | foresees what the target's policies and limits would lose |
 //! | `histories/` | records a history in a folder, and builds its moments |
+//! | `backups/` | pulls, finds and checks the files of backups |
+//! | `restores/` | drives restores and rewinds |
+//! | `admin/` | adds, closes, swaps and removes applications |
 //! | `compare/` | finds the keys that differ between two stores |
 //! | `formats/` | what sources and sinks both know of files |
 //! | `connections/` | connections in Redis's protocol |
 
+pub mod admin;
+pub mod backups;
 pub mod compare;
 pub mod connections;
 pub mod follow;
@@ -29,6 +34,7 @@ pub mod inventory;
 pub mod keys;
 pub mod moves;
 pub mod preflight;
+pub mod restores;
 pub mod sinks;
 pub mod sources;
 pub mod threads;

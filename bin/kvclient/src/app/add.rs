@@ -1,50 +1,19 @@
-//! `app add` and `app apply`. A restore adds applications in the same way.
-//!
-//! The password is stored last, so no client can use a database before its placement is set (R126).
+//! `app add` and `app apply`.
 
 use applications::{Description, Options, Stage};
 use client::Client;
-
-use super::addresses::Addresses;
-use super::admin::{Admin, unfinished};
-use super::args::{AddArgs, Copying, Keeping};
-use super::passwords::{self, Passwords};
-use super::report::Report;
-use super::{change, forms, serving};
-use terminal::answer::{Answer, refused};
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
+use transfer::admin::adding::add_new;
+use transfer::admin::addresses::Addresses;
+use transfer::admin::connection::Admin;
+use transfer::admin::ecs::is_cluster;
+use transfer::admin::forms;
+use transfer::admin::passwords::{Passwords, add_one};
+use transfer::admin::report::Report;
 
-const WITHOUT_USERS: &str = "without kvserver --users, anybody can enter any application";
-
-const SHARED_CHANNELS: &str = "the clients of the adopted databases, also those with the old address, no longer share channels with other databases";
-
-/// An application whose password is stored.
-#[derive(Debug)]
-pub(crate) struct Added {
-    /// The application.
-    pub(crate) description: Description,
-    /// The application's settings and address. They may contain a new password that is shown
-    /// nowhere else.
-    pub(crate) lines: Vec<String>,
-    /// Why the command must fail after it has printed the lines.
-    pub(crate) failure: Option<Answer>,
-}
-
-/// Adds an application, or finishes adding it.
-///
-/// # Errors
-/// No password was stored, for example because the application exists.
-pub(crate) fn add(
-    client: &mut Client,
-    name: &str,
-    options: &Options,
-    passwords: &Passwords,
-) -> Result<Added, Answer> {
-    let admin = &mut Admin::new(client);
-    let present = admin.find(name)?;
-    let (description, report) = add_new(admin, name, options, passwords, present.as_ref())?;
-    Ok(Added { description, lines: report.lines, failure: report.failure })
-}
+use super::args::{AddArgs, Copying, Keeping};
+use super::{change, passwords, serving};
 
 /// Runs `app add`.
 pub(super) fn run_add(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, Answer> {
@@ -104,60 +73,16 @@ fn apply(
     let mut failure = change::apply(admin, &present, &options, copying)?;
     if keeping.keep_passwords {
         for password in given.unwrap_or_default() {
-            failure = passwords::add_one(admin, &args.name, password)?.or(failure);
+            failure = add_one(admin, &args.name, password)?.or(failure);
         }
     } else if given.is_some() {
         failure = passwords.store(admin, &args.name)?.failure.or(failure);
     }
     let description = admin.get(&args.name)?;
-    let mut report = Report::of(&description, "is ready", forms::is_cluster(admin.client)?);
+    let mut report = Report::of(&description, "is ready", is_cluster(admin.client)?);
     report.add_address(&args.name, &Addresses::ask(admin, &description)?, None);
     report.notes.extend(notes);
     Ok(Report { failure, ..report })
-}
-
-fn add_new(
-    admin: &mut Admin<'_>,
-    name: &str,
-    options: &Options,
-    passwords: &Passwords,
-    present: Option<&Description>,
-) -> Result<(Description, Report), Answer> {
-    if let Some(present) = present.filter(|it| it.stage != Stage::Adding) {
-        return Err(refused(unfinished(present).unwrap_or(format!(
-            "{name} exists already; `app set {name}` changes it, and `app password {name}` prints its address with a new password"
-        ))));
-    }
-    let mut steps = || -> Result<_, Answer> {
-        forms::prepare(admin, name, options, present)?;
-        // Nothing may fail between storing a new password and printing it.
-        let description = admin.get(name)?;
-        let is_cluster = forms::is_cluster(admin.client)?;
-        let addresses = Addresses::ask(admin, &description)?;
-        Ok((description, is_cluster, addresses, passwords.store(admin, name)?))
-    };
-    let (reserved, is_cluster, addresses, stored) = steps().map_err(|mut answer| {
-        let left = admin.find(name).ok().flatten();
-        answer.lines.extend(left.as_ref().and_then(unfinished));
-        answer
-    })?;
-
-    let description =
-        Description { stage: Stage::Ready, password_count: passwords.count(), ..reserved };
-    let mut report = Report::of(
-        &description,
-        if description.password_count == 0 { "is added" } else { "is ready" },
-        is_cluster,
-    );
-    if description.password_count > 0 {
-        report.add_address(name, &addresses, stored.new_password.as_deref());
-    }
-    let notes = [
-        (admin.client.config().credentials.is_none(), WITHOUT_USERS),
-        (!description.adopted().is_empty(), SHARED_CHANNELS),
-    ];
-    report.notes.extend(notes.iter().filter(|(holds, _)| *holds).map(|(_, it)| (*it).to_owned()));
-    Ok((description, Report { failure: stored.failure, ..report }))
 }
 
 /// Returns whether an application matches every setting in `options`.

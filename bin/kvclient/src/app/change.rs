@@ -1,14 +1,17 @@
 //! `app set` and `app remove`.
 
 use applications::{Description, Options};
-
-use super::admin::{Admin, Unconfirmed};
-use super::args::Copying;
-use super::report::{Report, joined, size};
-use super::{forms, listing, reshape};
 use terminal::answer::Answer;
 use terminal::confirmation::confirm;
 use terminal::show;
+use transfer::admin::connection::{Admin, Unconfirmed};
+use transfer::admin::ecs::is_cluster;
+use transfer::admin::forms;
+use transfer::admin::removal::{release, remove_now};
+use transfer::admin::report::{Report, joined, size};
+
+use super::args::Copying;
+use super::reshape;
 
 /// Runs `app set`.
 pub(super) fn set(
@@ -19,7 +22,7 @@ pub(super) fn set(
 ) -> Result<Report, Answer> {
     let present = admin.get_ready(name)?;
     let failure = apply(admin, &present, options, copying)?;
-    let report = Report::of(&admin.get(name)?, "is set", forms::is_cluster(admin.client)?);
+    let report = Report::of(&admin.get(name)?, "is set", is_cluster(admin.client)?);
     Ok(Report { failure, ..report })
 }
 
@@ -51,21 +54,10 @@ pub(super) fn remove(admin: &mut Admin<'_>, name: &str, is_agreed: bool) -> Resu
     Ok(Report::new(lines, serde_json::json!({ "name": name, "stage": "removed" })))
 }
 
-/// Removes an application without asking for confirmation.
-pub(super) fn remove_now(admin: &mut Admin<'_>, present: &Description) -> Result<(), Answer> {
-    let name = &present.name;
-    if let Some(mut failure) = admin.change(&["REMOVE", name])? {
-        failure.lines.push(format!("{name} is not removed yet; `app remove {name}` finishes that"));
-        return Err(failure);
-    }
-    release(admin, present);
-    Ok(())
-}
-
 /// Describes the keys and connections that a removal would destroy.
 fn losses(admin: &mut Admin<'_>, present: &Description) -> Vec<String> {
     let name = &present.name;
-    let counted = listing::gather(admin).into_iter().flat_map(|all| all.items);
+    let counted = admin.stats().into_iter().flat_map(|all| all.items);
     let mut lines = vec![match counted.into_iter().find(|it| it.name == *name) {
         Some(it) => format!(
             "{name} has {} with {}, and {}",
@@ -81,12 +73,4 @@ fn losses(admin: &mut Admin<'_>, present: &Description) -> Vec<String> {
         lines.push(format!("the keys of {} go too, also for plain clients", joined(&adopted)));
     }
     lines
-}
-
-/// Unpins the databases that an application has given up.
-fn release(admin: &mut Admin<'_>, before: &Description) {
-    if before.is_pinned() {
-        // A standalone server has no ECS, and a database that stays pinned does no harm.
-        drop(forms::release(admin, &[&before.databases[..], &before.reserved].concat()));
-    }
 }

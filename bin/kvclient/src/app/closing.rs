@@ -2,12 +2,13 @@
 
 use applications::{Description, Milestone, Task, Work};
 use serde_json::json;
-
-use super::admin::Admin;
-use super::report::Report;
-use super::worker::{Worker, check_exchangeable, excess_for, has_swapped, remove_leftovers};
 use terminal::answer::{Answer, refused};
 use terminal::confirmation::confirm;
+use transfer::admin::connection::Admin;
+use transfer::admin::report::Report;
+use transfer::admin::worker::{
+    Worker, check_exchangeable, excess_for, has_swapped, remove_leftovers,
+};
 
 /// Runs `app close`.
 pub(super) fn close(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> {

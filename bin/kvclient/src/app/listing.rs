@@ -12,14 +12,13 @@ use cluster::coordinator::{
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-
-use super::admin::{Admin, unfinished};
-use super::forms;
-use super::report::{Report, extend, fields, settings, size};
-use crate::cluster::cache::relaxed_legend;
-use crate::cluster::table::{add_part, table};
 use terminal::answer::{Answer, printable};
 use terminal::show::{self, number};
+use transfer::admin::connection::{Admin, unfinished};
+use transfer::admin::ecs::is_cluster;
+use transfer::admin::report::{Report, extend, fields, relaxed_legend, settings, size};
+
+use crate::cluster::table::{add_part, table};
 
 /// Most slow commands in the text of `show`. The JSON lists all.
 const SLOW_SHOWN_MAX: usize = 10;
@@ -27,11 +26,6 @@ const SLOW_SHOWN_MAX: usize = 10;
 /// The most characters of one argument of a slow command, and of all of them, in that text.
 const ARG_SHOWN_MAX: usize = 40;
 const COMMAND_SHOWN_MAX: usize = 80;
-
-/// Returns the counts of all applications.
-pub(super) fn gather(admin: &mut Admin<'_>) -> Result<Gathered<ApplicationStatus>, Answer> {
-    admin.json(&["STATS"])
-}
 
 /// Sends a subcommand to gather items from the servers. Returns `None` if it fails, and adds a note
 /// about anything that is missing.
@@ -109,7 +103,7 @@ fn legend(admin: &mut Admin<'_>, all: &[Description]) -> Result<Option<String>, 
     if all.iter().all(|application| application.durability == Durability::Synced) {
         return Ok(None);
     }
-    Ok(Some(relaxed_legend(forms::is_cluster(admin.client)?)))
+    Ok(Some(relaxed_legend(is_cluster(admin.client)?)))
 }
 
 fn to_json(application: &Description, status: Option<&ApplicationStatus>) -> Value {

@@ -1,4 +1,4 @@
-//! `app password`, and files of passwords. The servers get only digests (R118).
+//! `app password`, and files of passwords.
 //!
 //! A file may contain blank lines, CRLF or a byte-order mark, and may be UTF-16. If the password
 //! comes from a file, the printed address shows the placeholder `PASSWORD`.
@@ -13,71 +13,16 @@ use client::{Client, Config, Credentials};
 use protocol::PASSWORD_LEN_MAX;
 use resp::Reply;
 use serde_json::json;
-
-use super::addresses::Addresses;
-use super::admin::{Admin, Unconfirmed};
-use super::args::PasswordArgs;
-use super::report::Report;
 use terminal::answer::{Answer, printable, refused};
 use terminal::confirmation::confirm;
 use terminal::show;
+use transfer::admin::addresses::Addresses;
+use transfer::admin::connection::Admin;
+use transfer::admin::passwords::{Passwords, Stored, add_one};
+use transfer::admin::report::Report;
 use transfer::connections::redis_connection::RedisConnection;
 
-/// The passwords that an application is to get.
-#[derive(Debug)]
-pub(crate) enum Passwords {
-    /// One additional password, generated now.
-    New,
-    /// Exactly the passwords with these digests, the oldest first.
-    Digests(Vec<String>),
-}
-
-/// The result of storing passwords. The change may be unconfirmed.
-pub(super) struct Stored {
-    /// The generated password. The caller must print it, even after a failure.
-    pub(super) new_password: Option<String>,
-    pub(super) failure: Unconfirmed,
-}
-
-impl Passwords {
-    /// Returns the passwords of a file, or a new one if there is no file.
-    pub(super) fn of(given: Option<&[String]>) -> Self {
-        let digests = |given: &[String]| given.iter().map(|it| digest(it.as_bytes())).collect();
-        given.map(digests).map_or(Self::New, Self::Digests)
-    }
-
-    pub(super) fn count(&self) -> usize {
-        match self {
-            Self::New => 1,
-            Self::Digests(digests) => digests.len(),
-        }
-    }
-
-    /// Stores the passwords, which makes the application ready.
-    pub(super) fn store(&self, admin: &mut Admin<'_>, name: &str) -> Result<Stored, Answer> {
-        match self {
-            Self::New => {
-                let password = generate().map_err(|error| refused(error.to_string()))?;
-                let failure = add_one(admin, name, &password)?;
-                Ok(Stored { new_password: Some(password), failure })
-            }
-            Self::Digests(digests) => {
-                let mut words = vec!["SETPASSWORDS", name];
-                words.extend(digests.iter().map(String::as_str));
-                Ok(Stored { new_password: None, failure: admin.change(&words)? })
-            }
-        }
-    }
-}
-
-/// Adds a password to an application.
-pub(super) fn add_one(
-    admin: &mut Admin<'_>,
-    name: &str,
-    password: &str,
-) -> Result<Unconfirmed, Answer> {
-    admin.change(&["ADDPASSWORD", name, &digest(password.as_bytes())])
-}
+use super::args::PasswordArgs;
 
 /// Logs in as an application, at the server of `client`.
 pub(super) fn log_in(client: &Client, name: &str, password: &str) -> io::Result<()> {

@@ -9,9 +9,14 @@ use applications::{Description, Options, Task};
 use client::Client;
 use cluster::coordinator::ApplicationStatus;
 use indicatif::HumanDuration;
+use terminal::answer::{Answer, refused};
+use terminal::confirmation::confirm;
 use terminal::exit_status::complain;
 use terminal::show;
-
+use transfer::admin::connection::Admin;
+use transfer::admin::report::size;
+use transfer::admin::worker::{Worker, check_exchangeable, has_swapped, remove_leftovers};
+use transfer::admin::{forms, room};
 use transfer::compare::copies;
 use transfer::connections::routes::Routes;
 use transfer::connections::scope::Scope;
@@ -20,13 +25,7 @@ use transfer::sources::redis_keys::RedisKeys;
 use transfer::sources::source::Amount;
 use transfer::writer::store::{Rules, store_all};
 
-use super::admin::Admin;
 use super::args::Copying;
-use super::report::size;
-use super::worker::{Worker, check_exchangeable, has_swapped, remove_leftovers};
-use super::{forms, listing, room};
-use terminal::answer::{Answer, refused};
-use terminal::confirmation::confirm;
 
 /// About how many keys, and how many bytes, are copied and compared in a second.
 const KEY_COUNT_PER_S: u64 = 20_000;
@@ -107,7 +106,7 @@ fn ask(
         )));
     }
     let mut lines = Vec::from_iter(check_exchangeable(admin.client, present, task)?);
-    let counted = listing::gather(admin)?.items.into_iter().find(|it| it.name == *name);
+    let counted = admin.stats()?.items.into_iter().find(|it| it.name == *name);
     if !copying.empty && counted.as_ref().is_some_and(ApplicationStatus::evicts_for_room) {
         let other_way = other_way(present);
         return Err(refused(format!(

@@ -9,12 +9,10 @@
 
 use applications::{Description, Kind, Options};
 use eviction::Policy;
-
-use super::admin::Admin;
-use super::listing;
-use super::report::size;
 use terminal::answer::{Answer, refused};
 use terminal::show;
+use transfer::admin::connection::Admin;
+use transfer::admin::report::size;
 
 /// From this percentage of a limit on, the data nearly fills it. The status and the alerts warn at
 /// the same level.
@@ -95,7 +93,7 @@ fn nearly_fills(len: u64, len_max: u64) -> bool {
 
 /// Returns the live bytes of one copy of an application's data.
 fn data_len(admin: &mut Admin<'_>, name: &str) -> Result<u64, Answer> {
-    let counted = listing::gather(admin)?;
+    let counted = admin.stats()?;
     if !counted.silent_servers.is_empty() {
         let servers = counted.silent_servers.join(", ");
         return Err(refused(format!(

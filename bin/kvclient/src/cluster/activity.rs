@@ -21,8 +21,8 @@
 
 use cluster::coordinator::{Activity, Status};
 use terminal::show::number;
+use transfer::admin::report::relaxed_legend;
 
-use super::cache::relaxed_legend;
 use super::printable;
 use super::table::{bytes, table};
 

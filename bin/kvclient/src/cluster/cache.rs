@@ -1,22 +1,23 @@
 //! `cache`: shows and changes data limits, eviction policies and durability. This file also finds
 //! the hot keys for `cluster status`. Both use the `CACHE` command of the Redis protocol.
 
-use std::io;
 use std::time::Duration;
 
-use applications::{Durability, PlainSettings};
+use applications::Durability;
 use client::{Client, Config, Tls};
 use cluster::coordinator::Status;
-use eviction::{Policy, Rule};
+use eviction::Policy;
 use resp::Reply;
-
-use super::table::{add_part, bytes, table};
-use super::{history_note, is_cluster, printable};
-use crate::keys::parse_database;
 use terminal::answer::Answer;
 use terminal::exit_status;
 use terminal::show::{self, number};
+use transfer::admin::cache_settings::{CacheStatus, Pool, read_setting, read_status, unsigned};
+use transfer::admin::report::relaxed_legend;
 use transfer::connections::redis_connection::RedisConnection;
+use transfer::connections::redis_databases::parse_database;
+
+use super::table::{add_part, bytes, table};
+use super::{history_note, is_cluster, printable};
 
 /// How long `cluster status` waits for hot keys. The server itself waits a second for a silent
 /// peer.
@@ -50,106 +51,13 @@ pub(crate) fn parse_durability(text: &str) -> Result<Durability, &'static str> {
     Durability::parse(text.as_bytes())
 }
 
-/// Returns what being relaxed means, as the end of a sentence.
-fn meaning_of_relaxed(is_cluster: bool) -> String {
-    if is_cluster {
-        format!("waits for no disk, and {}", Durability::RISK)
-    } else {
-        "has no effect on a standalone server, which goes by its --sync".to_owned()
-    }
-}
-
-/// Returns the line that explains the word `relaxed` in a table.
-pub(crate) fn relaxed_legend(is_cluster: bool) -> String {
-    format!("relaxed: {}", meaning_of_relaxed(is_cluster))
-}
-
-/// Returns the remark for an application that is relaxed.
-pub(crate) fn relaxed_note(name: &str, is_cluster: bool) -> String {
-    let subject = if is_cluster { "it" } else { "that" };
-    let meaning = meaning_of_relaxed(is_cluster);
-    format!(
-        "{name} is relaxed: {subject} {meaning}; `kvclient app set {name} --durability synced` ends that"
-    )
-}
-
-/// The reply to `CACHE STATUS`.
-struct Report {
-    is_paused: bool,
-    evicted_count: u64,
-    pools: Vec<Pool>,
-}
-
-/// One row of the reply to `CACHE STATUS`.
-struct Pool {
-    /// `None` for the cluster's rule.
-    database: Option<u8>,
-    rule: Rule,
-    /// `None` while the servers do not measure.
-    len: Option<u64>,
-    key_count: Option<u64>,
-}
-
-fn unsigned(reply: &Reply<'_>) -> Option<u64> {
-    if let Reply::Integer(number) = reply { (*number).try_into().ok() } else { None }
-}
-
-fn pool_in(row: &Reply<'_>) -> Option<Pool> {
-    let Reply::Array(row) = row else { return None };
-    let [database, len_max, Reply::Bulk(policy), len, key_count] = &row[..] else { return None };
-    Some(Pool {
-        database: unsigned(database).and_then(|it| it.try_into().ok()),
-        rule: Rule { len_max: unsigned(len_max)?, policy: Policy::parse(policy).ok()? },
-        len: unsigned(len),
-        key_count: unsigned(key_count),
-    })
-}
-
-fn read_report(connection: &mut RedisConnection) -> io::Result<Report> {
-    connection.call(&[b"CACHE", b"STATUS"], |reply| {
-        let Reply::Array(items) = reply else { return None };
-        let [is_paused, evicted_count, Reply::Array(pools)] = &items[..] else { return None };
-        Some(Report {
-            is_paused: unsigned(is_paused)? == 1,
-            evicted_count: unsigned(evicted_count)?,
-            pools: pools.iter().map(pool_in).collect::<Option<_>>()?,
-        })
-    })
-}
-
-/// Returns the value of a setting of `CONFIG GET`.
-fn read_setting(connection: &mut RedisConnection, name: &str) -> io::Result<String> {
-    connection.call(&[b"CONFIG", b"GET", name.as_bytes()], |reply| match reply {
-        Reply::Array(pair) => match &pair[..] {
-            [_, Reply::Bulk(list)] => Some(printable(&String::from_utf8_lossy(list))),
-            _ => Some(String::new()),
-        },
-        _ => None,
-    })
-}
-
-/// Returns the settings of the shared databases, except which are pinned.
-pub(crate) fn read_plain_settings(connection: &mut RedisConnection) -> io::Result<PlainSettings> {
-    let pools = read_report(connection)?.pools;
-    let shared = pools.iter().find(|pool| pool.database.is_none());
-    let numbers = |list: String| list.split(',').filter_map(|it| it.parse().ok()).collect();
-    Ok(PlainSettings {
-        cluster: shared.map(|pool| pool.rule).unwrap_or_default(),
-        databases: pools.iter().filter_map(|pool| Some((pool.database?, pool.rule))).collect(),
-        own_channels: numbers(read_setting(connection, "own-channels-databases")?),
-        relaxed: numbers(read_setting(connection, "relaxed-databases")?),
-        event_letters: read_setting(connection, "notify-keyspace-events")?,
-        ..PlainSettings::default()
-    })
-}
-
 /// Returns the command for the change of durability that the arguments ask for, if any.
 fn durability_change_of(args: &CacheArgs) -> Option<String> {
     Some(format!("CACHE DURABILITY {} {}", args.database?, args.durability?.name()))
 }
 
 /// Returns the command for the change of a rule that the arguments ask for, if any.
-fn rule_change_of(args: &CacheArgs, report: &Report) -> Option<String> {
+fn rule_change_of(args: &CacheArgs, report: &CacheStatus) -> Option<String> {
     let CacheArgs { database, maxmemory, policy, reset, .. } = *args;
     let line = match database {
         Some(database) if reset => format!("CACHE RESET {database}"),
@@ -170,7 +78,7 @@ fn rule_change_of(args: &CacheArgs, report: &Report) -> Option<String> {
     Some(line)
 }
 
-fn lines(report: &Report) -> Vec<String> {
+fn lines(report: &CacheStatus) -> Vec<String> {
     let shared = if report.pools.len() > 1 { "all others" } else { "all" };
     let rows = report.pools.iter().map(|Pool { database, rule, len, key_count }| {
         vec![
@@ -198,12 +106,12 @@ pub(crate) fn answer(client: &mut Client, args: &CacheArgs) -> Answer {
 
 fn change_and_show(client: &mut Client, args: &CacheArgs) -> Answer {
     let shown = RedisConnection::beside(client).and_then(|mut connection| {
-        let mut report = read_report(&mut connection)?;
+        let mut report = read_status(&mut connection)?;
         let changes = [durability_change_of(args), rule_change_of(args, &report)];
         for line in changes.into_iter().flatten() {
             connection
                 .call(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), |_| Some(()))?;
-            report = read_report(&mut connection)?;
+            report = read_status(&mut connection)?;
         }
         Ok((lines(&report), read_setting(&mut connection, "relaxed-databases")?))
     });

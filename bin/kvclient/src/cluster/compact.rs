@@ -10,13 +10,13 @@ use std::time::Duration;
 use client::{Config, Coordinator, Interrupt};
 use indicatif::HumanBytes;
 use node::{CompactionReport, CompactionStage};
+use terminal::answer::{Answer, explain};
 use terminal::exit_status::Status;
 use terminal::{progress, show};
 use transfer::threads::at_once;
 
 use super::{ClusterArgs, printable, servers};
 use crate::session::Session;
-use terminal::answer::{Answer, explain};
 
 /// How often the progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

@@ -13,12 +13,12 @@
 
 use client::Coordinator;
 use cluster::coordinator::{self, Difference, ServerStatus};
-
-use super::status::difference_line;
-use super::{ask, printable, request_json};
 use terminal::answer::Answer;
 use terminal::confirmation::confirm;
 use terminal::exit_status::Status;
+
+use super::status::difference_line;
+use super::{ask, printable, request_json};
 
 /// Shows where the server called `name` differs, and discards those copies if the operator agrees.
 pub(super) fn run(

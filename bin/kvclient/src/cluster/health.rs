@@ -14,12 +14,12 @@ use std::time::{Duration, Instant};
 use client::{Error, Interrupt};
 use cluster::coordinator::{Health, HistoryStatus};
 use cluster::{Standing, coordinator};
-
-use super::{ClusterArgs, find, printable, request_json, status};
-use crate::session::Session;
 use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use transfer::connections::server_info::figure;
+
+use super::{ClusterArgs, find, printable, request_json, status};
+use crate::session::Session;
 
 /// The time between two checks.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

@@ -9,10 +9,9 @@ use std::io;
 use applications::{Durability, Stage};
 use client::Client;
 use terminal::exit_status::complain;
+use transfer::admin::cache_settings::read_plain_settings;
 use transfer::connections::redis_connection::RedisConnection;
 use transfer::connections::{scope, server_info};
-
-use super::cache::read_plain_settings;
 
 /// An application or a database that a history omits.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -12,12 +12,12 @@
 
 use client::Coordinator;
 use cluster::coordinator::{Loss, Plan};
+use terminal::answer::Answer;
+use terminal::confirmation::confirm;
 use terminal::exit_status::Status;
 
 use super::recover::{are, holders, slots_of, sum};
 use super::{ask, order, request_json};
-use terminal::answer::Answer;
-use terminal::confirmation::confirm;
 
 /// Takes the server called `name` off the ring. If that loses data, the operator must agree first.
 pub(super) fn run(ecs: &mut Coordinator, name: &str, is_agreed: bool) -> Result<Answer, Answer> {

@@ -10,13 +10,13 @@
 
 use client::Coordinator;
 use cluster::coordinator::{Holder, Recovery};
-
-use super::table::{bytes, table};
-use super::{ask, printable, request_json};
 use terminal::answer::Answer;
 use terminal::confirmation::confirm;
 use terminal::exit_status::Status;
 use terminal::show::count;
+
+use super::table::{bytes, table};
+use super::{ask, printable, request_json};
 
 const SETTINGS_LOST: [&str; 3] = [
     "the settings are lost: all applications with their passwords, and the limits and policies of plain databases",

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use client::{Coordinator, Interrupt};
 use cluster::Standing;
 use cluster::coordinator::{self, ServerStatus};
+use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::show::count;
 
 use super::{ask, request_json};
-use terminal::answer::Answer;
 
 /// How often the hand-over is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

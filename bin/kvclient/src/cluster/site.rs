@@ -17,9 +17,9 @@ use transfer::connections::server_info::figure;
 use transfer::threads::at_once;
 
 use super::{ClusterArgs, servers};
-use crate::app::admin::Admin;
 use crate::session::Session;
 use terminal::answer::Answer;
+use transfer::admin::connection::Admin;
 
 /// The time between two questions to the servers.
 const LOOK_EVERY: Duration = Duration::from_millis(100);

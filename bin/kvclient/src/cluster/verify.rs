@@ -22,16 +22,16 @@ use client::{Config, Coordinator, Interrupt};
 use cluster::coordinator::{self, Difference};
 use indicatif::HumanBytes;
 use node::VerifyReport;
-
-use super::status::difference_line;
-use super::{ClusterArgs, find, printable, request_json};
-use crate::session::Session;
 use terminal::answer::{Answer, explain};
 use terminal::exit_status::Status;
 use terminal::progress;
 use terminal::show;
 use transfer::connections::server_info::figure;
 use transfer::threads::at_once;
+
+use super::status::difference_line;
+use super::{ClusterArgs, find, printable, request_json};
+use crate::session::Session;
 
 /// How often the progress is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

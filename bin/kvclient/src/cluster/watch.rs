@@ -12,11 +12,11 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetwinsize, tcsetattr,
 };
+use terminal::answer::Answer;
+use terminal::exit_status::Status;
 
 use super::{ClusterArgs, find, status_or_nodes};
 use crate::session::Session;
-use terminal::answer::Answer;
-use terminal::exit_status::Status;
 
 /// The time between two statuses. Movement is visible, and the load on the ECS is negligible.
 const PERIOD: Duration = Duration::from_millis(500);

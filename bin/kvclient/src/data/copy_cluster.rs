@@ -6,8 +6,6 @@ use std::time::{Duration, Instant};
 
 use client::Client;
 use indicatif::HumanBytes;
-
-use super::copy_standalone;
 use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::progress;
@@ -15,6 +13,8 @@ use transfer::connections::server_info;
 use transfer::formats::backup_manifest::{Manifest, NAME, ServerCopy};
 use transfer::keys::entry::End;
 use transfer::sources::cluster::linked_copies::LinkedCopies;
+
+use super::copy_standalone;
 
 /// When a backup began.
 #[derive(Clone, Copy)]

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use client::{Client, Error};
 use indicatif::HumanBytes;
-
-use super::copy_cluster::no_backup;
-use crate::ask::done;
 use terminal::answer::Answer;
 use terminal::progress;
 use terminal::show;
 use transfer::formats::backup_manifest::{are_all, held};
 use transfer::sources::cluster::linked_copies::LinkedCopies;
+
+use super::copy_cluster::no_backup;
+use crate::ask::done;
 
 /// Timeout of the `backup` request. It is long because a standalone server reads all its files.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);

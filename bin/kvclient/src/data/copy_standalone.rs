@@ -1,12 +1,12 @@
 //! `backup --cluster` of a standalone server. Its single copy is a snapshot of all slots.
 
 use client::Client;
+use terminal::answer::Answer;
 use transfer::connections::server_info;
 use transfer::formats::backup_manifest::{self, ServerCopy};
 use transfer::sources::cluster::linked_copies::{name_of, path_in};
 
 use super::copy_server::backup;
-use terminal::answer::Answer;
 
 /// Makes the server copy its data into a subfolder of `folder` on its machine. `info` is the
 /// server's reply to `info`.

@@ -11,15 +11,14 @@ use client::Client;
 use remote::backups::{PLAIN_ENDING, Series};
 use remote::owners::{REFUSED, Shelf, Writer};
 use remote::{ENDING, Listed, Recipient, Remote};
-
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
+use transfer::backups::pull::{self, Confirming, Pulled};
 use transfer::connections::clock::Clock;
 use transfer::formats::backup_contents::Contents;
 use transfer::histories::times::Now;
 use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
 
-use super::pull::{self, Confirming, Pulled};
 use super::retention::KeepArgs;
 
 /// An upload's chunk size is chosen for a file of this size, or of four times the largest backup so

@@ -7,12 +7,10 @@ use std::path::Path;
 use remote::Listed;
 use remote::backups::{Series, retention};
 use remote::owners::{Shelf, Writer};
-
 use terminal::exit_status::{Status, complain};
+use transfer::backups::local_backups::{folder_of, name_of, shelf_beside};
+use transfer::backups::pull::writer_of;
 use transfer::formats::backup_file::BackupReader;
-
-use super::local_backups::{folder_of, name_of, shelf_beside};
-use super::pull::writer_of;
 
 /// The options that delete old backups.
 #[derive(Clone, Debug, Default, clap::Args)]

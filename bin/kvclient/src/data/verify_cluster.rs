@@ -11,19 +11,19 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use client::Interrupt;
-
-use crate::offline;
 use terminal::exit_status::{Status, complain};
 use terminal::show::count;
-
-use super::remote_source::{RemoteSource, is_remote};
-use super::verify_file;
-use super::verify_history::{self, Extent, History};
+use transfer::backups::checks;
+use transfer::backups::remote_source::{RemoteSource, is_remote};
 use transfer::formats::backup_manifest::{
     self, Manifest, NAME, Slots, copy_names, is_store, label_of, slot_of,
 };
 use transfer::histories::disk_folder::{DiskFolder, is_history};
 use transfer::sources::cluster::saved_applications;
+
+use super::verify_file;
+use super::verify_history::{self, Extent, History};
+use crate::offline;
 
 /// Checks a server's folder or any backup, and reports the result.
 pub(crate) fn run(
@@ -35,7 +35,7 @@ pub(crate) fn run(
     if is_remote(folder, identity) {
         return run_for_remote(folder, identity, extent, out);
     }
-    if verify_file::is_file(folder) {
+    if checks::is_file(folder) {
         return verify_file::run(folder, out);
     }
     if is_history(folder) {
@@ -90,7 +90,7 @@ fn run_for_remote(
 /// Writes a line for each application that is stored in the complete slots of these copies.
 fn list_applications(copies: &[(&Path, &Slots)], out: &mut impl Write) -> io::Result<()> {
     let contents = saved_applications::of_folders(copies).map_err(io::Error::other)?;
-    let mut lines = contents.applications.iter().map(verify_file::shown_application);
+    let mut lines = contents.applications.iter().map(checks::shown_application);
     lines.try_for_each(|line| writeln!(out, "{line}"))
 }
 

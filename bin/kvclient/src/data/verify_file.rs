@@ -1,88 +1,15 @@
-//! Opens the file of a pulled backup, and checks it.
+//! `verify` for the file of a pulled backup, on this machine or at a remote.
 
-use std::fs::File;
-use std::io::{self, BufReader, Read, Write};
-use std::os::fd::AsFd as _;
+use std::io::{self, Write};
 use std::path::Path;
 
-use indicatif::HumanBytes;
-
 use terminal::exit_status::{Status, complain};
-use terminal::progress;
-use terminal::show;
-use transfer::sources::source::Source as _;
-
-use transfer::formats::backup_contents::SavedApplication;
-use transfer::formats::backup_file::BackupReader;
-
-use super::remote_source::RemoteBackup;
-
-/// Returns whether `path` names a file, a pipe or standard input, and not a folder.
-pub(crate) fn is_file(path: &Path) -> bool {
-    path == Path::new("-") || path.metadata().is_ok_and(|metadata| !metadata.is_dir())
-}
-
-/// Opens a file, or standard input if `path` is `-`.
-pub(super) fn open(path: &Path) -> io::Result<File> {
-    if path == Path::new("-") {
-        return Ok(io::stdin().as_fd().try_clone_to_owned()?.into());
-    }
-    File::open(path)
-}
-
-/// Reads a backup to its end, and returns what it holds as lines.
-pub(super) fn check(file: &File) -> io::Result<String> {
-    check_stream(file, file.metadata()?.len())
-}
-
-/// Reads a backup of `len` bytes to its end, and describes what it holds. A `len` of 0 means
-/// unknown.
-fn check_stream(input: impl Read, len: u64) -> io::Result<String> {
-    let progress = match len {
-        0 => progress::bar(progress::BYTES_SO_FAR, "checking", None),
-        len => progress::bar(progress::BYTES, "checking", Some(len)),
-    };
-    let mut reader = BackupReader::open(BufReader::new(input))?;
-    let mut pace = progress::Pace::default();
-    while reader.check_next()? {
-        pace.advance(&progress, reader.position());
-    }
-    let mut text = String::new();
-    let key_count =
-        |database: &u8| reader.key_counts.get(usize::from(*database)).map_or(0, |it| *it);
-    for database in reader.contents.plain.iter().filter(|database| key_count(database) > 0) {
-        text += &format!("database {database}: {}\n", show::count(key_count(database), "key"));
-    }
-    for application in &reader.contents.applications {
-        let keys = show::count(application.databases.iter().map(key_count).sum::<u64>(), "key");
-        text += &format!("{}, {keys}\n", shown_application(application));
-    }
-    let keys = show::count(reader.key_counts.iter().sum::<u64>(), "key");
-    let len = HumanBytes(reader.position());
-    Ok(format!("{text}checked the backup of {}, {keys}, {len}: no damage", reader.cut_at))
-}
-
-/// Returns the start of the line that describes a saved application.
-pub(super) fn shown_application(application: &SavedApplication) -> String {
-    let SavedApplication { name, databases, libraries, .. } = application;
-    let state = if application.later.is_half_restored { "half restored, " } else { "" };
-    let databases = format!("{state}{}", show::count(databases.len(), "database"));
-    let (library_count, index_count) = transfer::writer::libraries::counts(libraries);
-    let databases = match index_count {
-        0 => databases,
-        1 => format!("{databases}, 1 index"),
-        count => format!("{databases}, {count} indexes"),
-    };
-    match library_count {
-        0 => format!("application {name}: {databases}"),
-        1 => format!("application {name}: {databases}, 1 library of functions"),
-        count => format!("application {name}: {databases}, {count} libraries of functions"),
-    }
-}
+use transfer::backups::checks::{check_file, check_stream, open_input};
+use transfer::backups::remote_source::RemoteBackup;
 
 /// Checks a backup, and reports the result.
 pub(super) fn run(path: &Path, out: &mut impl Write) -> io::Result<Status> {
-    report(open(path).and_then(|file| check(&file)), path, out)
+    report(open_input(path).and_then(|file| check_file(&file)), path, out)
 }
 
 /// Checks the backup that `path` names at a remote, and reports the result.

@@ -7,16 +7,16 @@ use client::Interrupt;
 use eviction::Databases;
 use history::{Audit, Catalog, Fault, FileName, Flaw, Folder, Moment, Search};
 use indicatif::HumanBytes;
-
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
 use terminal::{progress, show};
+use transfer::backups::checks::shown_application;
 use transfer::histories::moment_store::Survey;
 use transfer::histories::proof;
 use transfer::histories::times::Now;
-
-use super::restore_history::{foreign_files, lacking, left_out_caches, shown_span, shown_store};
-use super::verify_file::shown_application;
+use transfer::restores::history_point::{
+    foreign_files, lacking, left_out_caches, shown_span, shown_store,
+};
 
 /// Most tries of a check, if the recorder deletes old files meanwhile.
 const TRY_COUNT: usize = 3;

@@ -33,13 +33,13 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use cluster::Endpoint;
 use rcgen::KeyPair;
+use terminal::answer::Answer;
 use terminal::exit_status::{Status, complain};
 use transfer::formats::part::Part;
 
 use folder::{Folder, cannot};
 use history::RemoteName;
 use plan::{Host, Machine, Plan};
-use terminal::answer::Answer;
 
 /// The words after `deploy`.
 #[derive(Args, Debug)]

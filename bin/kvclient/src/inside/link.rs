@@ -4,11 +4,11 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use client::{Client, Config};
+use terminal::answer::Answer;
+use transfer::admin::connection::explain;
+use transfer::connections::redis_connection::RedisConnection;
 
 use super::entry::Entry;
-use terminal::answer::Answer;
-
-use transfer::connections::redis_connection::RedisConnection;
 
 /// A connection that has been idle for longer than this is pinged before its next request.
 /// Otherwise the first write after a server's restart would have an unknown outcome.
@@ -117,17 +117,4 @@ impl Link {
         self.kept = Some(Kept { connection, used_at: Instant::now() });
         Ok(result)
     }
-}
-
-/// Rewords an error of the command `APP` for the operator.
-pub(crate) fn explain(error: io::Error) -> io::Error {
-    let text = error.to_string();
-    let message = if text.starts_with("NOPERM") {
-        format!("{text}; this needs a user with the right `admin` for all databases")
-    } else if let Some(why) = text.strip_prefix("ERR ") {
-        why.to_owned()
-    } else {
-        return error;
-    };
-    io::Error::other(message)
 }

@@ -5,11 +5,10 @@ use std::io;
 use std::time::Duration;
 
 use resp::Reply;
-
 use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::show;
-use transfer::connections::redis_connection::{RedisConnection, refused};
+use transfer::connections::redis_connection::{RedisConnection, is_in_doubt, refused};
 
 /// A new value with its time to live, or `None` for a delete.
 pub(crate) type Change<'c> = Option<(&'c [u8], Option<Duration>)>;
@@ -129,11 +128,6 @@ fn execute(connection: &mut RedisConnection, queued_count: usize) -> Result<Vec<
         }
         Err(error) => Err(error.into()),
     }
-}
-
-/// Returns whether a request that failed with this error may still have been executed.
-pub(crate) fn is_in_doubt(error: &io::Error) -> bool {
-    error.kind() != io::ErrorKind::Other || error.to_string().contains("may or may not")
 }
 
 fn number(reply: &Reply<'_>) -> Option<i64> {

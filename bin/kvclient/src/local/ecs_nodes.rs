@@ -5,11 +5,11 @@ use std::time::Duration;
 use client::{Config, Coordinator};
 use cluster::coordinator::{GroupStatus, NodeRole, NodeStatus};
 use serde::de::DeserializeOwned;
+use transfer::admin::ecs::request_json;
 
 use super::Local;
 use super::folder::Name;
 use super::process::{find, is_paused};
-use crate::cluster::request_json;
 
 /// How long the ECS may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(5);

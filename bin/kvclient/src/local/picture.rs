@@ -2,6 +2,8 @@
 //! `status` the report of the ECS.
 
 use cluster::coordinator::Status as ClusterStatus;
+use terminal::answer::Answer;
+use terminal::exit_status::Status;
 
 use super::cluster_state::{ask, ecs_absence, entry};
 use super::folder::Name;
@@ -11,8 +13,6 @@ use crate::cluster::ring::Ring;
 use crate::cluster::table::{percent, table};
 use crate::cluster::{ClusterArgs, Verb};
 use crate::session::Session;
-use terminal::answer::Answer;
-use terminal::exit_status::Status;
 
 /// The number of letters in the ring's line. Each stands for a 64th of the ring.
 const RING_WIDTH: usize = 64;

@@ -12,20 +12,20 @@ use std::time::Instant;
 
 use log::LevelFilter;
 use protocol::Expected;
+use terminal::answer::Answer;
+use terminal::ttl;
+use terminal::words::{WordError, split_word, value};
+use transfer::connections::redis_databases::parse_database;
 
 use crate::ask::Ask;
 use crate::bench;
 use crate::cluster::{self, ClusterArgs};
 use crate::data::export::{self, ExportArgs};
 use crate::inside::entry::is_address;
-use crate::keys;
 use crate::session::Session;
 use crate::shell::foreign_commands;
 use crate::shell::help::{self, Topic};
 use crate::shell::transaction::{self, Verb};
-use terminal::answer::Answer;
-use terminal::ttl;
-use terminal::words::{WordError, split_word, value};
 
 /// A typed command.
 #[derive(Debug, PartialEq, Eq)]
@@ -212,7 +212,7 @@ impl<'l> Words<'l> {
         while !self.is_at_end() {
             let word = self.word()?;
             if *word == *b"--database" && !self.is_at_end() {
-                database = keys::parse_database(&text(&self.word()?))?;
+                database = parse_database(&text(&self.word()?))?;
             } else if found.replace(word.into_owned()).is_some() {
                 return Err(self.usage());
             }

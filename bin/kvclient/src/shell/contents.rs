@@ -3,8 +3,6 @@
 use std::io::{self, Write};
 
 use resp::Reply;
-
-use crate::session::Session;
 use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::show;
@@ -12,6 +10,8 @@ use transfer::connections::clock::Clock;
 use transfer::keys::entry::End;
 use transfer::keys::piece::{Part, Row, shown_key};
 use transfer::keys::walk::Walk;
+
+use crate::session::Session;
 
 /// Maximum number of elements that the prompt and a pipe show.
 const SHOWN_COUNT_MAX: usize = 1000;

@@ -7,13 +7,14 @@
 
 use std::io::{self, BufReader, Read, Write};
 
+use terminal::answer::Answer;
+use terminal::exit_status::Status;
+use terminal::lines::{self, LINE_LEN_MAX, Line};
+
 use crate::session::Session;
 use crate::shell::command::{self, Command};
 use crate::shell::help;
 use crate::shell::transaction;
-use terminal::answer::Answer;
-use terminal::exit_status::Status;
-use terminal::lines::{self, LINE_LEN_MAX, Line};
 
 /// Runs the commands in `input`. Returns the worst outcome.
 pub(crate) fn run(

@@ -25,6 +25,9 @@ use rustyline::hint::{Hint, Hinter};
 use rustyline::history::FileHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
+use terminal::answer::Answer;
+use terminal::exit_status::Status;
+use terminal::signals::Signals;
 
 use crate::bench;
 use crate::cluster::{self, Verb};
@@ -32,9 +35,6 @@ use crate::session::Session;
 use crate::shell::command::{self, Command};
 use crate::shell::help::{self, TOPICS};
 use crate::shell::transaction;
-use terminal::answer::Answer;
-use terminal::exit_status::Status;
-use terminal::signals::Signals;
 
 /// How many lines of history are kept: some weeks of use.
 const HISTORY_COUNT_MAX: usize = 2_000;

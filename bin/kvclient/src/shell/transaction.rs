@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use client::{Client, Error, Outcome};
 use protocol::{CLAUSE_COUNT_MAX, Expected};
-
-use crate::ask::Ask;
-use crate::inside::strings::{self, Condition};
-use crate::session::Session;
 use terminal::answer::Answer;
 use terminal::exit_status::Status;
 use terminal::show;
 use transfer::connections::server_info;
+
+use crate::ask::Ask;
+use crate::inside::strings::{self, Condition};
+use crate::session::Session;
 
 /// Maximum number of queued bytes: about a server's default limit for one request line.
 const QUEUED_LEN_MAX: usize = 64 << 20;

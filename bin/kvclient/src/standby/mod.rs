@@ -27,8 +27,8 @@ use terminal::exit_status::{Status, complain};
 use transfer::histories::standby::Origin;
 use transfer::histories::times::Now;
 
-use crate::data::remote_source::is_remote;
 pub(crate) use flags::{StandbyArgs, parse_delay};
+use transfer::backups::remote_source::is_remote;
 
 /// What the command line asks for.
 #[derive(Debug)]

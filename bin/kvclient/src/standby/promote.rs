@@ -20,8 +20,8 @@ use transfer::histories::standby::{
 use transfer::histories::times::Now;
 
 use super::{Request, refused};
-use crate::data::remote_source::{RemoteSource, is_remote};
-use crate::data::restore_history::{find, lacking};
+use transfer::backups::remote_source::{RemoteSource, is_remote};
+use transfer::restores::history_point::{find, lacking};
 
 /// Promotes a folder that has followed a history. A promotion that has begun is ended.
 pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()> {

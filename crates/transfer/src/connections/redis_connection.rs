@@ -353,6 +353,11 @@ pub(crate) fn integer(reply: &Reply<'_>) -> Option<i64> {
     if let Reply::Integer(number) = reply { Some(*number) } else { None }
 }
 
+/// Returns whether a request that failed with this error may still have been executed.
+pub fn is_in_doubt(error: &io::Error) -> bool {
+    error.kind() != io::ErrorKind::Other || error.to_string().contains("may or may not")
+}
+
 /// Returns whether another try may succeed: the connection failed, or the server cannot serve now.
 pub fn is_transient(error: &io::Error) -> bool {
     match error.kind() {

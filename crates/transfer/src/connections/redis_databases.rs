@@ -5,7 +5,6 @@ use std::str::FromStr;
 
 use record_names::DATABASE_COUNT;
 use serde::{Deserialize, Serialize};
-
 use terminal::show;
 
 use super::scope::Scope;
@@ -135,6 +134,12 @@ impl FromStr for DatabaseMap {
 /// Names a number of keys in a database.
 pub(crate) fn keys_in(database: u32, key_count: u64) -> String {
     format!("{} in database {database}", show::count(key_count, "key"))
+}
+
+/// Parses the number of a database.
+pub fn parse_database(text: &str) -> Result<u8, String> {
+    let number = text.parse().ok().filter(|number| *number < DATABASE_COUNT);
+    number.ok_or_else(|| format!("the databases are 0 to {}", DATABASE_COUNT - 1))
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@
 //!
 //! **Owns** the flags of `export`, and its file.
 //!
-//! **May call** the crate `transfer`, `pull` for its retries, and `local_backups`.
+//! **May call** the crate `transfer`.
 
 mod dump;
 mod expiries;
@@ -38,15 +38,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 use client::{Client, Error};
-
-use self::form::Form;
-use self::report::{Exported, Outcome, Written};
-use self::snapshot::NoSnapshot;
-use super::local_backups::is_packed;
-use super::pull::with_retries;
-use crate::announcement::announce;
 use terminal::answer::{self, Answer};
 use terminal::exit_status::Status;
+use transfer::backups::local_backups::is_packed;
+use transfer::backups::pull::with_retries;
 use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
 use transfer::formats::backup_file::is_backup;
@@ -56,6 +51,11 @@ use transfer::inventory::gaps::{Kind, parser_of};
 use transfer::inventory::own::Foreseen;
 use transfer::sinks::rdb_sink::Loader;
 use transfer::sources::cluster::pulled_share::SERVER_LOST;
+
+use self::form::Form;
+use self::report::{Exported, Outcome, Written};
+use self::snapshot::NoSnapshot;
+use crate::announcement::announce;
 
 /// The arguments of `export`.
 #[derive(Clone, Debug, PartialEq, Eq, Parser)]

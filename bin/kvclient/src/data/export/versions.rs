@@ -7,7 +7,6 @@
 use std::io;
 
 use client::{Client, Error};
-
 use transfer::connections::server_info::CEILINGS;
 use transfer::keys::entry::Entry;
 

@@ -3,9 +3,7 @@
 //! A restore that resumes with `--from-part` gets the same restore point again, whatever `--at`
 //! says. An older base stands in for a damaged one.
 
-use std::ffi::OsString;
 use std::io::{self, Write as _};
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,39 +11,19 @@ use client::Interrupt;
 use eviction::Databases;
 use history::{Audit, Catalog, Fault, Folder, Plan, Search, Span, Store};
 use indicatif::HumanDuration;
-
 use terminal::exit_status::complain;
 use terminal::{progress, show};
-use transfer::connections::clock::Clock;
-use transfer::formats::backup_contents::{Contents, SavedApplication};
 
-use transfer::histories::moment_source::{MomentSource, time_of_part};
-use transfer::histories::moment_store::Survey;
-use transfer::histories::times::Now;
-use transfer::sources::source::{Amount, Source};
-
-use super::restore_backup::{Backup, Request};
+use super::request::{Backup, Request};
+use crate::connections::clock::Clock;
+use crate::formats::backup_contents::{Contents, SavedApplication};
+use crate::histories::moment_source::{MomentSource, time_of_part};
+use crate::histories::moment_store::Survey;
+use crate::histories::times::Now;
+use crate::sources::source::{Amount, Source};
 
 /// The most spans of time in the message of a restore. `verify` lists all.
 const SHOWN_SPAN_COUNT_MAX: usize = 10;
-
-/// Joins the day and the time of day after `--at`, which people type without quotes.
-pub(crate) fn join_time(words: &mut Vec<OsString>) {
-    let is_split = |words: &[OsString]| {
-        let [option, day, clock] = words else { return false };
-        let (Some(day), Some(clock)) = (day.to_str(), clock.to_str()) else { return false };
-        let hour = clock.split_once(':').map(|(hour, _)| hour.parse::<u8>());
-        option == "--at" && !day.contains(':') && matches!(hour, Some(Ok(_)))
-    };
-    let is_restore = words.iter().any(|word| word == "restore");
-    if let Some(index) = words.windows(3).position(is_split).filter(|_| is_restore) {
-        let clock = words.remove(index + 2);
-        words
-            .get_mut(index + 1)
-            .into_iter()
-            .for_each(|day| day.extend([" ".into(), clock.clone()]));
-    }
-}
 
 /// Checks the files of the last restore point up to `--at`, and prints its time. A resumed restore
 /// uses the restore point of its part, and a repeated one uses `stored_time_ms`.
@@ -89,7 +67,7 @@ pub(super) fn open(
 }
 
 /// Returns the moment, and notes on the bad files that it does not need.
-pub(crate) fn find(
+pub fn find(
     folder: &dyn Folder,
     now: &Now,
     at: Option<&str>,
@@ -157,7 +135,7 @@ pub(crate) fn find(
 }
 
 /// Returns a line for each file that does not belong to the history.
-pub(super) fn foreign_files(catalog: &Catalog) -> impl Iterator<Item = String> {
+pub fn foreign_files(catalog: &Catalog) -> impl Iterator<Item = String> {
     let line = |name: &String| {
         format!("{} is foreign: it is no file of this history", name.escape_debug())
     };
@@ -165,14 +143,14 @@ pub(super) fn foreign_files(catalog: &Catalog) -> impl Iterator<Item = String> {
 }
 
 /// Returns the line for one of a history's stores.
-pub(super) fn shown_store(store: &Store, now: &Now) -> String {
+pub fn shown_store(store: &Store, now: &Now) -> String {
     let first = now.show(store.first_ms);
     let last = now.show(store.last_ms);
     format!("the store {:032x}, recorded from {first}; its newest moment is --at {last}", store.id)
 }
 
 /// Returns the line for a span of restore points.
-pub(super) fn shown_span(span: &Span, now: &Now) -> String {
+pub fn shown_span(span: &Span, now: &Now) -> String {
     let count = show::number(span.count);
     format!("moments from {} to {}: {count}", now.show(span.first_ms), now.show(span.last_ms))
 }
@@ -198,7 +176,7 @@ fn nearest_times(catalog: &Catalog, now: &Now, time_ms: u64) -> String {
 
 /// Returns a line for each cache whose keys are `left_out` of a restore point. `only` limits the
 /// lines to one application.
-pub(super) fn left_out_caches(
+pub fn left_out_caches(
     contents: &Contents,
     left_out: Databases,
     only: Option<&str>,
@@ -226,7 +204,7 @@ pub(super) fn left_out_caches(
 ///
 /// The recorder makes such moments void. But version 0.1.16 did not, an older base may stand in for
 /// a damaged one, and the recorder learns of the caches only after each moment.
-pub(crate) fn lacking(
+pub fn lacking(
     contents: &Contents,
     left_out: Databases,
     is_selected: impl Fn(u8) -> bool,

@@ -1,24 +1,24 @@
 //! `restore --rewind`: restores an application into a sibling while it keeps serving, and then
 //! swaps the two (R159).
 
-use std::{io, thread};
+use std::thread;
 
 use applications::{Description, Task, siblings};
 use client::Client;
 use serde_json::json;
-use terminal::exit_status::Status;
-use terminal::signals::Signals;
-use transfer::preflight::admission::MEASURING_TIME;
-
-use super::restore_backup::Request;
-use super::rewind_in_place;
-use super::rewind_point::RestorePoint;
-use crate::app::admin::Admin;
-use crate::app::report::Report;
-use crate::app::worker::{Worker, check_exchangeable, excess_for, has_swapped};
-use crate::app::{conclude, room};
 use terminal::answer::{Answer, refused};
 use terminal::confirmation::confirm;
+use terminal::exit_status::Status;
+use terminal::signals::Signals;
+
+use super::request::Request;
+use super::rewind_in_place;
+use super::rewind_point::RestorePoint;
+use crate::admin::connection::Admin;
+use crate::admin::report::Report;
+use crate::admin::room;
+use crate::admin::worker::{Worker, check_exchangeable, excess_for, has_swapped};
+use crate::preflight::admission::MEASURING_TIME;
 
 /// Part of the error text when too few databases are free for a sibling.
 const TOO_FEW_DATABASES: &str = "of the databases for applications are free";
@@ -27,18 +27,9 @@ const TOO_FEW_DATABASES: &str = "of the databases for applications are free";
 const IN_PLACE_ADVICE: &str =
     "with --set-aside FILE the rewind needs no second copy, but clients wait until its end";
 
-/// Rewinds an application to a backup's restore point.
-pub(super) fn run(
-    client: &mut Client,
-    request: &Request<'_>,
-    signals: &Signals,
-) -> io::Result<Status> {
-    let admin = &mut Admin::new(client);
-    let outcome = rewind(admin, request, signals);
-    conclude(admin, outcome, request.selection.json)
-}
-
-fn rewind(
+/// Rewinds an application to a backup's restore point. The caller prints the report, and then ends
+/// its task.
+pub fn run(
     admin: &mut Admin<'_>,
     request: &Request<'_>,
     signals: &Signals,

@@ -14,20 +14,18 @@ use std::time::{Duration, Instant};
 use client::{Client, Interrupt};
 use indicatif::HumanBytes;
 use remote::owners::Writer;
-
 use terminal::exit_status::{Status, complain};
 use terminal::progress;
 use terminal::show;
 use terminal::signals::Signals;
-use transfer::formats::part::Part;
-use transfer::sources::source::Source as _;
-
-use transfer::formats::backup_contents::Contents;
-use transfer::formats::backup_file::BackupWriter;
-use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy, confirm_backup};
-use transfer::sources::cluster::pulled_share::SERVER_LOST;
 
 use super::local_backups::{name_of, shelf_of_file};
+use crate::formats::backup_contents::Contents;
+use crate::formats::backup_file::BackupWriter;
+use crate::formats::part::Part;
+use crate::sources::cluster::pulled_copy::{Extent, PulledCopy, confirm_backup};
+use crate::sources::cluster::pulled_share::SERVER_LOST;
+use crate::sources::source::Source as _;
 
 /// How many bytes are collected for one write.
 const WRITE_LEN: usize = 256 * 1024;
@@ -42,7 +40,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// When the servers are told that a backup is saved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Confirming {
+pub enum Confirming {
     /// As soon as the backup is written.
     AtOnce,
     /// By another command, because the backup must first be stored elsewhere.
@@ -50,7 +48,7 @@ pub(crate) enum Confirming {
 }
 
 /// Tells the servers that a backup is saved.
-pub(crate) fn confirm(client: &mut Client) -> Status {
+pub fn confirm(client: &mut Client) -> Status {
     match confirm_backup(client) {
         Ok(problems) => {
             for why in problems {
@@ -67,7 +65,7 @@ pub(crate) fn confirm(client: &mut Client) -> Status {
 
 /// Pulls a backup to `path`, and reports on standard error. An existing file is replaced only when
 /// the backup is complete. With an `application`, the backup holds only that application's data.
-pub(crate) fn run(
+pub fn run(
     client: &mut Client,
     path: &Path,
     application: Option<&str>,
@@ -105,14 +103,14 @@ pub(crate) fn run(
 }
 
 /// A backup that is written.
-pub(super) struct Pulled {
+pub struct Pulled {
     copy: PulledCopy,
     len: u64,
 }
 
 /// Runs `attempt`, and retries it up to `RETRY_COUNT` times if its first error satisfies
 /// `is_passing`.
-pub(super) fn with_retries<T>(
+pub fn with_retries<T>(
     client: &mut Client,
     is_passing: impl Fn(&io::Error) -> bool,
     attempt: impl Fn(&mut Client) -> io::Result<T>,
@@ -148,7 +146,7 @@ fn pause(interrupt: Option<&Interrupt>) -> bool {
 
 /// Pulls a backup to a file, which gets its name when it is complete and synced. It replaces
 /// another store's backup only if both ids are among `named_stores` (R194).
-pub(super) fn replace_file(
+pub(crate) fn replace_file(
     copy: PulledCopy,
     path: &Path,
     named_stores: &[u128],
@@ -168,7 +166,7 @@ pub(super) fn replace_file(
 }
 
 /// Returns the store and the application that own a backup with these contents.
-pub(super) fn writer_of<'a>(contents: &'a Contents, named_stores: &'a [u128]) -> Writer<'a> {
+pub fn writer_of<'a>(contents: &'a Contents, named_stores: &'a [u128]) -> Writer<'a> {
     Writer::new(contents.store.unwrap_or_default(), contents.only_application(), named_stores)
 }
 
@@ -185,7 +183,7 @@ fn pull(copy: PulledCopy, mut output: &File) -> io::Result<Pulled> {
 }
 
 /// Writes the backup of the servers' copy.
-pub(super) fn write(mut copy: PulledCopy, output: &mut dyn Write) -> io::Result<Pulled> {
+pub fn write(mut copy: PulledCopy, output: &mut dyn Write) -> io::Result<Pulled> {
     let progress = progress::bar(progress::RECORDS, "pulling", Some(copy.key_count));
     let buffered = BufWriter::with_capacity(WRITE_LEN, output);
     let mut writer =
@@ -197,7 +195,7 @@ pub(super) fn write(mut copy: PulledCopy, output: &mut dyn Write) -> io::Result<
 
 /// Reports the outcome to the servers and the user. A pipe that was closed early counts as a
 /// failure.
-pub(super) fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) -> Status {
+pub fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) -> Status {
     let Pulled { mut copy, len } = match pulled {
         Ok(pulled) => pulled,
         Err(error) => {

@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 use applications::{Description, PlainSettings};
 use client::Client;
 use eviction::Rule;
-use terminal::exit_status::{Status, complain};
-use transfer::connections::redis_connection::RedisConnection;
-
-use super::restore_cluster::applications_of;
-use crate::app::admin::Admin;
-use crate::app::forms;
-use crate::cluster::cache::read_plain_settings;
 use terminal::answer::Answer;
+use terminal::exit_status::{Status, complain};
+
+use super::steps::applications_of;
+use crate::admin::cache_settings::read_plain_settings;
+use crate::admin::connection::Admin;
+use crate::admin::forms;
+use crate::connections::redis_connection::RedisConnection;
 
 /// The settings that a restore gives to shared databases. The default value changes nothing.
 #[derive(Debug, Default)]

@@ -18,12 +18,12 @@ use applications::Description;
 use client::{Client, Config, Coordinator, Tls};
 use cluster::{Endpoint, coordinator};
 use resp::Reply;
-
-use super::admin::Admin;
-use crate::cluster::{ecs_of, is_cluster, request_json};
 use terminal::answer::{Answer, printable};
 use terminal::server_address::join;
-use transfer::connections::server_info;
+
+use super::connection::Admin;
+use super::ecs::{ecs_of, is_cluster, request_json};
+use crate::connections::server_info;
 
 const ONLY_LOCAL: &str = "the server listens on all addresses, so clients on other machines need this machine's name in the address; kvserver --redis-advertise sets it";
 
@@ -36,7 +36,7 @@ const LOOK_UP_MAX: Duration = Duration::from_secs(2);
 
 /// The addresses for an application's clients.
 #[derive(Debug)]
-pub(super) struct Addresses {
+pub struct Addresses {
     pub(super) has_tls: bool,
     /// The load balancer's address, or else the host and the port of one server.
     pub(super) server: String,
@@ -51,7 +51,7 @@ type Told = (String, u16);
 
 impl Addresses {
     /// Returns the addresses for an application.
-    pub(super) fn ask(admin: &mut Admin<'_>, application: &Description) -> Result<Self, Answer> {
+    pub fn ask(admin: &mut Admin<'_>, application: &Description) -> Result<Self, Answer> {
         let asked = Self::of_server(admin)?;
         if !application.is_pinned() || one_address(admin.client).is_some() {
             return Ok(asked);

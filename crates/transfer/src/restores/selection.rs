@@ -10,27 +10,27 @@ use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 
-use super::restore_plan::Plan;
-use crate::keys::parse_database;
 use client::Client;
 use eviction::Databases;
 use record_names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use terminal::show;
-use transfer::connections::redis_databases::DatabaseMap;
-use transfer::connections::redis_indexes::IndexName;
-use transfer::connections::routes::Routes;
-use transfer::connections::scope::Scope;
-use transfer::formats::backup_contents::Contents;
-use transfer::keys::entry::{End, Found, Place};
-use transfer::moves::finished_keys::FinishedKeys;
-use transfer::moves::unfinished::is_checkpoint;
-use transfer::sources::source::Source;
-use transfer::writer::pieces::Existing;
+
+use super::plan::Plan;
+use crate::connections::redis_databases::{DatabaseMap, parse_database};
+use crate::connections::redis_indexes::IndexName;
+use crate::connections::routes::Routes;
+use crate::connections::scope::Scope;
+use crate::formats::backup_contents::Contents;
+use crate::keys::entry::{End, Found, Place};
+use crate::moves::finished_keys::FinishedKeys;
+use crate::moves::unfinished::is_checkpoint;
+use crate::sources::source::Source;
+use crate::writer::pieces::Existing;
 
 /// The options of a restore into a cluster that has data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
-pub(crate) struct Selection {
+pub struct Selection {
     /// Restore only this database; with --app, by the application's own number. The cluster may have data.
     #[arg(long, value_name = "NUMBER", value_parser = parse_database)]
     pub(super) database: Option<u8>,
@@ -39,7 +39,7 @@ pub(crate) struct Selection {
     map_db: Option<DatabaseMap>,
     /// Of a history, restore the last moment until this time: 14:02, '2027-01-04 14:02:50', 2027-01-04T14:02:50Z, or 10m for ten minutes ago [default: the newest].
     #[arg(long, value_name = "TIME")]
-    pub(crate) at: Option<String>,
+    pub at: Option<String>,
     /// Restore only keys that begin with this, of the plain databases or of --app. The cluster may have data.
     #[arg(long, value_name = "PREFIX")]
     pub(super) prefix: Option<OsString>,
@@ -58,7 +58,7 @@ pub(crate) struct Selection {
     /// With --app: make the application exactly what it was, at its present address. What it has now stays beside it, so `app swap` takes that back. Asks before it acts.
     #[arg(long)]
     #[arg(conflicts_with_all = ["database", "map_db", "prefix", "keep_existing", "replace", "new_name", "from_part"])]
-    pub(super) rewind: bool,
+    pub rewind: bool,
     /// Rewind in place, when no databases or no space are free for a second copy: close the application, save what it has now to this new file, and replace its keys. Clients wait until the end.
     #[arg(long, value_name = "FILE", requires = "rewind")]
     pub(super) set_aside: Option<PathBuf>,
@@ -67,7 +67,7 @@ pub(crate) struct Selection {
     pub(super) yes: bool,
     /// Write the result of a rewind as one line of JSON.
     #[arg(long, requires = "rewind")]
-    pub(super) json: bool,
+    pub json: bool,
 }
 
 fn parse_name(name: &str) -> Result<String, applications::Error> {

@@ -8,31 +8,34 @@ use client::Interrupt;
 use remote::backups::{Series, stem_of};
 use remote::owners::Shelf;
 use remote::{ENDING, Identities, Listed, Remote, RemoteFolder};
-use transfer::histories::times::Now;
+
+use crate::histories::times::Now;
 
 /// The most names of backups in a message.
 const SHOWN_COUNT_MAX: usize = 5;
 
 /// What a remote's name leads to.
-pub(crate) enum RemoteSource {
+pub enum RemoteSource {
+    /// A history.
     History(RemoteFolder),
+    /// A backup in one file.
     Backup(RemoteBackup),
 }
 
 /// A backup in one file at a remote.
-pub(crate) struct RemoteBackup {
+pub struct RemoteBackup {
     remote: Remote,
     keys: Identities,
-    pub(super) name: String,
+    pub(crate) name: String,
     /// Whether the user named only the folder, so that the newest backup was chosen.
-    pub(super) is_newest: bool,
+    pub(crate) is_newest: bool,
     /// Why the user may have meant an older backup.
     doubt: Option<String>,
 }
 
 /// Returns whether `path` is read through rclone: an `identity` is given, or the path is no local
 /// file and starts like `s3:`.
-pub(crate) fn is_remote(path: &Path, identity: Option<&Path>) -> bool {
+pub fn is_remote(path: &Path, identity: Option<&Path>) -> bool {
     let has_colon = path.to_string_lossy().split('/').next().is_some_and(|it| it.contains(':'));
     identity.is_some() || (has_colon && !path.exists())
 }
@@ -40,7 +43,7 @@ pub(crate) fn is_remote(path: &Path, identity: Option<&Path>) -> bool {
 impl RemoteSource {
     /// Opens the backup that `path` names. Of a folder it opens the history, or else the newest backup.
     /// A backup of one application counts only if that `application` is wanted.
-    pub(crate) fn open(
+    pub fn open(
         path: &Path,
         identity: Option<&Path>,
         application: Option<&str>,
@@ -123,7 +126,7 @@ fn doubt_about(newest: &Listed, older: &[&Listed], now: &str) -> Option<String> 
 
 impl RemoteBackup {
     /// Returns a reader of the decrypted backup. If the newest backup was chosen, prints its name.
-    pub(super) fn read(&self) -> io::Result<Box<dyn Read>> {
+    pub fn read(&self) -> io::Result<Box<dyn Read>> {
         if self.is_newest {
             let doubt = self.doubt.as_ref().map(|it| format!("; but {it}")).unwrap_or_default();
             drop(writeln!(io::stderr(), "reading the newest backup, {}{doubt}", self.name));
@@ -138,7 +141,7 @@ impl RemoteBackup {
 
     /// Downloads the backup to an unnamed file in `TMPDIR`, so that it can be checked before it is
     /// restored.
-    pub(super) fn fetch(&self) -> io::Result<File> {
+    pub(crate) fn fetch(&self) -> io::Result<File> {
         if let Some(doubt) = &self.doubt {
             return Err(io::Error::other(format!("{doubt}; add the name of the one to restore")));
         }

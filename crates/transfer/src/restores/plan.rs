@@ -17,12 +17,12 @@ use eviction::Rule;
 use record_names::DATABASE_COUNT;
 use redis::indexes::SavedIndex;
 use terminal::exit_status::complain;
-use transfer::connections::redis_indexes::IndexName;
-use transfer::connections::routes::{Route, Routes};
-use transfer::connections::scope::Scope;
-use transfer::formats::backup_contents::{Contents, SavedApplication};
 
 use super::selection::Selection;
+use crate::connections::redis_indexes::IndexName;
+use crate::connections::routes::{Route, Routes};
+use crate::connections::scope::Scope;
+use crate::formats::backup_contents::{Contents, SavedApplication};
 
 /// An application of the backup that is restored.
 #[derive(Clone, Debug)]

@@ -12,41 +12,40 @@
 //! * `close` and `open` have `name` and `is_closed`. `swap` has `name`, `other` and
 //!   `was_swapped_before`. A rewind has `name`, `sibling`, `moment` and `moment_ms`.
 
-use std::io::{self, Write as _};
-
 use applications::{Description, Durability};
 use serde_json::{Value, json};
+use terminal::answer::{Answer, printable};
+use terminal::show;
 
 use super::addresses::Addresses;
 use super::worker::Worker;
-use crate::cluster::cache::relaxed_note;
-use terminal::answer::{Answer, printable};
-use terminal::exit_status::{Status, complain};
-use terminal::show;
 
 /// Stands in an address for a password that the operator already knows.
 const PLACEHOLDER: &str = "PASSWORD";
 
 /// What a command prints.
 #[derive(Debug)]
-pub(crate) struct Report {
-    pub(crate) lines: Vec<String>,
-    pub(crate) json: Value,
+pub struct Report {
+    /// The result as text.
+    pub lines: Vec<String>,
+    /// The result for `--json`.
+    pub json: Value,
     /// Remarks for standard error.
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
     /// Why the command fails, although it has a result.
-    pub(crate) failure: Option<Answer>,
+    pub failure: Option<Answer>,
     /// The task to end once the result is printed.
-    pub(crate) worker: Option<Worker>,
+    pub worker: Option<Worker>,
 }
 
 impl Report {
-    pub(crate) fn new(lines: Vec<String>, json: Value) -> Self {
+    /// Returns a report without notes or failure.
+    pub fn new(lines: Vec<String>, json: Value) -> Self {
         Self { lines, json, notes: Vec::new(), failure: None, worker: None }
     }
 
     /// Returns a report that names the application's `state` and settings.
-    pub(super) fn of(application: &Description, state: &str, is_cluster: bool) -> Self {
+    pub fn of(application: &Description, state: &str, is_cluster: bool) -> Self {
         let is_pinned = is_cluster && application.is_pinned();
         let form = if is_pinned { "pinned" } else { "spread" };
         let shown_form = if is_cluster { format!("{form}, ") } else { String::new() };
@@ -61,7 +60,7 @@ impl Report {
     }
 
     /// Adds an application's address, with its password if that is new.
-    pub(super) fn add_address(&mut self, name: &str, at: &Addresses, password: Option<&str>) {
+    pub fn add_address(&mut self, name: &str, at: &Addresses, password: Option<&str>) {
         if let Some(line) = self.lines.last_mut() {
             line.push_str(if password.is_some() {
                 ". Its password is shown only now:"
@@ -76,36 +75,33 @@ impl Report {
         extend(&mut self.json, more);
         self.notes.extend_from_slice(&at.notes);
     }
+}
 
-    /// Writes the result to standard output, and all else to standard error.
-    pub(super) fn write(&self, is_json: bool) -> io::Result<Status> {
-        let text = if is_json { escaped(&self.json) } else { self.lines.join("\n") };
-        let mut out = io::stdout().lock();
-        let written = writeln!(out, "{text}").and_then(|()| out.flush());
-        for note in &self.notes {
-            complain(&format!("note: {}", printable(note)));
-        }
-        match &self.failure {
-            Some(failure) => {
-                complain(&failure.lines.join("\n"));
-                Ok(failure.status)
-            }
-            None => written.map(|()| Status::Done),
-        }
+/// Returns what being relaxed means, as the end of a sentence.
+fn meaning_of_relaxed(is_cluster: bool) -> String {
+    if is_cluster {
+        format!("waits for no disk, and {}", Durability::RISK)
+    } else {
+        "has no effect on a standalone server, which goes by its --sync".to_owned()
     }
 }
 
-/// Encodes JSON with all control characters escaped. JSON allows those from 127 on, but a terminal
-/// may interpret them.
-fn escaped(json: &Value) -> String {
-    let escape = |letter: char| {
-        if letter.is_control() { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() }
-    };
-    json.to_string().chars().map(escape).collect()
+/// Returns the line that explains the word `relaxed` in a table.
+pub fn relaxed_legend(is_cluster: bool) -> String {
+    format!("relaxed: {}", meaning_of_relaxed(is_cluster))
+}
+
+/// Returns the remark for an application that is relaxed.
+fn relaxed_note(name: &str, is_cluster: bool) -> String {
+    let subject = if is_cluster { "it" } else { "that" };
+    let meaning = meaning_of_relaxed(is_cluster);
+    format!(
+        "{name} is relaxed: {subject} {meaning}; `kvclient app set {name} --durability synced` ends that"
+    )
 }
 
 /// Returns an application's settings in words.
-pub(super) fn settings(application: &Description) -> String {
+pub fn settings(application: &Description) -> String {
     let limit = match application.rule.len_max {
         0 => "no limit".to_owned(),
         len => format!("at most {}", size(len)),
@@ -121,7 +117,7 @@ pub(super) fn settings(application: &Description) -> String {
 }
 
 /// Returns an application's settings as JSON, with the field names of the cluster's status.
-pub(super) fn fields(application: &Description) -> Value {
+pub fn fields(application: &Description) -> Value {
     json!({
         "name": application.name,
         "stage": application.stage,
@@ -141,14 +137,14 @@ pub(super) fn fields(application: &Description) -> Value {
 }
 
 /// Adds the fields of one object to another.
-pub(super) fn extend(object: &mut Value, more: Value) {
+pub fn extend(object: &mut Value, more: Value) {
     if let (Value::Object(object), Value::Object(more)) = (object, more) {
         object.extend(more);
     }
 }
 
 /// Returns a length in bytes, with one decimal where that matters: 21 MiB, 1.9 GiB, 2 GiB.
-pub(crate) fn size(len: u64) -> String {
+pub fn size(len: u64) -> String {
     let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
     let (unit, shift) = units.into_iter().find(|(_, shift)| len >> shift > 0).unwrap_or(("B", 0));
     // Rounding down never shows a limit as reached before it is.
@@ -161,7 +157,7 @@ pub(crate) fn size(len: u64) -> String {
 }
 
 /// Returns `a, b and c`.
-pub(crate) fn joined(items: &[String]) -> String {
+pub fn joined(items: &[String]) -> String {
     match items {
         [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
         _ => items.concat(),
@@ -177,12 +173,5 @@ mod tests {
         let lens = [0, 1023, 1536, 21 << 20, (2 << 30) - 1, 2 << 30, u64::MAX];
         let expected = ["0 B", "1023 B", "1.5 KiB", "21 MiB", "1.9 GiB", "2 GiB", "16777215 TiB"];
         assert_eq!(lens.map(size), expected);
-    }
-
-    #[test]
-    fn json_has_no_control_character_and_means_the_same() {
-        let value = json!("\u{1b}\u{7f}\u{9b}é");
-        assert_eq!(escaped(&value), r#""\u001b\u007f\u009bé""#);
-        assert_eq!(serde_json::from_str::<Value>(&escaped(&value)).unwrap(), value);
     }
 }

@@ -12,14 +12,12 @@ use applications::{Description, Kind, LEN_MAX_DEFAULT, Options, Stage};
 use client::{Client, Coordinator};
 use cluster::coordinator;
 use record_names::DATABASE_COUNT;
-
-use super::admin::Admin;
-pub(super) use crate::cluster::is_cluster;
-use crate::cluster::{ask, ecs_of, request_json};
 use terminal::answer::{Answer, refused};
 use terminal::exit_status::Status;
 
-use transfer::connections::scope::Scope;
+use super::connection::Admin;
+use super::ecs::{ask, ecs_of, is_cluster, request_json};
+use crate::connections::scope::Scope;
 
 /// A new cache with a limit up to this size is pinned, so that its multi-key writes wait for no
 /// disk. A larger cache may need the space of more servers.
@@ -27,7 +25,7 @@ const PINNED_CACHE_LEN_MAX: u64 = 2 << 30;
 
 /// Adds the default placement of a new cache to the options of `app add`, unless they choose one.
 /// Adopted databases keep their placement. `present` is the existing application of that name.
-pub(super) fn with_first_form(
+pub fn with_first_form(
     admin: &mut Admin<'_>,
     options: Options,
     present: Option<&Description>,
@@ -45,7 +43,7 @@ pub(super) fn with_first_form(
 
 /// Reserves the databases that `options` ask for, and sets their placement. `present` is the
 /// application's current state.
-pub(super) fn prepare(
+pub fn prepare(
     admin: &mut Admin<'_>,
     name: &str,
     options: &Options,
@@ -88,13 +86,13 @@ pub(super) fn prepare(
 
 /// Returns whether `options` ask to pin the application; `None` if they do not say. An unchanged
 /// kind implies no placement, so that a repeated `app apply` keeps a chosen one.
-pub(super) fn wanted_form(present: Option<&Description>, options: &Options) -> Option<bool> {
+pub fn wanted_form(present: Option<&Description>, options: &Options) -> Option<bool> {
     let is_new = |kind: &Kind| present.is_none_or(|present| present.kind != *kind);
     options.is_pinned.or(options.kind.filter(is_new).map(Kind::is_pinned))
 }
 
 /// Returns the new placement, if `options` change it and keys must be copied for that.
-pub(super) fn form_of_copy(
+pub fn form_of_copy(
     admin: &mut Admin<'_>,
     present: &Description,
     options: &Options,
@@ -218,7 +216,7 @@ fn reserve(admin: &mut Admin<'_>, name: &str, options: &Options) -> Result<(), A
 }
 
 /// Encodes options as the JSON that `APP` takes.
-pub(super) fn to_json(options: &Options) -> String {
+pub fn to_json(options: &Options) -> String {
     // Numbers and names can always be written as JSON.
     serde_json::to_string(options).unwrap_or_default()
 }

@@ -3,18 +3,18 @@
 use applications::Description;
 use client::Client;
 use redis::indexes::SavedIndex;
-use terminal::exit_status::complain;
-use transfer::connections::clock::Clock;
-use transfer::connections::scope::Scope;
-use transfer::formats::backup_contents::SavedApplication;
-use transfer::histories::times::Now;
-use transfer::keys::entry::{End, Found};
-use transfer::writer::store::{Rules, store_all};
-
-use super::restore_backup::{Backup, Pass, Request};
-use super::restore_plan::{Plan, Wanted};
-use super::selection::Selected;
 use terminal::answer::{Answer, refused};
+use terminal::exit_status::complain;
+
+use super::plan::{Plan, Wanted};
+use super::request::{Backup, Pass, Request};
+use super::selection::Selected;
+use crate::connections::clock::Clock;
+use crate::connections::scope::Scope;
+use crate::formats::backup_contents::SavedApplication;
+use crate::histories::times::Now;
+use crate::keys::entry::{End, Found};
+use crate::writer::store::{Rules, store_all};
 
 /// An application's state at the time of a backup.
 pub(super) struct RestorePoint<'r> {

@@ -6,21 +6,20 @@ use std::time::Instant;
 use applications::work::{self, Progress, Step};
 use applications::{Description, Milestone, Stage, Task};
 use client::Client;
-use terminal::exit_status::Status;
-use transfer::connections::scope::Scope;
-use transfer::moves::unfinished::Unfinished;
-
-use super::admin::Admin;
-use super::report::size;
-use super::{change, forms, listing};
-use crate::inside::link::explain;
 use terminal::answer::{Answer, refused};
+use terminal::exit_status::Status;
+
+use super::connection::{Admin, explain};
+use super::report::size;
+use super::{forms, removal};
+use crate::connections::scope::Scope;
+use crate::moves::unfinished::Unfinished;
 
 /// A task that this command has begun, or has taken over.
 #[derive(Debug)]
-pub(crate) struct Worker {
+pub struct Worker {
     /// The progress that the server last reported.
-    pub(crate) progress: Progress,
+    pub progress: Progress,
     steps: &'static [Step],
     /// Whether the application and its partner had different numbers of databases at the beginning.
     is_uneven: bool,
@@ -28,7 +27,7 @@ pub(crate) struct Worker {
 
 impl Worker {
     /// Begins a task, or takes it over from an earlier command.
-    pub(crate) fn begin(admin: &mut Admin<'_>, name: &str, task: &Task) -> Result<Self, Answer> {
+    pub fn begin(admin: &mut Admin<'_>, name: &str, task: &Task) -> Result<Self, Answer> {
         // Numbers and names can always be written as JSON.
         let json = serde_json::to_string(task).unwrap_or_default();
         let progress: Progress = admin.step(&["BEGIN", name, &json]).map_err(|answer| {
@@ -41,7 +40,7 @@ impl Worker {
 
     /// Begins a task that ends with a swap, and executes all its steps but the last. `fill` stores
     /// the sibling's keys. A failure before the swap leaves the application unchanged.
-    pub(crate) fn run(
+    pub fn run(
         admin: &mut Admin<'_>,
         name: &str,
         task: &Task,
@@ -51,7 +50,7 @@ impl Worker {
     }
 
     /// Executes all steps but the last of a task that has begun. `fill` stores the sibling's keys.
-    pub(super) fn swap(
+    pub fn swap(
         mut self,
         admin: &mut Admin<'_>,
         fill: impl FnOnce(&mut Client, &Self) -> Result<(), Answer>,
@@ -77,12 +76,12 @@ impl Worker {
     }
 
     /// Returns the scope of the application.
-    pub(crate) fn own_scope(&self) -> Scope {
+    pub fn own_scope(&self) -> Scope {
         self.progress.application.clone().into()
     }
 
     /// Returns the application into which keys are stored.
-    pub(crate) fn target(&self) -> &Description {
+    pub fn target(&self) -> &Description {
         self.progress.partner.as_ref().unwrap_or(&self.progress.application)
     }
 
@@ -120,7 +119,7 @@ impl Worker {
 
     /// Gives the databases that an application kept through the swap the placement of its new ones
     /// (R185).
-    pub(crate) fn align_forms(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
+    pub fn align_forms(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         if !self.is_uneven {
             return Ok(());
         }
@@ -132,7 +131,7 @@ impl Worker {
     }
 
     /// Ends the task, which reopens what it has closed, and removes a temporary sibling.
-    pub(crate) fn end(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
+    pub fn end(&self, admin: &mut Admin<'_>) -> Result<(), Answer> {
         let name = self.name();
         if let Some(failure) = admin.change(&["END", name, &self.progress.work.id.to_string()])? {
             return Err(failure);
@@ -158,7 +157,7 @@ impl Worker {
 
     /// Abandons the task after a failure, unless the swap may have happened. Returns the error to
     /// report.
-    pub(crate) fn give_up(&self, admin: &mut Admin<'_>, mut answer: Answer) -> Answer {
+    pub fn give_up(&self, admin: &mut Admin<'_>, mut answer: Answer) -> Answer {
         let name = self.name();
         if answer.status == Status::Unknown {
             return with_advice(answer, name);
@@ -186,20 +185,20 @@ fn with_advice(mut answer: Answer, name: &str) -> Answer {
 }
 
 /// Removes the siblings that an application's tasks have marked for removal.
-pub(super) fn remove_leftovers(admin: &mut Admin<'_>, name: &str) -> Result<(), Answer> {
+pub fn remove_leftovers(admin: &mut Admin<'_>, name: &str) -> Result<(), Answer> {
     let mut all = admin.list()?;
     all.retain(|it| it.stage == Stage::Removing && it.sibling_of.as_deref() == Some(name));
-    all.iter().try_for_each(|sibling| change::remove_now(admin, sibling))
+    all.iter().try_for_each(|sibling| removal::remove_now(admin, sibling))
 }
 
 /// Returns a warning if the data of `giver` exceeds the limit of `taker`.
-pub(crate) fn excess_for(
+pub fn excess_for(
     client: &mut Client,
     taker: &Description,
     giver: &str,
 ) -> Result<Option<String>, Answer> {
     let Description { name, rule, .. } = taker;
-    let counted = listing::gather(&mut Admin::new(client))?.items;
+    let counted = Admin::new(client).stats()?.items;
     let len = counted.iter().find(|it| it.name == giver).map_or(0, |it| it.bytes);
     if rule.len_max == 0 || len <= rule.len_max {
         return Ok(None);
@@ -213,14 +212,14 @@ pub(crate) fn excess_for(
 }
 
 /// Returns whether an earlier command has done this task's swap, so that only the end is left.
-pub(crate) fn has_swapped(present: &Description, task: &Task) -> bool {
+pub fn has_swapped(present: &Description, task: &Task) -> bool {
     let mut work = present.work.iter().map(|(_, work)| work);
     work.any(|work| work.task.is_same(task) && work.milestone == Milestone::Swapped)
 }
 
 /// Checks that an application's data can be swapped for `task`. Returns a warning if clients
 /// without an application may use its databases, because closing does not stop them (R158).
-pub(crate) fn check_exchangeable(
+pub fn check_exchangeable(
     client: &mut Client,
     present: &Description,
     task: &Task,

@@ -11,33 +11,34 @@ use eviction::Databases;
 use history::Folder;
 use terminal::exit_status::complain;
 use terminal::show;
-use transfer::connections::clock::Clock;
-use transfer::formats::backup_contents::Contents;
-use transfer::formats::backup_file::BackupReader;
-use transfer::formats::backup_manifest::{self, Manifest, Slots};
-use transfer::histories::disk_folder::{DiskFolder, is_history};
-use transfer::sources::cluster::backup_source::{self, BackupSource, Chosen};
-use transfer::sources::cluster::saved_applications;
-use transfer::sources::pipe_copy;
-use transfer::sources::source::{Amount, Source};
 
-use super::remote_source::{RemoteSource, is_remote};
+use super::history_point;
 use super::selection::Selection;
-use super::{restore_history, verify_file};
-use crate::offline;
+use crate::backups::checks;
+use crate::backups::remote_source::{RemoteSource, is_remote};
+use crate::connections::clock::Clock;
+use crate::formats::backup_contents::Contents;
+use crate::formats::backup_file::BackupReader;
+use crate::formats::backup_manifest::{self, Manifest, Slots};
+use crate::histories::disk_folder::{DiskFolder, is_history};
+use crate::sources::cluster::backup_source::{self, BackupSource, Chosen};
+use crate::sources::cluster::saved_applications;
+use crate::sources::pipe_copy;
+use crate::sources::source::{Amount, Source};
 
 /// What the command line of a restore asks for.
 #[derive(Debug)]
-pub(crate) struct Request<'a> {
+pub struct Request<'a> {
     /// The backup or the history.
-    pub(crate) path: &'a Path,
+    pub path: &'a Path,
     /// The file with the key of a remote.
-    pub(crate) identity: Option<&'a Path>,
+    pub identity: Option<&'a Path>,
     /// The first part that is stored.
-    pub(crate) from_part: u64,
+    pub from_part: u64,
     /// The only application that is restored.
-    pub(crate) application: Option<&'a str>,
-    pub(crate) selection: Selection,
+    pub application: Option<&'a str>,
+    /// Which keys are restored, and how.
+    pub selection: Selection,
 }
 
 impl Request<'_> {
@@ -62,7 +63,7 @@ impl Request<'_> {
             history = Some(Arc::new(DiskFolder::at(path)));
         }
         if let Some(folder) = history {
-            restore_history::open(
+            history_point::open(
                 self,
                 folder,
                 self.stored_time_ms(present),
@@ -82,8 +83,8 @@ impl Request<'_> {
                 ));
             }
             backup.fetch().and_then(open_file).map_err(|error| self.unreadable(&error))
-        } else if verify_file::is_file(path) {
-            verify_file::open(path).and_then(open_file).map_err(|error| self.unreadable(&error))
+        } else if checks::is_file(path) {
+            checks::open_input(path).and_then(open_file).map_err(|error| self.unreadable(&error))
         } else {
             open_folder(path, self.from_part)
         }
@@ -148,7 +149,7 @@ fn open_file(mut file: File) -> io::Result<Backup> {
     let mut is_pipe = !metadata.is_file();
     let mut amount = Amount::Unknown;
     if !is_pipe {
-        verify_file::check(&file)?;
+        checks::check_file(&file)?;
         file.rewind()?;
         amount = Amount::Bytes(metadata.len());
     }
@@ -260,7 +261,7 @@ fn choose(folder: &Path, manifest: &Manifest) -> (Vec<Chosen>, Slots) {
 
 /// Checks every checksum of a copy, and reports damage.
 fn is_whole(folder: &Path) -> bool {
-    let why = match offline::check(folder) {
+    let why = match checks::check_folder(folder) {
         Ok(report) if report.is_clean() => return true,
         Ok(_) => "it is damaged; `kvclient verify` says where".to_owned(),
         Err(error) => error.to_string(),

@@ -29,14 +29,13 @@ use std::time::{Duration, Instant};
 
 use applications::{Description, Stage, UNCONFIRMED};
 use client::{Client, Config, Interrupt};
+use cluster::coordinator::{ApplicationStatus, Gathered};
 use resp::Reply;
 use serde::de::DeserializeOwned;
-
-use crate::inside::link::explain;
-use crate::inside::strings::is_in_doubt;
 use terminal::answer::{Answer, printable, refused};
 use terminal::exit_status::Status;
-use transfer::connections::redis_connection::{RedisConnection, is_transient};
+
+use crate::connections::redis_connection::{RedisConnection, is_in_doubt, is_transient};
 
 /// How much longer than `--timeout` a reply may take. The server waits for the other servers'
 /// confirmations, and then names those that are missing.
@@ -47,45 +46,52 @@ const RETRY_EVERY: Duration = Duration::from_millis(100);
 
 /// An administrator's connections to a server.
 #[derive(Debug)]
-pub(crate) struct Admin<'c> {
-    pub(crate) client: &'c mut Client,
+pub struct Admin<'c> {
+    /// The connection in the line protocol.
+    pub client: &'c mut Client,
     connection: Option<RedisConnection>,
     /// Whether a try of the last request may have been executed without a reply.
     is_in_doubt: bool,
 }
 
 /// The failure of a change that is stored, or may be. `None` if all servers have confirmed it.
-pub(crate) type Unconfirmed = Option<Answer>;
+pub type Unconfirmed = Option<Answer>;
 
 impl<'c> Admin<'c> {
-    pub(crate) fn new(client: &'c mut Client) -> Self {
+    /// Returns an administrator that connects to the server of `client` at its first request.
+    pub fn new(client: &'c mut Client) -> Self {
         Self { client, connection: None, is_in_doubt: false }
     }
 
     /// Returns all applications, in the order of their names.
-    pub(crate) fn list(&mut self) -> Result<Vec<Description>, Answer> {
+    pub fn list(&mut self) -> Result<Vec<Description>, Answer> {
         self.json(&["LIST"])
     }
 
     /// Returns the application with this name, if there is one.
-    pub(crate) fn find(&mut self, name: &str) -> Result<Option<Description>, Answer> {
+    pub fn find(&mut self, name: &str) -> Result<Option<Description>, Answer> {
         Ok(self.list()?.into_iter().find(|it| it.name == name))
     }
 
     /// Returns an application that must exist.
-    pub(super) fn get(&mut self, name: &str) -> Result<Description, Answer> {
+    pub fn get(&mut self, name: &str) -> Result<Description, Answer> {
         let missing = || refused(format!("there is no application {name}; `app list` shows all"));
         self.find(name)?.ok_or_else(missing)
     }
 
     /// Returns an application that must be neither half added nor half removed.
-    pub(crate) fn get_ready(&mut self, name: &str) -> Result<Description, Answer> {
+    pub fn get_ready(&mut self, name: &str) -> Result<Description, Answer> {
         let found = self.get(name)?;
         unfinished(&found).map_or(Ok(found), |why| Err(refused(why)))
     }
 
+    /// Returns the counts of all applications.
+    pub fn stats(&mut self) -> Result<Gathered<ApplicationStatus>, Answer> {
+        self.json(&["STATS"])
+    }
+
     /// Sends a subcommand whose reply is JSON.
-    pub(super) fn json<T: DeserializeOwned>(&mut self, words: &[&str]) -> Result<T, Answer> {
+    pub fn json<T: DeserializeOwned>(&mut self, words: &[&str]) -> Result<T, Answer> {
         let parsed = self.ask(words, |reply| match reply {
             Reply::Bulk(text) => Some(serde_json::from_slice(text)),
             _ => None,
@@ -94,7 +100,7 @@ impl<'c> Admin<'c> {
     }
 
     /// Sends a subcommand that changes nothing.
-    pub(super) fn ask<T>(
+    pub fn ask<T>(
         &mut self,
         words: &[&str],
         take: impl Fn(&Reply<'_>) -> Option<T>,
@@ -106,7 +112,7 @@ impl<'c> Admin<'c> {
     ///
     /// # Errors
     /// The change was certainly not made.
-    pub(crate) fn change(&mut self, words: &[&str]) -> Result<Unconfirmed, Answer> {
+    pub fn change(&mut self, words: &[&str]) -> Result<Unconfirmed, Answer> {
         let Err(error) = self.call(words, |_| Some(())) else { return Ok(None) };
         if let Some(why) = error.to_string().strip_prefix(UNCONFIRMED) {
             return Ok(Some(refused(printable(why.trim_start()))));
@@ -123,7 +129,7 @@ impl<'c> Admin<'c> {
     ///
     /// # Errors
     /// The step was not taken; or, with [`Status::Unknown`], it may have been.
-    pub(super) fn step<T: DeserializeOwned>(&mut self, words: &[&str]) -> Result<T, Answer> {
+    pub fn step<T: DeserializeOwned>(&mut self, words: &[&str]) -> Result<T, Answer> {
         self.json(words).map_err(|mut answer| {
             let text = answer.lines.concat();
             if let Some(why) = text.strip_prefix(UNCONFIRMED) {
@@ -137,14 +143,14 @@ impl<'c> Admin<'c> {
     }
 
     /// Pauses, and returns whether a step that began at `began_at` may be retried.
-    pub(super) fn may_retry(&self, began_at: Instant) -> bool {
+    pub fn may_retry(&self, began_at: Instant) -> bool {
         sleep(RETRY_EVERY);
         began_at.elapsed() < self.client.config().timeout && !self.is_interrupted()
     }
 
     /// Runs requests that clients are waiting for. The first Ctrl-C, before or during `work`, does
     /// not stop them. A second one ends the program.
-    pub(crate) fn despite_interrupt<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+    pub fn despite_interrupt<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         let interrupt = self.client.config().interrupt.clone();
         self.client.set_interrupt(None);
         // The old connection still watches the interrupt.
@@ -201,7 +207,7 @@ impl<'c> Admin<'c> {
 }
 
 /// Returns advice for an application that is half added or half removed.
-pub(super) fn unfinished(application: &Description) -> Option<String> {
+pub fn unfinished(application: &Description) -> Option<String> {
     let name = &application.name;
     match application.stage {
         Stage::Ready => None,
@@ -212,4 +218,17 @@ pub(super) fn unfinished(application: &Description) -> Option<String> {
             Some(format!("{name} is being removed; `app remove {name}` finishes that"))
         }
     }
+}
+
+/// Rewords an error of the command `APP` for the operator.
+pub fn explain(error: io::Error) -> io::Error {
+    let text = error.to_string();
+    let message = if text.starts_with("NOPERM") {
+        format!("{text}; this needs a user with the right `admin` for all databases")
+    } else if let Some(why) = text.strip_prefix("ERR ") {
+        why.to_owned()
+    } else {
+        return error;
+    };
+    io::Error::other(message)
 }

@@ -4,15 +4,15 @@
 
 use applications::{Description, Error, Milestone, Moment, Stage, Task};
 use client::Client;
-use terminal::exit_status::{Status, complain};
-use transfer::connections::scope::Scope;
-
-use super::restore_cluster::WITH_DATA;
-use super::restore_plan::{Plan, Wanted};
-use super::selection::Selection;
-use crate::app::admin::Admin;
-use crate::app::worker::Worker;
 use terminal::answer::Answer;
+use terminal::exit_status::{Status, complain};
+
+use super::plan::{Plan, Wanted};
+use super::selection::Selection;
+use super::steps::WITH_DATA;
+use crate::admin::connection::Admin;
+use crate::admin::worker::Worker;
+use crate::connections::scope::Scope;
 
 /// Checks that no other command works on an application that gets keys. An unfinished restore of
 /// the same restore point is taken over if it had the same options, or if this one replaces all

@@ -5,54 +5,43 @@
 //!        ─▶ keys and libraries ─▶ plain limits ─▶ open
 //! ```
 
-use std::io::{self, Write as _};
+use std::io::{self, Write};
 
 use applications::{Description, Moment, Stage};
 use client::Client;
 use eviction::Databases;
+use terminal::answer;
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
-use transfer::connections::clock::Clock;
-use transfer::connections::redis_connection::{RedisConnection, unless_refused};
-use transfer::connections::scope::{self, Scope};
-use transfer::connections::server_info;
-use transfer::keys::entry::{End, Found};
-use transfer::moves::unfinished::Unfinished;
-use transfer::preflight::admission::{Admission, Intake};
-use transfer::sources::source::{Amount, Source};
-use transfer::writer::libraries::{Libraries, LibraryRule};
-use transfer::writer::pieces::Existing;
-use transfer::writer::store::{Rules, store_all};
 
-use super::restore_backup::{Backup, Pass, Request};
-use super::restore_closing::{self, Closed};
-use super::restore_plan::Plan;
-use super::restore_settings::PlainRestore;
+use super::closing::{self, Closed};
+use super::plain_settings::PlainRestore;
+use super::plan::Plan;
+use super::request::{Backup, Pass, Request};
 use super::selection::Selected;
-use super::{restore_applications, restore_inventory, rewind};
-use crate::announcement::announce;
-use crate::cluster::history_note;
-use terminal::answer;
+use super::{completeness, missing_applications};
+use crate::connections::clock::Clock;
+use crate::connections::redis_connection::{RedisConnection, unless_refused};
+use crate::connections::scope::{self, Scope};
+use crate::keys::entry::{End, Found};
+use crate::moves::unfinished::Unfinished;
+use crate::preflight::admission::{Admission, Intake};
+use crate::sources::source::{Amount, Source};
+use crate::writer::libraries::{Libraries, LibraryRule};
+use crate::writer::pieces::Existing;
+use crate::writer::store::{Rules, store_all};
 
 pub(super) const WITH_DATA: &str = "--keep-existing restores the keys that it lacks, and --replace also overwrites those that it has";
 
-/// Checks a backup, and stores its selected keys.
-pub(crate) fn run(client: &mut Client, request: &Request<'_>) -> io::Result<Status> {
-    // A restore adds applications and changes the settings of shared databases, which may affect a
-    // history.
-    history_note::around(client, |client| check_and_store(client, request))
-}
-
-fn check_and_store(client: &mut Client, request: &Request<'_>) -> io::Result<Status> {
-    if let Err(why) = server_info::adopt_limits(client) {
-        return Ok(refuse(&why));
-    }
-    announce(client, "restore", request.application);
-    let signals = &Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
-    if request.selection.rewind {
-        return rewind::run(client, request, signals);
-    }
-    let mut restore = Restore { request, signals, closed: Closed::default() };
+/// Checks a backup, and stores its selected keys. Writes the addresses of added applications and
+/// the summary to `out`.
+pub fn run(
+    client: &mut Client,
+    request: &Request<'_>,
+    signals: &Signals,
+    out: &mut dyn Write,
+) -> io::Result<Status> {
+    let mut restore = Restore { request, signals, out, closed: Closed::default() };
     let Prepared { source, amount, rules, admission, mut plain } = match restore.prepare(client) {
         Ok(prepared) => prepared,
         Err(why) => {
@@ -74,7 +63,7 @@ fn check_and_store(client: &mut Client, request: &Request<'_>) -> io::Result<Sta
             Ok(_) => (Status::Done, true),
             Err(incomplete) => (incomplete.status, incomplete.is_all_stored),
         };
-        let shown = stored.map_or(Ok(()), |summary| writeln!(io::stdout(), "{summary}"));
+        let shown = stored.map_or(Ok(()), |summary| writeln!(restore.out, "{summary}"));
         status = status.max(plain.finish(client, has_all_keys));
         status = status.max(restore.closed.finish(client, has_all_keys));
         shown?;
@@ -86,6 +75,7 @@ fn check_and_store(client: &mut Client, request: &Request<'_>) -> io::Result<Sta
 struct Restore<'a> {
     request: &'a Request<'a>,
     signals: &'a Signals,
+    out: &'a mut dyn Write,
     closed: Closed,
 }
 
@@ -109,15 +99,15 @@ impl Restore<'_> {
         let contents = backup.contents.clone();
         let mut plan = Plan::new(contents, application, selection, &present).map_err(nothing)?;
         let moment = request.moment_of(&backup);
-        restore_closing::check_are_free(&plan, &moment, selection).map_err(nothing)?;
+        closing::check_are_free(&plan, &moment, selection).map_err(nothing)?;
 
         let must_be_empty = selection.needs_empty_cluster() && from_part <= 1;
         let is_continued = selection.needs_empty_cluster()
-            && (from_part > 1 || restore_closing::is_repetition(&plan, &moment));
+            && (from_part > 1 || closing::is_repetition(&plan, &moment));
         let is_into_empty_store =
             plan.is_whole && (is_continued || !has_plain_keys(client, must_be_empty)?);
-        let empty = restore_closing::find_empty(client, &plan, must_be_empty)?;
-        restore_inventory::check(client, request, &mut backup, &plan, self.signals)?;
+        let empty = closing::find_empty(client, &plan, must_be_empty)?;
+        completeness::check(client, request, &mut backup, &plan, self.signals)?;
         let to_close = self.with_saved_keys(client, &mut backup, &plan, empty)?;
 
         // Data that had overshot its limit is restored under the same limit. An added application
@@ -234,13 +224,14 @@ impl Restore<'_> {
         // queue.
         let mut free = Vec::new();
         if plan.is_whole && !plan.wanted.is_empty() {
-            free = restore_applications::free_databases(client, present)
+            free = missing_applications::free_databases(client, present)
                 .map_err(|error| no_key(error.to_string()))?;
         }
         let mut libraries = Vec::new();
         for wanted in std::mem::take(&mut plan.wanted) {
             let mut application =
-                restore_applications::provide(client, &wanted, &free, moment).map_err(no_key)?;
+                missing_applications::provide(client, &wanted, &free, moment, self.out)
+                    .map_err(no_key)?;
             let is_new = wanted.present.as_ref().is_none_or(|it| it.stage != Stage::Ready);
             if is_new {
                 application = self.closed.take(client, &wanted.name, moment).map_err(no_key)?;
@@ -281,9 +272,4 @@ fn check_empty(client: &mut Client) -> Result<(), String> {
         has_data = counts.map_err(|error| error.to_string())?.iter().any(|(_, count)| *count > 0);
     }
     if has_data { Err(format!("the cluster has data; {WITH_DATA}")) } else { Ok(()) }
-}
-
-fn refuse(message: &dyn std::fmt::Display) -> Status {
-    complain(message);
-    Status::Refused
 }

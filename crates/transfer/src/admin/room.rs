@@ -4,19 +4,18 @@ use std::time::{Duration, Instant};
 
 use applications::{DISK_FOR_COPY, MEMORY_FOR_COPY};
 use cluster::coordinator::ShareStatus;
+use terminal::answer::{Answer, refused};
 
-use super::admin::Admin;
-use super::listing;
+use super::connection::Admin;
 use super::report::size;
 use super::worker::Worker;
-use terminal::answer::{Answer, refused};
 
 /// How long to wait for the servers' forecast. They need one round, and 0.1.16 never sends one.
 const FORECAST_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Returns an application's quotas, each for the server where it has used the most.
 fn shares_of(admin: &mut Admin<'_>, name: &str) -> Result<Vec<ShareStatus>, Answer> {
-    let status = listing::gather(admin)?.items.into_iter().find(|it| it.name == name);
+    let status = admin.stats()?.items.into_iter().find(|it| it.name == name);
     Ok(status.map(|it| it.shares).unwrap_or_default())
 }
 
@@ -26,11 +25,7 @@ fn is_forecast(share: &ShareStatus) -> bool {
 
 /// Checks that the copy for a change of placement will fit. `other_way` is advice that is empty or
 /// ends with "or ".
-pub(super) fn check_copy(
-    admin: &mut Admin<'_>,
-    worker: &Worker,
-    other_way: &str,
-) -> Result<(), Answer> {
+pub fn check_copy(admin: &mut Admin<'_>, worker: &Worker, other_way: &str) -> Result<(), Answer> {
     let sibling = &worker.target().name;
     let began_at = Instant::now();
     let mut shares = shares_of(admin, sibling)?;

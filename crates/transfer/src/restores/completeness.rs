@@ -9,14 +9,14 @@ use client::Client;
 use redis::indexes::SavedIndex;
 use terminal::exit_status::complain;
 use terminal::signals::Signals;
-use transfer::connections::clock::Clock;
-use transfer::keys::entry::{End, Found};
-use transfer::sources::source::Source as _;
 
-use super::restore_backup::{Backup, Pass, Request};
-use super::restore_history;
-use super::restore_plan::Plan;
+use super::history_point;
+use super::plan::Plan;
+use super::request::{Backup, Pass, Request};
 use super::selection::Selected;
+use crate::connections::clock::Clock;
+use crate::keys::entry::{End, Found};
+use crate::sources::source::Source as _;
 
 /// Checks that everything the request selects from a backup has a place in the target.
 ///
@@ -33,7 +33,7 @@ pub(super) fn check(
     let mut plan = plan.clone();
     plan.route_present(selection, |_| true);
     let is_selected = |database| plan.selects(database, selection);
-    let mut lines = restore_history::lacking(&backup.contents, backup.left_out, is_selected);
+    let mut lines = history_point::lacking(&backup.contents, backup.left_out, is_selected);
     if selection.accept_risks {
         // The option may have been given for another risk.
         lines.iter().for_each(|line| complain(&format!("warning: {line}")));

@@ -16,24 +16,26 @@
 //! * Eviction pauses only in the databases that get keys, and in those that share a limit with
 //!   them.
 
-use std::io::{self, Write as _};
+use std::io::{self, Write};
 
 use applications::{Description, Moment, Options, Restored, Stage};
 use client::Client;
-use terminal::exit_status::complain;
-use transfer::connections::redis_connection::RedisConnection;
-use transfer::connections::scope::Scope;
-use transfer::inventory::own;
-
-use super::restore_plan::{Wanted, adopted_first};
-use crate::app::{Added, Passwords, add};
 use terminal::answer::Answer;
+use terminal::exit_status::complain;
+
+use super::plan::{Wanted, adopted_first};
+use crate::admin::adding::{Added, add};
+use crate::admin::passwords::Passwords;
+use crate::connections::redis_connection::RedisConnection;
+use crate::connections::scope::Scope;
+use crate::inventory::own;
 
 /// Part of the error text for a digest that another application uses.
 const TAKEN_PASSWORD: &str = "has this password already";
 
 /// Returns an application, after adding it if it is missing. `free` lists the shared databases that
-/// it may adopt again. A new application starts closed, for the restore of `moment`.
+/// it may adopt again. A new application starts closed, for the restore of `moment`. Its
+/// address is written to `out`.
 ///
 /// # Errors
 /// The application is not ready on all servers. The same restore can be run again.
@@ -42,6 +44,7 @@ pub(super) fn provide(
     wanted: &Wanted,
     free: &[u8],
     moment: &Moment,
+    out: &mut dyn Write,
 ) -> Result<Description, String> {
     let Wanted { saved, name, present } = wanted;
     let adopted_before = adopted_first(&saved.databases);
@@ -79,7 +82,7 @@ pub(super) fn provide(
     let (added, passwords) = add_with_free_passwords(client, wanted, &options).map_err(failed)?;
     // A new password is shown only now, so a closed pipe must not swallow it silently.
     let lines = added.lines.join("\n");
-    writeln!(io::stdout(), "{lines}").map_err(|error| {
+    writeln!(out, "{lines}").map_err(|error| {
         format!("{name} is added, but its address cannot be shown: {error}; `kvclient app password {name}` makes another")
     })?;
     report_passwords(wanted, &passwords);

@@ -7,15 +7,16 @@ use std::path::Path;
 use remote::Listed;
 use remote::backups::{PLAIN_ENDING, stem_of};
 use remote::owners::{Shelf, UNKNOWN_STORE};
-use transfer::formats::backup_file::{BackupReader, is_backup};
+
+use crate::formats::backup_file::{BackupReader, is_backup};
 
 /// Returns the folder of a file.
-pub(super) fn folder_of(path: &Path) -> &Path {
+pub fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Returns the name of a file in its folder.
-pub(super) fn name_of(path: &Path) -> String {
+pub fn name_of(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
@@ -27,7 +28,7 @@ pub(super) fn shelf_of_file(path: &Path) -> Shelf {
 }
 
 /// Returns a shelf with the files beside the `new` backup whose names begin with `prefix`.
-pub(super) fn shelf_beside(new: &Path, prefix: &str) -> io::Result<Shelf> {
+pub fn shelf_beside(new: &Path, prefix: &str) -> io::Result<Shelf> {
     let mut shelf = Shelf::default();
     for entry in fs::read_dir(folder_of(new))? {
         let path = entry?.path();
@@ -39,7 +40,7 @@ pub(super) fn shelf_beside(new: &Path, prefix: &str) -> io::Result<Shelf> {
 }
 
 /// Returns whether a file is named like a backup that was compressed or encrypted.
-pub(super) fn is_packed(path: &Path) -> bool {
+pub fn is_packed(path: &Path) -> bool {
     path.is_file() && name_of(path).contains(&format!("{PLAIN_ENDING}."))
 }
 

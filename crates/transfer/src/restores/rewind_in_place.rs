@@ -13,17 +13,17 @@ use std::path::Path;
 
 use applications::{Description, Task};
 use serde_json::json;
-use terminal::exit_status::Status;
-use terminal::signals::Signals;
-use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
-
-use super::pull::{self, Confirming};
-use super::rewind_point::RestorePoint;
-use crate::app::admin::Admin;
-use crate::app::report::Report;
-use crate::app::worker::{Worker, check_exchangeable};
 use terminal::answer::{Answer, refused};
 use terminal::confirmation::confirm;
+use terminal::exit_status::Status;
+use terminal::signals::Signals;
+
+use super::rewind_point::RestorePoint;
+use crate::admin::connection::Admin;
+use crate::admin::report::Report;
+use crate::admin::worker::{Worker, check_exchangeable};
+use crate::backups::pull::{self, Confirming};
+use crate::sources::cluster::pulled_copy::{Extent, PulledCopy};
 
 /// Saves the `present` application to `file`, and replaces its data with the restore point's.
 pub(super) fn run(

@@ -1,0 +1,87 @@
+//! Reads the limits, policies and other settings of the shared databases from a server.
+
+use std::io;
+
+use applications::PlainSettings;
+use eviction::{Policy, Rule};
+use resp::Reply;
+use terminal::answer::printable;
+
+use crate::connections::redis_connection::RedisConnection;
+
+/// The reply to `CACHE STATUS`.
+pub struct CacheStatus {
+    /// Whether an import, a restore or a migration has paused eviction.
+    pub is_paused: bool,
+    /// The keys evicted since the servers started.
+    pub evicted_count: u64,
+    /// The groups of databases that share a rule.
+    pub pools: Vec<Pool>,
+}
+
+/// One row of the reply to `CACHE STATUS`.
+pub struct Pool {
+    /// `None` for the cluster's rule.
+    pub database: Option<u8>,
+    /// The limit and the policy.
+    pub rule: Rule,
+    /// The live bytes of one copy; `None` while the servers do not measure.
+    pub len: Option<u64>,
+    /// The number of keys; `None` likewise.
+    pub key_count: Option<u64>,
+}
+
+/// Returns the integer in a reply, unless it is negative.
+pub fn unsigned(reply: &Reply<'_>) -> Option<u64> {
+    if let Reply::Integer(number) = reply { (*number).try_into().ok() } else { None }
+}
+
+fn pool_in(row: &Reply<'_>) -> Option<Pool> {
+    let Reply::Array(row) = row else { return None };
+    let [database, len_max, Reply::Bulk(policy), len, key_count] = &row[..] else { return None };
+    Some(Pool {
+        database: unsigned(database).and_then(|it| it.try_into().ok()),
+        rule: Rule { len_max: unsigned(len_max)?, policy: Policy::parse(policy).ok()? },
+        len: unsigned(len),
+        key_count: unsigned(key_count),
+    })
+}
+
+/// Sends `CACHE STATUS`.
+pub fn read_status(connection: &mut RedisConnection) -> io::Result<CacheStatus> {
+    connection.call(&[b"CACHE", b"STATUS"], |reply| {
+        let Reply::Array(items) = reply else { return None };
+        let [is_paused, evicted_count, Reply::Array(pools)] = &items[..] else { return None };
+        Some(CacheStatus {
+            is_paused: unsigned(is_paused)? == 1,
+            evicted_count: unsigned(evicted_count)?,
+            pools: pools.iter().map(pool_in).collect::<Option<_>>()?,
+        })
+    })
+}
+
+/// Returns the value of a setting of `CONFIG GET`.
+pub fn read_setting(connection: &mut RedisConnection, name: &str) -> io::Result<String> {
+    connection.call(&[b"CONFIG", b"GET", name.as_bytes()], |reply| match reply {
+        Reply::Array(pair) => match &pair[..] {
+            [_, Reply::Bulk(list)] => Some(printable(&String::from_utf8_lossy(list))),
+            _ => Some(String::new()),
+        },
+        _ => None,
+    })
+}
+
+/// Returns the settings of the shared databases, except which are pinned.
+pub fn read_plain_settings(connection: &mut RedisConnection) -> io::Result<PlainSettings> {
+    let pools = read_status(connection)?.pools;
+    let shared = pools.iter().find(|pool| pool.database.is_none());
+    let numbers = |list: String| list.split(',').filter_map(|it| it.parse().ok()).collect();
+    Ok(PlainSettings {
+        cluster: shared.map(|pool| pool.rule).unwrap_or_default(),
+        databases: pools.iter().filter_map(|pool| Some((pool.database?, pool.rule))).collect(),
+        own_channels: numbers(read_setting(connection, "own-channels-databases")?),
+        relaxed: numbers(read_setting(connection, "relaxed-databases")?),
+        event_letters: read_setting(connection, "notify-keyspace-events")?,
+        ..PlainSettings::default()
+    })
+}

@@ -1,0 +1,16 @@
+//! Backups as files: pulls one from a cluster, finds one in a folder or at a remote, and checks it.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `pull` | writes a backup to a file or a pipe |
+//! | `local_backups`, `remote_source` | find backups in a folder, and at a remote |
+//! | `checks` | reads a backup to its end |
+//!
+//! **Owns** a backup's file while it is written.
+//!
+//! **May call** `sources/` and `formats/`, and `histories/` for the time.
+
+pub mod checks;
+pub mod local_backups;
+pub mod pull;
+pub mod remote_source;
