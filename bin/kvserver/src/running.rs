@@ -15,7 +15,8 @@ use cluster::lines::Secret;
 use crossbeam_channel::Sender;
 use execution::{
     ConnectionLimit, EventSubscribers, Evictor, FieldRemover, IdleTimeouts, Indexer, KeyCountCache,
-    Port, ServerContext, ServerFacts, SharedRounds, info::sync_name,
+    Port, ServerContext, ServerFacts, SettingsDelivery, SharedDelivery, SharedRounds,
+    info::sync_name,
 };
 use net::{HttpServer, Listener, Server};
 use node::descriptors::{connection_count_max, refusal_count};
@@ -79,6 +80,7 @@ pub struct Running {
     disk_watch: DiskWatch,
     memory_watch: MemoryWatch,
     watchers: Watchers,
+    delivery: SettingsDelivery,
     evictor: Evictor,
     indexer: Indexer,
     node: Arc<Node>,
@@ -116,13 +118,12 @@ impl Running {
         check_ecs_program(args, secret.as_ref(), &security)?;
         let (store, recovery) = open_store(args, &sizes)?;
         let facts = facts(args, &addresses, &config, &listener, redis_listener.as_ref());
-        // The keys that have expired before this start do not count for `INFO`.
-        drop(store.all_key_counts());
-        drop(store.take_expired_counts());
+        forget_expired_keys(&store);
         let memory = Arc::default();
         let redis = redis_state(args, &sizes).with_ports(ConnectionLimit::new(&facts, &memory));
         let context = Arc::new(ServerContext {
             rounds: SharedRounds::new(&store),
+            delivery: SharedDelivery::default(),
             expired_count: 0.into(),
             has_caught_up: AtomicBool::new(args.bootstrap.is_none()),
             store,
@@ -142,17 +143,16 @@ impl Running {
             history: execution::HistoryWatch::open(&facts.dir),
             facts,
         });
-        let no_thread = |cause| Error::System { what: "start a thread", cause };
         let disk_watch =
             DiskWatch::start(&context.store, context.facts.dir.clone()).map_err(no_thread)?;
         let memory_watch = MemoryWatch::start(&sizes, &context).map_err(no_thread)?;
         log_connection_limit(&context);
         let (server, node, threads) =
             start_node(args, secret, listener, &context, &recovery, is_ending, ends)?;
-        let (dir, sync) = (args.dir.display(), sync_name(args.sync));
-        log::info!("listening on {}, data in {dir}, sync {sync}", server.address());
+        log_listening(args, &server);
         let watchers = Watchers::start(&context, &node, addresses.for_sentinel, args.grace_ms)
             .map_err(no_thread)?;
+        let delivery = SettingsDelivery::start(&context, &node).map_err(no_thread)?;
         let evictor = Evictor::start(&context, &node).map_err(no_thread)?;
         let indexer = Indexer::start(&context, &node).map_err(no_thread)?;
         let redis_server =
@@ -169,6 +169,7 @@ impl Running {
             disk_watch,
             memory_watch,
             watchers,
+            delivery,
             evictor,
             indexer,
             node,
@@ -216,6 +217,7 @@ impl Running {
         self.node.finish_stop();
         self.watchers.stop();
         self.evictor.stop();
+        self.delivery.stop();
         self.indexer.stop();
         let Self {
             server,
@@ -260,6 +262,22 @@ impl Running {
         let deadline = Instant::now() + DRAIN;
         warn_of_closed(servers().map(|server| server.finish_drain(deadline)).sum(), DRAIN);
     }
+}
+
+fn no_thread(cause: std::io::Error) -> Error {
+    Error::System { what: "start a thread", cause }
+}
+
+/// Keeps the keys that have expired before this start out of `INFO`'s count.
+fn forget_expired_keys(store: &bitcask::Store) {
+    drop(store.all_key_counts());
+    drop(store.take_expired_counts());
+}
+
+fn log_listening(args: &Args, server: &Server) {
+    let dir = args.dir.display();
+    let sync = sync_name(args.sync);
+    log::info!("listening on {}, data in {dir}, sync {sync}", server.address());
 }
 
 /// The ports for clients and other servers.

@@ -15,6 +15,7 @@
 //! | `request/` | chooses a Redis request's execution path, and runs the request on records |
 //! | `servers/` | cluster-wide queries for `SCAN`, `INFO` and similar commands |
 //! | `wire/` | the wire format of errors, and of forwarded requests and their replies |
+//! | `delivery/` | delivers the cluster's settings, such as passwords and closings, to this server |
 //! | `cache/` | the eviction rounds |
 //! | `indexes/` | this server's indexes, and its answers to searches |
 //! | `activity/` | reports for operators on each database and application |
@@ -28,6 +29,7 @@ pub mod activity;
 mod cache;
 mod clients;
 mod context;
+mod delivery;
 mod field_remover;
 mod forwarded;
 mod indexes;
@@ -48,8 +50,10 @@ pub use context::idle_timeouts::IdleTimeouts;
 pub use context::key_count_cache::KeyCountCache;
 pub use context::memory::{MemoryFigures, MemoryGauge};
 pub use context::server_context::ServerContext;
+pub use context::shared_delivery::SharedDelivery;
 pub use context::shared_rounds::SharedRounds;
 pub use context::site_mark::SiteMark;
+pub use delivery::thread::SettingsDelivery;
 pub use field_remover::FieldRemover;
 pub use forwarded::admission::Admission;
 pub use forwarded::session::ForwardedSession;

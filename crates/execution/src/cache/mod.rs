@@ -3,9 +3,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `rounds` | the thread `evict`: reads the settings, and applies the plan of each round |
-//! | `application_events` | enables the keyspace events that applications want |
-//! | `completion` | records the pins and events of the shared databases in the settings |
+//! | `rounds` | the thread `evict`: makes and applies the plan of each round |
 //! | `holdings` | measures this server's data, disk and memory |
 //! | `sampling` | samples keys, and asks their replicas how much the keys are used |
 //! | `questions` | the requests that servers exchange for these tasks |
@@ -15,8 +13,6 @@
 //!
 //! **May call** `request/` to read keys, and `context/`.
 
-mod application_events;
-mod completion;
 pub(crate) mod holdings;
 pub(crate) mod questions;
 pub(crate) mod rounds;

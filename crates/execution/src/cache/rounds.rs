@@ -1,25 +1,20 @@
 //! The thread `evict`.
 //!
-//! The thread reads the settings at least twice a second, and immediately when another server wakes
-//! it. It applies the settings to the applications (R117), and runs eviction rounds while any limit
-//! or policy is set.
+//! The thread runs eviction rounds while any limit or policy is set. It goes by the settings that
+//! the thread `settings` has last applied, and evicts only until their lease ends (R93).
 
 use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use applications::{LEASE, Settings};
-use cluster::Time;
-use cluster::fence::SettingsRead;
+use applications::Settings;
 use crossbeam_channel::{Sender, bounded};
 use eviction::{Admissions, Databases, Plan, Planner, Tightness};
 use node::{Node, wall_clock};
-use record_names::{Numbering, SYSTEM_DATABASE};
-use redis::{EVICTION_KEY, OwnChannels};
+use record_names::Numbering;
 
-use super::application_events::ApplicationEvents;
-use super::{completion, holdings, questions, sampling, tracking};
+use super::{holdings, questions, sampling, tracking};
 use crate::context::server_context::ServerContext;
 use crate::request::level::can_serve_by;
 use crate::request::reads::peek;
@@ -32,15 +27,8 @@ const QUICK_SERVER_COUNT_MAX: usize = 6;
 /// The pause after a change of the settings, while other servers' first reports are still missing.
 const STARTING_PAUSE: Duration = Duration::from_millis(10);
 
-/// The pause while revoked connections are being closed. An application's clients may be waiting
-/// for that.
-const ENDING_PAUSE: Duration = Duration::from_millis(10);
-
-/// The pause while no limit or policy is set. A server notices a missed change within this time.
+/// The pause while no limit or policy is set.
 const DORMANT_PAUSE: Duration = Duration::from_millis(500);
-
-/// Evictions stop this long before their lease expires, to allow for clock drift.
-const LEASE_MARGIN: Duration = Duration::from_millis(100);
 
 /// The key in which `kvclient import --follow` keeps the checkpoint of an unfinished migration
 /// (R74).
@@ -60,32 +48,20 @@ impl Evictor {
     /// # Errors
     /// The operating system cannot create the thread.
     pub fn start(context: &Arc<ServerContext>, node: &Arc<Node>) -> io::Result<Self> {
-        if context.site.is_closed() {
-            node.assume_closed_site();
-        }
         let (stop, stopped) = bounded(0);
         let mut rounds = Rounds {
             context: Arc::clone(context),
             node: Arc::clone(node),
             planner: Planner::default(),
-            application_events: ApplicationEvents::default(),
             is_memory_short: false,
             can_evict: false,
             moving: Databases::default(),
             tracking_checked_at: Instant::now(),
         };
-        let woken = context.rounds.woken.clone();
-        // Wake the thread at each change of placement, so that a backup right after the change
-        // includes it.
-        let weak = Arc::downgrade(context);
-        node.on_form_change(move || weak.upgrade().iter().for_each(|it| it.rounds.wake()));
         let thread = thread::Builder::new().name("evict".into()).spawn(move || {
             while stopped.try_recv().is_err_and(|error| error.is_empty()) {
-                let mut pause = rounds.step();
-                if rounds.context.redis.end_connections(Instant::now()) {
-                    pause = pause.min(ENDING_PAUSE);
-                }
-                woken.recv_timeout(pause).unwrap_or_default();
+                let pause = rounds.step();
+                rounds.context.rounds.alarm.sleep(pause);
             }
         })?;
         Ok(Self { context: Arc::clone(context), stop, thread })
@@ -94,7 +70,7 @@ impl Evictor {
     /// Stops the thread, and waits for it to exit.
     pub fn stop(self) {
         drop(self.stop);
-        self.context.rounds.wake();
+        self.context.rounds.alarm.wake();
         if self.thread.join().is_err() {
             log::error!("the thread that evicts keys panicked");
         }
@@ -106,7 +82,6 @@ struct Rounds {
     context: Arc<ServerContext>,
     node: Arc<Node>,
     planner: Planner,
-    application_events: ApplicationEvents,
     is_memory_short: bool,
     /// Whether the last round found keys to evict.
     can_evict: bool,
@@ -124,31 +99,16 @@ impl Rounds {
         if self.node.is_ending() {
             return DORMANT_PAUSE;
         }
-        if !can_serve_by(&self.node.map()) {
+        // Behind the fence, other servers refuse the questions of a round (R177).
+        if !can_serve_by(&self.node.map()) || self.node.is_behind_fence() {
             return ROUND_PAUSE;
         }
-
-        let lease_ms = u64::try_from(LEASE.saturating_sub(LEASE_MARGIN).as_millis()).unwrap_or(0);
-        let until_ms = wall_clock::now_ms() + lease_ms;
-        let begun_at = self.node.now();
-        let stored = peek(&self.context, &self.node, SYSTEM_DATABASE, EVICTION_KEY);
-        let settings =
-            stored.as_ref().ok().and_then(|it| Settings::from_stored(it.as_deref()).ok());
-        if let (Some(settings), Ok(stored)) = (&settings, &stored) {
-            self.apply_applications(settings, begun_at);
-            if self.node.is_behind_fence() {
-                // Other servers refuse all other requests until the revoked connections are closed
-                // (R177).
-                return ENDING_PAUSE;
+        match self.context.delivery.applied() {
+            Some(applied) if applied.settings.is_active() => {
+                self.round(&applied.settings, applied.lease_end_ms)
             }
-            let has_limit = settings.pools().iter().any(|pool| pool.rule.len_max > 0);
-            self.node.note_limit_of_data(has_limit);
-            completion::complete(&self.context, &self.node, settings, stored.as_deref());
-        }
-        match settings {
-            Some(settings) if settings.is_active() => self.round(&settings, until_ms),
-            Some(settings) => {
-                self.end_rounds(&settings);
+            Some(applied) => {
+                self.end_rounds(&applied.settings);
                 DORMANT_PAUSE
             }
             None => {
@@ -159,26 +119,6 @@ impl Rounds {
                 ROUND_PAUSE
             }
         }
-    }
-
-    /// Applies the settings to the applications, the channels and the durability of writes.
-    fn apply_applications(&mut self, settings: &Settings, begun_at: Time) {
-        // The mark, the events and the durability come first, because the server then confirms the
-        // settings.
-        self.context.site.follow(settings.site, wall_clock::now_ms());
-        self.application_events.follow(settings, &self.node);
-        self.node.set_relaxed_databases(settings.relaxed_databases());
-        self.node.set_disposable_databases(settings.disposable_databases());
-        // Update the stamp before admitting logins, so that all their requests carry it (R177).
-        self.node.note_settings_read(SettingsRead {
-            begun_at,
-            revision: settings.revision,
-            fence: settings.fence,
-            has_applications: !settings.applications.is_empty(),
-            is_site_closed: !settings.site.is_open(),
-        });
-        self.context.redis.apply_settings(settings, OwnChannels::of(settings));
-        questions::confirm(&self.context, &self.node);
     }
 
     fn end_rounds(&mut self, settings: &Settings) {

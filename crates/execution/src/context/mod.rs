@@ -13,12 +13,15 @@
 //! | `process_usage` | the process's memory and CPU usage |
 //! | `database_use` | the statistics of each database that the ECS receives |
 //! | `key_count_cache` | cached key counts |
+//! | `shared_delivery` | the settings that were last applied |
 //! | `shared_rounds` | the state of eviction |
+//! | `alarm` | wakes the threads that those two belong to |
 //!
 //! **Owns** these values.
 //!
 //! **May call** `indexes/` for the type of the indexes.
 
+mod alarm;
 pub(crate) mod connection_limit;
 pub(crate) mod database_use;
 pub(crate) mod endpoints;
@@ -29,5 +32,6 @@ pub(crate) mod key_count_cache;
 pub(crate) mod memory;
 pub(crate) mod process_usage;
 pub(crate) mod server_context;
+pub(crate) mod shared_delivery;
 pub(crate) mod shared_rounds;
 pub(crate) mod site_mark;

@@ -15,6 +15,7 @@ use super::history_watch::HistoryWatch;
 use super::idle_timeouts::IdleTimeouts;
 use super::key_count_cache::KeyCountCache;
 use super::memory::MemoryGauge;
+use super::shared_delivery::SharedDelivery;
 use super::shared_rounds::SharedRounds;
 use super::site_mark::SiteMark;
 use crate::indexes::registry::LocalIndexes;
@@ -44,6 +45,8 @@ pub struct ServerContext {
     pub databases: DatabaseUse,
     /// The state of eviction.
     pub rounds: SharedRounds,
+    /// The settings that this server has last applied.
+    pub delivery: SharedDelivery,
     /// Whether the server has, at some time since its start, held all copies that the ring assigns
     /// to it.
     pub has_caught_up: AtomicBool,

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use applications::Settings;
 use bitcask::Store;
-use crossbeam_channel::{Receiver, Sender, bounded};
 use eviction::{ColdKeys, Databases};
+
+use super::alarm::Alarm;
 
 /// How long the invalidation feed stays on without a tracking client. Applications restart in less
 /// time.
@@ -25,8 +26,8 @@ pub struct SharedRounds {
     /// When each database's latest announced eviction pause ends. The stored settings may not
     /// record that pause.
     pauses: Mutex<BTreeMap<u8, u64>>,
-    wake: Sender<()>,
-    pub(crate) woken: Receiver<()>,
+    /// Starts the next round early.
+    pub(crate) alarm: Alarm,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -37,7 +38,6 @@ impl SharedRounds {
     /// Returns the state of a server whose store has just been opened.
     #[must_use]
     pub fn new(store: &Store) -> Self {
-        let (wake, woken) = bounded(1);
         let begun_at = Instant::now();
         let tracking_used_at = Mutex::new(begun_at);
         let rounds = Self {
@@ -46,8 +46,7 @@ impl SharedRounds {
             coldest: Mutex::default(),
             tracking_used_at,
             pauses: Mutex::default(),
-            wake,
-            woken,
+            alarm: Alarm::default(),
         };
         rounds.advance_use_time(store);
         rounds
@@ -64,12 +63,6 @@ impl SharedRounds {
     pub(crate) fn paused_databases(&self, now_ms: u64) -> Databases {
         let pauses = lock(&self.pauses);
         Databases::of(|database| pauses.get(&database).is_some_and(|end_ms| now_ms < *end_ms))
-    }
-
-    /// Makes the thread reread the settings now.
-    pub(crate) fn wake(&self) {
-        // A full channel means that a wake-up is already pending.
-        self.wake.try_send(()).unwrap_or_default();
     }
 
     /// Sets the settings under which slots are measured, and returns the old ones.

@@ -8,7 +8,8 @@
 //!
 //! **Owns** these links.
 //!
-//! **May call** `activity/` for reports, `request/`, `servers/`, `cache/`, `wire/` and `context/`.
+//! **May call** `activity/` for reports, `request/`, `servers/`, `cache/`, `delivery/`, `wire/`
+//! and `context/`.
 
 pub(crate) mod admission;
 mod in_flight;

@@ -16,13 +16,13 @@ use resp::{Arg, Limits, RequestReader};
 use super::admission::Admission;
 use super::in_flight::{Expected, InFlight};
 use crate::activity::gathering;
-use crate::cache;
 use crate::context::server_context::ServerContext;
 use crate::request::job::Job;
 use crate::request::level::{can_serve_by, present_context};
 use crate::servers::answers::{PeerAnswer, answer_question};
 use crate::wire::errors::error;
 use crate::wire::link_requests::Tag;
+use crate::{cache, delivery};
 
 /// Most arguments and bytes of a request: far more than those of the largest transaction.
 const ARG_COUNT_MAX: usize = 1 << 30;
@@ -169,25 +169,29 @@ impl ForwardedSession {
     fn hear(&self, &Broadcast { has_gap, hints, words }: &Broadcast<'_, '_>) -> Vec<u8> {
         let Self { context, node, .. } = self;
         let about_cache = || cache::questions::answer(context, node, words);
+        let about_settings = || delivery::questions::answer(context, node, words);
         let is_behind = node.stamp().is_behind(self.stamp);
         if self.has_pass && !is_behind {
             let answer = context.redis.hear(has_gap, hints, words);
             let about_activity = || gathering::answer(context, node, words);
-            let other = node.hear_feed(words).or_else(about_cache).or_else(about_activity);
+            let other = node
+                .hear_feed(words)
+                .or_else(about_cache)
+                .or_else(about_settings)
+                .or_else(about_activity);
             return other.or_else(|| node.hear_compaction(words)).unwrap_or(answer);
         }
 
         // One of the two servers may have clients of a database's former owner (R177). Events that
         // are dropped here show as a gap in their sender's next frame (R70).
         let answer = if is_behind {
-            context.rounds.wake();
+            context.delivery.wake();
             context.redis.hear(has_gap || redis::has_messages(words), &[], &[])
         } else {
             let revision = self.stamp.confirmed.unwrap_or_default();
             context.redis.hear_from_behind_fence(revision, has_gap, words)
         };
-        let is_about_settings = cache::questions::is_about_settings(words);
-        if is_about_settings { about_cache().unwrap_or(answer) } else { answer }
+        about_settings().unwrap_or(answer)
     }
 
     fn accept_command<'a>(

@@ -13,12 +13,12 @@ use redis::{Exchange, Facts, Failure, KeyPage, KeySearch, Request};
 use super::handle::ServerHandle;
 use super::{copy_counts, exact_count, key_counts, questions, scans, sync_waits};
 use crate::activity::gathering;
-use crate::cache;
 use crate::context::process_usage::{peak_resident_len, processor_times, resident_len};
 use crate::context::server_context::ServerContext;
 use crate::request::job::Job;
 use crate::request::reads::run_apart;
 use crate::wire::errors::error;
+use crate::{cache, delivery};
 
 const _: () = assert!(node::CURSOR_END == redis::CURSOR_END);
 
@@ -169,7 +169,7 @@ impl Tenancy for ServerHandle {
     }
 
     fn unconfirmed(&self, revision: u64, needed: applications::Needed) -> Vec<String> {
-        cache::questions::unconfirmed(&self.context, &self.node, revision, needed)
+        delivery::questions::unconfirmed(&self.context, &self.node, revision, needed)
     }
 
     fn knows_of_full_server(&self) -> bool {
@@ -216,12 +216,12 @@ impl Caches for ServerHandle {
         cache::questions::hot_keys(&self.context, &self.node)
     }
 
-    fn wake_evictors(&self) {
-        cache::questions::wake_all(&self.context, &self.node);
+    fn reread_settings(&self) {
+        delivery::questions::wake_all(&self.context, &self.node);
     }
 
     fn announce_pause(&self, databases: eviction::Databases, until_ms: u64) {
-        cache::questions::pause_all(&self.context, &self.node, databases, until_ms);
+        delivery::questions::pause_all(&self.context, &self.node, databases, until_ms);
     }
 
     fn await_relaxed_writes(&self, limit: Option<Duration>) -> bool {
@@ -244,7 +244,7 @@ impl Caches for ServerHandle {
     fn set_event_letters(&self, letters: &[u8]) -> redis::Outcome<()> {
         let changed = self.node.change_notifications(Classes::of(letters.iter().copied()));
         // Wake the primary of the settings' slot, which records the letters in the settings.
-        self.wake_evictors();
+        self.reread_settings();
         changed.map_err(|error| format!("ERR {error}").into())
     }
 }

@@ -17,7 +17,7 @@
 //! **Owns** the wire format of these queries and answers.
 //!
 //! **May call** `activity/` for reports, `request/` to execute reads, `cache/` for eviction,
-//! `indexes/` for searches, `wire/` and `context/`.
+//! `delivery/` for the settings, `indexes/` for searches, `wire/` and `context/`.
 
 pub(crate) mod answers;
 mod copy_counts;

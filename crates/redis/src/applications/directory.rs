@@ -1,7 +1,7 @@
 //! This server's cached copy of the applications (R117).
 //!
 //! Logins use this copy, so they work while the ECS is down, and while the slot that stores the
-//! settings lacks a primary. The thread `evict` refreshes the copy at least twice a second.
+//! settings lacks a primary. The thread `settings` refreshes the copy at least twice a second.
 //!
 //! A server is not ready until it has read the settings once. Until then, an application's login
 //! waits for up to 4 s, and the server then closes the connection with `LOADING`. Client libraries

@@ -58,7 +58,7 @@ pub(crate) fn try_change(
         Ok(is_written.then_some((old, new)))
     })?;
     if new != old {
-        cx.servers().caches().wake_evictors();
+        cx.servers().caches().reread_settings();
     }
     let stats = &cx.session.shared.cache;
     // A repetition waits too, if the change before it has not yet.

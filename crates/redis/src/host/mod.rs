@@ -270,8 +270,8 @@ pub trait Caches {
     /// Returns the keys that have most of the requests of their servers.
     fn hot_keys(&self) -> Vec<HotKey>;
 
-    /// Makes all servers read the settings of eviction now.
-    fn wake_evictors(&self);
+    /// Makes all servers read the settings now.
+    fn reread_settings(&self);
 
     /// Has all servers evict nothing from these databases before `until_ms`, whatever the settings
     /// become. A server that restarts forgets that.

@@ -33,8 +33,9 @@
 //! * When a round of eviction runs, how reports travel, and which writes wait. Code:
 //!   `execution/src/cache`, `node/src/cache`. Tests: `tests/redis/eviction`.
 //! * When a connection is closed, how confirmations travel, how a removal or a copy finds the keys,
-//!   and the forms and libraries of a sibling. Code: `redis/src/applications` and
-//!   `transfer/src/admin`, where the simulator has hosts of its own. Tests: `tests/applications`.
+//!   and the forms and libraries of a sibling. Code: `redis/src/applications`,
+//!   `execution/src/delivery` and `transfer/src/admin`, where the simulator has hosts of its own.
+//!   Tests: `tests/applications`.
 //! * Which client gets an invalidation, and behind which reply. Code: `redis/src/tracking`. Tests:
 //!   `tests/redis/tracking.rs`.
 //! * When files are read and copies compared, and how long a backup waits for a repair. Code:
