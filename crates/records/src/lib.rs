@@ -18,6 +18,7 @@
 //! | `refusal` | why a request is refused |
 //! | `events`, `announcement` | keyspace events, and those of one run |
 //! | `gaps` | which events are missing |
+//! | `questions` | the table of the questions that servers send each other |
 //! | `held_time` | the time by which a thread's reads find values expired |
 
 #[macro_use]
@@ -29,6 +30,7 @@ pub mod budget;
 mod events;
 mod gaps;
 pub mod held_time;
+pub mod questions;
 mod record;
 mod refusal;
 

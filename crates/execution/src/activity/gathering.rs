@@ -16,41 +16,39 @@ use cluster::coordinator::{
     ApplicationStats, ApplicationStatus, Gathered, LargeCollection, SlowCommand, UnownedDatabase,
 };
 use node::{LARGEST_COUNT_MAX, Node};
+use records::questions::ActivityQuestion;
 use redis::SLOW_COUNT_MAX;
 use redis::host::Report;
-use resp::{Arg, Protocol, Writer};
+use resp::Arg;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::applications::{own_address, own_applications, own_largest, own_slow_commands};
 use super::databases::own_unowned_keys;
-use crate::cache::questions::ask;
 use crate::context::server_context::ServerContext;
-
-const STATS: &[u8] = b"application-stats";
-const SLOW_LOG: &[u8] = b"application-slowlog";
-const LARGEST: &[u8] = b"application-largest";
-const UNOWNED: &[u8] = b"unowned-databases";
 
 /// Serializes `value` as JSON, which cannot fail for our own types.
 fn json_of(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).unwrap_or_default()
 }
 
-/// Returns this server's answer; `None` if `words` is not one of this file's requests.
-pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) -> Option<Vec<u8>> {
-    let name = || str::from_utf8(words.get(1)?).ok();
+/// Returns this server's answer; `None` if `args` are malformed.
+pub(crate) fn answer(
+    context: &ServerContext,
+    node: &Node,
+    question: ActivityQuestion,
+    args: &[Arg<'_>],
+) -> Option<Vec<u8>> {
+    let name = || str::from_utf8(args.first()?).ok();
     let address = || own_address(context, node);
-    let json = match &**words.first()? {
-        STATS => json_of(&(address(), own_applications(context, node))),
-        SLOW_LOG => json_of(&(address(), own_slow_commands(context, node, name()?))),
-        LARGEST => json_of(&(address(), own_largest(context, node, name()?))),
-        UNOWNED => json_of(&(address(), own_unowned_keys(context, node))),
-        _ => return None,
-    };
-    let mut answer = Vec::new();
-    Writer::new(&mut answer, Protocol::Resp2).bulk(json);
-    Some(answer)
+    Some(match question {
+        ActivityQuestion::Stats => json_of(&(address(), own_applications(context, node))),
+        ActivityQuestion::SlowLog => {
+            json_of(&(address(), own_slow_commands(context, node, name()?)))
+        }
+        ActivityQuestion::Largest => json_of(&(address(), own_largest(context, node, name()?))),
+        ActivityQuestion::Unowned => json_of(&(address(), own_unowned_keys(context, node))),
+    })
 }
 
 /// Sends `words` to the other servers, and appends the items in their answers to this server's
@@ -66,7 +64,7 @@ fn gather<T: DeserializeOwned>(
     let own = node.identity().0;
     let expected = map.servers().filter(|(id, it)| *id != own && it.standing == Standing::Serving);
     let mut silent: BTreeSet<_> = expected.map(|(_, server)| server.address.clone()).collect();
-    for json in ask(node, words) {
+    for json in node.ask_others(words) {
         if let Ok((address, more)) = serde_json::from_slice::<(String, Vec<T>)>(&json) {
             silent.remove(&address);
             items.extend(more);
@@ -79,7 +77,8 @@ fn gather<T: DeserializeOwned>(
 
 /// Returns the unowned databases that hold keys anywhere in the cluster.
 fn unowned_databases(context: &ServerContext, node: &Arc<Node>) -> Vec<UnownedDatabase> {
-    let shares = gather(context, node, &[UNOWNED], own_unowned_keys(context, node));
+    let shares =
+        gather(context, node, &[ActivityQuestion::Unowned.word()], own_unowned_keys(context, node));
     UnownedDatabase::add_up(&shares.items)
 }
 
@@ -87,21 +86,28 @@ fn unowned_databases(context: &ServerContext, node: &Arc<Node>) -> Vec<UnownedDa
 pub(crate) fn report(context: &ServerContext, node: &Arc<Node>, report: Report<'_>) -> Vec<u8> {
     match report {
         Report::Stats => {
-            let mut all = gather(context, node, &[STATS], own_applications(context, node));
+            let mut all = gather(
+                context,
+                node,
+                &[ActivityQuestion::Stats.word()],
+                own_applications(context, node),
+            );
             all.items = ApplicationStatus::add_up(all.items.iter());
             let unowned_databases = unowned_databases(context, node);
             json_of(&ApplicationStats { applications: all, unowned_databases })
         }
         Report::SlowCommands(name) => {
             let own = own_slow_commands(context, node, name);
-            let mut all = gather(context, node, &[SLOW_LOG, name.as_bytes()], own);
+            let mut all =
+                gather(context, node, &[ActivityQuestion::SlowLog.word(), name.as_bytes()], own);
             all.items.sort_by_key(|it: &SlowCommand| Reverse(it.at_ms));
             all.items.truncate(SLOW_COUNT_MAX);
             json_of(&all)
         }
         Report::Largest(name) => {
             let own = own_largest(context, node, name);
-            let mut all = gather(context, node, &[LARGEST, name.as_bytes()], own);
+            let mut all =
+                gather(context, node, &[ActivityQuestion::Largest.word(), name.as_bytes()], own);
             all.items.sort_by_key(|it: &LargeCollection| Reverse(it.bytes));
             // For a moment after a hand-over, both primaries list a collection.
             let mut seen = BTreeSet::new();

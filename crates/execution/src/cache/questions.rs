@@ -14,34 +14,25 @@ use std::sync::Arc;
 use eviction::Report;
 use node::{Node, engine_slot};
 use record_names::token_of;
+use records::questions::CacheQuestion;
 use redis::cache::HotKey;
-use resp::{Arg, Protocol, Reply, Writer, read_reply};
+use resp::Arg;
 
 use super::holdings;
 use crate::context::server_context::ServerContext;
 
-const REPORT: &[u8] = b"eviction-report";
-const COLDNESS: &[u8] = b"coldness";
-const HOT_KEY: &[u8] = b"hot-key";
-const TRACKING_USED: &[u8] = b"tracking-used";
-
 /// The coldness that a server reports for a key that it does not hold.
 const UNKNOWN: u32 = u32::MAX;
 
-/// Broadcasts `words` to the other servers, and returns the answers that arrive in time.
-pub(crate) fn ask(node: &Arc<Node>, words: &[&[u8]]) -> Vec<Vec<u8>> {
-    let have_messages = false;
-    let text_of = |reply: Vec<u8>| match read_reply(&reply) {
-        Ok(Some((Reply::Bulk(text), _))) => Some(text.to_vec()),
-        _ => None,
-    };
-    node.broadcast(words, have_messages).into_iter().filter_map(text_of).collect()
-}
-
-/// Returns this server's answer; `None` if `words` is not one of this file's requests.
-pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) -> Option<Vec<u8>> {
-    let text = match (&**words.first()?, words) {
-        (REPORT, [_]) => match context.rounds.measured_settings() {
+/// Returns this server's answer; `None` if `args` are malformed.
+pub(crate) fn answer(
+    context: &ServerContext,
+    node: &Node,
+    question: CacheQuestion,
+    args: &[Arg<'_>],
+) -> Option<Vec<u8>> {
+    Some(match question {
+        CacheQuestion::Report => match context.rounds.measured_settings() {
             Some(settings) => holdings::report(context, node, &node.map(), &settings).to_bytes(),
             None => {
                 // The other server runs rounds, so this server has missed a change of the settings.
@@ -49,26 +40,25 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
                 Vec::new()
             }
         },
-        (COLDNESS, [_, names]) => coldness_of_all(context, names)?,
-        (HOT_KEY, [_]) => {
+        CacheQuestion::Coldness => coldness_of_all(context, args.first()?)?,
+        CacheQuestion::HotKey => {
             own_hot_key(context, node).map_or_else(Vec::new, |hot| encode_hot_key(&hot))
         }
-        (TRACKING_USED, [_]) => {
+        CacheQuestion::TrackingUsed => {
             vec![b'0' + u8::from(context.rounds.is_tracking_used(&context.redis))]
         }
-        _ => return None,
-    };
-    let mut answer = Vec::new();
-    Writer::new(&mut answer, Protocol::Resp2).bulk(text);
-    Some(answer)
+    })
 }
 
 pub(super) fn ask_reports(node: &Arc<Node>) -> Vec<Report> {
-    ask(node, &[REPORT]).iter().filter_map(|text| Report::from_bytes(text)).collect()
+    node.ask_others(&[CacheQuestion::Report.word()])
+        .iter()
+        .filter_map(|text| Report::from_bytes(text))
+        .collect()
 }
 
 pub(super) fn is_tracking_used_elsewhere(node: &Arc<Node>) -> bool {
-    ask(node, &[TRACKING_USED]).iter().any(|text| text == b"1")
+    node.ask_others(&[CacheQuestion::TrackingUsed.word()]).iter().any(|text| text == b"1")
 }
 
 /// Returns, for each other server, the coldness of the keys in the order of `names`.
@@ -85,7 +75,7 @@ pub(super) fn ask_coldness<'n>(
     }
     let numbers =
         |text: &Vec<u8>| text.as_chunks().0.iter().copied().map(u32::from_be_bytes).collect();
-    ask(node, &[COLDNESS, &bytes]).iter().map(numbers).collect()
+    node.ask_others(&[CacheQuestion::Coldness.word(), &bytes]).iter().map(numbers).collect()
 }
 
 fn coldness_of_all(context: &ServerContext, mut names: &[u8]) -> Option<Vec<u8>> {
@@ -130,7 +120,7 @@ fn decode_hot_key(bytes: &[u8]) -> Option<HotKey> {
 /// Returns the hot key of each server that reports one: the key that gets most of that server's
 /// requests.
 pub(crate) fn hot_keys(context: &ServerContext, node: &Arc<Node>) -> Vec<HotKey> {
-    let answers = ask(node, &[HOT_KEY]);
+    let answers = node.ask_others(&[CacheQuestion::HotKey.word()]);
     let others = answers.iter().filter_map(|text| decode_hot_key(text));
     own_hot_key(context, node).into_iter().chain(others).collect()
 }

@@ -10,7 +10,7 @@
 //!
 //! **Owns** this server's reads of the settings, and the revision that it confirms.
 //!
-//! **May call** `request/` to read keys, `cache/` to broadcast, and `context/`.
+//! **May call** `request/` to read keys, and `context/`.
 
 mod application_events;
 mod completion;

@@ -15,32 +15,26 @@ use applications::Needed;
 use cluster::{Feature, Level, Map, ServerId};
 use eviction::Databases;
 use node::Node;
-use resp::{Arg, Protocol, Writer};
+use records::questions::SettingsQuestion;
+use resp::Arg;
 
-use crate::cache::questions::ask;
 use crate::context::server_context::ServerContext;
 
-const CHANGED: &[u8] = b"eviction-changed";
-const PAUSED: &[u8] = b"eviction-paused";
-const CONFIRMED: &[u8] = b"settings-confirmed";
-
-/// Returns this server's answer; `None` if `words` is not one of this file's requests.
-pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) -> Option<Vec<u8>> {
-    let text = match (&**words.first()?, words) {
-        (CHANGED, [_]) => {
-            context.delivery.wake();
-            Vec::new()
+/// Returns this server's answer; `None` if `args` are malformed.
+pub(crate) fn answer(
+    context: &ServerContext,
+    node: &Node,
+    question: SettingsQuestion,
+    args: &[Arg<'_>],
+) -> Option<Vec<u8>> {
+    match question {
+        SettingsQuestion::Changed => context.delivery.wake(),
+        SettingsQuestion::Paused => note_pause(context, args.first()?)?,
+        SettingsQuestion::Confirmed => {
+            return Some(Confirmed::of_this_server(context, node).to_bytes(node.map().level()));
         }
-        (PAUSED, [_, word]) => {
-            note_pause(context, word)?;
-            Vec::new()
-        }
-        (CONFIRMED, [_]) => Confirmed::of_this_server(context, node).to_bytes(node.map().level()),
-        _ => return None,
-    };
-    let mut answer = Vec::new();
-    Writer::new(&mut answer, Protocol::Resp2).bulk(text);
-    Some(answer)
+    }
+    Some(Vec::new())
 }
 
 /// Starts the eviction pause that another server announces. Returns `None` if `word` is malformed.
@@ -53,7 +47,7 @@ fn note_pause(context: &ServerContext, word: &[u8]) -> Option<()> {
 
 /// Makes all servers reread the settings now.
 pub(crate) fn wake_all(context: &ServerContext, node: &Arc<Node>) {
-    ask(node, &[CHANGED]);
+    node.ask_others(&[SettingsQuestion::Changed.word()]);
     context.delivery.wake();
 }
 
@@ -113,7 +107,7 @@ pub(crate) fn unconfirmed(
     needed: Needed,
 ) -> Vec<String> {
     // Collect the revision that each server confirms, and the holders of slots in its map.
-    let others = ask(node, &[CONFIRMED]);
+    let others = node.ask_others(&[SettingsQuestion::Confirmed.word()]);
     let mut answers: Vec<_> = others.iter().filter_map(|it| Confirmed::from_bytes(it)).collect();
     answers.push(Confirmed::of_this_server(context, node));
     let confirmed: BTreeMap<_, _> = answers.iter().map(|it| (it.server, it.revision)).collect();
@@ -149,5 +143,8 @@ pub(crate) fn pause_all(
     until_ms: u64,
 ) {
     context.rounds.pause(databases, until_ms);
-    ask(node, &[PAUSED, &[until_ms.to_be_bytes(), databases.0.to_be_bytes()].concat()]);
+    node.ask_others(&[
+        SettingsQuestion::Paused.word(),
+        &[until_ms.to_be_bytes(), databases.0.to_be_bytes()].concat(),
+    ]);
 }

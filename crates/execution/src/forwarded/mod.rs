@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `session` | reads the requests, and gives them to the node |
 //! | `admission` | refuses those of an application that is gone, or from behind the fence |
+//! | `broadcasts` | gives each question that is broadcast to the code that answers it |
 //! | `in_flight` | replies in the order of the requests |
 //!
 //! **Owns** these links.
@@ -12,5 +13,6 @@
 //! and `context/`.
 
 pub(crate) mod admission;
+mod broadcasts;
 mod in_flight;
 pub(crate) mod session;

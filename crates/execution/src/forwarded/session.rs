@@ -14,15 +14,14 @@ use redis::{CallContext, Failure, OUTDATED, Request, UNKNOWN_SOURCE};
 use resp::{Arg, Limits, RequestReader};
 
 use super::admission::Admission;
+use super::broadcasts;
 use super::in_flight::{Expected, InFlight};
-use crate::activity::gathering;
 use crate::context::server_context::ServerContext;
 use crate::request::job::Job;
 use crate::request::level::{can_serve_by, present_context};
 use crate::servers::answers::{PeerAnswer, answer_question};
 use crate::wire::errors::error;
 use crate::wire::link_requests::Tag;
-use crate::{cache, delivery};
 
 /// Most arguments and bytes of a request: far more than those of the largest transaction.
 const ARG_COUNT_MAX: usize = 1 << 30;
@@ -160,38 +159,11 @@ impl ForwardedSession {
             return self.accept_command(tag, args, cx);
         }
         Incoming::Heard(match Broadcast::read(&args) {
-            Some(broadcast) => self.hear(&broadcast),
+            Some(broadcast) => {
+                broadcasts::hear(&self.context, &self.node, &broadcast, self.stamp, self.has_pass)
+            }
             None => error("ERR a server has sent a request without a tag"),
         })
-    }
-
-    /// Takes a broadcast, and returns the answer.
-    fn hear(&self, &Broadcast { has_gap, hints, words }: &Broadcast<'_, '_>) -> Vec<u8> {
-        let Self { context, node, .. } = self;
-        let about_cache = || cache::questions::answer(context, node, words);
-        let about_settings = || delivery::questions::answer(context, node, words);
-        let is_behind = node.stamp().is_behind(self.stamp);
-        if self.has_pass && !is_behind {
-            let answer = context.redis.hear(has_gap, hints, words);
-            let about_activity = || gathering::answer(context, node, words);
-            let other = node
-                .hear_feed(words)
-                .or_else(about_cache)
-                .or_else(about_settings)
-                .or_else(about_activity);
-            return other.or_else(|| node.hear_compaction(words)).unwrap_or(answer);
-        }
-
-        // One of the two servers may have clients of a database's former owner (R177). Events that
-        // are dropped here show as a gap in their sender's next frame (R70).
-        let answer = if is_behind {
-            context.delivery.wake();
-            context.redis.hear(has_gap || redis::has_messages(words), &[], &[])
-        } else {
-            let revision = self.stamp.confirmed.unwrap_or_default();
-            context.redis.hear_from_behind_fence(revision, has_gap, words)
-        };
-        about_settings().unwrap_or(answer)
     }
 
     fn accept_command<'a>(

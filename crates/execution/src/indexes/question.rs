@@ -16,12 +16,6 @@ use cluster::txn::Wire as _;
 use record_names::varint::{put_bytes, put_number, take_bytes, take_number};
 use search::Counts;
 
-/// The first word of a question.
-pub(crate) const SEARCH: &[u8] = b"search";
-
-/// The one-word request that makes a server reread the definitions.
-pub(crate) const READ_DEFINITIONS: &[u8] = b"readindexes";
-
 /// What a primary is asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum IndexTask {

@@ -19,6 +19,7 @@
 use cluster::txn::Wire as _;
 use cluster::{SlotId, SlotSet};
 use node::{KeyQuery, Listed, Node};
+use records::questions::PrimaryQuestion;
 use redis::KeyPage;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
@@ -26,7 +27,6 @@ use super::listed_keys::{self, ListedKeys};
 use super::relaxed_writes;
 use crate::context::server_context::ServerContext;
 use crate::indexes::answering;
-use crate::indexes::question::{READ_DEFINITIONS, SEARCH};
 
 /// The answer to `slotsizes`: the counted slots, and the counts of those that may hold keys.
 pub(super) type SlotCounts = (SlotSet, Vec<(SlotId, u64)>);
@@ -44,45 +44,51 @@ pub(crate) fn answer_question(
     node: &Node,
     words: &[Arg<'_>],
 ) -> Option<PeerAnswer> {
+    let (question, args) = PrimaryQuestion::split(words)?;
     let mut answer = Vec::new();
     let mut out = Writer::new(&mut answer, Protocol::Resp2);
-    match (&**words.first()?, words) {
-        (b"slotsizes", [_, rest @ ..]) => {
-            out.bulk(encode_counts(node.slot_key_counts(database_in(rest)?)));
+    match question {
+        PrimaryQuestion::SlotSizes => {
+            out.bulk(encode_counts(node.slot_key_counts(database_in(args)?)));
         }
-        (b"syncedterms", [_, wait_ms]) => out.bulk(relaxed_writes::answer(node, number(wait_ms)?)),
-        (b"replicacount", [_]) => out.bulk((node.other_copy_count() as u64).to_bytes()),
-        (SEARCH, [_, head, args @ ..]) => {
+        PrimaryQuestion::SyncedTerms => {
+            out.bulk(relaxed_writes::answer(node, number(args.first()?)?))
+        }
+        PrimaryQuestion::ReplicaCount => out.bulk((node.other_copy_count() as u64).to_bytes()),
+        PrimaryQuestion::Search => {
+            let (head, args) = args.split_first()?;
             let args: Vec<_> = args.iter().map(|arg| &**arg).collect();
             out.bulk(answering::answer(context, node, head, &args)?);
         }
-        (READ_DEFINITIONS, [_]) => {
+        PrimaryQuestion::ReadIndexes => {
             context.indexes.wake();
             out.simple("OK");
         }
-        (b"script|load", [_, source]) => {
-            context.redis.load_script(source);
+        PrimaryQuestion::LoadScript => {
+            let source = args.first()?;
+            match args.get(1) {
+                Some(name) => context.redis.load_script_of(str::from_utf8(name).ok()?, source),
+                None => context.redis.load_script(source),
+            }
             out.simple("OK");
         }
-        (b"script|load", [_, source, application]) => {
-            context.redis.load_script_of(str::from_utf8(application).ok()?, source);
-            out.simple("OK");
-        }
-        (b"keysfrom", [_, needle, cursor, end, count, rest @ ..]) => {
+        PrimaryQuestion::KeysFrom => {
+            let ([needle, cursor, end, count], rest) = args.split_first_chunk()?;
             let database = database_in(rest)?;
             let cursors = number(cursor)?..number(end)?;
             let query = KeyQuery { database, cursors, count: number(count)?, needle };
             out.bulk(ListedKeys(node.led_keys(&query)).to_bytes());
         }
-        (b"anykey", [_, rest @ ..]) => {
-            let database = database_in(rest)?;
+        PrimaryQuestion::AnyKey => {
+            let database = database_in(args)?;
             match node.sample_key(database, listed_keys::pinned_slot(node, database)) {
                 Some(key) => out.bulk(key),
                 None => out.null(),
             }
         }
         // The cursor of the next page comes first.
-        (b"scan", [_, cursor, count, rest @ ..]) => {
+        PrimaryQuestion::Scan => {
+            let ([cursor, count], rest) = args.split_first_chunk()?;
             let cursor = number(cursor)?;
             let count = number(count)?;
             let Some(KeyPage { keys, next, .. }) =
@@ -96,7 +102,6 @@ pub(crate) fn answer_question(
                 out.bulk(key);
             }
         }
-        _ => return None,
     }
     Some(PeerAnswer::Given(answer))
 }

@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use records::questions::PrimaryQuestion;
+
 use super::handle::ServerHandle;
 use super::questions::{about, ask_within, read_binary};
 
@@ -17,9 +19,12 @@ pub(super) fn replica_count(server: &ServerHandle, limit: Option<Duration>) -> u
     others.remove(&node.identity().0);
     let mut fewest = usize::MAX;
     if !others.is_empty() {
-        for answer in
-            ask_within(server, others.into_values(), &about(0, b"replicacount", &[]), limit)
-        {
+        for answer in ask_within(
+            server,
+            others.into_values(),
+            &about(0, PrimaryQuestion::ReplicaCount, &[]),
+            limit,
+        ) {
             // A primary that does not answer counts as having no replicas.
             let count = answer.and_then(|answer| read_binary::<u64>(&answer)).unwrap_or(0);
             fewest = fewest.min(usize::try_from(count).unwrap_or(usize::MAX));

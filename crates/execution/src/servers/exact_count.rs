@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use cluster::Epoch;
 use cluster::router::Router;
+use records::questions::PrimaryQuestion;
 
 use super::answers::SlotCounts;
 use super::handle::ServerHandle;
@@ -24,7 +25,7 @@ pub(crate) fn count(server: &ServerHandle, database: u8) -> redis::Outcome<usize
     let mut retrying_since = None;
     loop {
         let primaries = node.map().primaries_of(&uncounted);
-        let words = about(database, b"slotsizes", &[]);
+        let words = about(database, PrimaryQuestion::SlotSizes, &[]);
         for answer in ask(server, primaries.into_values(), &words) {
             let (slots, counts): SlotCounts = read_binary(&answer?)?;
             let new = counts.into_iter().filter(|(slot, _)| uncounted.contains(*slot));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cluster::feed::Classes;
 use node::request_counts::Kind;
 use record_names::{Pinned, token_of};
+use records::questions::PrimaryQuestion;
 use redis::cache::HotKey;
 use redis::host::{Caches, Compactions, MemoryUsage, Servers, Status, Tenancy};
 use redis::{Exchange, Facts, Failure, KeyPage, KeySearch, Request};
@@ -72,7 +73,7 @@ impl Servers for ServerHandle {
 
     fn spread_script(&self, source: &[u8], application: Option<&str>) {
         let slots = self.node.live_primaries().into_values();
-        let mut words = vec![b"script|load"[..].into(), source.into()];
+        let mut words = vec![PrimaryQuestion::LoadScript.word().into(), source.into()];
         words.extend(application.map(|name| name.as_bytes().into()));
         questions::ask(self, slots, &words);
     }

@@ -11,13 +11,13 @@ use cluster::ways::read::Unanswered;
 use cluster::{Records, SlotId};
 use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
 use node::{Attempt, Node, OperationOutcome, Pipeline, Task};
+use records::questions::PrimaryQuestion;
 use redis::KeyPage;
 use resp::{Arg, Protocol, read_reply};
 
 use super::answers::{PeerAnswer, answer_question, number};
 use super::handle::ServerHandle;
 use crate::context::server_context::ServerContext;
-use crate::indexes::question::SEARCH;
 use crate::request::reads::run_in;
 use crate::wire::link_requests::{Tag, write_request};
 use crate::wire::reply_codes::read_outcome;
@@ -29,16 +29,16 @@ pub(super) const UNREADABLE: &str = "ERR another server's answer cannot be read"
 const ANSWER_WAIT_MIN: Duration = Duration::from_millis(50);
 
 /// A question for the primary of a slot.
-struct Question<'a> {
+struct RoutedQuestion<'a> {
     context: &'a ServerContext,
     slot: SlotId,
     words: &'a [Arg<'a>],
 }
 
 /// Returns the words of a question about a database.
-pub(crate) fn about(database: u8, name: &'static [u8], numbers: &[u64]) -> Vec<Arg<'static>> {
+pub(crate) fn about(database: u8, question: PrimaryQuestion, numbers: &[u64]) -> Vec<Arg<'static>> {
     let word_of = |number: u64| Arg::Owned(number.to_string().into_bytes());
-    let mut words = vec![name.into()];
+    let mut words = vec![question.word().into()];
     words.extend(numbers.iter().copied().map(word_of));
     if database > 0 {
         words.push(word_of(database.into()));
@@ -46,7 +46,7 @@ pub(crate) fn about(database: u8, name: &'static [u8], numbers: &[u64]) -> Vec<A
     words
 }
 
-impl LocalRequest for Question<'_> {
+impl LocalRequest for RoutedQuestion<'_> {
     fn route(&self) -> Route {
         let Self { slot, .. } = *self;
         let way = Way::ShortWrite;
@@ -87,13 +87,13 @@ impl LocalRequest for Question<'_> {
     }
 }
 
-impl RoutedRequest for Question<'_> {
+impl RoutedRequest for RoutedQuestion<'_> {
     fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>) {
         write_request(Tag::new(Protocol::Resp2, attempt), self.words, out);
     }
 
     fn is_search(&self) -> bool {
-        self.words.first().is_some_and(|word| *word == SEARCH)
+        self.words.first().is_some_and(|word| *word == PrimaryQuestion::Search.word())
     }
 
     fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome {
@@ -103,7 +103,7 @@ impl RoutedRequest for Question<'_> {
     fn set_time(&mut self, _: u64) {}
 }
 
-impl BatchRequest for Question<'_> {
+impl BatchRequest for RoutedQuestion<'_> {
     fn fix_time(&mut self, _: BatchTime) {}
 
     fn run_in_batch(&self, _: &ScriptSettings, _: &mut dyn Records) -> Vec<u8> {
@@ -132,7 +132,7 @@ pub(super) fn ask_within(
     if let Some(limit) = limit {
         pipeline.limit_time(limit.max(ANSWER_WAIT_MIN));
     }
-    let question = |slot| Question { context: &server.context, slot, words };
+    let question = |slot| RoutedQuestion { context: &server.context, slot, words };
     run_in(pipeline, &mut slots.into_iter().map(question).collect::<Vec<_>>())
 }
 

@@ -12,6 +12,7 @@
 use cluster::SlotId;
 use node::Node;
 use record_names::cursors::scan_hash_in;
+use records::questions::PrimaryQuestion;
 use redis::{KeyPage, KeySearch};
 
 use super::handle::ServerHandle;
@@ -78,7 +79,7 @@ fn ask_all(
     let end = expected_end(node, search, slot, key_count);
     let primaries = node.map().primaries_of(&node.slots_of(&(cursor..end)));
     let count_max = count.saturating_mul(EXCESS_MAX).div_ceil(primaries.len().max(EXCESS_MAX));
-    let mut words = about(database, b"keysfrom", &[cursor, end, count_max as u64]);
+    let mut words = about(database, PrimaryQuestion::KeysFrom, &[cursor, end, count_max as u64]);
     words.insert(1, needle.into());
     let mut all = ListedKeys::default();
     for answer in ask(server, primaries.into_values(), &words) {
@@ -95,7 +96,8 @@ fn ask_for_arc(
     search: KeySearch<'_>,
     slot: SlotId,
 ) -> redis::Outcome<KeyPage> {
-    let words = about(search.database, b"scan", &[search.cursor, search.count as u64]);
+    let words =
+        about(search.database, PrimaryQuestion::Scan, &[search.cursor, search.count as u64]);
     read_key_page(&ask(server, [slot], &words).pop().unwrap_or(Ok(Vec::new()))?)
 }
 
@@ -105,6 +107,8 @@ pub(crate) fn sample_key(server: &ServerHandle, database: u8) -> redis::Outcome<
     if !node.forms().pinned.has(database) {
         return Ok(None);
     }
-    let answer = ask(server, [pinned_slot(node, database)], &about(database, b"anykey", &[])).pop();
+    let answer =
+        ask(server, [pinned_slot(node, database)], &about(database, PrimaryQuestion::AnyKey, &[]))
+            .pop();
     answer.map_or(Ok(None), |answer| Ok(read_string(&answer?)))
 }

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use cluster::router::Router;
 use cluster::{Epoch, Feature, SlotSet};
+use records::questions::PrimaryQuestion;
 use redis::host::{IndexQuestion, Indexes};
 use redis::indexes::failure_of;
 use redis::memory_limits::lone_request_len_max;
@@ -13,7 +14,7 @@ use search::{Part, Scope, Summary};
 use super::handle::ServerHandle;
 use super::questions::{UNREADABLE, ask, read_string};
 use super::search_rounds::{Next, Placement, SearchFailure, SearchRounds};
-use crate::indexes::question::{IndexAnswer, IndexTask, QuestionHead, READ_DEFINITIONS, SEARCH};
+use crate::indexes::question::{IndexAnswer, IndexTask, QuestionHead};
 use crate::request::level::present_context;
 use crate::wire::errors::CHANGING;
 
@@ -27,7 +28,11 @@ const ANSWER_FACTOR: usize = 2;
 impl Indexes for ServerHandle {
     fn announce(&self) {
         self.context.indexes.wake();
-        ask(self, self.node.live_primaries().into_values(), &[READ_DEFINITIONS.into()]);
+        ask(
+            self,
+            self.node.live_primaries().into_values(),
+            &[PrimaryQuestion::ReadIndexes.word().into()],
+        );
     }
 
     fn search(
@@ -89,7 +94,8 @@ fn ask_round(
     args: &[&[u8]],
     turns: Turns,
 ) -> redis::Outcome<Vec<IndexAnswer>> {
-    let mut words: Vec<Arg<'_>> = vec![SEARCH.into(), head.to_bytes().into()];
+    let mut words: Vec<Arg<'_>> =
+        vec![PrimaryQuestion::Search.word().into(), head.to_bytes().into()];
     words.extend(args.iter().map(|arg| Arg::from(*arg)));
     let primaries = server.node.map().primaries_of(&head.slots);
     let read = |reply: redis::Outcome<Vec<u8>>| {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use cluster::router::Router;
 use cluster::{Epoch, Map, ServerId, SlotId};
+use records::questions::PrimaryQuestion;
 
 use super::handle::ServerHandle;
 use super::questions::{about, ask_within, read_binary};
@@ -48,7 +49,8 @@ fn have_all_synced(server: &ServerHandle, map: &Map, limit: Option<Duration>) ->
     let wait = limit.map_or(QUESTION_WAIT_MAX, |limit| limit.min(QUESTION_WAIT_MAX));
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(0);
     let slots = led.values().filter_map(|terms| Some(terms.first()?.0));
-    let answers = ask_within(server, slots, &about(0, b"syncedterms", &[wait_ms]), limit);
+    let answers =
+        ask_within(server, slots, &about(0, PrimaryQuestion::SyncedTerms, &[wait_ms]), limit);
     let digests =
         answers.into_iter().map(|answer| read_binary::<Option<u64>>(&answer.ok()?).ok()?);
     digests.eq(led.into_values().map(|terms| Some(digest_of(terms))))

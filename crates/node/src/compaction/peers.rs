@@ -16,13 +16,14 @@ use std::sync::{Arc, PoisonError};
 
 use cluster::txn::Wire as _;
 use cluster::{ListMark, ListState, Lsn, ServerId, SlotId};
-use resp::{Arg, Protocol, Reply, Writer, read_reply};
+use records::questions::NodeQuestion;
+use resp::Arg;
 
 use crate::clock;
 use crate::host::machine::Core;
 use crate::node::Node;
 
-const COMPACT: &[u8] = b"compact";
+const COMPACT: &[u8] = NodeQuestion::Compact.word();
 const START: &[u8] = b"start";
 const COMMITS: &[u8] = b"commits";
 const FLOORS: &[u8] = b"floors";
@@ -40,42 +41,37 @@ pub(super) struct CommitMarks {
 }
 
 pub(super) fn request_compactions(node: &Arc<Node>) {
-    node.broadcast(&[COMPACT, START], false);
+    node.ask_others(&[COMPACT, START]);
 }
 
 /// Has all primaries, this server too, raise their tombstone floors soon.
 pub(super) fn hurry_floors(node: &Arc<Node>) {
     node.with_core(Core::hurry_floors);
-    node.broadcast(&[COMPACT, FLOORS], false);
+    node.ask_others(&[COMPACT, FLOORS]);
 }
 
 /// Asks all primaries, this server too, for their commit points.
 pub(super) fn commit_points(node: &Arc<Node>, token: Token) -> Vec<(SlotId, Lsn)> {
     let mut points = node.led_commit_points(token);
-    for answer in node.broadcast(&[COMPACT, COMMITS, &token.to_bytes()], false) {
-        if let Ok(Some((Reply::Bulk(bytes), _))) = read_reply(&answer) {
-            points.extend(Vec::<(SlotId, Lsn)>::from_bytes(bytes).unwrap_or_default());
-        }
+    for answer in node.ask_others(&[COMPACT, COMMITS, &token.to_bytes()]) {
+        points.extend(Vec::<(SlotId, Lsn)>::from_bytes(&answer).unwrap_or_default());
     }
     points
 }
 
 impl Node {
-    /// Handles a broadcast and returns the answer, if its words belong to a compaction.
-    pub fn hear_compaction(&self, words: &[Arg<'_>]) -> Option<Vec<u8>> {
-        let ([name, step], rest) = words.split_first_chunk()?;
+    /// Takes a step of another server's compaction, and returns the answer; `None` if `args` are
+    /// malformed.
+    pub fn hear_compaction(&self, args: &[Arg<'_>]) -> Option<Vec<u8>> {
+        let (step, rest) = args.split_first()?;
         let mut points = Vec::new();
-        match (&**name, &**step, rest) {
-            (COMPACT, START, []) => self.compactions.request(),
-            (COMPACT, FLOORS, []) => self.with_core(Core::hurry_floors),
-            (COMPACT, COMMITS, [token]) => {
-                points = self.led_commit_points(Token::from_bytes(token)?)
-            }
+        match (&**step, rest) {
+            (START, []) => self.compactions.request(),
+            (FLOORS, []) => self.with_core(Core::hurry_floors),
+            (COMMITS, [token]) => points = self.led_commit_points(Token::from_bytes(token)?),
             _ => return None,
         }
-        let mut answer = Vec::new();
-        Writer::new(&mut answer, Protocol::Resp2).bulk(points.to_bytes());
-        Some(answer)
+        Some(points.to_bytes())
     }
 
     /// Returns the commit points of this primary's slots that cover all writes which were

@@ -1,6 +1,6 @@
 //! Sends this server's events to all servers, and receives theirs, because a subscriber may be
 //! connected to any server. A *frame* carries the events of one round, and the sender's setting.
-//! These commands are broadcast:
+//! These questions are broadcast:
 //!
 //! | words | the answer |
 //! |---|---|
@@ -14,13 +14,10 @@ use cluster::ServerId;
 use cluster::feed::{Feed, Frame, Setting, Verdict};
 use cluster::txn::Wire as _;
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
-use resp::{Arg, Protocol, Reply, Writer, read_reply};
+use records::questions::NodeQuestion;
 
 use crate::clock;
 use crate::node::Node;
-
-const FRAME: &[u8] = b"feed";
-pub(super) const SETTING: &[u8] = b"setting";
 
 /// Pause between two checks of the setting while notifications are off.
 const IDLE_PAUSE: Duration = Duration::from_millis(100);
@@ -59,7 +56,7 @@ impl Node {
         let Some(frame) = frame else { return };
         self.receive_frame(&frame);
         if !self.is_standalone() {
-            self.broadcast_feed(FRAME, &frame.to_bytes());
+            self.broadcast_feed(NodeQuestion::Frame, &frame.to_bytes());
             self.with_core(|core| core.note_events_sent());
         }
     }
@@ -77,21 +74,18 @@ impl Node {
         }
     }
 
-    /// Broadcasts a command, and returns the settings of the servers that answer. A newer setting
+    /// Broadcasts a question, and returns the settings of the servers that answer. A newer setting
     /// among them is adopted.
     pub(super) fn broadcast_feed(
         self: &Arc<Self>,
-        command: &[u8],
+        question: NodeQuestion,
         bytes: &[u8],
     ) -> Vec<(ServerId, Setting)> {
         // Frames are numbered, so their receivers detect a loss themselves. So a lost frame need
         // not be reported as a gap in the messages of other subscribers (R56).
-        let have_messages = false;
         let mut answers = Vec::new();
-        for reply in self.broadcast(&[command, bytes], have_messages) {
-            if let Ok(Some((Reply::Bulk(bytes), _))) = read_reply(&reply)
-                && let Some((id, setting)) = <(ServerId, Setting)>::from_bytes(bytes)
-            {
+        for answer in self.ask_others(&[question.word(), bytes]) {
+            if let Some((id, setting)) = <(ServerId, Setting)>::from_bytes(&answer) {
                 self.adopt_setting(setting);
                 answers.push((id, setting));
             }
@@ -99,18 +93,16 @@ impl Node {
         answers
     }
 
-    /// Handles a broadcast and returns the answer, if its words belong to the feed.
-    pub fn hear_feed(&self, words: &[Arg<'_>]) -> Option<Vec<u8>> {
-        let [command, bytes] = words else { return None };
-        match &**command {
-            FRAME => self.receive_frame(&Frame::from_bytes(bytes)?),
-            SETTING => self.adopt_setting(Setting::from_bytes(bytes)?),
-            _ => return None,
-        }
-        let mut answer = Vec::new();
-        let own = (self.id, self.notification_setting());
-        Writer::new(&mut answer, Protocol::Resp2).bulk(own.to_bytes());
-        Some(answer)
+    /// Takes another server's frame, and returns the answer; `None` if the frame is malformed.
+    pub fn hear_frame(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+        self.receive_frame(&Frame::from_bytes(bytes)?);
+        Some((self.id, self.notification_setting()).to_bytes())
+    }
+
+    /// Takes another server's setting, and returns the answer; `None` if the setting is malformed.
+    pub fn hear_setting(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+        self.adopt_setting(Setting::from_bytes(bytes)?);
+        Some((self.id, self.notification_setting()).to_bytes())
     }
 
     fn receive_frame(&self, frame: &Frame) {

@@ -14,8 +14,8 @@ use cluster::Version;
 use cluster::feed::{Classes, Feed, Setting};
 use cluster::router::Router;
 use cluster::txn::Wire as _;
+use records::questions::NodeQuestion;
 
-use super::frames::SETTING;
 use crate::metrics::sync_times::timed;
 use crate::node::Node;
 use crate::storage::metadata::{MetadataError, with_freed_space};
@@ -88,7 +88,7 @@ impl Node {
         classes: Classes,
     ) -> Result<(), SettingError> {
         // This server may have missed a change of the other letters, which must stay.
-        self.broadcast_feed(SETTING, &self.notification_setting().to_bytes());
+        self.broadcast_feed(NodeQuestion::Setting, &self.notification_setting().to_bytes());
         self.change_setting(|old| Setting::with_application_classes(old, classes))
     }
 
@@ -104,7 +104,7 @@ impl Node {
             return Ok(());
         }
         // This server may have missed a change of the other letters, which must stay.
-        self.broadcast_feed(SETTING, &known.to_bytes());
+        self.broadcast_feed(NodeQuestion::Setting, &known.to_bytes());
         self.change_setting(|old| old.with(Classes::CHANGED, is_on))
     }
 
@@ -138,7 +138,7 @@ impl Node {
             }
             drop(feed);
             // Broadcast it. Retry if a primary has not confirmed it, or a newer setting has come.
-            let answers = self.broadcast_feed(SETTING, &setting.to_bytes());
+            let answers = self.broadcast_feed(NodeQuestion::Setting, &setting.to_bytes());
             was_broadcast = true;
             let others = answers.iter().filter(|(_, theirs)| *theirs == setting).map(|(id, _)| *id);
             let holders: Vec<_> = others.chain([self.id]).collect();

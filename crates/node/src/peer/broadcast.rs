@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use cluster::{Map, ServerId};
 use crossbeam_channel::{Receiver, Sender, bounded};
-use resp::{Arg, write_request};
+use resp::{Arg, Reply, read_reply, write_request};
 
 use crate::node::Node;
 use crate::peer::audience::{Audience, Cargo};
@@ -155,6 +155,17 @@ impl Node {
             lock(&self.peers.broadcasts.audience).note_late(late);
         }
         replies
+    }
+
+    /// Broadcasts a [question](records::questions) whose answer is one string. Returns the strings
+    /// that arrive in time.
+    pub fn ask_others(self: &Arc<Self>, words: &[&[u8]]) -> Vec<Vec<u8>> {
+        let have_messages = false;
+        let text_of = |reply: Vec<u8>| match read_reply(&reply) {
+            Ok(Some((Reply::Bulk(text), _))) => Some(text.to_vec()),
+            _ => None,
+        };
+        self.broadcast(words, have_messages).into_iter().filter_map(text_of).collect()
     }
 
     /// Queues a hint for the other servers: clients that wait for this name may try again.

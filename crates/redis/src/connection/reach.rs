@@ -2,15 +2,13 @@
 
 use eviction::Databases;
 use record_names::Numbering;
+use records::questions::ClientsQuestion;
 use resp::{Arg, parse_integer};
 
 use crate::connection::clients::ClientInfo;
 use crate::connection::session::Session;
 use crate::script::owner::Owner;
 use crate::script::{kill_all_long_runs, kill_long_runs_of};
-
-/// The request to another server that wraps a second one, and limits it to a reach.
-pub(crate) const WITHIN: &[u8] = b"within";
 
 /// The connections that a client's `CLIENT LIST`, `CLIENT KILL` and their like are about.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,19 +66,20 @@ impl Reach {
         }
     }
 
-    /// Returns the name and the arguments of a request to the other servers that has this reach.
+    /// Returns the question and the arguments that ask the other servers within this reach.
     pub(crate) fn request<'a>(
         &self,
-        name: &'a [u8],
+        question: ClientsQuestion,
         args: &'a [Arg<'_>],
-    ) -> (&'a [u8], Vec<Arg<'a>>) {
+    ) -> (ClientsQuestion, Vec<Arg<'a>>) {
         let args = args.iter().map(|arg| Arg::Borrowed(&**arg));
         let word = match self {
-            Self::All => return (name, args.collect()),
+            Self::All => return (question, args.collect()),
             Self::Application(home) => format!("a{home}"),
             Self::Databases { databases, user } => format!("d{} {user}", databases.0.cast_signed()),
         };
-        (WITHIN, [word.into_bytes().into(), name.into()].into_iter().chain(args).collect())
+        let head = [word.into_bytes().into(), question.word().into()];
+        (ClientsQuestion::Within, head.into_iter().chain(args).collect())
     }
 
     /// Returns the reach in the first argument of such a request.

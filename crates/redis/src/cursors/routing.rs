@@ -12,13 +12,13 @@
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
+use records::questions::ClientsQuestion;
 use resp::{Arg, Protocol, Reply, Writer};
 
 use super::kept::{Answer, CursorId, Cursors, Owner, PAGE_LEN_MAX, Page, Read};
 use crate::base::failure::Outcome;
 use crate::connection::session::Context;
 use crate::peers::exchange::items_of;
-use crate::peers::requests::{CURSOR_DELETE, CURSOR_READ};
 use crate::waiters::clients::Alarm;
 
 /// A read asks so often while a server is silent: for about as long as a search waits.
@@ -93,7 +93,7 @@ fn fetch(read: &Read, cx: &mut Context<'_>) -> Outcome<Answer> {
     words.push(word(fastrand::u64(..)));
     words.extend([read.count.unwrap_or(0), version, read.len_max].map(word));
     for _ in 0..TRY_COUNT_MAX {
-        let answers = cx.servers().exchange().ask_peers(CURSOR_READ, &words);
+        let answers = cx.servers().exchange().ask_peers(ClientsQuestion::CursorRead, &words);
         if let Some(answer) = answers.iter().find_map(|bytes| answer_in(bytes)) {
             if matches!(answer, Answer::Page(Page { is_last: true, .. })) {
                 delete(&read.owner, read.id, cx);
@@ -111,7 +111,8 @@ fn fetch(read: &Read, cx: &mut Context<'_>) -> Outcome<Answer> {
 /// Deletes a cursor, and returns whether a server that answers had it.
 pub(crate) fn delete(owner: &Owner, id: CursorId, cx: &Context<'_>) -> bool {
     cx.session.shared.cursors.delete(owner, id)
-        || cx.servers().exchange().sum_of_peers(CURSOR_DELETE, &words_of(owner, id)) > 0
+        || cx.servers().exchange().sum_of_peers(ClientsQuestion::CursorDelete, &words_of(owner, id))
+            > 0
 }
 
 impl Cursors {

@@ -1,16 +1,13 @@
 //! Answers what another server has sent to all. `peers/exchange.rs` and `peers/requests.rs` list
 //! the requests.
 
+use records::questions::ClientsQuestion;
 use resp::{Arg, Protocol, Writer};
 
 use crate::base::digits::count;
-use crate::connection::reach::{Reach, WITHIN};
-use crate::peers::exchange::{COUNT, NAMES, PUBLISH, has_messages};
+use crate::connection::reach::Reach;
+use crate::peers::exchange::has_messages;
 use crate::peers::receivers::SubscriptionList;
-use crate::peers::requests::{
-    ADDRESSES, CANDIDATE, CLIENT_KILL, CLIENT_LIST, CLIENT_UNBLOCK, CURSOR_DELETE, CURSOR_READ,
-    KEY_COUNTS, PASSWORD_COUNTS, RECEIVERS, SCRIPT_KILL, SUBSCRIPTIONS,
-};
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::Message;
 use crate::server_commands::client;
@@ -29,7 +26,7 @@ impl Shared {
         hints.iter().for_each(|name| self.blocked.hint(name));
         let mut answer = Vec::new();
         let mut out = Writer::new(&mut answer, Protocol::Resp2);
-        if self.answer(words, &mut out).is_none() {
+        if self.answer(words, &Reach::All, &mut out).is_none() {
             out.array(0);
         }
         answer
@@ -55,70 +52,70 @@ impl Shared {
         };
         let counts: Vec<i64> = messages.as_chunks().0.iter().map(deliver).collect();
         let mut answer = Vec::new();
-        let mut out = Writer::new(&mut answer, Protocol::Resp2);
-        out.array(counts.len());
-        counts.into_iter().for_each(|count| out.integer(count));
+        write_integers(&counts, &mut Writer::new(&mut answer, Protocol::Resp2));
         answer
     }
 
-    fn answer(&self, words: &[Arg<'_>], out: &mut Writer<'_>) -> Option<()> {
-        let (verb, rest) = words.split_first()?;
-        let counts = match (&**verb, rest) {
-            (PUBLISH, _) => {
-                let messages = rest.as_chunks().0.iter().map(|[space, channel, payload]| {
+    /// Writes the answer to a question about the clients within `reach`. Writes nothing and returns
+    /// `None` if there is no answer.
+    fn answer(&self, words: &[Arg<'_>], reach: &Reach, out: &mut Writer<'_>) -> Option<()> {
+        let (question, args) = ClientsQuestion::split(words)?;
+        match question {
+            // Every reach that can be sent is narrower than all, so this recurses only once.
+            ClientsQuestion::Within if *reach != Reach::All => return None,
+            ClientsQuestion::Within => {
+                let (reach, words) = args.split_first()?;
+                self.answer(words, &Reach::of_word(reach)?, out)?;
+            }
+            ClientsQuestion::Publish => {
+                let messages = args.as_chunks().0.iter().map(|[space, channel, payload]| {
                     Some(Message { space: ChannelSpace::of_word(space)?, channel, payload })
                 });
-                self.deliver(&messages.collect::<Option<Vec<_>>>()?)
+                write_integers(&self.deliver(&messages.collect::<Option<Vec<_>>>()?), out);
             }
-            (COUNT, [space, names @ ..]) => {
-                self.subscriber_counts(ChannelSpace::of_word(space)?, names)
+            ClientsQuestion::SubscriberCounts => {
+                let (space, names) = args.split_first()?;
+                write_integers(&self.subscriber_counts(ChannelSpace::of_word(space)?, names), out);
             }
-            (NAMES, [space, pattern]) => {
+            ClientsQuestion::SubscribedNames => {
+                let [space, pattern] = args else { return None };
                 let names = self.subscriptions.names(ChannelSpace::of_word(space)?, pattern);
                 out.array(names.len());
                 names.iter().for_each(|name| out.bulk(name));
-                return Some(());
             }
-            _ => return self.answer_peer(verb, rest, out),
-        };
-        out.array(counts.len());
-        counts.into_iter().for_each(|count| out.integer(count));
-        Some(())
-    }
-
-    /// Writes the answer to a request. Writes nothing and returns `None` if it has none.
-    fn answer_peer(&self, name: &[u8], args: &[Arg<'_>], out: &mut Writer<'_>) -> Option<()> {
-        let (reach, name, args) = match (name, args) {
-            (WITHIN, [reach, name, args @ ..]) => (Reach::of_word(reach)?, &**name, args),
-            _ => (Reach::All, name, args),
-        };
-        match name {
-            CANDIDATE => write_text(&self.candidate()?.to_text(), out),
-            ADDRESSES => write_text(&self.addresses_text()?, out),
-            KEY_COUNTS => {
+            ClientsQuestion::Candidate => write_text(&self.candidate()?.to_text(), out),
+            ClientsQuestion::Addresses => write_text(&self.addresses_text()?, out),
+            ClientsQuestion::KeyCounts => {
                 self.key_counts.take_report(args)?;
                 out.array(0);
             }
-            RECEIVERS => {
+            ClientsQuestion::Receivers => {
                 let counts = args.as_chunks().0.iter().map(|[space, channel]| {
                     Some(self.subscriptions.receiver_count(ChannelSpace::of_word(space)?, channel))
                 });
                 write_counts(&counts.collect::<Option<Vec<_>>>()?, out);
             }
-            SUBSCRIPTIONS => {
+            ClientsQuestion::Subscriptions => {
                 let space = ChannelSpace::of_word(args.first().map_or(b"", |word| word))?;
                 SubscriptionList::of(&self.subscriptions, space.databases).write(out);
             }
-            CLIENT_LIST => write_text(&client::list_here(self, &reach, args).ok()?, out),
-            CLIENT_KILL => write_counts(&[client::kill_for_peer(self, &reach, args).ok()?], out),
-            CLIENT_UNBLOCK => {
-                write_counts(&[client::unblock_here(self, &reach, args).ok()?.into()], out)
+            ClientsQuestion::ClientList => {
+                write_text(&client::list_here(self, reach, args).ok()?, out)
             }
-            CURSOR_READ => self.cursors.read_for_peer(args, out)?,
-            CURSOR_DELETE => write_counts(&[self.cursors.delete_for_peer(args)?.into()], out),
-            PASSWORD_COUNTS => write_counts(&self.applications.password_counts(args), out),
-            SCRIPT_KILL => write_counts(&[reach.kill_long_runs()], out),
-            _ => return None,
+            ClientsQuestion::ClientKill => {
+                write_counts(&[client::kill_for_peer(self, reach, args).ok()?], out)
+            }
+            ClientsQuestion::ClientUnblock => {
+                write_counts(&[client::unblock_here(self, reach, args).ok()?.into()], out)
+            }
+            ClientsQuestion::CursorRead => self.cursors.read_for_peer(args, out)?,
+            ClientsQuestion::CursorDelete => {
+                write_counts(&[self.cursors.delete_for_peer(args)?.into()], out)
+            }
+            ClientsQuestion::PasswordCounts => {
+                write_counts(&self.applications.password_counts(args), out)
+            }
+            ClientsQuestion::ScriptKill => write_counts(&[reach.kill_long_runs()], out),
         }
         Some(())
     }
@@ -127,6 +124,11 @@ impl Shared {
 fn write_text(text: &str, out: &mut Writer<'_>) {
     out.array(1);
     out.bulk(text);
+}
+
+fn write_integers(numbers: &[i64], out: &mut Writer<'_>) {
+    out.array(numbers.len());
+    numbers.iter().for_each(|number| out.integer(*number));
 }
 
 fn write_counts(counts: &[usize], out: &mut Writer<'_>) {

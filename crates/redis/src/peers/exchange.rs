@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+use records::questions::ClientsQuestion;
 use resp::{Arg, Reply, read_reply};
 
 use crate::base::digits::count;
@@ -19,10 +20,6 @@ use crate::pubsub::envelope::Envelope;
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::Message;
 use crate::shared::Shared;
-
-pub(crate) const PUBLISH: &[u8] = b"publish";
-pub(crate) const COUNT: &[u8] = b"count";
-pub(crate) const NAMES: &[u8] = b"names";
 
 /// The other servers.
 pub trait Peers: fmt::Debug + Send + Sync {
@@ -43,7 +40,7 @@ pub struct Exchange {
 /// Returns whether the words of a broadcast are clients' messages.
 #[must_use]
 pub fn has_messages(words: &[Arg<'_>]) -> bool {
-    words.first().is_some_and(|verb| **verb == *PUBLISH)
+    words.first().is_some_and(|verb| **verb == *ClientsQuestion::Publish.word())
 }
 
 pub(crate) fn items_of(answer: &[u8]) -> Vec<Reply<'_>> {
@@ -116,23 +113,23 @@ impl Exchange {
         let words =
             messages.iter().zip(&spaces).flat_map(|(it, space)| [&**space, it.channel, it.payload]);
         let own = self.shared.deliver(messages);
-        add_up(
-            own,
-            &self.peers.broadcast(&[PUBLISH].into_iter().chain(words).collect::<Vec<_>>(), true),
-        )
+        let words: Vec<_> = [ClientsQuestion::Publish.word()].into_iter().chain(words).collect();
+        add_up(own, &self.peers.broadcast(&words, true))
     }
 
     /// Returns how many subscribers each name has.
     pub(crate) fn subscriber_counts(&self, space: ChannelSpace, names: &[Arg<'_>]) -> Vec<i64> {
         let word = space.to_word();
-        let words = [COUNT, &*word].into_iter().chain(names.iter().map(|name| &**name));
+        let question = ClientsQuestion::SubscriberCounts.word();
+        let words = [question, &*word].into_iter().chain(names.iter().map(|name| &**name));
         let answers = self.peers.broadcast(&words.collect::<Vec<_>>(), false);
         add_up(self.shared.subscriber_counts(space, names), &answers)
     }
 
     /// Returns the names that have subscribers and match a pattern.
     pub(crate) fn names(&self, space: ChannelSpace, pattern: &[u8]) -> BTreeSet<Vec<u8>> {
-        let answers = self.peers.broadcast(&[NAMES, &space.to_word(), pattern], false);
+        let answers =
+            self.ask_peers(ClientsQuestion::SubscribedNames, &[space.to_word(), pattern.into()]);
         let items = answers.iter().flat_map(|answer| items_of(answer));
         let theirs = items.filter_map(|it| if let Reply::Bulk(it) = it { Some(it) } else { None });
         theirs.map(<[u8]>::to_vec).chain(self.shared.subscriptions.names(space, pattern)).collect()

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bitcask::KeyCounts;
+use records::questions::ClientsQuestion;
 use resp::Arg;
 
-use super::requests::KEY_COUNTS;
 use crate::peers::exchange::Exchange;
 use crate::shared::Shared;
 
@@ -49,7 +49,7 @@ impl Exchange {
         let numbers = counts.iter().flat_map(|it| [it.live.to_string(), it.expiring.to_string()]);
         let words = [server.to_string()].into_iter().chain(numbers);
         let words: Vec<_> = words.map(|word| Arg::from(word.into_bytes())).collect();
-        self.ask_peers(KEY_COUNTS, &words);
+        self.ask_peers(ClientsQuestion::KeyCounts, &words);
     }
 }
 

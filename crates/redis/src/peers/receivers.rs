@@ -8,9 +8,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use eviction::Databases;
+use records::questions::ClientsQuestion;
 use resp::{Arg, Reply, Writer};
 
-use super::requests::{RECEIVERS, SUBSCRIPTIONS};
 use crate::base::digits::count;
 use crate::base::glob;
 use crate::peers::exchange::{Exchange, add_up, items_of};
@@ -132,7 +132,8 @@ impl Exchange {
     /// Returns how many subscribers of all servers a message would reach.
     fn receiver_count(&self, (space, name): &Name) -> i64 {
         let own = count(self.shared.subscriptions.receiver_count(*space, name));
-        let answers = self.ask_peers(RECEIVERS, &[space.to_word(), Arg::from(name)]);
+        let answers =
+            self.ask_peers(ClientsQuestion::Receivers, &[space.to_word(), Arg::from(name)]);
         add_up(vec![own], &answers).into_iter().sum()
     }
 
@@ -157,7 +158,7 @@ impl Exchange {
     fn list_subscriptions(&self, databases: Databases) -> SubscriptionList {
         let mut list = SubscriptionList::of(&self.shared.subscriptions, databases);
         let space = ChannelSpace { kind: Kind::Channel, databases };
-        for answer in self.ask_peers(SUBSCRIPTIONS, &[space.to_word()]) {
+        for answer in self.ask_peers(ClientsQuestion::Subscriptions, &[space.to_word()]) {
             list.add(&answer);
         }
         list

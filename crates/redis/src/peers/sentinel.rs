@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use applications::Stage;
 use eviction::Databases;
+use records::questions::ClientsQuestion;
 
-use super::requests::CANDIDATE;
 use crate::base::glob;
 use crate::peers::exchange::Exchange;
 use crate::pubsub::space::ChannelSpace;
@@ -158,7 +158,7 @@ impl Exchange {
     /// master if they have none.
     pub(crate) fn look_up_masters(&self, asked: &[MasterName]) -> Found {
         let begun_at = Instant::now();
-        let answers = self.texts_of_peers(CANDIDATE, &[]);
+        let answers = self.texts_of_peers(ClientsQuestion::Candidate, &[]);
         let mut all: Vec<_> = answers.iter().filter_map(|text| Candidate::parse(text)).collect();
         let peer_count = all.len();
         all.extend(self.shared.candidate());

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use records::questions::ClientsQuestion;
 use resp::{Arg, Writer, parse_integer};
 
 use crate::base::digits::count;
@@ -17,7 +18,6 @@ use crate::command::{Command, command};
 use crate::connection::clients::ClientInfo;
 use crate::connection::reach::Reach;
 use crate::connection::session::{Context, ReplyMode};
-use crate::peers::requests::{CLIENT_KILL, CLIENT_LIST, CLIENT_UNBLOCK};
 use crate::shared::Shared;
 use crate::waiters::queues::End;
 
@@ -175,9 +175,9 @@ fn unblock(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
         return Err(call.wrong_subcommand());
     }
     let reach = cx.session.reach();
-    let (name, words) = reach.request(CLIENT_UNBLOCK, args);
+    let (question, words) = reach.request(ClientsQuestion::ClientUnblock, args);
     let was_blocked = unblock_here(&cx.session.shared, &reach, args)?
-        || cx.servers().exchange().sum_of_peers(name, &words) > 0;
+        || cx.servers().exchange().sum_of_peers(question, &words) > 0;
     out.integer(was_blocked.into());
     Ok(())
 }
@@ -204,8 +204,8 @@ fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     cx.reserve(len)?;
     let reach = cx.session.reach();
     let mut lines = list_here(&cx.session.shared, &reach, args)?;
-    let (name, words) = reach.request(CLIENT_LIST, args);
-    lines.extend(cx.servers().exchange().texts_of_peers(name, &words));
+    let (question, words) = reach.request(ClientsQuestion::ClientList, args);
+    lines.extend(cx.servers().exchange().texts_of_peers(question, &words));
     out.verbatim(&lines);
     Ok(())
 }
@@ -289,8 +289,8 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     }
     let mut killed_count = count(found.len());
     if has_target && killed_count == 0 {
-        let (name, words) = reach.request(CLIENT_KILL, args);
-        killed_count = cx.servers().exchange().sum_of_peers(name, &words);
+        let (question, words) = reach.request(ClientsQuestion::ClientKill, args);
+        killed_count = cx.servers().exchange().sum_of_peers(question, &words);
     }
     match killed_count {
         _ if args.len() > 1 => out.integer(killed_count),

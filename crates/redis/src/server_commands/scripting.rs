@@ -1,5 +1,6 @@
 //! `EVAL`, `EVALSHA` and `SCRIPT`.
 
+use records::questions::ClientsQuestion;
 use resp::Writer;
 
 use super::all_keys::is_flush_mode;
@@ -13,7 +14,6 @@ use crate::command::Run::{Keys, Session};
 use crate::command::{Command, command};
 use crate::connection::session::Context;
 use crate::eval::{check, eval};
-use crate::peers::requests::SCRIPT_KILL;
 
 const SCRIPT: &[Flag] = &[Flag::Script, Flag::AnyKeys];
 
@@ -68,8 +68,8 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
 pub(crate) fn kill(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let reach = cx.session.reach();
     let own_count = reach.kill_long_runs();
-    let (name, args) = reach.request(SCRIPT_KILL, &[]);
-    if cx.servers().exchange().sum_of_peers(name, &args) == 0 && own_count == 0 {
+    let (question, args) = reach.request(ClientsQuestion::ScriptKill, &[]);
+    if cx.servers().exchange().sum_of_peers(question, &args) == 0 && own_count == 0 {
         return Err("NOTBUSY No scripts in execution right now.".into());
     }
     out.simple("OK");

@@ -3,12 +3,12 @@
 //! `SENTINEL` cannot tell that: with `--sentinel-port` the other ports refuse it, and a look-up
 //! makes servers announce changes of the master from then on.
 
+use records::questions::ClientsQuestion;
 use resp::Writer;
 
 use crate::base::failure::Outcome;
 use crate::call::Call;
 use crate::connection::session::Context;
-use crate::peers::requests::ADDRESSES;
 use crate::sentinel::address::HostPort;
 use crate::shared::Shared;
 
@@ -24,7 +24,7 @@ impl Shared {
 /// `APP ADDRESSES`: both hosts and ports of this server, and then of each other that answers.
 pub(super) fn addresses(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let own = cx.session.shared.addresses_text().ok_or("TRYAGAIN the server is starting")?;
-    let others = cx.servers().exchange().texts_of_peers(ADDRESSES, &[]);
+    let others = cx.servers().exchange().texts_of_peers(ClientsQuestion::Addresses, &[]);
     let parse = |text: &String| {
         let (server, sentinel) = text.split_once(' ')?;
         Some([HostPort::parse(server)?, HostPort::parse(sentinel)?])

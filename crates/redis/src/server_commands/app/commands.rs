@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use applications::changes::{self, Age, Facts};
 use applications::{Description, Error, Grant, Needed, Options, Settings, Stage, check_name};
+use records::questions::ClientsQuestion;
 use resp::{Arg, Writer};
 
 use super::confirmation::await_servers;
@@ -24,7 +25,6 @@ use crate::command::Run::Session;
 use crate::command::{Command, command};
 use crate::connection::session::Context;
 use crate::events::letters;
-use crate::peers::requests::PASSWORD_COUNTS;
 use crate::{cache, functions};
 
 pub(crate) const ORIGIN: Origin = Group::Server.since("7.4.0");
@@ -273,7 +273,8 @@ fn connections(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> O
     let entry = changes::entry_mut(&mut settings, name_in(call)?).map_err(refused)?;
     let digests: Vec<Arg<'_>> = entry.passwords.iter().map(|it| it.as_bytes().into()).collect();
     let own = cx.session.shared.applications.password_counts(&digests).into_iter().map(count);
-    let counts = cx.servers().exchange().add_peers(own.collect(), PASSWORD_COUNTS, &digests);
+    let counts =
+        cx.servers().exchange().add_peers(own.collect(), ClientsQuestion::PasswordCounts, &digests);
     out.array(counts.len());
     counts.into_iter().for_each(|count| out.integer(count));
     Ok(())
