@@ -90,6 +90,40 @@ pub(in crate::applications) fn is_killed_after(
     is_trapped
 }
 
+/// Returns the address of a proxy that forwards everything to `server`, but replaces each reply to
+/// `APP CLOSE` with `reply`.
+pub(in crate::applications) fn proxy_with_closing_reply(
+    server: SocketAddr,
+    reply: &'static str,
+) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let serve = move |mut client: TcpStream| -> io::Result<()> {
+        let mut server = TcpStream::connect(server)?;
+        let (from_client, to_server) = (client.try_clone()?, server.try_clone()?);
+        let is_closing = Arc::new(AtomicBool::new(false));
+        let is_asked = Arc::clone(&is_closing);
+        thread::spawn(move || {
+            copy_while(from_client, to_server, |bytes| {
+                is_asked.fetch_or(bytes.windows(9).any(|it| it == b"\r\nCLOSE\r\n"), SeqCst);
+                true
+            })
+        });
+        let mut bytes = vec![0; 65_536];
+        while let len @ 1.. = server.read(&mut bytes)? {
+            let is_replaced = is_closing.swap(false, SeqCst);
+            client.write_all(if is_replaced { reply.as_bytes() } else { &bytes[..len] })?;
+        }
+        Ok(())
+    };
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            thread::spawn(move || serve(client));
+        }
+    });
+    address
+}
+
 #[test]
 fn add_and_remove_finish_when_they_are_repeated_after_a_kill_at_any_step_r126() {
     let cluster = Cluster::with_past(3);

@@ -1,7 +1,12 @@
 //! Each application can be rewound, however few databases are free (R185).
 
+use std::process::Command;
+
+use harness::binaries::binary;
+use harness::run;
+
 use super::{Site, fill, load_library, write};
-use crate::applications::cli::crashes::is_killed_after;
+use crate::applications::cli::crashes::{is_killed_after, proxy_with_closing_reply};
 
 /// Adds applications with these numbers of databases beside `shop`.
 fn add_neighbours(site: &Site, counts: &[u8]) {
@@ -78,6 +83,34 @@ fn without_a_free_database_a_rewind_sets_the_data_aside_in_a_file_r185() {
     assert_eq!(state(), ["good", "good", "good", "$-1"]);
     site.run("restore --cluster before --app shop --rewind --yes --set-aside after");
     assert_eq!(state(), ["bad"; 4]);
+}
+
+#[test]
+fn a_rewind_in_place_whose_closing_fails_reopens_or_says_that_it_may_be_closed_r185() {
+    let site = Site::standalone();
+    let password = site.add("shop --store");
+    site.run("backup --to file");
+    write(&mut site.log_in(&password), "SET k v");
+    for (reply, code, stays_closed) in [
+        ("-UNCONFIRMED a server has not confirmed the closing\r\n", 1, false),
+        ("-ERR it may or may not take effect\r\n", 3, true),
+    ] {
+        let proxy = proxy_with_closing_reply(site.address(0), reply);
+        let line = format!(
+            "-s {proxy} --timeout 60 restore file --app shop --rewind --yes --set-aside aside"
+        );
+        let ended =
+            run(Command::new(binary("kvclient")).args(line.split(' ')).current_dir(&site.folder));
+        assert_eq!(ended.code(), code, "{ended:?}");
+        assert_eq!(site.entry("shop")["is_closed"], stays_closed, "{ended:?}");
+        assert_eq!(
+            ended.stderr.contains("`kvclient app open shop` opens it"),
+            stays_closed,
+            "{ended:?}"
+        );
+    }
+    site.run("app open shop");
+    assert_eq!(site.log_in(&password).last_of("DBSIZE"), ":1");
 }
 
 #[test]

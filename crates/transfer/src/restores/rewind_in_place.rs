@@ -130,8 +130,7 @@ fn check(
     Ok(())
 }
 
-/// Closes the application, saves it, and begins the restore. If saving or beginning fails for
-/// certain, an application that was open is reopened.
+/// Closes the application, saves it, and begins the restore. After a failure no key is deleted.
 fn set_aside(
     admin: &mut Admin<'_>,
     present: &Description,
@@ -140,24 +139,39 @@ fn set_aside(
 ) -> Result<Worker, Answer> {
     let name = &present.name;
     if let Some(failure) = admin.change(&["CLOSE", name])? {
-        return Err(failure);
+        return Err(undo_closing(admin, present, failure));
     }
     // Each closing changes the application's id. Once the task has begun, opening does too, which
     // stops the flush.
     let begun = save(admin, name, file).and_then(|id| Ok((id, Worker::begin(admin, name, task)?)));
-    let (closed_id, worker) = begun.map_err(|mut answer| {
-        if !present.is_closed && answer.status != Status::Unknown {
-            let opened = admin.despite_interrupt(|admin| open(admin, name));
-            answer.lines.extend(opened.err().into_iter().flat_map(|it| it.lines));
-        }
-        answer
-    })?;
+    let (closed_id, worker) = begun.map_err(|answer| undo_closing(admin, present, answer))?;
     let application = &worker.progress.application;
     if !application.is_closed || application.id != closed_id {
         let why = format!("{name} was opened meanwhile, so {} may lack writes", file.display());
         return Err(worker.give_up(admin, refused(why)));
     }
     Ok(worker)
+}
+
+/// Reopens an application that was open, after a `failure` before the flush. Returns the failure,
+/// with advice if the application may stay closed.
+fn undo_closing(admin: &mut Admin<'_>, present: &Description, mut failure: Answer) -> Answer {
+    let name = &present.name;
+    if present.is_closed {
+        return failure;
+    }
+    // A request with an unknown outcome may still be executed, also after an opening.
+    if failure.status == Status::Unknown {
+        failure.lines.push(may_be_closed(name));
+        return failure;
+    }
+    let opened = admin.despite_interrupt(|admin| match admin.find(name) {
+        // A server usually takes back a closing that the others have not confirmed.
+        Ok(Some(found)) if !found.is_closed => Ok(()),
+        _ => open(admin, name),
+    });
+    failure.lines.extend(opened.err().into_iter().flat_map(|it| it.lines));
+    failure
 }
 
 /// Saves a closed application to a file. Returns the application's id from before the save.
@@ -189,9 +203,11 @@ fn replace(
 fn open(admin: &mut Admin<'_>, name: &str) -> Result<(), Answer> {
     let opened = admin.change(&["OPEN", name]).and_then(|failure| failure.map_or(Ok(()), Err));
     opened.map_err(|mut answer| {
-        answer
-            .lines
-            .push(format!("{name} may still be closed; `kvclient app open {name}` opens it"));
+        answer.lines.push(may_be_closed(name));
         answer
     })
+}
+
+fn may_be_closed(name: &str) -> String {
+    format!("{name} may still be closed; `kvclient app open {name}` opens it")
 }
