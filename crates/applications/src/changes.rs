@@ -279,19 +279,34 @@ pub fn set(
     options: &Options,
     facts: &mut Facts<'_>,
 ) -> Result<(), Error> {
+    let Options {
+        kind,
+        durability,
+        has_cluster_clients,
+        ref event_letters,
+        is_pinned,
+        ref denied,
+        // `set_rule` and `wanted_count` take these.
+        len_max: _,
+        policy: _,
+        database_count: _,
+        // Only `reserve` takes these.
+        adopted: _,
+        restored: _,
+    } = *options;
     set_rule(settings, name, options)?;
     check_count_may_change(settings, name, wanted_count(options)?)?;
     let entry = entry_mut(settings, name)?;
-    let new_kind = options.kind.filter(|kind| *kind != entry.kind);
-    let is_pinned = options.is_pinned.or(new_kind.map(Kind::is_pinned));
+    let new_kind = kind.filter(|kind| *kind != entry.kind);
+    let is_pinned = is_pinned.or(new_kind.map(Kind::is_pinned));
     entry.set_kind_and_form(new_kind.unwrap_or(entry.kind), is_pinned.unwrap_or(entry.is_pinned()));
-    if let Some(denied) = &options.denied {
+    if let Some(denied) = denied {
         entry.denied.clone_from(denied);
     }
-    let durability = options.durability.or(new_kind.map(Kind::durability));
+    let durability = durability.or(new_kind.map(Kind::durability));
     entry.durability = durability.unwrap_or(entry.durability);
-    entry.has_cluster_clients = options.has_cluster_clients.unwrap_or(entry.has_cluster_clients);
-    if let Some(letters) = &options.event_letters {
+    entry.has_cluster_clients = has_cluster_clients.unwrap_or(entry.has_cluster_clients);
+    if let Some(letters) = event_letters {
         entry.event_letters.clone_from(letters);
     }
     match wanted_count(options)? {

@@ -1,6 +1,7 @@
 //! What an operator is told of an application. It has no digests of passwords.
 
 use crate::error::Error;
+use crate::options::Options;
 use crate::settings::{Application, Durability, Kind, Settings, Stage, Work};
 use eviction::Rule;
 use serde::{Deserialize, Serialize};
@@ -56,24 +57,44 @@ impl Description {
     /// Returns the description of one of the entries in `settings`.
     #[must_use]
     pub fn of(name: &str, entry: &Application, settings: &Settings) -> Self {
+        let Application {
+            id,
+            first_id: _,
+            stage,
+            kind,
+            ref databases,
+            ref reserved,
+            rule: _,
+            ref passwords,
+            ref event_letters,
+            has_cluster_clients,
+            durability,
+            pinning,
+            ref read_only_password,
+            ref denied,
+            is_closed,
+            libraries: _,
+            ref sibling_of,
+            work: _,
+        } = *entry;
         Self {
             name: name.to_owned(),
-            stage: entry.stage,
-            kind: entry.kind,
-            databases: entry.databases.clone(),
-            reserved: entry.reserved.clone(),
+            stage,
+            kind,
+            databases: databases.clone(),
+            reserved: reserved.clone(),
             rule: settings.rule_of(entry.home()),
-            has_own_rule: settings.have_one_policy(&entry.databases),
-            password_count: entry.passwords.len(),
-            event_letters: entry.event_letters.clone(),
-            has_cluster_clients: entry.has_cluster_clients,
-            durability: entry.durability,
-            id: entry.id,
-            pinning: entry.pinning,
-            has_read_only_password: entry.read_only_password.is_some(),
-            denied: entry.denied.clone(),
-            is_closed: entry.is_closed,
-            sibling_of: entry.sibling_of.clone(),
+            has_own_rule: settings.have_one_policy(databases),
+            password_count: passwords.len(),
+            event_letters: event_letters.clone(),
+            has_cluster_clients,
+            durability,
+            id,
+            pinning,
+            has_read_only_password: read_only_password.is_some(),
+            denied: denied.clone(),
+            is_closed,
+            sibling_of: sibling_of.clone(),
             work: settings.work_with(name).map(|(owner, work)| (owner.to_owned(), work.clone())),
         }
     }
@@ -96,6 +117,33 @@ impl Description {
         self.durability == Durability::Relaxed
             && self.has_own_rule
             && self.rule.policy.evicts_any_key()
+    }
+
+    /// Returns whether the application has every setting that `options` give.
+    #[must_use]
+    pub fn agrees_with(&self, options: &Options) -> bool {
+        let Options {
+            kind,
+            database_count,
+            adopted: _,
+            len_max,
+            policy,
+            durability,
+            has_cluster_clients,
+            event_letters,
+            is_pinned,
+            denied,
+            restored: _,
+        } = options;
+        kind.is_none_or(|kind| kind == self.kind)
+            && len_max.is_none_or(|len| len == self.rule.len_max)
+            && policy.is_none_or(|policy| policy == self.rule.policy)
+            && durability.is_none_or(|it| it == self.durability)
+            && database_count.is_none_or(|it| usize::from(it) == self.databases.len())
+            && has_cluster_clients.is_none_or(|it| it == self.has_cluster_clients)
+            && event_letters.as_ref().is_none_or(|it| *it == self.event_letters)
+            && is_pinned.is_none_or(|it| it == self.is_pinned())
+            && denied.as_ref().is_none_or(|it| *it == self.denied)
     }
 
     /// Returns why no other command may begin to work on it, if that is so.

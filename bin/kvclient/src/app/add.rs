@@ -1,6 +1,6 @@
 //! `app add` and `app apply`.
 
-use applications::{Description, Options, Stage};
+use applications::{Description, Stage};
 use client::Client;
 use terminal::answer::Answer;
 use terminal::exit_status::Status;
@@ -22,7 +22,7 @@ pub(super) fn run_add(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, A
     let options = args.options();
     // The same command may have stored its password before it was killed.
     if let Some((present, given)) = present.as_ref().zip(given.as_ref())
-        && agrees(present, &options)
+        && present.agrees_with(&options)
         && has_passwords(admin.client, present, given)
     {
         return apply(admin, args, Some(given.as_slice()), Copying::default(), Keeping::default());
@@ -83,18 +83,6 @@ fn apply(
     report.add_address(&args.name, &Addresses::ask(admin, &description)?, None);
     report.notes.extend(notes);
     Ok(Report { failure, ..report })
-}
-
-/// Returns whether an application matches every setting in `options`.
-fn agrees(present: &Description, options: &Options) -> bool {
-    options.kind.is_none_or(|kind| kind == present.kind)
-        && options.len_max.is_none_or(|len| len == present.rule.len_max)
-        && options.policy.is_none_or(|policy| policy == present.rule.policy)
-        && options.durability.is_none_or(|it| it == present.durability)
-        && options.database_count.is_none_or(|it| usize::from(it) == present.databases.len())
-        && options.has_cluster_clients.is_none_or(|it| it == present.has_cluster_clients)
-        && options.is_pinned.is_none_or(|it| it == present.is_pinned())
-        && options.denied.as_ref().is_none_or(|it| *it == present.denied)
 }
 
 /// Returns whether an application has exactly these passwords. Only a login can tell.

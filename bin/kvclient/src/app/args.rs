@@ -239,7 +239,9 @@ impl Settings {
             has_cluster_clients: self.cluster_clients,
             is_pinned: (self.pinned || self.spread).then_some(self.pinned),
             denied: self.deny.clone().map(|Denied(names)| names),
-            ..Options::default()
+            adopted: None,
+            event_letters: None,
+            restored: None,
         }
     }
 }

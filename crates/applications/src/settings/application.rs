@@ -73,6 +73,10 @@ pub enum Stage {
 }
 
 /// A named Redis inside the cluster.
+///
+/// A new setting begins as a field here. `APP SET`, `APP LIST` and backups have released JSON forms
+/// of their own. Each conversion among them and the flags names all fields, without `..`, so the
+/// compiler leads to every place that must take the setting or ignore it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Application {
     /// The revision that has added the entry, or has last closed, swapped or begun to remove it.

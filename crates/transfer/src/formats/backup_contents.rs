@@ -76,27 +76,47 @@ impl SavedApplication {
     /// Adopted databases may have different policies. Their application then gets the one that
     /// evicts least. Work under way is not saved, so what it has closed is open (R160).
     fn of(name: &str, entry: &Application, settings: &Settings) -> Self {
-        let rule = settings.merged_rule(&entry.databases);
+        let Application {
+            id: _,
+            first_id: _,
+            stage: _,
+            kind,
+            ref databases,
+            reserved: _,
+            rule: _,
+            ref passwords,
+            ref event_letters,
+            has_cluster_clients,
+            durability,
+            pinning,
+            ref read_only_password,
+            ref denied,
+            is_closed,
+            libraries: _,
+            ref sibling_of,
+            ref work,
+        } = *entry;
+        let rule = settings.merged_rule(databases);
         let is_closed_for_a_while = settings
             .work_with(name)
             .is_some_and(|(_, work)| work.closed.iter().any(|it| it == name));
         Self {
             name: name.to_owned(),
-            kind: entry.kind,
-            databases: entry.databases.clone(),
+            kind,
+            databases: databases.clone(),
             len_max: rule.len_max,
             policy: rule.policy,
-            has_cluster_clients: entry.has_cluster_clients,
-            durability: entry.durability,
-            event_letters: entry.event_letters.clone(),
-            digests: entry.passwords.clone(),
+            has_cluster_clients,
+            durability,
+            event_letters: event_letters.clone(),
+            digests: passwords.clone(),
             later: LaterSettings {
-                pinning: entry.pinning,
-                denied: entry.denied.clone(),
-                read_only_digest: entry.read_only_password.clone(),
-                is_closed: entry.is_closed && !is_closed_for_a_while,
-                is_half_restored: entry.work.as_ref().is_some_and(Work::may_lack_keys),
-                sibling_of: entry.sibling_of.clone(),
+                pinning,
+                denied: denied.clone(),
+                read_only_digest: read_only_password.clone(),
+                is_closed: is_closed && !is_closed_for_a_while,
+                is_half_restored: work.as_ref().is_some_and(Work::may_lack_keys),
+                sibling_of: sibling_of.clone(),
             },
             libraries: Vec::new(),
         }

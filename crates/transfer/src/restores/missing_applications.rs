@@ -28,6 +28,7 @@ use crate::admin::adding::{Added, add};
 use crate::admin::passwords::Passwords;
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::scope::Scope;
+use crate::formats::backup_contents::{LaterSettings, SavedApplication};
 use crate::inventory::own;
 
 /// Part of the error text for a digest that another application uses.
@@ -55,28 +56,7 @@ pub(super) fn provide(
         None => Vec::new(),
     };
     let is_moved = adopted != adopted_before && *name == saved.name;
-    // Under another name the application is new, and inherits neither passwords nor state.
-    let is_same = *name == saved.name;
-    let later = saved.later.clone();
-    let restored = Some(Restored {
-        moment: moment.clone(),
-        stays_closed: later.is_closed && is_same,
-        sibling_of: later.sibling_of.filter(|_| is_same),
-        read_only_password: later.read_only_digest.filter(|_| is_same),
-    });
-    let options = Options {
-        kind: Some(saved.kind),
-        database_count: saved.databases.len().try_into().ok(),
-        adopted: Some(adopted).filter(|databases| !databases.is_empty()),
-        len_max: Some(saved.len_max),
-        policy: Some(saved.policy),
-        durability: Some(saved.durability),
-        has_cluster_clients: Some(saved.has_cluster_clients),
-        event_letters: Some(saved.event_letters.clone()),
-        is_pinned: later.pinning,
-        denied: Some(later.denied).filter(|names| !names.is_empty()),
-        restored,
-    };
+    let options = options_of(wanted, adopted, moment);
     let failed =
         |answer: Answer| format!("cannot add the application {name}: {}", answer.lines.join(" "));
     let (added, passwords) = add_with_free_passwords(client, wanted, &options).map_err(failed)?;
@@ -94,6 +74,53 @@ pub(super) fn provide(
         ));
     }
     added.failure.map_or(Ok(added.description), |answer| Err(failed(answer)))
+}
+
+/// Returns the options that add a saved application with its `adopted` databases, closed for the
+/// restore of `moment`.
+fn options_of(wanted: &Wanted, adopted: Vec<u8>, moment: &Moment) -> Options {
+    let SavedApplication {
+        ref name,
+        kind,
+        ref databases,
+        len_max,
+        policy,
+        has_cluster_clients,
+        durability,
+        ref event_letters,
+        digests: _,
+        ref later,
+        libraries: _,
+    } = wanted.saved;
+    let LaterSettings {
+        pinning,
+        denied,
+        read_only_digest,
+        is_closed,
+        is_half_restored: _,
+        sibling_of,
+    } = later.clone();
+    // Under another name the application is new, and inherits neither passwords nor state.
+    let is_same = wanted.name == *name;
+    let restored = Some(Restored {
+        moment: moment.clone(),
+        stays_closed: is_closed && is_same,
+        sibling_of: sibling_of.filter(|_| is_same),
+        read_only_password: read_only_digest.filter(|_| is_same),
+    });
+    Options {
+        kind: Some(kind),
+        database_count: databases.len().try_into().ok(),
+        adopted: Some(adopted).filter(|databases| !databases.is_empty()),
+        len_max: Some(len_max),
+        policy: Some(policy),
+        durability: Some(durability),
+        has_cluster_clients: Some(has_cluster_clients),
+        event_letters: Some(event_letters.clone()),
+        is_pinned: pinning,
+        denied: Some(denied).filter(|names| !names.is_empty()),
+        restored,
+    }
 }
 
 /// Adds an application with those of its old passwords that no other application uses, or else with
