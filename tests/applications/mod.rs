@@ -14,7 +14,7 @@ mod removal;
 mod sentinel;
 mod shares;
 mod watching;
-mod whole_table;
+pub(crate) mod whole_table;
 
 use harness::applications::add;
 use harness::resp::Resp;

@@ -5,7 +5,7 @@
 //! names, so these come together, and wait only once for the other tests to end.
 
 mod backups;
-mod client_memory;
+pub(crate) mod client_memory;
 mod clients;
 mod connections;
 mod default_timers;

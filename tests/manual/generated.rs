@@ -6,7 +6,8 @@
 //! | Redis's commands | `COMMAND DOCS` |
 //! | metrics | `/metrics` of a standalone server, a server of a cluster, and an ECS |
 //!
-//! `scripts/generate-docs.sh` runs these tests so that they write the pages.
+//! `scripts/generate-docs.sh` runs these tests so that they write the pages. They also write the
+//! list of commands in the crate `access`.
 
 use super::read;
 use harness::binaries::{binary, folder, top};
@@ -23,12 +24,15 @@ use std::{env, fs};
 const NOTICE: &str = "<!-- Written by scripts/generate-docs.sh. Do not edit. -->";
 
 fn assert_current(name: &str, text: &str) {
-    let path = format!("docs/reference/{name}.md");
-    let text = format!("{NOTICE}\n{}\n", text.trim_end());
+    let page = format!("{NOTICE}\n{}\n", text.trim_end());
+    assert_file_current(&format!("docs/reference/{name}.md"), &page);
+}
+
+fn assert_file_current(path: &str, text: &str) {
     if env::var_os("RINGCASK_WRITE_DOCS").is_some() {
-        fs::write(top().join(&path), &text).unwrap();
+        fs::write(top().join(path), text).unwrap();
     }
-    assert!(read(&path) == text, "{path} is stale: run scripts/generate-docs.sh");
+    assert!(read(path) == text, "{path} is stale: run scripts/generate-docs.sh");
 }
 
 /// Returns text that Markdown shows as it is, also in a table.
@@ -169,6 +173,13 @@ fn the_page_of_redis_commands_is_current() {
         text += &format!("| {family} | {} |\n", names.join(" "));
     }
     assert_current("redis-commands", &text);
+}
+
+#[test]
+fn the_list_of_commands_that_can_be_denied_is_current() {
+    let deniable = harness::commands::all().into_iter().filter(|it| it.needs_login);
+    let text: String = deniable.map(|it| it.name + "\n").collect();
+    assert_file_current("crates/access/src/commands.txt", &text);
 }
 
 /// Returns a table of the metrics that any of these processes has.

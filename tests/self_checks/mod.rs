@@ -1,6 +1,7 @@
 //! Tests of the tests: the checkers can fail, and the harness leaves nothing behind.
 
 mod checkers;
+mod commands;
 mod nothing_is_left_behind;
 mod plants;
 mod soak;

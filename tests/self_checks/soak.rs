@@ -1,25 +1,23 @@
-//! Quick tests of the soak test: it has every command, its dialogues are right, and its checks can fail.
+//! Quick tests of the soak test: it has every verb, its dialogues are right, and its checks can fail.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
 use protocol::Verb;
-use resp::{Reply, read_reply};
 
 use harness::binaries::top;
-use harness::resp::Resp;
 use harness::soak::dialogue::{self, Dialogue, Protocol};
 use harness::soak::growth::{COUNT, DISK, Levels, MEMORY, Sample, TIME, Tolerance};
 use harness::soak::target::Target;
 use harness::soak::template::{Template, Variables};
 use harness::soak::worker::Worker;
-use harness::{Server, Setup, eventually};
+use harness::{Setup, eventually};
 
 const MB: f64 = 1e6;
 
 /// Returns those of `names` that no dialogue of the protocol sends. A subcommand stands behind a bar.
-fn unsent(protocol: Protocol, names: Vec<String>) -> Vec<String> {
+pub(super) fn unsent(protocol: Protocol, names: Vec<String>) -> Vec<String> {
     let mut sent = BTreeSet::new();
     for dialogue in dialogue::all().iter().filter(|dialogue| dialogue.protocol == protocol) {
         for request in dialogue.requests() {
@@ -28,31 +26,6 @@ fn unsent(protocol: Protocol, names: Vec<String>) -> Vec<String> {
         }
     }
     names.into_iter().filter(|name| !sent.contains(name)).collect()
-}
-
-/// Returns the names of the commands and subcommands in a reply to `COMMAND`.
-fn command_names(commands: &Reply<'_>) -> Vec<String> {
-    let Reply::Array(commands) = commands else { panic!("{commands:?}") };
-    let names = commands.iter().flat_map(|command| {
-        let Reply::Array(fields) = command else { panic!("{command:?}") };
-        let [Reply::Bulk(name), .., subcommands] = &fields[..] else { panic!("{fields:?}") };
-        [String::from_utf8_lossy(name).into_owned()].into_iter().chain(command_names(subcommands))
-    });
-    names.collect()
-}
-
-#[test]
-fn the_soak_test_sends_every_redis_command_that_a_server_has() {
-    let server = Server::start(&[]);
-    let reply = Resp::connect(server.address()).ask(&["COMMAND"]);
-    let mut names = command_names(&read_reply(&reply).unwrap().unwrap().0);
-    assert!(names.len() > 100 && names.contains(&"script|load".to_owned()), "{names:?}");
-    names.push("planted".to_owned());
-    assert_eq!(
-        unsent(Protocol::Redis, names),
-        ["planted"],
-        "add them to tests/harness/src/soak/redis.txt"
-    );
 }
 
 /// Returns the verbs that a session answers without the crate `protocol`. Each is a constant whose name ends in `REQUEST`.

@@ -4,7 +4,8 @@
 //! command allowed.
 
 /// The commands of Redis that can be denied. They are listed here so that the ECS, which has none of
-/// them, accepts the same files as a server. A test in `redis` compares the list with its table.
+/// them, accepts the same files as a server. `scripts/generate-docs.sh` writes the list from the
+/// table in `redis`.
 pub const DENIABLE_COMMANDS: &str = include_str!("commands.txt");
 
 /// Requests of the line protocol, and the commands that they count as.

@@ -181,19 +181,14 @@ fn send_whole_table(cluster: &Cluster, password: String) {
     assert_eq!(admin.words("APP LIST"), applications);
 }
 
-#[test]
-fn every_command_has_an_example() {
-    let server = harness::Server::start(&[]);
-    // Each row of the table is either fast or slow.
-    let mut client = Resp::connect(server.address());
-    let listed = client.last_of("ACL CAT fast") + " " + &client.last_of("ACL CAT slow");
-    let mut missing: BTreeSet<_> = listed.split(' ').map(str::to_owned).collect();
-    assert!(missing.contains("get") && missing.contains("client|kill"), "{listed}");
+/// Returns those of `names` that no example sends. A subcommand stands behind a bar.
+pub(crate) fn unsent(mut names: Vec<String>) -> Vec<String> {
+    let mut sent = BTreeSet::new();
     for request in examples().iter().flat_map(|example| &example.requests) {
-        missing.remove(request[0]);
-        missing.remove(&request[..request.len().min(2)].join("|"));
+        sent.extend([request[0].to_owned(), request[..request.len().min(2)].join("|")]);
     }
-    assert_eq!(missing, BTreeSet::new(), "add these to examples.txt");
+    names.retain(|name| !sent.contains(name));
+    names
 }
 
 /// Returns the options of the sender. Only clients of a Redis Cluster can give all commands.

@@ -84,11 +84,8 @@ fn store_data(client: &mut Resp) -> Words {
     words
 }
 
-#[test]
-fn the_table_has_every_command_that_a_server_has() {
-    let server = Server::start(&[]);
-    let reply = Resp::connect(server.address()).ask(&["COMMAND", "LIST"]);
-    let Ok(Some((Reply::Array(names), _))) = read_reply(&reply) else { panic!("{reply:?}") };
+/// Returns those of `names` that the table lacks. A subcommand stands behind a bar.
+pub(crate) fn unlisted(mut names: Vec<String>) -> Vec<String> {
     let requests = lines_of("heavy").chain(lines_of("lasting")).flat_map(|it| it.split(" ; "));
     let mut known: BTreeSet<_> =
         lines_of("light").flat_map(|it| it.split(' ')).map(str::to_owned).collect();
@@ -96,13 +93,8 @@ fn the_table_has_every_command_that_a_server_has() {
         let words: Vec<_> = request.split(' ').take(2).map(str::to_lowercase).collect();
         known.extend([words[0].clone(), words.join("|")]);
     }
-    let names = names.iter().map(|name| match name {
-        Reply::Bulk(name) => String::from_utf8_lossy(name).into_owned(),
-        other => panic!("{other:?}"),
-    });
-    let missing: Vec<_> =
-        names.chain(["planted".to_owned()]).filter(|it| !known.contains(it)).collect();
-    assert_eq!(missing, ["planted"], "add them to commands.txt");
+    names.retain(|name| !known.contains(name));
+    names
 }
 
 /// Has 40 clients send each of these lines to a new server, and then stores a key.

@@ -1,6 +1,6 @@
 //! What all clients together make a server hold fits into its limit (R78).
 
-mod every_command;
+pub(crate) mod every_command;
 mod mixed;
 mod scripts;
 

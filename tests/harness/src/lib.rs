@@ -7,6 +7,7 @@
 //! | [`binaries`] | paths of the project's binaries, built once for each run of the tests |
 //! | [`browser`] | a Chromium that shows a page |
 //! | [`cluster`] | an `ecs` and several servers: [`Cluster`] |
+//! | [`commands`] | the Redis commands that a server lists |
 //! | [`copies`] | what servers hold, read from their folders |
 //! | [`crowd`] | clients that know what they must see, while something befalls a cluster: [`Crowd`] |
 //! | [`disk`] | small file systems that can be filled or cut off |
@@ -50,6 +51,7 @@ pub mod applications;
 pub mod binaries;
 pub mod browser;
 pub mod cluster;
+pub mod commands;
 pub mod copies;
 pub mod crowd;
 pub mod disk;

@@ -45,7 +45,7 @@ mod tests {
         let rows = TABLE.all().iter().filter(|row| !row.is(crate::base::flag::Flag::NoAuth));
         let names: Vec<_> = rows.map(|row| row.name).collect();
         let listed: Vec<_> = access::DENIABLE_COMMANDS.split_whitespace().collect();
-        assert_eq!(names, listed, "update access/src/commands.txt");
+        assert_eq!(names, listed, "run scripts/generate-docs.sh");
     }
 
     #[test]
