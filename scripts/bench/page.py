@@ -42,12 +42,11 @@ def warning(results: Results) -> str:
 
 
 def steadiness(results: Results) -> str:
-    """Says how many rates had longer turns, and names those that are not steady."""
+    """Says how many rates had longer turns, and how many are not steady."""
     rates = {name: row for name, row in results.rows.items() if row.turn_seconds and not row.later_run}
     longer_count = sum(row.turn_seconds != results.settings.seconds for row in rates.values())
-    text = f"Of {len(rates)} rates, {longer_count} had longer turns."
-    unsteady = [f"`{name}`" for name, row in rates.items() if not row.is_steady()]
-    return f"{text} These have a round that is over {DEVIATION_MAX * 100:g} % from their median: {', '.join(unsteady) or 'none'}."
+    unsteady_count = sum(not row.is_steady() for row in rates.values())
+    return f"Of {len(rates)} rates, {longer_count} had longer turns, and {unsteady_count} have a round that is over {DEVIATION_MAX * 100:g} % from their median."
 
 
 def origin(results: Results) -> str:

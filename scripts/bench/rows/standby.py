@@ -187,5 +187,5 @@ def rows(_: Settings) -> list[Row]:
     return [
         Row("standby-build", "building a folder from a base", "× the time of `restore --cluster`", build_ratio, SMALL, {}, is_new=True),
         Row("standby-promotion", "from the promotion to a queue's first job", "s", promotion_seconds, LARGE, {}, is_new=True),
-        Row("standby-age", "the greatest age of the standby's moment, under load", "s", greatest_age, BUSY, {}, is_new=True),
+        Row("standby-age", "the greatest age of the standby's restore point, under load", "s", greatest_age, BUSY, {}, is_new=True),
     ]
