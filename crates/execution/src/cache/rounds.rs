@@ -61,7 +61,7 @@ impl Evictor {
         let thread = thread::Builder::new().name("evict".into()).spawn(move || {
             while stopped.try_recv().is_err_and(|error| error.is_empty()) {
                 let pause = rounds.step();
-                rounds.context.rounds.alarm.sleep(pause);
+                rounds.context.rounds.wakeup.sleep(pause);
             }
         })?;
         Ok(Self { context: Arc::clone(context), stop, thread })
@@ -70,7 +70,7 @@ impl Evictor {
     /// Stops the thread, and waits for it to exit.
     pub fn stop(self) {
         drop(self.stop);
-        self.context.rounds.alarm.wake();
+        self.context.rounds.wakeup.wake();
         if self.thread.join().is_err() {
             log::error!("the thread that evicts keys panicked");
         }

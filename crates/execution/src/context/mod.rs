@@ -15,13 +15,12 @@
 //! | `key_count_cache` | cached key counts |
 //! | `shared_delivery` | the settings that were last applied |
 //! | `shared_rounds` | the state of eviction |
-//! | `alarm` | wakes the threads that those two belong to |
+//! | `wakeup` | ends a thread's pause early |
 //!
 //! **Owns** these values.
 //!
 //! **May call** `indexes/` for the type of the indexes.
 
-mod alarm;
 pub(crate) mod connection_limit;
 pub(crate) mod database_use;
 pub(crate) mod endpoints;
@@ -35,3 +34,4 @@ pub(crate) mod server_context;
 pub(crate) mod shared_delivery;
 pub(crate) mod shared_rounds;
 pub(crate) mod site_mark;
+mod wakeup;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use applications::Settings;
 
-use super::alarm::Alarm;
+use super::wakeup::Wakeup;
 
 /// Settings that this server has read and applied.
 #[derive(Debug)]
@@ -19,18 +19,18 @@ pub(crate) struct AppliedSettings {
 #[derive(Debug, Default)]
 pub struct SharedDelivery {
     applied: Mutex<Option<Arc<AppliedSettings>>>,
-    alarm: Alarm,
+    wakeup: Wakeup,
 }
 
 impl SharedDelivery {
     /// Makes the thread reread the settings now.
     pub(crate) fn wake(&self) {
-        self.alarm.wake();
+        self.wakeup.wake();
     }
 
     /// Pauses the thread, until [`wake`](Self::wake) at the latest.
     pub(crate) fn sleep(&self, pause: Duration) {
-        self.alarm.sleep(pause);
+        self.wakeup.sleep(pause);
     }
 
     /// Returns the last applied settings; `None` before the first read, and after a failed one.

@@ -8,7 +8,7 @@ use applications::Settings;
 use bitcask::Store;
 use eviction::{ColdKeys, Databases};
 
-use super::alarm::Alarm;
+use super::wakeup::Wakeup;
 
 /// How long the invalidation feed stays on without a tracking client. Applications restart in less
 /// time.
@@ -27,7 +27,7 @@ pub struct SharedRounds {
     /// record that pause.
     pauses: Mutex<BTreeMap<u8, u64>>,
     /// Starts the next round early.
-    pub(crate) alarm: Alarm,
+    pub(crate) wakeup: Wakeup,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -46,7 +46,7 @@ impl SharedRounds {
             coldest: Mutex::default(),
             tracking_used_at,
             pauses: Mutex::default(),
-            alarm: Alarm::default(),
+            wakeup: Wakeup::default(),
         };
         rounds.advance_use_time(store);
         rounds

@@ -155,7 +155,7 @@ impl SettingsReader {
     /// Gives the thread `evict` the result of a read, and wakes it if the settings have changed.
     fn pass_to_eviction(&self, applied: Option<AppliedSettings>) {
         if self.context.delivery.set_applied(applied) {
-            self.context.rounds.alarm.wake();
+            self.context.rounds.wakeup.wake();
         }
     }
 }

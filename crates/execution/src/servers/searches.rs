@@ -105,6 +105,7 @@ fn ask_round(
     if turns == Turns::Together || primaries.len() == 1 {
         return ask(server, primaries.into_values(), &words).into_iter().map(read).collect();
     }
+    // Ask one primary at a time, and stop as soon as the answers are too large.
     let mut answers = Vec::new();
     let mut len = 0;
     for reply in primaries.into_values().flat_map(|slot| ask(server, [slot], &words)) {

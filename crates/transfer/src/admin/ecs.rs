@@ -38,7 +38,8 @@ pub fn ecs_of(client: &mut Client) -> Result<Coordinator, Answer> {
     Ok(Coordinator::new(format!("{address},{}", others.unwrap_or_default()), config))
 }
 
-/// Sends a request to the ECS. Returns the text after `<verb>_success`, or the reason for the failure.
+/// Sends a request to the ECS. Returns the text after `<verb>_success`, or the reason for the
+/// failure.
 pub fn ask(coordinator: &mut Coordinator, line: &str) -> Result<String, Answer> {
     let reply = coordinator.ask(line);
     read_reply(coordinator, line, reply)

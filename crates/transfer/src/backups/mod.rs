@@ -8,7 +8,8 @@
 //!
 //! **Owns** a backup's file while it is written.
 //!
-//! **May call** `sources/` and `formats/`, and `histories/` for the time.
+//! **May call** `sources/` and `formats/`, `histories/` for the time, and `writer/` to count
+//! libraries.
 
 pub mod checks;
 pub mod local_backups;

@@ -6,19 +6,19 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 
 /// Wakes one sleeping thread. A wake-up that comes while the thread works ends its next pause.
 #[derive(Debug)]
-pub(crate) struct Alarm {
+pub(crate) struct Wakeup {
     wake: Sender<()>,
     woken: Receiver<()>,
 }
 
-impl Default for Alarm {
+impl Default for Wakeup {
     fn default() -> Self {
         let (wake, woken) = bounded(1);
         Self { wake, woken }
     }
 }
 
-impl Alarm {
+impl Wakeup {
     pub(crate) fn wake(&self) {
         // A full channel means that a wake-up is already pending.
         self.wake.try_send(()).unwrap_or_default();
