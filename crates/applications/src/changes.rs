@@ -8,12 +8,12 @@
 //! server before 0.1.15 opens the folder, and drops the applications at its next change of the
 //! settings.
 
-use crate::settings::{Application, Durability, Kind, Milestone, Settings, Stage, Task, Work};
 use eviction::Rule;
 use record_names::{DATABASE_COUNT, Pinned, STORED_DATABASE_COUNT};
 
 use crate::error::Error;
 use crate::options::{LEN_MAX_DEFAULT, Options, Restored, check_name};
+use crate::settings::{Application, Durability, Kind, Milestone, Settings, Stage, Task, Work};
 
 /// Most passwords of an application: the old and the new one, while clients switch.
 pub const PASSWORD_COUNT_MAX: usize = 2;

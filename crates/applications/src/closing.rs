@@ -17,11 +17,10 @@
 //! it has read the settings, and its old connections have ended (R177). A cluster whose format
 //! level has no fences yet waits for every server that may be running.
 
-use crate::settings::{Application, Milestone, Settings, Task};
-
 use crate::changes::{Facts, entry_mut};
 use crate::confirmation::{Confirmation, Needed};
 use crate::error::Error;
+use crate::settings::{Application, Milestone, Settings, Task};
 use crate::siblings::exchange_databases;
 use crate::work::{check_is_free, end, fence, members, reopen, work_mut};
 

@@ -12,8 +12,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::settings::{Application, Settings, Stage};
 use record_names::Numbering;
+
+use crate::settings::{Application, Settings, Stage};
 
 /// The number of a connection at its server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

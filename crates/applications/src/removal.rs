@@ -8,13 +8,12 @@
 //! connection [enters](RemovalStep::Enter) the application like any other. So the new id of a later
 //! removal ends it, and that one waits for it: no slow removal deletes the next owner's keys.
 
-use crate::settings::{Settings, Stage};
-
 use crate::changes::check_has_no_partner;
 use crate::confirmation::Needed;
 use crate::error::Error;
 use crate::logins::Grant;
 use crate::options::check_name;
+use crate::settings::{Settings, Stage};
 
 /// What the host of a removal does next.
 #[derive(Clone, Debug, PartialEq, Eq)]

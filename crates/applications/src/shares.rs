@@ -16,8 +16,9 @@
 //! application waits until one of the two long scripts ends, and then goes first. While both are
 //! endless, that takes `--max-script-ms`.
 
-use crate::settings::{Application, Milestone, Settings};
 use eviction::{Amount, Databases, Holdings, Pool, Space, millionths};
+
+use crate::settings::{Application, Milestone, Settings};
 
 /// No application gets the last so many connections of a server. They are the operator's.
 const RESERVED_CONNECTION_COUNT: u64 = 16;

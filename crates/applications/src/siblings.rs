@@ -14,11 +14,11 @@
 //! that data in the application, so the sibling first gets more databases, which are empty. A change
 //! of form has not copied the data, and leaves it where it is.
 
-use crate::settings::{Application, Settings, Task};
 use record_names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 
 use crate::changes::{Facts, entry_mut, take_free_databases};
 use crate::error::Error;
+use crate::settings::{Application, Settings, Task};
 
 /// Returns whether a sibling of `count` databases would leave too few for the sibling of any other
 /// application. `held` are the stored databases that applications have or reserve.

@@ -10,10 +10,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::settings::{Settings, Site};
-
 use crate::error::Error;
 use crate::logins::ConnectionId;
+use crate::settings::{Settings, Site};
 
 /// A connection that has used the site's data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -19,7 +19,6 @@
 //! Backups and moments have no unfinished sibling and no work. They mark an application that is
 //! half restored, and only `--accept-risks` restores that.
 
-use crate::settings::{Application, Milestone, Settings, Stage, Task, Work};
 use serde::{Deserialize, Serialize};
 
 use crate::changes::{Facts, entry_mut, insert, take_free_databases};
@@ -27,6 +26,7 @@ use crate::description::Description;
 use crate::error::Error;
 use crate::options::NAME_LEN_MAX;
 use crate::removal::Removal;
+use crate::settings::{Application, Milestone, Settings, Stage, Task, Work};
 use crate::siblings;
 
 /// What an operator's command does next.

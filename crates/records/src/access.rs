@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::budget::{Allowance, Exit};
 use bitcask::Lsn;
 use hashring::SlotId;
 use record_names::{Deadlines, PagesId};
 
 use crate::announcement::Announcement;
+use crate::budget::{Allowance, Exit};
 use crate::record::{Bytes, Current, Entry, NewState, Record};
 use crate::refusal::Refusal;
 

@@ -1,5 +1,5 @@
 //! Events, their classes and their bytes: the class's letter, then the event's name and the key's
-//! [name](names), each behind its length.
+//! [name](record_names), each behind its length.
 
 use std::collections::BTreeMap;
 
@@ -77,7 +77,7 @@ pub struct KeyEvent<'a> {
     pub class: u8,
     /// What has happened, such as `lpush`.
     pub what: &'a [u8],
-    /// The key's [name](names).
+    /// The key's [name](record_names).
     pub name: &'a [u8],
 }
 

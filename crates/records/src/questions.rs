@@ -25,8 +25,8 @@ macro_rules! questions {
         }
 
         impl Question {
-            /// Splits `words` into a question and its arguments. Returns `None` if the first word is
-            /// unknown, or the number of arguments is wrong.
+            /// Splits `words` into a question and its arguments. Returns `None` if the first word
+            /// is unknown, or the number of arguments is wrong.
             #[must_use]
             pub fn split<'w, 'a>(words: &'w [Arg<'a>]) -> Option<(Self, &'w [Arg<'a>])> {
                 let (word, args) = words.split_first()?;

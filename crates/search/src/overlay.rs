@@ -31,7 +31,7 @@ impl Overlay {
         }
     }
 
-    /// Adds or replaces the document that has this [stored name](names).
+    /// Adds or replaces the document that has this [stored name](record_names).
     pub fn add(&mut self, name: &[u8], document: Document) {
         self.remove(name);
         self.documents_len += document.memory_len();

@@ -33,7 +33,7 @@ thread_local! {
 /// A key that gets more than half of a server's sampled requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HotKey {
-    /// The key's [name](names).
+    /// The key's [name](record_names).
     pub name: Vec<u8>,
     /// The key's share of the requests, in percent.
     pub percent: u64,

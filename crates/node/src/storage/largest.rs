@@ -36,7 +36,7 @@ impl Default for PageSizes {
 }
 
 impl PageSizes {
-    /// Notes that the pages of the collection with this [name](names) have `len` bytes.
+    /// Notes that the pages of the collection with this [name](record_names) have `len` bytes.
     pub(super) fn note(&mut self, name: &[u8], len: u64) {
         let Some((database, key)) = record_names::key_in(name) else { return };
         let Some(pages) = self.0.get_mut(usize::from(database)) else { return };

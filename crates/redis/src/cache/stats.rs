@@ -14,7 +14,7 @@ const IN_FORCE_WAIT_MAX: Duration = Duration::from_secs(2);
 pub struct HotKey {
     /// The server's address.
     pub server: String,
-    /// The key's [name](names).
+    /// The key's [name](record_names).
     pub name: Vec<u8>,
     /// Its share of the requests, in hundredths.
     pub percent: u64,

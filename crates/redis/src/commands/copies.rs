@@ -25,7 +25,7 @@ pub(super) static COMMANDS: &[Command] = &[
 
 const SAME: &str = "ERR source and destination objects are the same";
 
-/// A value that goes from one [name](names) to another.
+/// A value that goes from one [name](record_names) to another.
 #[derive(Clone, Copy)]
 struct Transfer<'n> {
     from: &'n [u8],

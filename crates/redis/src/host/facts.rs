@@ -117,7 +117,7 @@ pub enum Report<'a> {
 /// A key on which a client is blocked.
 #[derive(Clone, Debug)]
 pub struct AwaitedKey {
-    /// The key's [name](names).
+    /// The key's [name](record_names).
     pub name: Vec<u8>,
     /// What the key must have.
     pub condition: Vec<u8>,

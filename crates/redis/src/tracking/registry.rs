@@ -44,7 +44,7 @@ pub(crate) struct Registry {
 #[derive(Debug)]
 struct Table {
     clients: BTreeMap<i64, Arc<Tracker>>,
-    /// By [name](names). A client that has gone stays here until the key changes.
+    /// By [name](record_names). A client that has gone stays here until the key changes.
     keys: LruCache<Vec<u8>, Tracked>,
     keys_len: usize,
     item_count: usize,

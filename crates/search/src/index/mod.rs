@@ -74,7 +74,7 @@ const NEVER_MS: u64 = u64::MAX;
 pub struct Place {
     /// Its slot.
     pub slot: u16,
-    /// Its [stored name](names).
+    /// Its [stored name](record_names).
     pub name: Vec<u8>,
 }
 

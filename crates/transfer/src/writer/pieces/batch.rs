@@ -52,7 +52,7 @@ pub(super) struct Write {
     len: usize,
 }
 
-/// The number of writes for each key, by its [name](names).
+/// The number of writes for each key, by its [name](record_names).
 pub(super) type Names = HashMap<Vec<u8>, usize>;
 
 /// Writes that are not sent yet.
