@@ -42,6 +42,12 @@ impl Visitors {
         self.is_closed = true;
     }
 
+    /// Returns whether nobody is admitted.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
     /// Takes the settings that the server has just read. Returns the visitors that must leave.
     pub fn apply(&mut self, settings: &Settings) -> Vec<Visitor> {
         let earlier_revision = std::mem::replace(&mut self.revision, settings.revision);

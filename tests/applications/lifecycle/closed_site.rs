@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use harness::line::Line;
 use harness::resp::Resp;
 use harness::tool::Group;
-use harness::{Setup, eventually, figure};
+use harness::{Setup, eventually, figure, run};
 use rustix::process::Signal;
 
 use super::fences::{Absent, four_servers, replies_until_end};
@@ -153,4 +153,56 @@ fn a_server_that_has_missed_the_closing_gets_no_write_acknowledged_r213() {
     }
     site.run("cluster open");
     assert_eq!(site.plain().last_of("KEYS *"), "k");
+}
+
+#[test]
+fn a_primary_that_has_missed_the_closing_hands_out_the_jobs_that_it_has_popped_r213() {
+    let site = four_servers();
+    let cluster = site.cluster.as_ref().unwrap();
+    let queues: Vec<_> = (0..24).map(|number| format!("jobs{number}")).collect();
+    let mut workers: Vec<_> = queues.iter().map(|_| Resp::connect(site.address(3))).collect();
+    for (worker, queue) in workers.iter_mut().zip(&queues) {
+        write(worker, &format!("RPUSH {queue} job"));
+    }
+    // The pops wait for a replica, so they are under way when their server is paused.
+    let monitor = &mut Resp::connect(site.address(3));
+    cluster.servers[0].pause();
+    for (worker, queue) in workers.iter_mut().zip(&queues) {
+        worker.send(&["LPOP", queue]);
+    }
+    eventually("the pops have arrived", || {
+        monitor.words("CLIENT LIST").matches("cmd=lpop").count() == queues.len()
+    });
+    cluster.servers[3].pause();
+    cluster.servers[0].signal(Signal::CONT);
+    let absent = Absent::pause(&site);
+    site.run("cluster close --no-wait");
+
+    absent.resume();
+    let replies: Vec<_> = workers.iter_mut().map(|it| replies_until_end(it).concat()).collect();
+    site.run("cluster open");
+    for (reply, queue) in replies.iter().zip(&queues) {
+        let left = if reply == b"$3\r\njob\r\n" { ":0" } else { ":1" };
+        assert_eq!(
+            site.plain().last_of(&format!("LLEN {queue}")),
+            left,
+            "{}",
+            reply.escape_ascii()
+        );
+    }
+}
+
+#[test]
+fn a_closing_answers_a_request_that_outlasts_the_time_for_revoked_connections_r213() {
+    let site = Site::standalone();
+    let client = &mut site.plain();
+    let monitor = &mut site.plain();
+    client.send(&["EVAL", "while true do end", "0"]);
+    eventually("the script runs", || monitor.words("CLIENT LIST").contains("cmd=eval"));
+    // The script ends at its limit of 15 s, and only then can the server confirm the closing.
+    eventually("the site is closed", || {
+        run(&mut site.command("cluster close --no-wait")).status.success()
+    });
+    let replies = replies_until_end(client);
+    assert!(replies.len() == 1 && replies[0].starts_with(b"-"), "{replies:?}");
 }

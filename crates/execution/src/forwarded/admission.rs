@@ -22,11 +22,19 @@ impl Admission {
     /// Decides on a request. `has_pass` says that its sender is not behind the fence.
     #[must_use]
     pub fn of(request: &Request<'_>, attempt: Attempt, has_pass: bool, shared: &Shared) -> Self {
+        let may_be_executed = attempt.is_retry && attempt.request.is_some();
         if request.is_outdated(shared) {
-            let may_be_executed = attempt.is_retry && attempt.request.is_some();
             return if may_be_executed { Self::Recalled } else { Self::Outdated };
         }
-        if has_pass || reads_settings(request) { Self::Admitted } else { Self::Postponed }
+        if has_pass || reads_settings(request) {
+            return Self::Admitted;
+        }
+        // At a closed site the sender catches up only by ending this request's connection. So the
+        // client learns the outcome now or never, and a popped job would be lost (R213).
+        if may_be_executed && shared.applications.is_site_closed() {
+            return Self::Recalled;
+        }
+        Self::Postponed
     }
 }
 

@@ -196,6 +196,11 @@ impl Directory {
         state.logins.is_behind_fence() || state.visitors.is_behind_fence()
     }
 
+    /// Returns whether the site admits no clients (R213).
+    pub fn is_site_closed(&self) -> bool {
+        self.lock().visitors.is_closed()
+    }
+
     /// Keeps all clients out until the first read of the settings (R214).
     pub fn assume_closed_site(&self) {
         self.lock().visitors.assume_closed();
