@@ -35,7 +35,9 @@ use serde::de::DeserializeOwned;
 use terminal::answer::{Answer, printable, refused};
 use terminal::exit_status::Status;
 
-use crate::connections::redis_connection::{RedisConnection, is_in_doubt, is_transient};
+use crate::connections::redis_connection::{
+    RedisConnection, is_in_doubt, is_site_closed, is_transient,
+};
 
 /// How much longer than `--timeout` a reply may take. The server waits for the other servers'
 /// confirmations, and then names those that are missing.
@@ -173,6 +175,10 @@ impl<'c> Admin<'c> {
         }
         loop {
             match self.call_once(&words, &take) {
+                Err(error) if is_site_closed(&error) => {
+                    self.connection = None;
+                    return Err(io::Error::other(redis::SITE_CLOSED));
+                }
                 Err(error) if is_transient(&error) && self.may_retry(began_at) => {}
                 result => return result,
             }

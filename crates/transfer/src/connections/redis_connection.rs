@@ -366,6 +366,12 @@ pub fn is_transient(error: &io::Error) -> bool {
     }
 }
 
+/// Returns whether a server has refused a request because its site is closed (R213). It then ends
+/// the connection.
+pub fn is_site_closed(error: &io::Error) -> bool {
+    error.to_string().ends_with(redis::SITE_CLOSED)
+}
+
 /// Returns `None` for a request that the server will never execute, such as one that the user may not give.
 pub fn unless_refused<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
     match outcome {
