@@ -135,6 +135,21 @@ impl StandbyStore {
         self.give_up("a data file fails its checksums")
     }
 
+    /// Scrubs all data files. Returns whether they are whole, and keeps the Bitcask either way.
+    ///
+    /// # Errors
+    /// A file cannot be opened, or `interrupt` is raised.
+    pub fn scrub_all_files(&mut self, interrupt: &Interrupt) -> io::Result<bool> {
+        let store = self.store()?;
+        for file in store.data_files() {
+            if interrupt.is_raised() {
+                return Err(io::Error::other("interrupted"));
+            }
+            store.scrub_file(file.id, &mut |_| Ok(())).map_err(io::Error::other)?;
+        }
+        Ok(store.damaged_files().is_empty())
+    }
+
     /// Forgets the applied moment, so that its Bitcask is built anew. Returns that as an error.
     fn give_up<T>(&mut self, damage: &str) -> io::Result<T> {
         self.save(|state| state.applied = None)?;
