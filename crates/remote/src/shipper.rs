@@ -68,7 +68,8 @@ pub(crate) enum Job {
     List,
     Mark(Marker),
     Send(Vec<FileName>),
-    Announce(News),
+    /// Replace the news, which then reach up to this increment of the folder.
+    Announce(News, FileName),
     Delete(Vec<String>),
 }
 
@@ -81,7 +82,7 @@ impl Job {
     fn lane(&self) -> Lane {
         match self {
             Self::List | Self::Delete(_) => Lane::Upkeep,
-            Self::Announce(_) => Lane::News,
+            Self::Announce(..) => Lane::News,
             Self::Send(files) if files.iter().any(|it| it.is_base()) => Lane::Bases,
             Self::Mark(_) | Self::Send(_) => Lane::Increments,
         }
@@ -167,7 +168,8 @@ pub(crate) struct Shipper {
     refuses_deletes: bool,
     list_at: Duration,
     restorable: Option<FileName>,
-    /// The last file that followers can know of.
+    /// The last increment that this process has announced. An earlier one may have ended between a
+    /// file and its news.
     announced: Option<FileName>,
     /// Since when each try to replace the news has failed.
     news_failing_since: Option<Duration>,
@@ -226,9 +228,9 @@ impl Shipper {
                 }
             }
             Event::Done(job) => self.note_success(job, &mut actions),
-            Event::Failed(Job::Announce(news), _) if self.has_given_up_news(now) => {
+            Event::Failed(Job::Announce(_, last), _) if self.has_given_up_news(now) => {
                 self.news = LaneState::default();
-                self.note_announced(&news, &mut actions);
+                self.note_announced(last, &mut actions);
             }
             Event::Failed(job, why) => self.note_failure(now, &job, why, &mut actions),
             Event::Tick => {}
@@ -277,8 +279,6 @@ impl Shipper {
         self.markers.0.extend(files.iter().filter_map(|it| Marker::parse(&it.name)));
         self.abandoned = abandoned;
         self.parts = files.iter().filter(|it| it.is_part()).map(|it| it.name.clone()).collect();
-        // An earlier process has announced what it has sent.
-        self.announced = self.announced.or(catalog.files.keys().next_back().copied());
         self.remote = Some(catalog);
         self.refuses_deletes = false;
         self.retention_after = self.local.last().copied();
@@ -351,9 +351,9 @@ impl Shipper {
                 }
                 self.report_moment(actions);
             }
-            Job::Announce(news) => {
+            Job::Announce(_, last) => {
                 self.news_failing_since = None;
-                self.note_announced(&news, actions);
+                self.note_announced(last, actions);
             }
             Job::Delete(names) => {
                 for name in names.iter().filter_map(|name| file_of(name)) {
@@ -364,8 +364,8 @@ impl Shipper {
         }
     }
 
-    fn note_announced(&mut self, news: &News, actions: &mut Vec<Action>) {
-        self.announced = news.0.last().copied();
+    fn note_announced(&mut self, last: FileName, actions: &mut Vec<Action>) {
+        self.announced = Some(last);
         self.report_moment(actions);
     }
 
@@ -383,7 +383,7 @@ impl Shipper {
                 self.refuses_deletes = true;
                 Report::NotDeleted(why)
             }
-            Job::Announce(_) => {
+            Job::Announce(..) => {
                 self.news_failing_since.get_or_insert(now);
                 Report::NotSent(format!("{}: {why}", News::NAME))
             }
@@ -425,10 +425,7 @@ impl Shipper {
             (Lane::Bases, None) => {
                 self.waiting.iter().find(|it| it.is_base()).map(|base| Job::Send(vec![*base]))
             }
-            (Lane::News, None) => {
-                let news = self.remote.as_ref()?.news();
-                (news.0.last() > self.announced.as_ref()).then_some(Job::Announce(news))
-            }
+            (Lane::News, None) => self.next_announcement(),
             (Lane::Upkeep, None) => self.next_deletion(),
         }
     }
@@ -442,6 +439,13 @@ impl Shipper {
         let ready = self.waiting.iter().filter(|it| !it.is_base() && !chains.contains(&it.chain));
         let files: Vec<_> = ready.copied().take(BATCH_COUNT_MAX).collect();
         if files.is_empty() { None } else { Some(Job::Send(files)) }
+    }
+
+    fn next_announcement(&self) -> Option<Job> {
+        let remote = self.remote.as_ref()?;
+        let mut unannounced = self.local.iter().rev().take_while(|it| Some(**it) > self.announced);
+        let last = unannounced.find(|it| !it.is_base() && remote.files.contains_key(it))?;
+        Some(Job::Announce(remote.news(), *last))
     }
 
     fn next_deletion(&mut self) -> Option<Job> {
@@ -526,7 +530,13 @@ mod tests {
     }
 
     fn announce(words: &str) -> Job {
-        Job::Announce(News(names(words).into_iter().collect()))
+        let names = names(words);
+        Job::Announce(News(names.iter().copied().collect()), names[names.len() - 1])
+    }
+
+    fn reports(actions: Vec<Action>) -> Vec<Report> {
+        let report = |action| if let Action::Tell(report) = action { Some(report) } else { None };
+        actions.into_iter().filter_map(report).collect()
     }
 
     fn listing(words: &str, marked: Option<u128>) -> Event {
@@ -565,7 +575,7 @@ mod tests {
                 Action::Start(Job::List) => {
                     Event::Listed { files: files.clone(), abandoned: vec![] }
                 }
-                Action::Start(job @ Job::Announce(_)) => Event::Done(job),
+                Action::Start(job @ Job::Announce(..)) => Event::Done(job),
                 Action::Start(job) => {
                     jobs.push(job.clone());
                     Event::Done(job)
@@ -584,9 +594,7 @@ mod tests {
         let restorable = |word| Action::Tell(Report::Restorable(names(word)[0]));
         assert_eq!(step(0, listing("", Some(STORE))), [Action::Start(send("1-0-b0"))]);
         let both = || send("1-0-m 1-1-m");
-        let started = [both(), announce("1-0-b0")].map(Action::Start);
-        assert_eq!(step(0, Event::Done(send("1-0-b0"))), started);
-        assert_eq!(step(0, Event::Done(announce("1-0-b0"))), []);
+        assert_eq!(step(0, Event::Done(send("1-0-b0"))), [Action::Start(both())]);
         let failed = step(0, Event::Failed(both(), "no".into()));
         assert_eq!(failed, [Action::Tell(Report::NotSent("no".into()))]);
         assert_eq!(step(1, Event::Tick), [Action::Start(both())]);
@@ -611,7 +619,9 @@ mod tests {
     #[test]
     fn a_moment_whose_news_fail_counts_only_when_followers_have_begun_to_list_r206() {
         let mut shipper = shipper("1-0-b0 1-0-m", None);
-        shipper.step(Duration::ZERO, listing("1-0-b0 1-0-m", Some(STORE)));
+        let listed = shipper.step(Duration::ZERO, listing("1-0-b0 1-0-m", Some(STORE)));
+        assert_eq!(listed, [Action::Start(announce("1-0-b0 1-0-m"))], "a start trusts no news");
+        shipper.step(Duration::ZERO, Event::Done(announce("1-0-b0 1-0-m")));
         let moment = names("1-1-m")[0];
         shipper.step(Duration::ZERO, Event::Written(moment));
         let news = || announce("1-0-b0 1-0-m 1-1-m");
@@ -672,7 +682,7 @@ mod tests {
     fn no_moment_counts_while_a_restore_would_take_that_of_a_later_chain_r167() {
         let mut shipper = shipper("1-0-b0 1-0-m", None);
         let listed = listing("1-0-b0 1-0-m 5-0-b0 5-0-m", Some(STORE));
-        assert_eq!(shipper.step(Duration::ZERO, listed), [Action::Tell(Report::LaterChain(5))]);
+        assert_eq!(reports(shipper.step(Duration::ZERO, listed)), [Report::LaterChain(5)]);
         run(&mut shipper, Event::Written(names("6-0-b0")[0]));
         let moment = names("6-0-m")[0];
         shipper.step(Duration::ZERO, Event::Written(moment));
@@ -686,7 +696,7 @@ mod tests {
         let remote = "1-0-b0 1-0-m 1-1-m 1-2-m";
         let mut shipper = shipper("1-0-b0 1-0-m", None);
         let listed = shipper.step(Duration::ZERO, listing(remote, Some(STORE)));
-        assert_eq!(listed, [Action::Tell(Report::LaterChain(1))]);
+        assert_eq!(reports(listed), [Report::LaterChain(1)]);
         let branch = FileName { kind: Kind::Moment { time_ms: 999_000 }, ..names("1-1-m")[0] };
         assert_eq!(run(&mut shipper, Event::Written(branch)), []);
         assert_eq!(shipper.waiting_count(), 1);

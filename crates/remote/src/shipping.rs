@@ -245,7 +245,7 @@ impl Worker {
             },
             Job::Mark(marker) => self.mark(*marker),
             Job::Send(files) => self.send(files),
-            Job::Announce(news) => self.remote.store_hint(News::NAME, news.to_text()),
+            Job::Announce(news, _) => self.remote.store_hint(News::NAME, news.to_text()),
             Job::Delete(names) => self.remote.delete(names),
         };
         match outcome {

@@ -272,7 +272,8 @@ fn a_file_takes_two_requests_a_backlog_goes_side_by_side_and_sent_files_cost_non
         assert_eq!(machine.names_in(STORED).len(), file_count);
         let (news, requests): (Vec<_>, Vec<_>) =
             machine.requests("").into_iter().partition(|request| request.contains(NEWS));
-        assert!(news.len() <= file_count - sent_count, "{news:?}");
+        // A start replaces the news too.
+        assert!(news.len() <= file_count - sent_count + 1, "{news:?}");
         assert!(requests.len() <= 2 * (file_count - sent_count) + other_count, "{requests:?}");
     }
 }

@@ -142,7 +142,7 @@ pub(super) fn open(session: &mut Session) -> Result<Answer, Answer> {
     unconfirmed.map_or_else(|| Ok(Answer::done("the site is open")), Err)
 }
 
-/// Closes the site. A server confirms that only when its scripts have ended, so the request is
+/// Closes the site. A server confirms that only when its last replies are sent, so the request is
 /// repeated for up to `limit`.
 fn close_to_clients(limit: Duration, session: &mut Session) -> Result<(), Answer> {
     let begun_at = Instant::now();
@@ -153,7 +153,7 @@ fn close_to_clients(limit: Duration, session: &mut Session) -> Result<(), Answer
         }
         if begun_at.elapsed() >= limit {
             unconfirmed.lines.push(format!(
-                "the site admits no new clients, but a server that runs may still be executing a long script. Repeat this command, or else {REOPEN}"
+                "the site admits no new clients, but a server that runs may still be executing a long script, or sending replies to a slow client. Repeat this command, or else {REOPEN}"
             ));
             return Err(unconfirmed);
         }

@@ -75,10 +75,13 @@ impl Files {
         last_known.is_some_and(|last| news.0.iter().any(|it| *it == last || it.follows(last)))
     }
 
-    /// Replaces the known files by a listing. News may have told of later ones meanwhile.
+    /// Replaces the known files by a listing. News may have told of later ones meanwhile. A file
+    /// that could not be fetched stays known, so that a promotion notices its loss (R209).
     pub(super) fn take_listing(&mut self, listed: Vec<FileName>) {
         let last = listed.iter().copied().max();
-        self.known.retain(|name| Some(*name) > last || self.fetched.contains_key(name));
+        self.known.retain(|name| {
+            Some(*name) > last || self.fetched.contains_key(name) || self.damaged.contains_key(name)
+        });
         self.learn(listed);
     }
 
@@ -109,6 +112,7 @@ impl Files {
 
     /// Does without a file until `retry_at`.
     pub(super) fn note_damaged(&mut self, name: FileName, retry_at: Duration) {
+        self.known.insert(name);
         self.damaged.insert(name, retry_at);
     }
 

@@ -27,11 +27,6 @@ impl Lane {
         !self.is_busy && now >= self.paused_until
     }
 
-    /// Returns whether the last job has failed.
-    pub(super) fn has_failed(&self) -> bool {
-        !self.pause.is_zero()
-    }
-
     pub(super) fn start(&mut self, now: Duration) {
         self.is_busy = true;
         self.started_at = now;

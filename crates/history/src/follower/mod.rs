@@ -71,6 +71,8 @@ pub struct Follower {
     steps: Lane,
     /// Whether a poll has been answered.
     has_polled: bool,
+    /// Whether the history's last answer has named files, so that it could supply a new store.
+    has_files: bool,
     /// Whether files may have appeared of which the news have not told.
     may_have_missed: bool,
     /// Whether a promotion has stopped asking the history.
@@ -105,6 +107,7 @@ impl Follower {
             bases: Lane::default(),
             steps: Lane::default(),
             has_polled: false,
+            has_files: false,
             may_have_missed: false,
             is_offline: false,
             advanced_at: Duration::ZERO,
@@ -180,6 +183,7 @@ impl Follower {
     /// Reports a failure of the history. A promotion then asks the history no more.
     fn note_unreachable(&mut self, why: &str) {
         self.is_offline = self.is_finishing();
+        self.has_files = false;
         self.complain(format!("cannot fetch the history: {why}"));
     }
 
@@ -209,9 +213,16 @@ impl Follower {
         self.polls.paused_until = self.polls.started_at + POLL_EVERY;
         // A listing that runs may have begun before the missed files appeared.
         self.may_have_missed |= !self.files.take_news(&news);
-        if news.0.last().is_some_and(|newest| self.files.is_foreign(*newest)) {
+        let newest = news.0.last().copied();
+        self.has_files = newest.is_some_and(|it| !self.files.is_foreign(it));
+        if newest.is_some_and(|it| self.files.is_foreign(it)) {
             self.complain_of_other_store();
         }
+        // A shipper gives up news that keep failing, so a promotion trusts only recent ones (R206).
+        let newest_ms = news.0.iter().map(|it| it.time_ms()).max().unwrap_or(0);
+        let age = Duration::from_millis(self.now.unix_ms.saturating_sub(newest_ms));
+        let must_be_exact = matches!(self.goal, Goal::Finish { accepts_loss: false, .. });
+        self.may_have_missed |= must_be_exact && age >= SILENCE_MAX;
     }
 
     fn take_listing(&mut self, outcome: Result<Vec<FileName>, String>) {
@@ -222,7 +233,10 @@ impl Follower {
         };
         match outcome {
             Ok(listed) if listed.is_empty() => self.note_unreachable("it has no files"),
-            Ok(listed) => self.files.take_listing(listed),
+            Ok(listed) => {
+                self.has_files = listed.iter().any(|it| !self.files.is_foreign(*it));
+                self.files.take_listing(listed);
+            }
             Err(why) => {
                 self.may_have_missed = true;
                 self.note_unreachable(&why);
@@ -347,11 +361,11 @@ impl Follower {
         }
     }
 
-    /// Scrubs one data file between two steps (R205). A damaged store is given up, so that waits
-    /// until the history answers, and can supply a new one.
+    /// Scrubs one data file between two steps (R205). A damaged store is given up, so the scrub
+    /// waits until the history can supply a new one.
     fn scrub_if_due(&mut self) {
         let now = self.now.elapsed;
-        let can_rebuild = !self.polls.has_failed() && self.files.is_in_history();
+        let can_rebuild = self.has_files && self.files.is_in_history();
         if can_rebuild && now >= self.scrub_at && self.steps.is_free(now) && !self.is_finishing() {
             self.scrub_at = now + SCRUB_EVERY;
             self.steps.start(now);

@@ -457,6 +457,28 @@ fn a_promotion_is_refused_if_the_last_file_that_the_news_name_is_missing_r209() 
 }
 
 #[test]
+fn a_promotion_lists_a_history_whose_news_are_old_r206() {
+    let mut world = World::new();
+    let mut standby = Standby::new(1, NEWEST);
+    standby.run(&mut world, 10);
+    standby.old_news = Some(Catalog::read(&world.folder).unwrap().news());
+    world.run(91, busy);
+    let goal = Goal::Finish { at_ms: None, accepts_loss: false };
+    assert_eq!(standby.promote(&world, goal), Ok(newest_ms(&world)));
+}
+
+#[test]
+fn no_scrub_gives_up_the_store_of_a_history_that_has_become_empty_r205() {
+    let mut world = World::new();
+    let mut standby = Standby::new(1, NEWEST);
+    standby.run(&mut world, 10);
+    standby.is_rotten = true;
+    world.folder.files.clear();
+    (0..3000).for_each(|_| standby.tick(&world));
+    assert!(standby.scrub_count == 1 && standby.applied.is_some());
+}
+
+#[test]
 fn a_promotion_waits_ten_seconds_for_a_history_that_does_not_answer_r209() {
     let mut world = World::new();
     let mut standby = Standby::new(1, NEWEST);

@@ -135,19 +135,16 @@ impl StandbyStore {
         self.give_up("a data file fails its checksums")
     }
 
-    /// Scrubs all data files. Returns whether they are whole, and keeps the Bitcask either way.
+    /// Returns whether all data files pass their checksums, and keeps the Bitcask either way. It
+    /// reads through the page cache, as the promoted server will.
     ///
     /// # Errors
-    /// A file cannot be opened, or `interrupt` is raised.
-    pub fn scrub_all_files(&mut self, interrupt: &Interrupt) -> io::Result<bool> {
-        let store = self.store()?;
-        for file in store.data_files() {
-            if interrupt.is_raised() {
-                return Err(io::Error::other("interrupted"));
-            }
-            store.scrub_file(file.id, &mut |_| Ok(())).map_err(io::Error::other)?;
-        }
-        Ok(store.damaged_files().is_empty())
+    /// A file cannot be read.
+    pub fn is_whole(&mut self) -> io::Result<bool> {
+        let applied = self.state.applied.ok_or(io::ErrorKind::NotFound)?;
+        self.close()?;
+        let report = bitcask::verify(&self.folder.store(applied.progress.base), &mut |_| {});
+        Ok(report.map_err(io::Error::other)?.is_clean())
     }
 
     /// Forgets the applied moment, so that its Bitcask is built anew. Returns that as an error.
