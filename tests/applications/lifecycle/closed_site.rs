@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use harness::line::Line;
 use harness::resp::Resp;
 use harness::tool::Group;
-use harness::{Setup, eventually, figure, run};
+use harness::{Setup, eventually, figure};
 use rustix::process::Signal;
 
 use super::fences::{Absent, four_servers, replies_until_end};
@@ -56,7 +56,9 @@ fn a_closed_site_ends_all_clients_and_still_serves_its_operator_r213() {
         line.expect_end();
         (0..3).for_each(|index| assert_keeps_out(site.address(index)));
         assert!(site.log_in(&shop).words("RPUSH jobs late").contains(REFUSAL));
-        site.refuses("put k 2", REFUSAL);
+        for command in ["put k 2", "app add other --store", "app remove shop --yes"] {
+            site.refuses(command, REFUSAL);
+        }
 
         assert_eq!(monitor.last_of("PING"), "+PONG");
         assert_eq!(site.names(), ["shop"]);
@@ -157,24 +159,24 @@ fn a_server_that_has_missed_the_closing_gets_no_write_acknowledged_r213() {
 
 #[test]
 fn a_primary_that_has_missed_the_closing_hands_out_the_jobs_that_it_has_popped_r213() {
-    let site = four_servers();
-    let cluster = site.cluster.as_ref().unwrap();
+    let mut site = four_servers();
     let queues: Vec<_> = (0..24).map(|number| format!("jobs{number}")).collect();
     let mut workers: Vec<_> = queues.iter().map(|_| Resp::connect(site.address(3))).collect();
     for (worker, queue) in workers.iter_mut().zip(&queues) {
         write(worker, &format!("RPUSH {queue} job"));
     }
     // The pops wait for a replica, so they are under way when their server is paused.
-    let monitor = &mut Resp::connect(site.address(3));
+    let cluster = site.cluster.as_mut().unwrap();
+    let stored_len = |index: usize| figure(&cluster.servers[index].ask("info"), "disk_bytes");
+    let before = [1, 2, 3].map(|index| (index, stored_len(index)));
     cluster.servers[0].pause();
     for (worker, queue) in workers.iter_mut().zip(&queues) {
-        worker.send(&["LPOP", queue]);
+        worker.send(&["BLPOP", queue, "0"]);
     }
-    eventually("the pops have arrived", || {
-        monitor.words("CLIENT LIST").matches("cmd=lpop").count() == queues.len()
-    });
+    eventually("pops are written", || before.iter().all(|(index, len)| stored_len(*index) > *len));
     cluster.servers[3].pause();
-    cluster.servers[0].signal(Signal::CONT);
+    cluster.servers[0].kill();
+    cluster.servers[0].start_again();
     let absent = Absent::pause(&site);
     site.run("cluster close --no-wait");
 
@@ -182,7 +184,7 @@ fn a_primary_that_has_missed_the_closing_hands_out_the_jobs_that_it_has_popped_r
     let replies: Vec<_> = workers.iter_mut().map(|it| replies_until_end(it).concat()).collect();
     site.run("cluster open");
     for (reply, queue) in replies.iter().zip(&queues) {
-        let left = if reply == b"$3\r\njob\r\n" { ":0" } else { ":1" };
+        let left = if reply.ends_with(b"\njob\r\n") { ":0" } else { ":1" };
         assert_eq!(
             site.plain().last_of(&format!("LLEN {queue}")),
             left,
@@ -193,16 +195,17 @@ fn a_primary_that_has_missed_the_closing_hands_out_the_jobs_that_it_has_popped_r
 }
 
 #[test]
-fn a_closing_answers_a_request_that_outlasts_the_time_for_revoked_connections_r213() {
+fn a_closing_waits_longer_for_a_slow_reply_than_a_revocation_does_r213() {
+    const VALUE_LEN: usize = 15 << 20;
     let site = Site::standalone();
     let client = &mut site.plain();
-    let monitor = &mut site.plain();
-    client.send(&["EVAL", "while true do end", "0"]);
-    eventually("the script runs", || monitor.words("CLIENT LIST").contains("cmd=eval"));
-    // The script ends at its limit of 15 s, and only then can the server confirm the closing.
-    eventually("the site is closed", || {
-        run(&mut site.command("cluster close --no-wait")).status.success()
-    });
+    client.ask(&["RPUSH", "jobs", &"j".repeat(VALUE_LEN)]);
+    // The socket cannot hold this reply, so it stays unsent while the client does not read.
+    client.send(&["LPOP", "jobs"]);
+    eventually("the job is popped", || site.plain().last_of("LLEN jobs") == ":0");
+    site.refuses("cluster close --no-wait", "Repeat this command");
+
     let replies = replies_until_end(client);
-    assert!(replies.len() == 1 && replies[0].starts_with(b"-"), "{replies:?}");
+    assert!(replies.len() == 1 && replies[0].len() > VALUE_LEN);
+    site.run("cluster close --no-wait");
 }

@@ -63,6 +63,8 @@ pub struct Router {
     has_written: bool,
     /// Whether the pipeline's time is over. The rest of it is refused.
     is_late: bool,
+    /// When the host first said that no further try can be executed. Its connection then ends.
+    shut_out_since: Option<Time>,
     /// Whether its commands are the tries of a blocked client.
     is_brief: bool,
     order: Order,
@@ -137,6 +139,7 @@ impl Router {
             occupied_since: None,
             has_written: false,
             is_late: false,
+            shut_out_since: None,
             is_brief: false,
             order: Order::Total,
             halt: Halt::None,
@@ -179,9 +182,12 @@ impl Router {
         self.is_brief = true;
     }
 
-    /// Ends the pipeline's time now, because no further try can succeed (R177).
-    pub fn give_up(&mut self) {
-        self.is_late = true;
+    /// Ends the pipeline's time now, because no further try can be executed (R177). A write that
+    /// may have been executed before is still repeated for the usual time, to find its reply.
+    pub fn give_up(&mut self, now: Time) {
+        let has_lost_write = self.commands.iter().any(|it| it.is_lost && !it.is_ended());
+        let is_overdue = now.since(*self.shut_out_since.get_or_insert(now)) >= Self::RETRY_MAX;
+        self.is_late |= !has_lost_write || is_overdue;
     }
 
     /// Makes the commands that are submitted next the parts of one command. Those of different

@@ -223,7 +223,6 @@ impl<H: RequestHost> Pipeline<H> {
         let mut map = self.step(clock::now(), submits.chain([RouterEvent::Tick]));
         let mut answered_count = 0;
         let mut has_waited = false;
-        let mut was_shut_out = false;
         loop {
             let old_count = self.tries.len();
             let needs = self.take_actions(requests, &mut answered_count, client);
@@ -256,9 +255,8 @@ impl<H: RequestHost> Pipeline<H> {
             } else if let Some(wake_at) = needs.wake_at {
                 if self.router.is_paused() {
                     self.follow_forms(requests, answered_count);
-                    // One more round finds the replies of writes that were executed (R177).
-                    if std::mem::replace(&mut was_shut_out, self.host.is_shut_out(self.number)) {
-                        self.router.give_up();
+                    if self.host.is_shut_out(self.number) {
+                        self.router.give_up(clock::now());
                     }
                 }
                 map = self.wait(wake_at, requests, client);
