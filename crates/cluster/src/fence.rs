@@ -19,12 +19,21 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::map::Map;
 use crate::map::feature::Feature;
 use crate::txn::codec::wire;
 use crate::txn::steps::Step;
 use crate::types::{ServerId, Time};
+
+/// How long a server behind the fence repeats a revoked connection's write to find its reply. Its
+/// other clients wait meanwhile.
+const SEARCH_MAX: Duration = Duration::from_secs(1);
+
+/// The same time at a closed site, where no other client waits. It covers a failover, and ends
+/// before the connection is cut (R213).
+const CLOSED_SITE_SEARCH_MAX: Duration = Duration::from_secs(20);
 
 /// What a server states on its links. It holds for all requests that follow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -135,6 +144,12 @@ impl Fence {
     #[must_use]
     pub fn is_behind(&self) -> bool {
         self.stamp.is_behind(self.stamp)
+    }
+
+    /// Returns how long a revoked connection may search for the reply to a write.
+    #[must_use]
+    pub fn search_max(&self) -> Duration {
+        if self.is_site_closed { CLOSED_SITE_SEARCH_MAX } else { SEARCH_MAX }
     }
 
     /// Returns a time at which this server was behind no fence; `None` if it has no applications.

@@ -183,10 +183,10 @@ impl Router {
     }
 
     /// Ends the pipeline's time now, because no further try can be executed (R177). A write that
-    /// may have been executed before is still repeated for the usual time, to find its reply.
-    pub fn give_up(&mut self, now: Time) {
+    /// may have been executed before is still repeated for up to `search_max`, to find its reply.
+    pub fn give_up(&mut self, now: Time, search_max: Duration) {
         let has_lost_write = self.commands.iter().any(|it| it.is_lost && !it.is_ended());
-        let is_overdue = now.since(*self.shut_out_since.get_or_insert(now)) >= Self::RETRY_MAX;
+        let is_overdue = now.since(*self.shut_out_since.get_or_insert(now)) >= search_max;
         self.is_late |= !has_lost_write || is_overdue;
     }
 

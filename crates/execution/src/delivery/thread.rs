@@ -1,8 +1,8 @@
 //! The thread `settings`.
 //!
 //! The thread reads the settings at least twice a second, and immediately when another server wakes
-//! it. It applies them to the applications, and ends the connections that they revoke (R117). Only
-//! then does it pass them to the thread `evict`, whose slow rounds therefore delay no closing.
+//! it. It applies them to the applications, and ends the connections that they revoke (R117). The
+//! thread `evict` gets them from here, so its slow rounds delay no closing.
 
 use std::io;
 use std::sync::Arc;

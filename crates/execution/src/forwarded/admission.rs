@@ -22,19 +22,14 @@ impl Admission {
     /// Decides on a request. `has_pass` says that its sender is not behind the fence.
     #[must_use]
     pub fn of(request: &Request<'_>, attempt: Attempt, has_pass: bool, shared: &Shared) -> Self {
-        let may_be_executed = attempt.is_retry && attempt.request.is_some();
-        if request.is_outdated(shared) {
+        let is_admitted = has_pass || reads_settings(request);
+        // At a closed site the sender catches up only by ending the request's connection. So its
+        // client learns the outcome now or never, and a popped job would be lost (R213).
+        if request.is_outdated(shared) || (!is_admitted && shared.applications.is_site_closed()) {
+            let may_be_executed = attempt.is_retry && attempt.request.is_some();
             return if may_be_executed { Self::Recalled } else { Self::Outdated };
         }
-        if has_pass || reads_settings(request) {
-            return Self::Admitted;
-        }
-        // At a closed site the sender catches up only by ending this request's connection. So the
-        // client learns the outcome now or never, and a popped job would be lost (R213).
-        if may_be_executed && shared.applications.is_site_closed() {
-            return Self::Recalled;
-        }
-        Self::Postponed
+        if is_admitted { Self::Admitted } else { Self::Postponed }
     }
 }
 

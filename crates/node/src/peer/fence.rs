@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
 
 use cluster::fence::{Fence, Pass, SettingsRead, Stamp};
 use cluster::txn::Wire as _;
@@ -112,10 +113,12 @@ impl Node {
         self.fence_state().outdated.insert(number);
     }
 
-    /// Returns whether a connection keeps this server behind the fence. No request of it will ever
-    /// be admitted, and none of the other connections' until it has ended.
-    pub(crate) fn is_outdated_behind_fence(&self, number: u64) -> bool {
+    /// Returns how long a connection may still search for replies, if it keeps this server behind
+    /// the fence. No request of it will ever be admitted, and none of the other connections' until
+    /// it has ended.
+    pub(crate) fn search_max_behind_fence(&self, number: u64) -> Option<Duration> {
         let state = self.fence_state();
-        state.fence.is_behind() && state.outdated.contains(&number)
+        let is_shut_out = state.fence.is_behind() && state.outdated.contains(&number);
+        is_shut_out.then(|| state.fence.search_max())
     }
 }

@@ -255,8 +255,8 @@ impl<H: RequestHost> Pipeline<H> {
             } else if let Some(wake_at) = needs.wake_at {
                 if self.router.is_paused() {
                     self.follow_forms(requests, answered_count);
-                    if self.host.is_shut_out(self.number) {
-                        self.router.give_up(clock::now());
+                    if let Some(search_max) = self.host.search_max_if_shut_out(self.number) {
+                        self.router.give_up(clock::now(), search_max);
                     }
                 }
                 map = self.wait(wake_at, requests, client);

@@ -89,10 +89,10 @@ pub trait RequestHost: ServerView {
         ask();
     }
 
-    /// Returns whether other servers will refuse all requests of the connection with this number
-    /// (R177).
-    fn is_shut_out(&self, _connection_number: u64) -> bool {
-        false
+    /// Returns how long the connection with this number may search for the replies to its writes,
+    /// if other servers will refuse all its further requests (R177).
+    fn search_max_if_shut_out(&self, _connection_number: u64) -> Option<Duration> {
+        None
     }
 
     /// Returns how many more bytes may be written before the disk counts as full.
@@ -230,8 +230,8 @@ impl RequestHost for Node {
         }
     }
 
-    fn is_shut_out(&self, connection_number: u64) -> bool {
-        self.is_outdated_behind_fence(connection_number)
+    fn search_max_if_shut_out(&self, connection_number: u64) -> Option<Duration> {
+        self.search_max_behind_fence(connection_number)
     }
 
     fn free_len(&self) -> u64 {

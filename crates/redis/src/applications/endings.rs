@@ -21,8 +21,8 @@ use crate::shared::Shared;
 /// for the connections to close, and a worker may use 3 s of that to record its last job.
 pub(super) const REVOKED_REPLIES_MAX: Duration = Duration::from_secs(5);
 
-/// How long connections may take to send their last replies when the site closes. That outlasts the
-/// longest script and a failover. A closing waits for running requests anyway, so an earlier end
+/// How long connections may take to send their last replies when the site closes. That covers a
+/// failover, or a script at the default limit. A closing waits for running requests anyway, so an earlier end
 /// would only discard their replies.
 pub(super) const CLOSING_REPLIES_MAX: Duration = Duration::from_secs(30);
 
