@@ -223,7 +223,8 @@ fn a_damaged_node_is_advised_to_join_again_before_the_whole_ecs_is_rebuilt() {
     assert!(advice.find("--join").unwrap() < advice.find("ecs rebuild").unwrap(), "{advice}");
 }
 
-/// Returns a folder in the format before RCECS2, whose snapshot includes this many of its log's decisions.
+/// Returns a folder in the format before RCECS2, and the map that the folder should load as. The
+/// snapshot includes the first `included_count` decisions of the log.
 fn old_folder(included_count: usize) -> (TempDir, Map) {
     let (dir, (machine, entries)) = (tempfile::tempdir().unwrap(), decided(3));
     let (mut included, mut log) = (Map::new(4, 2), Vec::new());

@@ -35,7 +35,8 @@ fn start() -> Fixture {
     let node = node(clock::now(), Stored::new(id, Some(state)));
     let (queries, open_ports) = Default::default();
     let host = Arc::new(Host::new(node, writing, failing, queries, open_ports));
-    // It reports how many decisions a write has, and waits for the test's outcome.
+    // This fake journal write sends the test its number of decisions, then blocks until the test
+    // says which result to return.
     let write = move |write: &Write| match format!("{write:?}").matches("decision").count() {
         0 => Ok(false),
         count => {
@@ -138,7 +139,8 @@ fn nobody_is_told_before_it_is_durable_and_those_who_wait_share_a_sync() {
     fixture.tell.send(Ok(false)).unwrap();
     let delta = read_registration(&mut first);
     assert_eq!((delta.from, delta.to), (Version(0), Version(1)));
-    // The status may have been queued after that sync, and then need not wait.
+    // Do not assert that the operator still waits: the status request may have been queued after
+    // the second sync, and is then answered at once.
     for line in &mut others {
         read_registration(line);
     }

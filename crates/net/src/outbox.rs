@@ -6,12 +6,14 @@
 //!   └── goes out now ─┘  └── its ticket is with a committer ...
 //! ```
 //!
-//! As a rule only the connection's own thread adds places. While the outbox is *idle* (no place taken, no thread writing), no
-//! other thread can touch it, so the connection's thread writes straight to the socket, at the cost of one atomic
-//! load. Otherwise replies are queued and *one* thread at a time writes: the one that found the front ready. It takes
-//! all ready places, releases the lock, sends without waiting, and looks again. If the socket is full, a new thread
-//! continues under the write time-out. So no other thread ever waits for a slow reader. There is at most one such
-//! thread for each connection.
+//! A *place* is one entry of this queue: ready replies, a reservation for a later reply, or a
+//! callback. Normally only the connection's own thread adds places. While the outbox is *idle* (the
+//! queue is empty and no thread is writing), no other thread can touch the outbox, so the
+//! connection's thread writes straight to the socket, at the cost of one atomic load. Otherwise
+//! replies are queued and *one* thread at a time writes: the thread that found the front ready.
+//! That thread takes all ready places, releases the lock, sends without blocking, and checks the
+//! queue again. If the socket is full, a new *flush thread* continues under the write time-out, so
+//! no other thread ever waits for a slow reader. Each connection has at most one flush thread.
 //!
 //! A [`Pusher`] lets other threads add places too. A connection that has one always queues its replies.
 //!
@@ -21,9 +23,10 @@
 //! The outbox itself has no limit. The connection's thread stops reading (`wait_for_room`) while too many bytes or
 //! tickets are outstanding. The module `reply_budget` limits the memory of all connections together.
 //!
-//! A thread that sends to a *client* waits for it in steps (module `pause`), and decides after each
-//! whether to keep it. While the connection's thread waits for a client, it reads ahead (module
-//! `read_ahead`). For all other peers the kernel waits, under the write time-out.
+//! A thread that sends to a *client* waits for the socket in steps (module `pause`), and decides
+//! after each step whether to keep the connection. While the connection's thread waits for a
+//! client, that thread reads further requests ahead (module `read_ahead`). A send to any other peer
+//! blocks in the kernel, under the write time-out.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -48,13 +51,15 @@ use crate::reply_shares::{Tenant, TenantBacklog};
 use crate::send::{self, send_all, send_ready};
 use crate::socket_options::allow_pauses;
 
-/// Time for the flush thread to use a socket that has room again, before the connection's thread looks.
+/// How long the connection's thread lets the flush thread write to a socket that is writable again,
+/// before checking whether the client is still paused.
 const FLUSH_TIME: Duration = Duration::from_millis(1);
 
 /// Unsent bytes above which a push ends the connection. It is Redis's limit for subscribers.
 const PUSHED_LEN_MAX: usize = 32 << 20;
 
-/// Pause of a client after which a push ends its connection if others wait for its memory.
+/// How long a client may stop reading while other connections wait for the memory of its replies.
+/// After that, the next push ends the client's connection.
 const PUSHED_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The outstanding replies of a connection, in order.
@@ -101,7 +106,7 @@ enum Place {
     Ready(Ready),
     /// With the memory that was claimed for it, if it is a large reply.
     Awaited(Option<ReplyClaim>),
-    /// No reply: it is called when all replies before it are complete.
+    /// A callback instead of a reply. The callback runs when all earlier replies are complete.
     Call(Call),
 }
 
@@ -374,7 +379,8 @@ impl Outbox {
         }
     }
 
-    /// Has `call` called when all replies so far are complete, by the thread that sends them. [`Outbox::write`] must follow.
+    /// Queues `call` to run once all earlier replies are complete, on the thread that sends them.
+    /// The caller must then call [`Outbox::write`].
     pub(crate) fn call_when_complete(&self, call: Box<dyn FnOnce() + Send>) {
         let mut state = self.lock();
         if !self.is_dead() {
@@ -575,8 +581,10 @@ impl Outbox {
         if is_next { self.account.try_claim(len) } else { None }
     }
 
-    /// Waits for memory for a large reply; `None` if the connection has ended. Open tickets must be with other
-    /// threads. It first sends all earlier replies, which frees their claims, so connections cannot wait for each other.
+    /// Waits for memory for a large reply. Returns `None` if the connection has ended.
+    ///
+    /// All earlier replies are sent first, which frees their claims, so connections cannot
+    /// deadlock. The caller must therefore have handed all open tickets to other threads.
     pub(crate) fn claim(&self, len: usize, ahead: &mut ReadAhead) -> Option<ReplyClaim> {
         self.wait_idle(ahead);
         if self.is_dead() {
@@ -611,7 +619,8 @@ impl Outbox {
         state
     }
 
-    /// Waits like [`wait_while`](Self::wait_while) for what needs the reader, and reads ahead while a client pauses.
+    /// Waits like [`wait_while`](Self::wait_while), for a condition that ends only when the peer
+    /// reads its replies. While a client is paused, reads the client's further requests ahead.
     fn wait_for_reader<'a>(
         &'a self,
         mut state: MutexGuard<'a, State>,

@@ -1,4 +1,4 @@
-//! The requests of etcd's gRPC interface that are needed here, and which member leads.
+//! A minimal gRPC client for etcd: sends puts and transactions, and finds the leader.
 //!
 //! | request | path | answer |
 //! |---|---|---|
@@ -6,9 +6,10 @@
 //! | `TxnRequest { success = 2 }`, each `{ request_put = 2 }` | `/etcdserverpb.KV/Txn` | `{ succeeded = 2 }` |
 //! | `StatusRequest {}` | `/etcdserverpb.Maintenance/Status` | `{ header = 1, version = 2, leader = 4 }` |
 //!
-//! Headers say which member answers (2) and the revision its store is at (3); each put or transaction makes the next one. The
-//! messages are written out, with the fields that are used: a reader skips others, and no compiler of interface files is
-//! needed. Source: etcd's `rpc.proto`, version 3.
+//! A response header holds the id of the answering member (field 2) and the revision of that
+//! member's store (field 3). Each put or transaction increments the revision. The message types are
+//! declared here with only the fields in use: a Protobuf decoder skips the others, and the build
+//! needs no `protoc`. Source: etcd's `rpc.proto`, version 3.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -23,7 +24,8 @@ use tonic_prost::ProstCodec;
 
 use crate::Result;
 
-/// A connection may take so long to be made: loopback takes less than a millisecond, a busy machine some.
+/// The connect timeout. It is generous: a loopback connection takes less than a millisecond, but
+/// longer on a busy machine.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, PartialEq, Message)]
@@ -82,11 +84,11 @@ struct Header {
 /// The member that leads, and what it said of itself.
 #[derive(Clone, Debug)]
 pub(crate) struct Leader {
-    /// Where it takes clients.
+    /// The address at which the member accepts clients.
     pub(crate) address: SocketAddr,
-    /// Its release.
+    /// The member's etcd version.
     pub(crate) version: String,
-    /// How many puts its store has seen, and one.
+    /// The revision of the member's store. It starts at 1, and each put or transaction adds 1.
     pub(crate) revision: u64,
 }
 

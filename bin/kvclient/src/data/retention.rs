@@ -25,8 +25,9 @@ pub(crate) struct KeepArgs {
 }
 
 impl KeepArgs {
-    /// Deletes the obsolete backups on a shelf, and returns the labels that are no longer needed.
-    /// The new backup is already saved, so a failure is only a warning.
+    /// Deletes the obsolete backups among those that `shelf`, the listing of a backup folder,
+    /// names. Returns the labels that are no longer needed. The new backup is already saved, so a
+    /// failure is only a warning.
     pub(super) fn apply(
         &self,
         shelf: &Shelf,

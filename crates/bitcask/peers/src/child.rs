@@ -1,4 +1,5 @@
-//! Runs in processes of their own: a fresh heap and no other engine's threads for every measurement.
+//! Runs each measurement in a child process, so that it has a fresh heap and no threads of another
+//! engine.
 
 use std::process::{Command, Stdio};
 

@@ -15,11 +15,12 @@ use crate::format::{hint_file, manifest};
 /// Bytes that are read between two calls of a [`Pace`].
 const PACED_LEN: u64 = 1 << 18;
 
-/// Is told how many bytes were read, and waits as the rate demands. An error ends the reading.
+/// A rate limiter: a callback that takes the number of bytes just read, and waits as long as the
+/// rate requires. An error from the callback stops the scan.
 pub(crate) type Pace<'a> = &'a mut dyn FnMut(u64) -> Result<()>;
 
-/// Returns the damaged ranges of a file, in order. The notes of lost records in it are listed as
-/// damaged records.
+/// Returns the damaged ranges of a file, in order. If the file holds placeholders for lost records
+/// (`Kind::Lost`), also lists those records in the ledger as damaged.
 pub(super) fn damaged_ranges(
     engine: &Engine,
     file: &DataFile,
@@ -63,7 +64,8 @@ pub(super) fn damaged_ranges(
     Ok(ranges)
 }
 
-/// Lists the record for which a note of its loss stands, unless the key has a newer one.
+/// Lists as damaged the lost record that the placeholder `info` stands for, unless the key has a
+/// newer record.
 fn list_lost(engine: &Engine, file: &DataFile, info: &RecordInfo<'_>) {
     if engine.place_of(info.generation, info.entry.lsn, info.key) == Some(info.entry) {
         let cause = file.lost(u64::from(info.entry.offset));
@@ -98,7 +100,8 @@ pub(crate) fn scrub(engine: &Engine, file: &DataFile, pace: Pace<'_>) -> Result<
     Ok(())
 }
 
-/// Fails if a data file that a backup shares with the store has damage, or the note of a lost record.
+/// Checks a data file that a backup shares with the store. Fails if the file is damaged, or holds
+/// the placeholder for a lost record.
 pub(crate) fn check_linked(engine: &Engine, file: &DataFile) -> Result<()> {
     let ranges = damaged_ranges(engine, &file.tolerant(), &mut |_| Ok(()))?;
     if let Some(range) = ranges.first() {

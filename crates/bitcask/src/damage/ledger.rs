@@ -1,7 +1,8 @@
-//! The records that the keydir knows and that cannot be read, and what there is to log about damage.
+//! Lists the unreadable records that the keydir points to, and the damage reports to be logged.
 //!
-//! A record is listed by its name, because its place changes when it is published or merged. It
-//! leaves the list when it is repaired, or when the keydir no longer has it.
+//! A record is listed by its name (lsn and key), because its location changes when it is published
+//! or merged. The record leaves the list when it is repaired, or when the keydir no longer points
+//! to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
@@ -53,9 +54,9 @@ pub struct DamageCounts {
     pub record_count: usize,
     /// Data files with damaged bytes.
     pub file_count: usize,
-    /// Those of them that have no hint file, so that an opening would find unnamed damage.
+    /// Damaged data files without a hint file. Recovery could not tell which records they lost.
     pub unhinted_file_count: usize,
-    /// Whether records may be missing that nobody can name.
+    /// Whether the store has *unnamed* damage: records may be missing, and their keys are unknown.
     pub has_unnamed: bool,
     /// Damaged files that were found.
     pub found_count: u64,
@@ -69,9 +70,10 @@ pub(crate) struct Ledger {
     lists: Mutex<Lists>,
     /// Whether the background work inspects damaged files, and removes them.
     pub(crate) is_tended: AtomicBool,
-    /// Whether an opening has met unnamed damage, and the store was not compared since.
+    /// Whether recovery has found unnamed damage (lost records whose keys are unknown), and the
+    /// store has not since been compared with another copy.
     pub(crate) has_unnamed: AtomicBool,
-    /// Whether the folder has the file that says so for the next opening.
+    /// Whether the folder has the marker file that makes the next recovery set `has_unnamed`.
     pub(crate) has_marker: AtomicBool,
     pub(crate) found_count: AtomicU64,
     pub(crate) repaired_count: AtomicU64,
@@ -84,7 +86,7 @@ pub(super) struct Lists {
     records: BTreeMap<SlotId, DamagedSlot>,
     /// The damaged bytes of the files that have been inspected.
     pub(super) inspected: BTreeMap<FileId, Vec<Range<u64>>>,
-    /// The file, offset and length of the unnamed damage that the opening has met in sealed files.
+    /// The file, offset and length of the unnamed damage that recovery found in sealed files.
     pub(super) unnamed: BTreeSet<(FileId, u64, u64)>,
     pub(super) findings: Vec<Finding>,
 }
@@ -95,7 +97,7 @@ struct DamagedSlot {
     names: BTreeSet<RecordName>,
 }
 
-/// A damaged record, with its present place.
+/// A damaged record, with its current location.
 #[derive(Debug)]
 pub(crate) struct DamagedRecord {
     pub(crate) generation: Generation,
@@ -104,12 +106,13 @@ pub(crate) struct DamagedRecord {
 }
 
 impl Ledger {
-    /// Locks the lists. The caller may lock a slot meanwhile, but must not hold one now.
+    /// Locks the lists. Lock order: the lists, then a slot. The caller must not already hold a
+    /// slot's lock.
     pub(super) fn lock(&self) -> MutexGuard<'_, Lists> {
         self.lists.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes bytes of a sealed file that had records which no hint file names.
+    /// Records unnamed damage: a damaged range of a sealed file, whose records no hint file lists.
     pub(crate) fn note_unnamed(&self, file: FileId, offset: u64, len: u64) {
         self.has_unnamed.store(true, Ordering::Release);
         self.lock().unnamed.insert((file, offset, len));

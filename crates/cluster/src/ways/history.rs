@@ -1,8 +1,9 @@
-//! What the last calls of a script have needed. A wrong prediction only costs time.
+//! Predicts what a script's next call needs from its last calls. A wrong prediction only costs
+//! time.
 //!
-//! * The undeclared keys that they have all read are *hot* (R60). Other calls change them all the
-//!   time, so guesses of them would fail. The next call locks them at its start.
-//! * If the last call would not have fitted into a short write, the next is a batch at once (R87).
+//! * An undeclared key that the last two calls both read is *hot* (R60). Other calls change such
+//!   keys all the time, so optimistic reads would fail. The next call locks hot keys at its start.
+//! * If the last call would not have fitted into a short write, the next starts as a batch (R87).
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
@@ -26,7 +27,7 @@ pub struct CallKind {
 #[derive(Debug, Default)]
 struct ReadKeys {
     last: Vec<Bytes>,
-    /// Those that the call before has read too.
+    /// The keys in `last` that the call before the last also read.
     hot: Vec<Bytes>,
 }
 
@@ -34,7 +35,8 @@ struct ReadKeys {
 #[derive(Debug, Default)]
 pub struct CallHistory {
     keys: BTreeMap<CallKind, ReadKeys>,
-    /// By shape, so they hold for any keys.
+    /// Why the last call did not fit into a short write. Keyed by shape alone, so an entry applies
+    /// whichever keys a call declares.
     exits: BTreeMap<u64, Exit>,
 }
 
@@ -83,7 +85,7 @@ impl CallHistory {
             return;
         }
         if self.keys.len() >= KIND_COUNT_MAX {
-            // The frequent kinds are back after two calls.
+            // Forget all kinds at once: a frequent kind regains its hot keys after two calls.
             self.keys.clear();
         }
         hot.retain(|key| last.contains(key));

@@ -64,8 +64,8 @@ pub struct Job<'a> {
     pub request: Request<'a>,
     pub(crate) route: Route,
     is_retry: bool,
-    /// Whether the request's application is gone, so that it can only get an earlier try's reply
-    /// (R126).
+    /// Whether the request's application is gone. If so, the job fails, unless an earlier try was
+    /// executed: then the job returns that try's reply (R126).
     is_outdated: bool,
     /// Whether a try has gone to another server, which may not have known a script's hash (R107).
     was_forwarded: AtomicBool,
@@ -87,7 +87,8 @@ pub struct Job<'a> {
     disposable: Databases,
     /// The limit on the reply's length in the current try as a short write (R78).
     reply_len_max: AtomicUsize,
-    /// The time that the job's batch has fixed, and when it did so. Other runs read the clock.
+    /// The time that the job's batch has fixed for the run; `locked_at` is when the batch fixed it.
+    /// Outside a batch both are `None`, and each run reads the clock.
     fixed_time: Option<RunTime>,
     locked_at: Option<Instant>,
     /// The end of the replies that precede this job's, as an offset into its window's `texts`.
@@ -159,8 +160,9 @@ impl<'a> Job<'a> {
     ) -> Self {
         let (route, choice) = route_of(&request, server, budget);
         let WriteRules { event_classes, refused, disposable, has_full_disk } = server.write_rules();
-        // A put must read the value that it replaces on a full disk (R65), while clients are blocked
-        // on keys of its slot (R90), and where only a run knows what to refuse or to announce.
+        // A blind put skips reading the value that it replaces. That is not allowed on a full disk
+        // (R65), while clients are blocked on keys of the slot (R90), or when only a full run can
+        // tell what to refuse or to announce.
         let may_put_blindly = route.access == Access::Write
             && !has_full_disk
             && server.permits().allows_blind_puts(route.slot)
@@ -236,7 +238,8 @@ impl<'a> Job<'a> {
         }
     }
 
-    /// Returns the time of a run that begins at `now_us`. Its `TIME` is later than `shown_us`.
+    /// Returns the time for a run that begins at `now_us`. If the request calls `TIME`, the reply
+    /// is later than `shown_us`, a time that another server has already shown.
     fn take_time(&self, now_us: u64, shown_us: impl FnOnce() -> u64) -> RunTime {
         let count = self.request.shown_time_count();
         if count > 0 {
@@ -288,7 +291,7 @@ impl<'a> Job<'a> {
             && self.route.access == Access::Write
             && self.budget.first_way == Way::Read
             && self.request.may_be_no_op()
-            // No memory is claimed for its changes.
+            // Exclude large requests, because this path claims no memory for their changes.
             && self.request.byte_len() < LARGE_REPLY_LEN
     }
 
@@ -347,7 +350,8 @@ impl<'a> Job<'a> {
         reply
     }
 
-    /// Calls `read`. Its reads count as uses of their keys if the request does (R94).
+    /// Calls `read`. The keys that `read` accesses count as used, for eviction, unless the request
+    /// is exempt, as under `CLIENT NO-TOUCH` (R94).
     #[inline]
     fn reading<T>(&self, read: impl FnOnce() -> T) -> T {
         bitcask::counting_uses(self.request.is_use(), read)
@@ -370,7 +374,8 @@ impl<'a> Job<'a> {
         {
             records.note_shown_time(time.shown_us + count as u64 - 1);
         }
-        // In a batch, the votes find the values that have expired during the run.
+        // Check for values that expire during the run, unless the request is simple or in a batch.
+        // In a batch, the votes detect such values.
         let must_check_expiry = self.fixed_time.is_none() && !self.request.is_simple();
         let noloop_client = self.request.noloop_client().map_or(String::new(), |id| id.to_string());
         let settings = RunSettings {
@@ -387,7 +392,7 @@ impl<'a> Job<'a> {
         };
         let (notices, tally) =
             Tally::of(|| self.reading(|| self.request.run_on(records, &settings, &mut reply)));
-        // Its messages and hints travel with the reply, because the client's server sends them.
+        // Attach the run's messages and hints to the reply, because the client's server sends them.
         Self::with_tally(notices.around(reply), tally)
     }
 }
@@ -521,7 +526,8 @@ impl RoutedRequest for Job<'_> {
 }
 
 impl BatchRequest for Job<'_> {
-    /// A long `MGET` goes key by key instead, which needs little memory.
+    /// Limits the batch's reads if the request can be split. An `MGET` over the limit is then
+    /// executed key by key, which needs little memory.
     fn batch_budget(&self) -> Budget {
         Budget { has_read_limit: self.may_split, memory_len: request_len_max(), ..*self.budget }
     }
@@ -610,7 +616,8 @@ impl Compute for Job<'_> {
         self.route.may_run_long
     }
 
-    /// `WATCH` shows a version, and a clearing changes keys that it does not name.
+    /// Keeps primary-only requests out of shared batches. For example, `WATCH` shows a version, and
+    /// `FLUSHDB` changes keys that it does not name.
     fn may_share_batch(&self) -> bool {
         !self.request.is_for_primary()
     }

@@ -1,7 +1,7 @@
-//! The tags or words of one field: a dictionary with the documents of each term, and for each
-//! document the numbers of its terms in their order.
+//! The terms (tags or words) of one field. A dictionary maps each term to its documents, and each
+//! document has a *sequence*: the ids of its terms, in order.
 //!
-//! That sequence serves for phrases, for the frequencies of BM25, and to remove a document whose
+//! The sequence serves for phrases, for the frequencies of BM25, and to remove a document whose
 //! old value is gone. Prefixes, suffixes, infixes and fuzzy words are found by a pass over the
 //! dictionary.
 
@@ -27,10 +27,11 @@ pub(super) type TermId = u32;
 /// Stands between the values of an array.
 pub(super) const GAP: TermId = TermId::MAX;
 
-/// A shorter word of a document is not found by its stem, as in Redis.
+/// The minimum length for stemming. As in Redis, a shorter word in a document is not indexed under
+/// its stem.
 const STEMMED_LEN_MIN: usize = 4;
 
-/// About the bytes of a stem with its place in a table.
+/// The estimated bytes of memory for one stem, including its hash table entry.
 const STEM_LEN: usize = 96;
 
 #[derive(Debug, Default)]
@@ -40,7 +41,7 @@ struct Term {
     postings: Postings,
 }
 
-/// The terms that differ from their stems, by these.
+/// Maps each stem to the terms that have this stem and differ from it.
 struct Stems {
     stemmer: Stemmer,
     terms: HashMap<Box<[u8]>, SmallVec<TermId, 2>>,
@@ -150,7 +151,7 @@ impl Terms {
             };
             sequence.push(id);
         }
-        // In a loop of their own, the cache misses of these changes overlap.
+        // Update the postings in a separate loop, so that their cache misses overlap.
         for id in &sequence {
             self.edit(*id, |postings| postings.insert(document));
         }
@@ -220,7 +221,8 @@ impl Terms {
         self.sequences.get(document).map_or(&[], |sequence| sequence)
     }
 
-    /// Returns what a document is sorted by, unless that is its first tag.
+    /// Returns the text by which a document is sorted. None is stored if the document sorts by its
+    /// first tag, which `first_term` returns.
     pub(super) fn sort_text(&self, document: DocumentId) -> Option<&[u8]> {
         self.sort_texts.get(document)?.as_deref()
     }

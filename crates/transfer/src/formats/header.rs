@@ -1,7 +1,9 @@
 //! Finds the header of a table: the row that names the columns.
 //!
-//! It is the first row that has cells for both the key and the value, so titles and Excel's `sep=;` may stand above it. Only the right
-//! delimiter splits such a row, so both are found together. A table without a header has its columns by number.
+//! The header is the first row that names both the key column and the value column, so titles and
+//! Excel's `sep=;` may come before it. Only the right delimiter splits a row into those names, so
+//! one search finds both the header and the delimiter. In a table without a header, the columns are
+//! given by number.
 
 use csv::ReaderBuilder;
 
@@ -34,7 +36,7 @@ pub(crate) struct Header {
     pub(crate) rows_above: Option<usize>,
     /// How many columns there are.
     pub(crate) column_count: usize,
-    /// How many there are up to the last that has a name.
+    /// The number of columns up to and including the last named column.
     pub(crate) named_count: usize,
     pub(crate) key: usize,
     pub(crate) value: usize,
@@ -45,8 +47,9 @@ pub(crate) struct Header {
 }
 
 impl Header {
-    /// Returns whether a row with only `cell_count` cells could mean another entry: a missing cell may be a special one, or one that stands
-    /// before the key or the value.
+    /// Returns whether a row with only `cell_count` cells is ambiguous. The missing cell might
+    /// belong to `written_as` or `expires_at`, or might precede the key or the value and so shift
+    /// them.
     pub(crate) fn needs_more_than(&self, cell_count: usize) -> bool {
         let is_special = self.written_as.or(self.expires_at).is_some();
         cell_count < self.named_count && (is_special || self.key.max(self.value) > 1)
@@ -70,8 +73,9 @@ pub(crate) fn find(
     Ok(None)
 }
 
-/// Returns the columns of a table without a header, if they are given by number. Its delimiter is the one that splits all first rows
-/// alike. A comma comes last, because it may be that of a decimal.
+/// Returns the columns of a table without a header, if they are given by number. Chooses the
+/// delimiter that splits the first rows most evenly. The comma loses a tie, because it may be a
+/// decimal separator.
 pub(crate) fn by_number(
     text: &[u8],
     delimiters: &[u8],
@@ -205,7 +209,9 @@ pub(crate) fn read<'c>(
     }))
 }
 
-/// Returns the name in a cell. Where two files were joined, it may follow a byte-order mark, which keeps its quotation marks in place.
+/// Returns the column name in a cell. Where two files were concatenated, the cell may begin with a
+/// byte-order mark. The CSV parser then leaves the name's quotation marks, so both the mark and the
+/// quotation marks are stripped here.
 pub(crate) fn name_in(cell: &[u8]) -> &[u8] {
     match cell.strip_prefix(MARK) {
         Some([b'"', name @ .., b'"'] | name) => name,
@@ -213,7 +219,8 @@ pub(crate) fn name_in(cell: &[u8]) -> &[u8] {
     }
 }
 
-/// Returns the column called `name`. Capitals count only if several names differ in nothing else.
+/// Returns the index of the column called `name`. An exact match wins; without one, case is
+/// ignored.
 fn column(cells: &[String], name: &str) -> Result<Option<usize>, String> {
     let same: Vec<usize> =
         (0..cells.len()).filter(|&at| cells.get(at).is_some_and(|cell| cell == name)).collect();

@@ -1,8 +1,9 @@
 //! Tells the servers that a recorder was stopped on purpose, so that its silence raises no alarm.
 //!
-//! The request needs the recorder's permissions. It fails if a server does not answer, unless that
-//! has stopped in good order. A recorder that still runs, or runs again, is watched again. A server
-//! with an empty folder knows of no history until a recorder reports to it.
+//! The request needs the recorder's permissions. It fails if a server does not answer; servers that
+//! have shut down cleanly are not asked. If the recorder is still running, or starts again, the
+//! servers resume monitoring it. A server with an empty folder knows of no history until a recorder
+//! reports to that server.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +24,8 @@ struct Member {
     seen: String,
 }
 
-/// Has each server forget the history's times. Returns why some have not.
+/// Tells each server to forget the history's times. Returns a message for each server that failed,
+/// or a single message if the servers cannot be listed.
 pub fn end_history(client: &mut Client) -> Vec<String> {
     let mut servers = match all_servers(client) {
         Ok(servers) => Vec::from_iter(servers),

@@ -1,4 +1,4 @@
-//! Reads the applications of a backup from its system keys, as they were at its moment (R127).
+//! Reads a backup's applications from its system keys, as of the backup's snapshot (R127).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,8 +24,8 @@ const KEY_COUNT_MAX: usize = 16;
 /// The values of those system keys that exist.
 type Values = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Reads the contents of a held copy, or their part that belongs to one application. Each server
-/// comes with the slots for which it is read.
+/// Reads the applications from the snapshot that the servers hold: all, or the one named `only`.
+/// `parts` pairs each server with the slots to read from that server.
 pub(super) fn of_cut(
     parts: &mut [(&mut Part, &Slots)],
     only: Option<&str>,
@@ -49,8 +49,9 @@ pub(super) fn plain_indexes(
     indexes(databases.iter().map(|database| (*database, *database)), |keys| ask_all(parts, keys))
 }
 
-/// Reads the indexes of some databases, in the place of libraries' sources (R174). Each database
-/// comes as its owner's number for it, and its stored number.
+/// Reads the index definitions of `databases`, and encodes each as a library source, which is how a
+/// backup stores them (R174). Each database is a pair: the number that its clients use, and the
+/// number under which it is stored.
 pub(crate) fn indexes(
     databases: impl Iterator<Item = (u8, u8)>,
     values_of: impl FnOnce(&[Vec<u8>]) -> Result<Values, String>,
@@ -80,7 +81,8 @@ fn ask_all(parts: &mut [(&mut Part, &Slots)], keys: &[Vec<u8>]) -> Result<Values
     Ok(values)
 }
 
-/// Asks a server for system keys. An answer has the values of the first ones.
+/// Asks a server for the values of system keys, and adds them to `values`. An answer may cover only
+/// the first keys, so the request is repeated for the rest.
 fn ask(part: &mut Part, mut keys: &[&Vec<u8>], values: &mut Values) -> Result<(), String> {
     while !keys.is_empty() {
         let words: Vec<_> = keys.iter().map(|key| String::from_utf8_lossy(key)).collect();
@@ -95,10 +97,11 @@ fn ask(part: &mut Part, mut keys: &[&Vec<u8>], values: &mut Values) -> Result<()
     Ok(())
 }
 
-/// Reads the contents of copies in folders. Each comes with the slots that are whole in it.
+/// Reads the applications from copies of data folders. `copies` pairs each folder with the slots
+/// that are complete in that folder.
 ///
 /// # Errors
-/// Why they cannot be read.
+/// Returns the reason if a folder or its system keys cannot be read.
 pub fn of_folders(copies: &[(&Path, &Slots)]) -> Result<Contents, String> {
     read(None, |keys| {
         let mut values = Values::new();
@@ -140,7 +143,7 @@ pub(crate) fn read(
     mut values_of: impl FnMut(&[Vec<u8>]) -> Result<Values, String>,
 ) -> Result<Contents, String> {
     let stored = values_of(&[EVICTION_KEY.to_vec()])?.remove(EVICTION_KEY);
-    // The parser's error may quote a digest.
+    // Replace the parser's error with a fixed message, because the error may quote a digest.
     let settings = Settings::from_stored(stored.as_deref())
         .or(Err("the list of applications is damaged, or of a later version"))?;
     let mut contents = Contents::of(&settings);
@@ -160,7 +163,8 @@ pub(crate) fn read(
         application.libraries = sources_of(value).ok_or_else(damaged)?;
     }
 
-    // One read for all applications, because that of a folder opens its store.
+    // Read the index definitions of all applications at once, because each read from a folder opens
+    // the folder's store.
     let databases = contents.applications.iter().flat_map(|application| &application.databases);
     let values = values_of(&databases.copied().map(definitions_key).collect::<Vec<_>>())?;
     for application in &mut contents.applications {
