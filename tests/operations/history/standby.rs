@@ -1,7 +1,6 @@
 //! A folder follows a history, is promoted, and founds a cluster (R205 to R212).
 
 use std::fs::{self, File};
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use harness::cluster::Setup;
 use harness::resp::Resp;
 use harness::tool::Group;
 use harness::wait::eventually_some;
-use harness::{Launch, Server, eventually, http, run};
+use harness::{Launch, Server, eventually, http};
 use history::FileName;
 use history::follower::Ending;
 use transfer::histories::disk_folder::DiskFolder;
@@ -249,7 +248,7 @@ fn a_damaged_standby_store_is_built_anew_r205() {
 }
 
 #[test]
-fn a_rotten_value_stops_a_promotion_and_makes_a_follower_build_its_store_anew_r205() {
+fn a_follower_finds_a_rotten_value_and_builds_its_store_anew_r205() {
     const VALUE: &str = "a-value-that-no-opening-reads";
     let server = &Server::start(&FLAGS);
     let site = Site::new();
@@ -266,10 +265,6 @@ fn a_rotten_value_stops_a_promotion_and_makes_a_follower_build_its_store_anew_r2
     let offset = bytes.windows(7).position(|it| it == b"opening").unwrap();
     bytes[offset] ^= 1;
     fs::write(oldest, bytes).unwrap();
-
-    site.fails(server, "restore past next --finish", 1, &["damaged records", "--accept-loss"]);
-    run(Command::new("cp").args(["-a", "next", "damaged"]).current_dir(site.path(""))).succeeded();
-    site.run(server, "restore past damaged --finish --accept-loss");
 
     let _follower = site.follow(server, "");
     eventually("the scrub finds the damage", || site.standby_metric("failures_total") > 0.0);

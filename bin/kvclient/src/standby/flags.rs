@@ -17,7 +17,7 @@ pub(crate) struct StandbyArgs {
     /// Promote the FOLDER of --follow: stop its follower, apply what has arrived until --at, and print that moment. A server can then start on it.
     #[arg(long)]
     pub(super) finish: bool,
-    /// With --finish: promote what has arrived, although the history may have later writes that cannot be fetched, and do not check the folder for damage.
+    /// With --finish: promote what has arrived, although the history may have later writes that cannot be fetched.
     #[arg(long, requires = "finish")]
     pub(super) accept_loss: bool,
     /// With a history and FOLDER: the --max-memory of the folder's server. Data whose keys do not fit is refused [default: what this machine allows].

@@ -23,8 +23,6 @@ use super::{Request, refused};
 use transfer::backups::remote_source::{RemoteSource, is_remote};
 use transfer::restores::history_point::{find, lacking};
 
-const DAMAGED: &str = "its store has damaged records. Build another folder without --finish, and put it in this one's place when that has succeeded; or else --accept-loss promotes it with the damage";
-
 /// Promotes a folder that has followed a history. A promotion that has begun is ended.
 pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<()> {
     // `now` is the newest moment, also if this machine's clock is behind the source's.
@@ -48,11 +46,7 @@ pub(super) fn finish(request: &Request<'_>, interrupt: Interrupt) -> io::Result<
         let goal = Goal::Finish { at_ms, accepts_loss: request.args.accept_loss };
         let outcome = following.run(goal, &interrupt, tell)?;
         let outcome = outcome.map_err(|refusal| refused_with_way_out(refusal, request.dir))?;
-        let mut standby = outcome.ok_or_else(|| io::Error::other("interrupted"))?;
-        if !request.args.accept_loss && !standby.is_whole()? {
-            return Err(io::Error::other(DAMAGED));
-        }
-        promote(standby)
+        promote(outcome.ok_or_else(|| io::Error::other("interrupted"))?)
     })?;
     announce(request.dir, promotion)
 }

@@ -135,18 +135,6 @@ impl StandbyStore {
         self.give_up("a data file fails its checksums")
     }
 
-    /// Returns whether all data files pass their checksums, and keeps the Bitcask either way. It
-    /// reads through the page cache, as the promoted server will.
-    ///
-    /// # Errors
-    /// A file cannot be read.
-    pub fn is_whole(&mut self) -> io::Result<bool> {
-        let applied = self.state.applied.ok_or(io::ErrorKind::NotFound)?;
-        self.close()?;
-        let report = bitcask::verify(&self.folder.store(applied.progress.base), &mut |_| {});
-        Ok(report.map_err(io::Error::other)?.is_clean())
-    }
-
     /// Forgets the applied moment, so that its Bitcask is built anew. Returns that as an error.
     fn give_up<T>(&mut self, damage: &str) -> io::Result<T> {
         self.save(|state| state.applied = None)?;
