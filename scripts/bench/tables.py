@@ -75,16 +75,6 @@ def slot_job(row: RowResult) -> str:
     return f"{figures['seconds']:.1f} s"
 
 
-def standby_detail(row: RowResult) -> str:
-    """Describes the further figure of a row `standby-*`."""
-    figures = row.sides[OURS][0]
-    if "all_writes_seconds" in figures:
-        return f"all slots take writes after {number(row.median(OURS, 'all_writes_seconds'))} s"
-    if "mean_seconds" in figures:
-        return f"the mean is {number(row.median(OURS, 'mean_seconds'))} s"
-    return f"it takes {number(row.median(OURS, 'seconds'))} s"
-
-
 def names(prefix: str, endings: str) -> tuple[str, ...]:
     return tuple(prefix + ending for ending in endings.split())
 
@@ -198,7 +188,8 @@ TABLES = {
     "beside": Table("", ("move-beside-1m",), (median_of("÷ its rate alone"), median_of("the backup's keys a second", figure="backup_keys"))),
     "history_clients": Table("", names("history-", "rate wait"), (median_of("beside the recorder"), median_of("without one", "without"), ratio_to("with ÷ without", "without"))),
     "history": Table("", names("history-", "increment age age-rebalance age-remote restore"), WITH_UNIT),
-    "standby": Table("", names("standby-", "build promotion age"), (*WITH_UNIT, spread(), Column("", standby_detail))),
+    "standby": Table("", names("standby-", "build age"), (*WITH_UNIT, spread())),
+    "promotion": Table("seconds", ("standby-promotion",), (median_of("Ringcask"), spread(), median_of("until all slots take writes", figure="all_writes_seconds"))),
     "search": Table("", names("search-", "100k 1m build nearest writes"), (median_of("Ringcask"),)),
     "documents": Table("", names("json-", "set get"), (median_of("Ringcask"), median_of("Kvrocks", "kvrocks"), ratio_to("÷ Kvrocks", "kvrocks"))),
     "wide": WideTable("", (), ()),
