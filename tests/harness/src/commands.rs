@@ -5,7 +5,7 @@ use resp::{Reply, read_reply};
 use crate::Server;
 use crate::resp::Resp;
 
-/// A command without subcommands, or a subcommand.
+/// A command that needs no subcommand, or a subcommand.
 #[derive(Debug)]
 pub struct Listed {
     /// The name in lower case. A subcommand stands behind a bar.
@@ -30,11 +30,12 @@ fn listed_in(commands: &Reply<'_>) -> Vec<Listed> {
     let mut all = Vec::new();
     for command in commands {
         let Reply::Array(fields) = command else { panic!("{command:?}") };
-        let [Reply::Bulk(name), _, Reply::Array(flags), .., subcommands] = &fields[..] else {
+        let [Reply::Bulk(name), arity, Reply::Array(flags), .., subcommands] = &fields[..] else {
             panic!("{fields:?}")
         };
         let subcommands = listed_in(subcommands);
-        if subcommands.is_empty() {
+        // `COMMAND` has subcommands, and also runs without one.
+        if subcommands.is_empty() || *arity == Reply::Integer(-1) {
             let name = String::from_utf8_lossy(name).into_owned();
             all.push(Listed { name, needs_login: !flags.contains(&Reply::Simple(b"no_auth")) });
         }
