@@ -10,7 +10,7 @@ use crate::value::{PresentValue, Written};
 /// Most bytes that a request collects as changes.
 pub const CHANGES_LEN_MAX: usize = 512 << 20;
 
-/// The records of a request by their [names], under the changes that are not written yet.
+/// The records of a request by their [names](record_names), under the changes that are not written yet.
 ///
 /// A function fails if its record cannot be read or may not be used, or if the request has reached
 /// a limit.

@@ -38,7 +38,7 @@ impl Gaps {
         }
     }
 
-    /// Notes that events are missing in the databases of these [names].
+    /// Notes that events are missing in the databases of these [names](record_names).
     pub fn add_for_names<'n>(&mut self, names: impl Iterator<Item = &'n [u8]>, classes: Classes) {
         for database in names.filter_map(database_of) {
             self.add(Gap { database, classes });

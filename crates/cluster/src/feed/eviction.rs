@@ -10,7 +10,7 @@ use crate::update::{Compute, NewState, Records};
 /// written since they were chosen. A collection goes with its head, and the sweep deletes its pages.
 #[derive(Clone, Debug)]
 pub struct Eviction {
-    /// The keys' [names], each with the lsn of the record that was chosen.
+    /// The keys' [names](record_names), each with the lsn of the record that was chosen.
     pub victims: Vec<(Vec<u8>, Lsn)>,
     /// The time, in milliseconds since 1970.
     pub now_ms: u64,

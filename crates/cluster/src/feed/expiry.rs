@@ -7,7 +7,7 @@ use crate::update::{Compute, NewState, Records};
 /// The update that writes tombstones for those of some keys whose values have expired.
 #[derive(Clone, Debug)]
 pub struct Expiry {
-    /// The keys' [names], all of one slot.
+    /// The keys' [names](record_names), all of one slot.
     pub names: Vec<Vec<u8>>,
     /// The time, in milliseconds since 1970.
     pub now_ms: u64,

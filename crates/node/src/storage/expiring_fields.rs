@@ -15,7 +15,7 @@ const HEAD_LEN_MAX: u32 = 1 << 20;
 
 /// Removes the expired fields of hashes.
 pub trait RemoveFields: std::fmt::Debug + Send + Sync {
-    /// Removes up to `count_max` expired fields from each of the hashes with these [names]. Returns
+    /// Removes up to `count_max` expired fields from each of the hashes with these [names](record_names). Returns
     /// the names of the hashes that have more.
     fn remove(&self, node: &Arc<Node>, names: &[Vec<u8>], count_max: u16) -> Vec<Vec<u8>>;
 }

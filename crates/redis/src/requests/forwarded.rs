@@ -9,7 +9,7 @@
 //!
 //! The form is `*` for the replies of a transaction, and `1` for the reply of one command. The watched
 //! version is empty if the key is not watched. A script travels with its source. The keys before the commands
-//! are [names], and the name of a command for another database than 0 is followed by `@` and its number.
+//! are [names](record_names), and the name of a command for another database than 0 is followed by `@` and its number.
 //!
 //! More marks may follow that number:
 //!

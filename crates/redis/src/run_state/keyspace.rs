@@ -59,7 +59,7 @@ const KEPT_UNDO_COUNT_MAX: usize = 64;
 
 const NO_SERVERS: &str = "ERR there are no servers to ask";
 
-/// Keys that a command can read and change, by their [names].
+/// Keys that a command can read and change, by their [names](record_names).
 pub(crate) struct Keyspace<'a> {
     pub(crate) source: ReadCache<'a>,
     pub(crate) changes: Changes,

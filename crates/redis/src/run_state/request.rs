@@ -44,7 +44,7 @@ pub struct Request<'a> {
     pub(crate) transaction: Option<Box<Multi<'a>>>,
     /// The user whose permissions limit the keys and commands of its scripts, if there are users.
     pub(crate) login: Option<Box<Login>>,
-    /// The [names] of its keys, if any is not in a spread database 0. Otherwise they are the keys themselves.
+    /// The [names](record_names) of its keys, if any is not in a spread database 0. Otherwise they are the keys themselves.
     names: Box<[Vec<u8>]>,
     /// As [`Call::only_key_index`].
     only_key_index: Option<u8>,
@@ -174,7 +174,7 @@ impl<'a> Request<'a> {
         std::iter::from_fn(move || own.take().or_else(|| steps.find_map(MultiStep::as_call)))
     }
 
-    /// Returns the [names] of the keys among its arguments. They may repeat.
+    /// Returns the [names](record_names) of the keys among its arguments. They may repeat.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         let mut only = self.only_key();
         let mut several = if only.is_none() { Some(self.all_keys()) } else { None };
