@@ -471,7 +471,7 @@ pub enum Action {
     Settle(Settlement),
     /// These operations have run in this order, and share an atomic batch. Only builds for tests
     /// report that, for the simulator's checks.
-    Sealed(Vec<(OpId, Reply)>),
+    Sealed(Lsn, Vec<(OpId, Reply)>),
     /// Answer a client.
     Reply(OpId, Reply),
     /// Read the newest published value of a key, and then report [`Event::ReadDone`].

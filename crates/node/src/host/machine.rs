@@ -454,7 +454,7 @@ impl Core {
                 self.map_changes.send(delta).unwrap_or_default();
             }
             Action::Settle(settlement) => self.effects.settlements.push(settlement),
-            Action::Sealed(_) => {}
+            Action::Sealed(..) => {}
             Action::Reply(op, reply) => self.reply(op, reply),
             Action::Read { ticket, key } => self.read(ticket, key),
             Action::ReadPage(ticket) => self.effects.rare().pages.push(ticket),

@@ -501,7 +501,7 @@ impl World {
                 let boot = host.boot;
                 self.queue.push(host.persisted_at, What::Persisted { node, boot });
             }
-            Action::Sealed(_) => {}
+            Action::Sealed(..) => {}
             Action::Reply(op, reply) => self.reply(node, op, reply),
             Action::Read { ticket, key } => self.begin_read(node, ticket, key),
             Action::ReadPage(ticket) => {

@@ -247,7 +247,7 @@ impl Server {
             self.requests.batch_counts.shared_count += 1;
             self.requests.batch_counts.member_count += replies.len() as u64;
             if HAS_SLOW_CHECKS {
-                cx.actions.push(Action::Sealed(replies.clone()));
+                cx.actions.push(Action::Sealed(lsn, replies.clone()));
             }
         }
         self.relax(slot, lsn, durability);

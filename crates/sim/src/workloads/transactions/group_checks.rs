@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cluster::router::Rest;
-use cluster::{Action, Ask, OpId, Reply};
+use cluster::{Action, Ask, Lsn, OpId, Reply};
 use node::simulation::GroupEnd;
 
 use super::Sent;
@@ -30,44 +30,74 @@ fn add_changes(changes: &mut Changes, number: usize, run: &Run) {
     changes.extend(run.delete.map(|key| (key, None)));
 }
 
-/// Decides which runs that have changed nothing belong to the batch that was open when they ran.
+/// Decides which reads belong to the batch that was open when they ran.
 ///
-/// One whose reply no client has does not, because its request may run again: as a repetition, or
-/// behind an earlier command of its pipeline that was sent back. One between two members of its own
-/// pipeline does, although it has read none of the batch's changes.
+/// A read whose reply no client has received does not, because its request may run again: as a
+/// repetition, or behind an earlier command of its pipeline that was sent back. A read that follows
+/// a member in its pipeline does, if it ran before the seal. The primary does not report such a
+/// read unless it has seen one of the batch's changes.
 pub(super) fn settle_reads_of_batches(runs: &mut [Run], sent: &[Sent]) {
-    let replied_run = |id: usize| match &sent[id].reply {
-        Some((_, Reply::Updated { reply, .. })) => Some(run_in(reply)),
-        _ => None,
-    };
-    let is_read = |run: &Run| !run.is_apart && run.puts.is_empty() && run.delete.is_none();
-    let replied: BTreeSet<_> = (0..sent.len()).filter_map(replied_run).collect();
-    let earlier: BTreeMap<_, _> = sent.iter().rev().map(|it| (it.request, &it.follows)).collect();
+    let replied: BTreeSet<_> = sent.iter().filter_map(replied_run).collect();
+    let batches: BTreeSet<_> =
+        runs.iter().filter_map(|run| Some((run.batch_lsn?, run.group.clone()))).collect();
 
-    let batches = runs.iter().filter(|run| !run.is_apart).map(|run| run.group.clone());
-    for old in batches.collect::<BTreeSet<_>>() {
-        let mut new = old.clone();
-        new.retain(|run| !is_read(&runs[*run]) || replied.contains(run));
-        for member in new.clone() {
-            // Each read goes right behind the command before it in the pipeline.
-            let mut place = None;
-            for &id in earlier[&runs[member].request] {
-                if let Some(at) = new.iter().position(|it| runs[*it].request == sent[id].request) {
-                    place = Some(at + 1);
-                } else if let Some((at, run)) = place.zip(replied_run(id))
-                    && is_read(&runs[run])
-                    && runs[run].group.is_empty()
-                {
-                    new.insert(at, run);
-                    place = Some(at + 1);
-                }
+    for (lsn, reported) in batches {
+        let mut members = reported.clone();
+        members.retain(|run| !is_read(&runs[*run]) || replied.contains(run));
+        for last in sent {
+            if ran_before_seal(last, runs, &members, lsn) {
+                let commands = last.follows.iter().map(|id| &sent[*id]).chain([last]);
+                insert_reads(&mut members, commands, runs);
             }
         }
-        for run in old {
+        for run in reported {
             runs[run].group.clear();
         }
-        for run in &new {
-            runs[*run].group.clone_from(&new);
+        for run in &members {
+            runs[*run].group.clone_from(&members);
+        }
+    }
+}
+
+/// Returns the run whose reply the client has received for this command.
+fn replied_run(sent: &Sent) -> Option<usize> {
+    match &sent.reply {
+        Some((_, Reply::Updated { reply, .. })) => Some(run_in(reply)),
+        _ => None,
+    }
+}
+
+fn is_read(run: &Run) -> bool {
+    !run.is_apart && run.puts.is_empty() && run.delete.is_none()
+}
+
+/// Returns whether a command is a member of the batch, or has read a version that the batch replaces.
+fn ran_before_seal(command: &Sent, runs: &[Run], members: &[usize], lsn: Lsn) -> bool {
+    let members = || members.iter().map(|member| &runs[*member]);
+    let is_replaced = |seen: &Seen| {
+        let changes = |run: &Run| run.puts.contains(&seen.key) || run.delete == Some(seen.key);
+        seen.lsn < lsn && members().any(changes)
+    };
+    members().any(|member| member.request == command.request)
+        || replied_run(command).is_some_and(|run| runs[run].reads.iter().any(is_replaced))
+}
+
+/// Inserts each read of a pipeline right behind the member that precedes it.
+fn insert_reads<'s>(
+    members: &mut Vec<usize>,
+    commands: impl Iterator<Item = &'s Sent>,
+    runs: &[Run],
+) {
+    let mut place = None;
+    for command in commands {
+        if let Some(at) = members.iter().position(|it| runs[*it].request == command.request) {
+            place = Some(at + 1);
+        } else if let Some((at, run)) = place.zip(replied_run(command))
+            && is_read(&runs[run])
+            && runs[run].group.is_empty()
+        {
+            members.insert(at, run);
+            place = Some(at + 1);
         }
     }
 }
@@ -184,7 +214,7 @@ impl World {
     /// Notes which runs have shared a batch at a primary (R197). They are checked like a group.
     pub fn log_shared_batches(&mut self, actions: &[Action]) {
         for action in actions {
-            let Action::Sealed(replies) = action else { continue };
+            let Action::Sealed(lsn, replies) = action else { continue };
             let run_of = |(op, reply): &(OpId, Reply)| {
                 let attempt = &self.attempts[op.0 as usize];
                 match (attempt.owner, &attempt.ask, reply) {
@@ -197,7 +227,7 @@ impl World {
             };
             let runs: Vec<_> = replies.iter().filter_map(run_of).collect();
             self.tally.shared_writes += replies.len() as u64;
-            self.transactions.workload.log_runs_as_group(&runs);
+            self.transactions.workload.log_runs_as_batch(&runs, *lsn);
         }
     }
 

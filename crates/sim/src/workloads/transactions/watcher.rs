@@ -120,6 +120,15 @@ impl Workload {
             runs[*number].group = numbers.to_vec();
         }
     }
+
+    /// Notes that these runs have shared the batch with this lsn at their primary (R197).
+    pub fn log_runs_as_batch(&self, numbers: &[usize], lsn: Lsn) {
+        self.log_runs_as_group(numbers);
+        let mut runs = self.runs.lock().unwrap();
+        for number in numbers {
+            runs[*number].batch_lsn = Some(lsn);
+        }
+    }
 }
 
 impl Watched<'_> {

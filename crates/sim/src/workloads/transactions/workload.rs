@@ -114,6 +114,8 @@ pub struct Run {
     /// The runs of all members in their order, if it has stayed in a group, and the time it shows.
     pub group: Vec<usize>,
     pub shown_us: Option<u64>,
+    /// The lsn of the batch that it has shared at a primary (R197).
+    pub batch_lsn: Option<Lsn>,
 }
 
 /// The keys with their slots, and all runs so far.
