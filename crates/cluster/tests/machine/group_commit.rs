@@ -29,6 +29,9 @@ struct Writer {
 
 const SMALL: Writer = Writer { count: 1, len: 1, reply_len: 1, asks: None };
 
+const IN_CLUSTER: Settings = Settings { own: ME, is_standalone: false };
+const STANDALONE: Settings = Settings { is_standalone: true, ..IN_CLUSTER };
+
 const TRANSACTION: Candidates = Candidates {
     indexes: 0..1,
     is_group: false,
@@ -103,25 +106,33 @@ fn party(keys: &'static str, member: Writer) -> ConnectionMembers<&'static str> 
     party
 }
 
+fn wakes_nobody(leader: &&str) {
+    panic!("{leader} is woken");
+}
+
 #[test]
 fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
-    let mut registry = Registry::default();
+    let mut registry = Registry::new(IN_CLUSTER);
     let first = registry.try_ungrouped(&TRANSACTION, &[b"a", b"q"]).unwrap();
     assert!(registry.try_ungrouped(&TRANSACTION, &[b"x", b"y"]).is_some());
     assert_eq!(registry.try_ungrouped(&TRANSACTION, &[b"q"]), None);
-    let lead = registry.join(party("aq", SMALL)).unwrap();
+    let lead = registry.join(party("aq", SMALL), wakes_nobody).unwrap();
     assert!(lead.must_wait);
-    assert_eq!(registry.join(party("qr", SMALL)), None);
+    assert_eq!(registry.join(party("qr", SMALL), wakes_nobody), None);
     let mut woken = Vec::new();
     registry.end(first, |leader| woken.push(*leader));
     assert_eq!(woken, ["aq"]);
-    assert_eq!(registry.join(party("q", SMALL)), None, "it takes members until it has its lock");
+    assert_eq!(
+        registry.join(party("q", SMALL), wakes_nobody),
+        None,
+        "it takes members until it has its lock"
+    );
     assert_eq!(registry.close(lead.id).len(), 3);
     registry.end(lead.id, |_| unreachable!());
 
     // The key that all have shared is hot, until a group has it to itself.
     assert_eq!(registry.try_ungrouped(&TRANSACTION, &[b"a", b"q"]), None);
-    let lead = registry.join(party("aq", SMALL)).unwrap();
+    let lead = registry.join(party("aq", SMALL), wakes_nobody).unwrap();
     assert_eq!((lead.hot_key.as_deref(), lead.must_wait), (Some(&b"q"[..]), false));
     registry.close(lead.id);
     registry.end(lead.id, |_| unreachable!());
@@ -131,23 +142,44 @@ fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
 #[test]
 fn a_leader_with_eight_requests_of_one_slot_does_not_wait_for_its_predecessor_r148() {
     for (keys, count, must_wait) in [("q", 7, true), ("q", 8, false), ("aq", 8, true)] {
-        let mut registry = Registry::default();
+        let mut registry = Registry::new(IN_CLUSTER);
         registry.try_ungrouped(&TRANSACTION, &[b"q"]).unwrap();
         let mut joined = ConnectionMembers::new(keys);
         for _ in 0..count {
             joined.push(Box::new(SMALL), footprint(keys));
         }
-        assert_eq!(registry.join(joined).unwrap().must_wait, must_wait, "{count} of {keys}");
+        let lead = registry.join(joined, wakes_nobody).unwrap();
+        assert_eq!(lead.must_wait, must_wait, "{count} of {keys}");
+    }
+}
+
+#[test]
+fn the_eighth_member_wakes_the_leader_once_unless_the_commit_needs_votes_r148() {
+    for (settings, keys, waking) in [
+        (IN_CLUSTER, "q", vec![(8, "qq")]),
+        (IN_CLUSTER, "aq", vec![]),
+        (STANDALONE, "aq", vec![(8, "qq")]),
+    ] {
+        let mut registry = Registry::new(settings);
+        registry.try_ungrouped(&TRANSACTION, &[b"q"]).unwrap();
+        assert!(registry.join(party("qq", SMALL), wakes_nobody).unwrap().must_wait);
+        let mut woken = Vec::new();
+        for count in 2..=10 {
+            let lead = registry.join(party(keys, SMALL), |leader| woken.push((count, *leader)));
+            assert_eq!(lead, None);
+        }
+        assert_eq!(woken, waking, "{keys} with {settings:?}");
     }
 }
 
 #[test]
 fn a_group_takes_512_members_or_a_mebibyte_and_not_one_more_r66() {
     for (count, len) in [(MEMBER_COUNT_MAX, 0), (4, 256 << 10)] {
-        let mut registry = Registry::default();
-        let leads = (0..count).filter_map(|_| registry.join(party("q", Writer { len, ..SMALL })));
+        let mut registry = Registry::new(IN_CLUSTER);
+        let leads =
+            (0..count).filter_map(|_| registry.join(party("q", Writer { len, ..SMALL }), |_| ()));
         assert_eq!(leads.count(), 1);
-        assert!(registry.join(party("q", SMALL)).unwrap().must_wait);
+        assert!(registry.join(party("q", SMALL), wakes_nobody).unwrap().must_wait);
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cluster::Reply;
-use cluster::router::{Candidates, Grouped, Rest};
+use cluster::router::{Candidates, Grouped, Rest, Settings};
 use cluster::txn::Plan;
 use cluster::ways::batch::{Batch, ConnectionMembers, Footprint, Group, GroupId, Lead, Registry};
 use cluster::ways::{Budget, CallKind};
@@ -26,7 +26,7 @@ use crate::{clock, simulation};
 const USUAL_KEY_COUNT: usize = 16;
 
 /// The groups of a server.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Groups {
     registry: Mutex<Registry<Address>>,
     group_count: AtomicU64,
@@ -42,6 +42,14 @@ pub(super) struct KeysInUse {
 }
 
 impl Groups {
+    pub(super) fn new(routing: Settings) -> Self {
+        Self {
+            registry: Mutex::new(Registry::new(routing)),
+            group_count: AtomicU64::new(0),
+            member_count: AtomicU64::new(0),
+        }
+    }
+
     pub(super) fn registry(&self) -> MutexGuard<'_, Registry<Address>> {
         self.registry.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -93,7 +101,7 @@ pub(super) fn execute_in_group<R: AnyWay>(
     if candidates.is_blocked {
         joined.mark_blocked();
     }
-    let lead = groups.registry().join(joined);
+    let lead = groups.registry().join(joined, Address::give_turn);
     if let Some(lead) = lead {
         let keys = KeysInUse { groups: Arc::clone(groups), id: lead.id };
         if lead.must_wait {

@@ -112,7 +112,7 @@ impl RequestState {
             waits: Mutex::new(WaitReporter::new(run_id)),
             forwarded_count: AtomicU64::new(0),
             lock_keeper: LockKeeper::default(),
-            groups: Arc::default(),
+            groups: Arc::new(Groups::new(routing)),
             repeated_run_count: AtomicU64::new(0),
             long_run_max,
         }

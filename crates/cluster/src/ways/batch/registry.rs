@@ -1,10 +1,11 @@
-//! Finds the requests of a server that would wait for the same keys (R66).
+//! Decides which requests of a server share a commit: those that would wait for the same keys (R66).
 //!
 //! Nothing here is needed for safety: locks keep groups apart like any transactions. A wrong choice
 //! only costs time, so keys are known by their hashes.
 //!
 //! A leader waits for the requests before it, for 100 ms at most, and then locks the hot key first.
 //! Otherwise the groups of several servers would wound each other (R44) instead of taking turns.
+//! The wait ends early when the group has enough members and needs no votes (R148).
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -17,17 +18,17 @@ use record_names::token_of;
 use smallvec::SmallVec;
 
 use super::member::ConnectionMembers;
-use crate::router::Candidates;
-use crate::types::Bytes;
+use crate::router::{Candidates, Settings};
+use crate::types::{Bytes, SlotId};
 
 /// Most members of a group, and most bytes of them. So it usually fits into one wave (R62).
 pub const MEMBER_COUNT_MAX: usize = 512;
 const MEMBERS_LEN_MAX: usize = 1 << 20;
 
-/// With so many members a group is worth a commit, even if nobody joins it.
+/// A group with this many members is worth a commit of its own, so it need not wait for more.
 const AMPLE_MEMBER_COUNT: usize = 8;
 
-/// Most hot keys that are remembered. The busy ones are back after one group.
+/// Most hot keys that are remembered. Beyond that all are forgotten, and one group finds each again.
 const HOT_COUNT_MAX: usize = 1024;
 
 /// Names a group, or the requests of a connection that run without a group.
@@ -48,7 +49,7 @@ pub struct Lead {
     pub id: GroupId,
     /// The key that it locks first.
     pub hot_key: Option<Bytes>,
-    /// Whether the leader waits until [`Registry::end`] wakes it, for [`Self::WAIT_MAX`] at most.
+    /// Whether the leader waits until the registry wakes it, for [`Self::WAIT_MAX`] at most.
     pub must_wait: bool,
 }
 
@@ -58,12 +59,33 @@ impl Lead {
     pub const WAIT_MAX: Duration = Duration::from_millis(100);
 }
 
+/// The slots of a group's keys. A commit in several slots of a cluster needs votes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Slots {
+    None,
+    One(SlotId),
+    Several,
+}
+
+impl Slots {
+    fn with(self, key: &[u8]) -> Self {
+        let slot = || token_of(key).slot();
+        match self {
+            Self::None => Self::One(slot()),
+            Self::One(only) if only == slot() => self,
+            Self::One(_) | Self::Several => Self::Several,
+        }
+    }
+}
+
 #[derive(Debug)]
 struct GroupEntry<C> {
-    /// The keys of its members, each once for every connection that has it.
+    /// The members' keys. A key is listed once for every connection that uses it.
     keys: KeyHashes,
+    /// Not tracked on a standalone server, where no commit needs votes.
+    slots: Slots,
     hot_key: Option<Bytes>,
-    /// The leader's is the first. There are none when it is closed.
+    /// The members by connection, the leader's first. Empty once the group is closed.
     connections: Vec<ConnectionMembers<C>>,
     is_shared: bool,
     member_count: usize,
@@ -71,22 +93,34 @@ struct GroupEntry<C> {
     successors: Vec<GroupId>,
 }
 
-/// What is under way at a server. The host reaches a connection by a `C`.
+impl<C> GroupEntry<C> {
+    /// Returns whether the group may run while its predecessor is synced (R148). A commit without
+    /// votes frees its locks as soon as it is appended.
+    fn may_overlap(&self) -> bool {
+        self.member_count >= AMPLE_MEMBER_COUNT && self.slots != Slots::Several
+    }
+}
+
+/// A server's groups and ungrouped requests in progress. `C` is the host's handle for a connection.
 #[derive(Debug)]
 pub struct Registry<C> {
+    is_standalone: bool,
     last_id: GroupId,
     hasher: RandomState,
     entries: HashMap<GroupId, GroupEntry<C>, FixedState>,
     /// The entry that a key was last added to.
     newest: HashMap<KeyHash, GroupId, FixedState>,
-    /// The keys for which connections have met. Their requests begin a group even if they find
-    /// nothing under way, or the first of many clients would have a commit to itself.
+    /// The keys that several connections have recently shared. A request for such a key begins a
+    /// group even if the key is idle. Otherwise the first of many clients would commit alone.
     hot: BTreeSet<KeyHash>,
 }
 
-impl<C> Default for Registry<C> {
-    fn default() -> Self {
+impl<C> Registry<C> {
+    /// Returns the empty registry of a server with these settings.
+    #[must_use]
+    pub fn new(settings: Settings) -> Self {
         Self {
+            is_standalone: settings.is_standalone,
             last_id: GroupId::default(),
             hasher: RandomState::default(),
             entries: HashMap::default(),
@@ -94,9 +128,7 @@ impl<C> Default for Registry<C> {
             hot: BTreeSet::new(),
         }
     }
-}
 
-impl<C> Registry<C> {
     fn hash(&self, key: &[u8]) -> KeyHash {
         KeyHash(self.hasher.hash_one(key))
     }
@@ -119,8 +151,8 @@ impl<C> Registry<C> {
     }
 
     /// Adds a connection's members to a group with which they share a key, or returns the new group
-    /// that the connection must lead.
-    pub fn join(&mut self, joined: ConnectionMembers<C>) -> Option<Lead> {
+    /// that the connection must lead. Calls `wake` with the leader if the new members end its wait.
+    pub fn join(&mut self, joined: ConnectionMembers<C>, wake: impl FnOnce(&C)) -> Option<Lead> {
         let keys: BTreeSet<_> = joined.keys().cloned().collect();
         let len: usize = joined.members.iter().map(|state| state.member.byte_len()).sum();
         let has_room = |entry: &GroupEntry<C>| {
@@ -132,12 +164,7 @@ impl<C> Registry<C> {
         let (id, lead) = match related.find(|id| self.entries.get(id).is_some_and(has_room)) {
             Some(id) => (id, None),
             None => {
-                let mut lead = self.begin_group(&keys);
-                // A commit without votes frees its locks when it is appended. So a group that
-                // need not wait for members runs while its predecessor is synced (R148).
-                if joined.members.len() >= AMPLE_MEMBER_COUNT && !spans_slots(&keys) {
-                    lead.must_wait = false;
-                }
+                let lead = self.begin_group(&keys);
                 (lead.id, Some(lead))
             }
         };
@@ -146,12 +173,28 @@ impl<C> Registry<C> {
             self.newest.insert(key, id);
             self.entry(id).keys.push(key);
         }
+
+        let is_standalone = self.is_standalone;
         let entry = self.entry(id);
+        let could_overlap = entry.may_overlap();
+        if !is_standalone {
+            entry.slots = keys.iter().fold(entry.slots, |slots, key| slots.with(key));
+        }
         entry.is_shared = lead.is_none();
         entry.member_count += joined.members.len();
         entry.members_len += len;
         entry.connections.push(joined);
-        lead
+
+        if let Some(lead) = lead {
+            return Some(Lead { must_wait: lead.must_wait && !entry.may_overlap(), ..lead });
+        }
+        if !could_overlap
+            && entry.may_overlap()
+            && let Some(leader) = entry.connections.first()
+        {
+            wake(&leader.connection);
+        }
+        None
     }
 
     fn begin_group(&mut self, keys: &BTreeSet<Bytes>) -> Lead {
@@ -177,7 +220,7 @@ impl<C> Registry<C> {
         connections
     }
 
-    /// Notes the keys for which these connections have met, and returns the new hot key of their group.
+    /// Marks the key that most of these connections share as hot, in place of `old`, and returns it.
     fn note_shared_keys(
         &mut self,
         connections: &[ConnectionMembers<C>],
@@ -197,8 +240,8 @@ impl<C> Registry<C> {
         Some(hot_key.clone())
     }
 
-    /// Frees the keys of a group or of ungrouped requests, and gives `wake` the leaders that wait for
-    /// that. A second call does nothing.
+    /// Frees the keys of a group or of ungrouped requests, and calls `wake` with each leader that waits
+    /// for them. A second call does nothing.
     pub fn end(&mut self, id: GroupId, mut wake: impl FnMut(&C)) {
         let Some(entry) = self.entries.remove(&id) else { return };
         for key in &entry.keys {
@@ -234,6 +277,7 @@ impl<C> Registry<C> {
         }
         let entry = GroupEntry {
             keys,
+            slots: Slots::None,
             hot_key,
             connections: Vec::new(),
             is_shared: false,
@@ -249,13 +293,6 @@ impl<C> Registry<C> {
         let Some(entry) = self.entries.get_mut(&id) else { unreachable!("its keys end with it") };
         entry
     }
-}
-
-/// Returns whether the keys lie in several slots, so that their group needs votes. The keys of a
-/// pinned database or of one tag do not.
-fn spans_slots<'k>(keys: impl IntoIterator<Item = &'k Bytes>) -> bool {
-    let mut slots = keys.into_iter().map(|key| token_of(key).slot());
-    slots.next().is_some_and(|first| slots.any(|slot| slot != first))
 }
 
 /// Returns the key that most connections have: `present` if that is one, and otherwise the lowest. So
