@@ -1,7 +1,9 @@
-//! The rules that every decision must keep. The ECS checks them when it makes a decision and when it reads one from the log.
+//! Checks the invariants of the map. The ECS checks each decision when it makes it, and again when
+//! it reads it from the log.
 //!
-//! A new decision that breaks a rule is a bug, and stops the process before any server learns of it. A logged one was not written
-//! by the ECS, and is an error.
+//! A new decision that breaks an invariant is a bug, and stops the process before any server learns
+//! of it. A logged decision that breaks one cannot have been written by the ECS, and is reported as
+//! an error.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +12,7 @@ use crate::map::marks::Mark;
 use crate::map::{Delta, Map};
 use crate::types::{Epoch, SlotId};
 
-/// Returns the first rule that a decision about `map` breaks.
+/// Returns the first invariant that applying `delta` to `map` would break.
 pub(super) fn broken_rule(map: &Map, delta: &Delta) -> Option<&'static str> {
     let after_servers = |id| {
         let changed = delta.servers.iter().find(|(changed, _)| *changed == id);
@@ -51,7 +53,8 @@ fn broken_by_slot(map: &Map, id: SlotId, slot: &Slot) -> Option<&'static str> {
         return Some("a server has only one role in a slot");
     }
     let is_recovered = is_recovered(before, slot);
-    // A slot may begin with existing data of its first server, in a higher epoch than that data (R1: the highest lsn wins).
+    // A slot may begin with data that its first server already has. The slot's epoch must then be
+    // higher than that data's (R1: the highest lsn wins).
     let may_leap = is_recovered || before.epoch == Epoch(0);
     if slot.epoch != before.epoch.next() && !(may_leap && slot.epoch > before.epoch) {
         return Some("a slot's epoch rises by one with each change");

@@ -1,4 +1,4 @@
-//! Operators' commands. Each names the wanted state, so repeating one does no harm.
+//! Executes operators' commands. Each command names the desired state, so it is idempotent.
 //!
 //! | command | the server was | and becomes |
 //! |---|---|---|
@@ -121,7 +121,8 @@ impl Coordinator {
         for (id, slot) in self.map.slots() {
             draft.set_slot(id, "forced", slot_changes::force(slot, life));
         }
-        // An absent server could come back in a new incarnation, and lose its slots again for the same reason.
+        // Refuse if the server is absent: it could come back in a new incarnation, and lose its
+        // slots again for the same reason.
         (!self.is_seen(now, server)).then_some(Answer::NotNow)
     }
 }

@@ -1,4 +1,4 @@
-//! The state of the ECS, and how it handles an event.
+//! The state machine of the ECS: its state, and the dispatch of events.
 //!
 //! Each decision is one entry of the log and makes one new version of the map.
 
@@ -31,10 +31,10 @@ pub struct Coordinator {
     pub(super) started_at: Option<Time>,
     pub(super) peers: Peers,
     pub(super) ring_planner: RingPlanner,
-    /// When each learner was named, or its large copy last advanced. For learners from before a
-    /// restart of the ECS, the time of the restart.
+    /// When each slot's learner was assigned, or last made progress on a large copy. For a learner
+    /// that was assigned before the ECS restarted, the time of the restart.
     pub(super) named_at: BTreeMap<SlotId, Time>,
-    /// How often each slot's learners were given up.
+    /// The backoff of each slot whose learners were abandoned.
     pub(super) learner_backoff: BTreeMap<SlotId, LearnerBackoff>,
     /// The newest version of the map in which no slot needed a learner.
     pub(super) complete_at: Option<Version>,
@@ -48,7 +48,7 @@ pub struct Coordinator {
     pub(super) scaling: Scaling,
     /// Servers whose processes the host has started.
     pub(super) spawned: BTreeSet<ServerId>,
-    /// Servers that are off the ring because their disks were full.
+    /// Servers that were taken off the ring because their disks were full.
     pub(super) removed_when_full: BTreeSet<ServerId>,
     /// The members that slots have lost since they last had all their copies.
     pub(super) lost_copies: BTreeSet<(SlotId, ServerId)>,
@@ -56,39 +56,40 @@ pub struct Coordinator {
     pub(super) receivers: BTreeMap<ServerId, Receiver>,
     /// The highest format level that all nodes of the ECS can store.
     pub(super) storable_level: Level,
-    /// The hold of the format level that the ECS has stored, or that `raise-level` has set.
+    /// The cap on the format level, as stored by the ECS or set by `raise-level`.
     pub(super) level_max: Option<Level>,
-    /// The change of form for which a database is closed.
+    /// The placement change in progress. Its database is closed meanwhile.
     pub(super) closing: Option<Closing>,
     pub(super) form_refusal: Option<FormRefusal>,
     pub(super) write_origins: WriteOrigins,
 }
 
-/// How a slot's learners have failed.
+/// Counts a slot's failed learners, and delays the next attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct LearnerBackoff {
-    /// How many learners were given up in a row.
+    /// How many learners were abandoned in a row.
     pub(super) count: u32,
-    /// No other learner is named before this time.
+    /// No new learner is assigned before this time.
     pub(super) until: Time,
-    /// How many of them took too long.
+    /// How many of the abandoned learners timed out.
     pub(super) overdue_count: u32,
 }
 
-/// The state of growing and shrinking.
+/// The state of elastic scaling.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Scaling {
-    /// When steps are due. It is set by the first event.
+    /// Decides when a scaling step is due. `None` until the first event.
     pub(super) step_timer: Option<StepTimer>,
     pub(super) checked_at: Option<Time>,
-    /// The last suggestion, so that each one is reported once.
+    /// The last suggested step, remembered so that each suggestion is reported only once.
     pub(super) said: Option<(&'static str, Option<ServerId>)>,
     pub(super) decided: Option<(Time, String)>,
-    /// Whether a server has been needed for long enough, and none is on standby.
+    /// Whether one more server has been needed for long enough, and none is on standby.
     pub(super) is_lacking: bool,
     /// Whether one more server is needed now.
     pub(super) is_growing: bool,
-    /// The free bytes that servers have reported. `None` unless the byte limits ask for a drain.
+    /// The free bytes that each server has reported. `None` unless the byte limits call for
+    /// draining a server.
     pub(super) room: Option<BTreeMap<ServerId, u64>>,
 }
 
@@ -99,12 +100,12 @@ pub(super) enum PendingReply {
     Command(Ticket, Answer),
 }
 
-/// Which changes of the map were sent, if each goes to a few servers only.
+/// Tracks the pushes of map changes, when each change is pushed to only a few servers.
 #[derive(Clone, Debug)]
 pub(super) struct PushState {
-    /// The newest version that was sent.
+    /// The newest version that was pushed.
     pub(super) pushed_version: Version,
-    /// The server that is next in turn.
+    /// The server whose turn to receive a push is next.
     pub(super) next_server: ServerId,
 }
 
@@ -115,13 +116,13 @@ pub(super) struct Registration {
     pub(super) is_complete: bool,
     pub(super) is_standby: bool,
     pub(super) version: Version,
-    /// The highest epoch in data that the server brings from elsewhere.
+    /// The highest epoch in the existing data that the server brings from elsewhere.
     pub(super) brings: Epoch,
-    /// The databases that are pinned in that data.
+    /// The databases that are pinned in the data that the server brings.
     pub(super) pinned: record_names::Pinned,
 }
 
-/// A server's request for changes.
+/// A server's request for changes to the map.
 pub(super) struct Request {
     pub(super) server: ServerId,
     pub(super) incarnation: Incarnation,
@@ -137,7 +138,7 @@ impl Coordinator {
     /// Returns the ECS of a cluster that has no servers yet.
     ///
     /// # Panics
-    /// If the ring cannot be cut into this many slots.
+    /// If the ring cannot be divided into `settings.slot_count` slots.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         let map = Map::new(settings.slot_count, settings.replica_count);
@@ -150,7 +151,7 @@ impl Coordinator {
     /// If a line cannot be parsed, or an entry is missing or breaks a rule; see [`Error`].
     ///
     /// # Panics
-    /// If the ring cannot be cut into this many slots.
+    /// If the ring cannot be divided into `settings.slot_count` slots.
     pub fn restore(
         settings: Settings,
         snapshot: Option<&str>,
@@ -208,7 +209,7 @@ impl Coordinator {
         self.ring_planner.loads()
     }
 
-    /// Handles an event and appends the actions that follow from it. `now` must never go back.
+    /// Handles an event and appends the resulting actions. `now` must never decrease.
     pub fn step(&mut self, now: Time, event: Event, actions: &mut Vec<Action>) {
         self.started_at.get_or_insert(now);
         if self.map.is_outdated() {
@@ -233,7 +234,7 @@ impl Coordinator {
         self.push_map(actions);
     }
 
-    /// Handles an event, and returns the reply that is due after the decisions that follow from it.
+    /// Handles an event. Returns the reply to send once the step's remaining decisions are made.
     pub(super) fn handle(
         &mut self,
         now: Time,
@@ -305,7 +306,7 @@ impl Coordinator {
         self.take_message(now, connection, message, actions)
     }
 
-    /// Handles the message of a server that is admitted.
+    /// Handles a message from a server that has passed the admission checks.
     fn take_message(
         &mut self,
         now: Time,
@@ -386,7 +387,8 @@ impl Coordinator {
         self.peers.get(server).is_some_and(|peer| peer.connection == Some(connection))
     }
 
-    /// Applies a decision, if any. Returns whether there was one.
+    /// Applies the decision in `entry`, if any, and emits the action that logs it. Returns whether
+    /// there was a decision.
     pub(super) fn commit(
         &mut self,
         now: Time,
@@ -415,7 +417,7 @@ impl Coordinator {
         true
     }
 
-    /// Updates the record of a slot's learner when a decision changes the learner.
+    /// Updates a slot's learner timer and backoff when a decision changes its learner.
     pub(super) fn note_learner(&mut self, now: Time, id: SlotId, next: &Slot) {
         let before = self.map.slot(id).learner;
         if before == next.learner {
@@ -435,7 +437,8 @@ impl Coordinator {
         }
     }
 
-    /// Records a sign of life of a server. If the server has two connections, this closes the older one.
+    /// Records that a server was heard from. If the server has two connections, closes the older
+    /// one.
     pub(super) fn note_contact(
         &mut self,
         from: (ConnectionId, ServerId),
@@ -453,7 +456,7 @@ impl Coordinator {
         actions.push(Action::Close(connection));
     }
 
-    /// Returns a server with its newest incarnation.
+    /// Returns a server's id, paired with its newest incarnation.
     pub(super) fn life(&self, server: ServerId) -> Option<Life> {
         self.map.known_servers().get(&server).map(|known| (server, known.incarnation))
     }

@@ -1,4 +1,7 @@
-//! Limits how many learners each primary serves at a time.
+//! Limits how many slots each primary copies to learners at a time.
+//!
+//! A primary's quota is measured in *places*. A slot that is being copied takes up to one place,
+//! depending on its size:
 //!
 //! | the slot stores | places it takes |
 //! |---|---|
@@ -11,13 +14,14 @@ use std::collections::BTreeMap;
 
 use crate::types::ServerId;
 
-/// The parts of a place. A slot takes at least one.
+/// How many parts a place is divided into. A slot takes at least one part.
 const PART_COUNT: usize = 64;
 
-/// The stored bytes from which a slot takes a whole place: one chunk of a transfer.
+/// A slot that stores at least this many bytes takes a whole place. It is the size of one chunk of
+/// a transfer.
 const WHOLE_LEN: u64 = 64 << 10;
 
-/// How many parts of places are taken, by primary, and by primary and learner.
+/// Counts the parts of places in use, for each primary and for each pair of primary and learner.
 #[derive(Default)]
 pub(super) struct CopyQuota {
     by_primary: BTreeMap<ServerId, usize>,
@@ -25,19 +29,19 @@ pub(super) struct CopyQuota {
 }
 
 impl CopyQuota {
-    /// Takes the parts for a slot with `stored_len` bytes, if known.
+    /// Charges the copy of a slot to the quotas. `stored_len` is the slot's size, if known.
     pub(super) fn take(&mut self, primary: ServerId, learner: ServerId, stored_len: Option<u64>) {
         let parts = parts(stored_len);
         *self.by_primary.entry(primary).or_default() += parts;
         *self.by_pair.entry((primary, learner)).or_default() += parts;
     }
 
-    /// Returns whether the primary has room left in `place_count` places.
+    /// Returns whether the primary uses fewer than `place_count` places.
     pub(super) fn has_room(&self, primary: ServerId, place_count: usize) -> bool {
         is_below(self.by_primary.get(&primary), place_count)
     }
 
-    /// Returns whether the primary has room left in `place_count` places for this learner.
+    /// Returns whether the primary uses fewer than `place_count` places for this learner.
     pub(super) fn has_room_for(
         &self,
         primary: ServerId,

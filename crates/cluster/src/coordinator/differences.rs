@@ -1,4 +1,5 @@
-//! Copies that differ, as operators see them, and the command that ends a dispute (R102, R103).
+//! Reports divergent copies to operators, and executes `discard`, the command that resolves such a
+//! dispute (R102, R103).
 
 use std::collections::BTreeMap;
 
@@ -19,19 +20,19 @@ pub struct Difference {
     /// The server whose copies differ.
     #[serde(with = "json_ids::id")]
     pub server: ServerId,
-    /// Where it listens.
+    /// That server's address.
     pub address: String,
     /// The primary of these slots, or their last holder if they have none.
     #[serde(with = "json_ids::id")]
     pub primary: ServerId,
-    /// Where the primary listens.
+    /// The primary's address.
     pub primary_address: String,
-    /// How many slots.
+    /// How many slots differ.
     pub slot_count: usize,
 }
 
 impl Difference {
-    /// Returns the sentence of the status.
+    /// Returns the sentence that describes this difference in the cluster's status.
     pub(super) fn hint(&self) -> String {
         let Self { address, primary_address, slot_count, .. } = self;
         format!(
@@ -41,7 +42,7 @@ impl Difference {
 }
 
 impl Coordinator {
-    /// Returns who differs from whom.
+    /// Returns one entry for each pair of a server and a primary whose copies differ.
     pub(super) fn differences(&self) -> Vec<Difference> {
         let mut slot_counts: BTreeMap<(ServerId, ServerId), usize> = BTreeMap::new();
         for (_, slot) in self.map.slots() {
@@ -62,7 +63,7 @@ impl Coordinator {
         slot_counts.into_iter().map(describe).collect()
     }
 
-    /// Returns the server that takes a slot over if its primary gives way now.
+    /// Returns the server that would take over the slot if its primary stepped down now.
     pub(super) fn successor(&self, now: Time, slot: &Slot) -> Option<Life> {
         let is_ready = |id: &ServerId| {
             self.is_seen(now, *id) && !self.has_failed(*id) && !self.map.is_stopping(*id)
@@ -70,8 +71,8 @@ impl Coordinator {
         self.life(mark_changes::successors(slot).into_iter().find(is_ready)?)
     }
 
-    /// Marks a server's copies wrong in all slots in which it is one side of a dispute. Returns the
-    /// refusal, if there is one.
+    /// Marks a server's copies as wrong in every slot in which the server is one side of a dispute.
+    /// Returns the refusal, if the command is refused.
     pub(super) fn command_discard(
         &self,
         now: Time,
@@ -83,7 +84,8 @@ impl Coordinator {
         }
         for (id, slot) in self.map.slots() {
             let Some(next) = mark_changes::condemn(slot, server) else { continue };
-            // A primary gives way itself, because only it can stop serving at once (R23).
+            // A primary must step down by itself, because nobody else can make it stop serving at
+            // once (R23).
             let can_give_way = self.is_seen(now, server) && self.successor(now, &next).is_some();
             if slot.primary_id() == Some(server) && !can_give_way {
                 return Some(Answer::NotNow);

@@ -1,7 +1,8 @@
-//! A planned decision: the map, with the changes on top.
+//! A decision under construction: uncommitted changes, laid over the map.
 //!
-//! All changes that follow from one event go into one draft. It becomes one [`Entry`] and one version of the map, so a crash keeps
-//! all of them or none. A later change of a slot builds on the earlier ones.
+//! All changes that follow from one event go into one draft. The draft becomes one [`Entry`] and
+//! one version of the map, so a crash keeps all of the changes or none. A later change of a slot
+//! builds on the earlier changes.
 
 use std::collections::BTreeMap;
 
@@ -91,7 +92,7 @@ impl<'a> Draft<'a> {
         self.needs_two_copies = false;
     }
 
-    /// Changes a slot, if `slot` is not `None`. Returns whether it did.
+    /// Changes a slot, unless `slot` is `None`. Returns whether the slot changed.
     pub(super) fn set_slot(&mut self, id: SlotId, kind: &'static str, slot: Option<Slot>) -> bool {
         let Some(mut slot) = slot else { return false };
         mark_changes::follow(self.map.slot(id), &mut slot);
@@ -101,7 +102,8 @@ impl<'a> Draft<'a> {
         true
     }
 
-    /// Changes a slot's members at the request of a primary that serves it. Returns whether it did.
+    /// Changes a slot's members at the request of the primary that serves the slot. Returns whether
+    /// the slot changed.
     pub(super) fn set_served_slot(
         &mut self,
         id: SlotId,
@@ -115,8 +117,8 @@ impl<'a> Draft<'a> {
         is_changed
     }
 
-    /// Raises the format level, if this one is higher. A version must change some part of the map,
-    /// so the entry of `server` is written again.
+    /// Raises the format level to `level`, if that is higher. Every version must change some part
+    /// of the map, so the entry of `server` is rewritten unchanged.
     pub(super) fn raise_level(&mut self, level: Level, server: ServerId) {
         if let Some(entry) = self.server(server).filter(|_| level > self.level).cloned() {
             self.servers.insert(server, entry);

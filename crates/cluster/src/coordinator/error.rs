@@ -1,4 +1,5 @@
-//! Why the ECS could not be restored from its snapshot and log. Nothing was changed, and a person must look at the files.
+//! Errors in restoring the ECS from its snapshot and log. After such an error nothing has been
+//! changed, and a person must inspect the files.
 
 use std::fmt;
 
@@ -19,7 +20,7 @@ pub enum Error {
     Snapshot,
     /// A setting that is fixed when the cluster is founded has changed.
     Fixed {
-        /// Its name.
+        /// The setting's name.
         setting: &'static str,
         /// The value in the snapshot.
         kept: usize,
@@ -37,14 +38,14 @@ pub enum Error {
     Shape {
         /// The entry's version.
         version: Version,
-        /// Why the map refused it.
+        /// Why the map rejected the entry.
         cause: DeltaError,
     },
-    /// An entry breaks a rule that every decision of the ECS keeps.
+    /// An entry breaks an invariant that holds for every decision of the ECS.
     Rule {
         /// The entry's version.
         version: Version,
-        /// The broken rule.
+        /// The broken invariant.
         rule: &'static str,
     },
 }

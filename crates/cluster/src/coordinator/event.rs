@@ -1,7 +1,8 @@
 //! The events that the ECS's state machine handles, the actions that it returns, and its settings.
 //!
-//! The host carries out the actions in order. After an [`Action::Log`] it goes on only when the entry is durable, so that no server
-//! learns of a decision that a crash could undo. Consecutive entries may share one sync.
+//! The *host* is the process that runs the state machine. It executes the actions in order. After
+//! an [`Action::Log`] it continues only when the entry is durable, so that no server learns of a
+//! decision that a crash could undo. Consecutive entries may share one sync.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,12 +25,12 @@ use crate::types::{Incarnation, ServerId};
 /// Settings of the ECS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// How many slots the ring is cut into. Fixed when the cluster is founded.
+    /// How many slots the ring is divided into. Fixed when the cluster is founded.
     pub slot_count: u16,
     /// How many members each slot should have.
     pub replica_count: usize,
-    /// The fewest complete copies that a write must be on. Servers refuse writes to slots with fewer
-    /// members. `None`: one or two, as the map says (R150).
+    /// The minimum number of complete copies that must store a write. Servers refuse writes to
+    /// slots with fewer members. `None`: one or two, as the map says (R150).
     pub min_copies: Option<usize>,
     /// How long the first server of a new cluster waits for others, so that each slot begins with all its members.
     pub gather_max: Duration,
@@ -37,7 +38,8 @@ pub struct Settings {
     pub awaits_data: bool,
     /// The most arcs that a joining server takes.
     pub token_count: usize,
-    /// The servers' grace. For this long after its own start the ECS regards no server as absent.
+    /// The servers' failure timeout. For this long after its own start, the ECS regards no server
+    /// as absent.
     pub grace: Duration,
     /// How long a server may be silent before it counts as absent. In clusters of more than 100 servers the time is longer.
     pub unseen_after: Duration,
@@ -45,20 +47,22 @@ pub struct Settings {
     pub rejoin_grace: Duration,
     /// How many slots of one primary may have a learner at the same time.
     pub learner_count_max: usize,
-    /// How long a slot's first learner may take before it is given up. The time doubles for each further one.
+    /// How long a slot's first learner may take before it is abandoned. The time doubles for each
+    /// further learner.
     pub learner_max: Duration,
-    /// How long a server's first copies wait for the host to report its [space](Event::Space). `None`:
-    /// the host never does.
+    /// How long the first copies to a server wait for the host to report the server's
+    /// [space](Event::Space). `None`: the host never reports it.
     pub space_wait: Option<Duration>,
     /// How many other servers are sent a change of the map. The rest learn of it by gossip. `None`: all connected servers.
     pub push_count_max: Option<usize>,
-    /// Growing, shrinking and levelling.
+    /// The policy for growing, shrinking and rebalancing.
     pub elastic: Elastic,
-    /// The format level at which the cluster is held, unless it has a hold already.
+    /// The cap on the cluster's format level, unless the cluster already has a cap.
     pub level_max: Option<Level>,
     /// The databases that a new cluster pins.
     pub pinned: Pinned,
-    /// When the primary of a pinned slot follows the slot's writes (R196).
+    /// When the primary of a pinned slot moves to the server that receives the slot's writes
+    /// (R196).
     pub write_rounds: WriteRounds,
 }
 
@@ -86,7 +90,8 @@ impl Default for Settings {
     }
 }
 
-/// A connection to the ECS. The host numbers them. If a server has two, the one with the higher number counts.
+/// Identifies a connection to the ECS. The host assigns the numbers. If a server has two
+/// connections, the higher number wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub u64);
 
@@ -101,19 +106,21 @@ pub enum Command {
     Join(ServerId),
     /// Take a server off the ring, after its slots have moved to others.
     Leave(ServerId),
-    /// The same, even if the server has the last whole copy of a slot: **may lose data**.
+    /// Like `Leave`, even if the server has the last complete copy of a slot: **may lose data**.
     LeaveWithLoss(ServerId),
-    /// Level the shares of all servers.
+    /// Rebalance the shares of all servers.
     Rebalance(By),
     /// Remove an empty server that is on standby, because its process is about to be stopped.
     Retire(ServerId),
     /// Treat a server's copies as complete although they may lack acknowledged writes: **may lose data**.
     ForceComplete(ServerId),
-    /// Let a held format level rise to the highest that this version knows.
+    /// Let a capped format level rise to the highest level that this version knows.
     RaiseLevel,
-    /// Where copies differ, replace this server's by the other side's. The server keeps its files aside.
+    /// Where copies differ, replace this server's copies with the other side's. The server sets its
+    /// files aside and keeps them.
     Discard(ServerId),
-    /// Close a database, and give it this form if it proves empty. The map shows the outcome.
+    /// Close a database, and give it this placement if it turns out to be empty. The map shows the
+    /// outcome.
     SetForm(u8, Form),
 }
 
@@ -126,13 +133,13 @@ pub enum Answer {
     Already,
     /// No server has this id.
     NoServer,
-    /// The server's state does not allow it, or the ring would be empty.
+    /// The server's state does not allow the command, or the ring would become empty.
     NotNow,
-    /// The server that is to leave has the last whole copy of a slot.
+    /// The server that should leave has the last complete copy of a slot.
     WouldLoseData,
 }
 
-/// The lost servers, and the copies that the others reported.
+/// The lost servers, and the copies that the surviving servers reported.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SurvivingCopies {
     /// Servers that will never come back with their disks.
@@ -156,17 +163,17 @@ pub enum Event {
     Names(ConnectionId, Names),
     /// A connection ended.
     Closed(ConnectionId),
-    /// A message of a server arrived.
+    /// A message arrived from a server.
     Received(ConnectionId, ToEcs),
     /// The free bytes on each server's disk, as far as they are known. The host sends this only while it is
     /// [needed](super::Coordinator::wants_room).
     Room(BTreeMap<ServerId, u64>),
-    /// An incarnation of a server that [lacks copies](super::Coordinator::receivers) was asked for its
-    /// space. `None`: it has not told it.
+    /// The answer of a server's incarnation that [lacks copies](super::Coordinator::receivers),
+    /// when asked for its free space. `None`: the server did not report it.
     Space((ServerId, Incarnation), Option<Space>),
     /// An operator's command arrived.
     Command(Ticket, Command),
-    /// An operator wants copies to be placed by the servers' present zones. With the free bytes on
+    /// An operator asks to place copies by the servers' current zones. Carries the free bytes on
     /// each server's disk.
     Spread(Ticket, BTreeMap<ServerId, u64>),
     /// An operator wants to recover slots whose members are all lost, from the copies that are left: **may lose data**. The text is
@@ -174,7 +181,7 @@ pub enum Event {
     Recover(Ticket, SurvivingCopies, String),
 }
 
-/// An action for the host to carry out. The order matters.
+/// An action for the host to execute. The order matters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Make this entry durable before anything that follows.

@@ -1,16 +1,17 @@
-//! The start of a new cluster: all slots get all their members at once.
+//! Founds a new cluster: all slots get all their members at once.
 //!
 //! ```text
 //! first server on the ring ──▶ gathering ── enough servers for all copies, or `gather_max` has passed ──▶ every slot begins
 //! ```
 //!
-//! No slot is served before that. If the first server began alone and was lost, its acknowledged writes would be lost too.
+//! No slot is served before the cluster is founded. If the first server began alone and was lost,
+//! its acknowledged writes would be lost too.
 //!
-//! Only slots that never had an epoch begin like this. Servers that are not seen are left out. The time runs from when the first
-//! server is seen, and starts again if the ECS restarts.
+//! Only slots that never had an epoch begin like this. Servers that are not seen are left out.
+//! `gather_max` counts from when the first server is seen, and starts again if the ECS restarts.
 //!
-//! A server that brings data founds the cluster at once, and the others get copies. An ECS that
-//! *awaits data* founds a cluster in no other way (R210).
+//! A server that brings existing data founds the cluster at once, and the other servers get copies.
+//! If `awaits_data` is set, this is the only way to found the cluster (R210).
 
 use hashring::Ring;
 use record_names::Pinned;
@@ -25,7 +26,8 @@ use crate::map::listed::Slot;
 use crate::types::{Epoch, ServerId, SlotId, Time};
 
 impl Coordinator {
-    /// Founds the cluster if enough servers are there, or if the first one has waited for long enough.
+    /// Founds the cluster if enough servers are seen, or if the first server has waited for long
+    /// enough.
     pub(super) fn begin_cluster(&mut self, now: Time, actions: &mut Vec<Action>) {
         if self.is_founded() {
             return;
@@ -41,7 +43,7 @@ impl Coordinator {
         self.commit(now, entry, actions);
     }
 
-    /// Gives first members to the slots that never had any.
+    /// Assigns the first members to the slots that never had any.
     pub(in crate::coordinator) fn begin_slots(&self, now: Time, draft: &mut Draft<'_>) {
         if self.settings.awaits_data && !mutant!("an empty cluster founded at a standby site") {
             return;
@@ -59,8 +61,9 @@ impl Coordinator {
         }
     }
 
-    /// Makes a server that brings data the only member of all slots, unless they have begun. Its
-    /// new writes get higher lsns than all its data (R1), and its databases keep their forms.
+    /// Makes a server that brings existing data the only member of all slots, unless the cluster is
+    /// already founded. The server's new writes get higher lsns than all its data (R1), and its
+    /// databases keep their placements.
     pub(super) fn begin_with_data(&self, life: Life, said: &Registration, draft: &mut Draft<'_>) {
         if self.is_founded() {
             return;
@@ -76,8 +79,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns the slots that a promoted site copies first, because queues and changes of the
-    /// settings wait for their second copies (R211).
+    /// Returns the slots that a promoted site copies first, because queues and changes to the
+    /// settings wait until these slots have a second copy (R211).
     pub(super) fn urgent_slots(&self) -> Vec<SlotId> {
         if !self.settings.awaits_data || mutant!("queues copied in the order of their slots") {
             return Vec::new();
@@ -102,7 +105,8 @@ impl Coordinator {
         draft.ring().servers().into_iter().filter(is_there).collect()
     }
 
-    /// Returns a new slot with the members that the ring of the `founders` asks for.
+    /// Returns a slot's first state, with the members that the ring of the `founders` assigns to
+    /// it.
     fn begun(
         &self,
         (id, slot): (SlotId, &Slot),

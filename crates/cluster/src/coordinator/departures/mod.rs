@@ -1,10 +1,10 @@
-//! Servers that leave the cluster, and the copies that must remain without them.
+//! Decides when servers may leave the cluster, and how many copies must remain without them.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `requests` | whether a server may leave at its own request |
-//! | `replaced` | forgets servers whose address another one has taken |
-//! | `two_copies` | from when and until when a write needs two copies |
+//! | `requests` | decides whether a server may leave at its own request |
+//! | `replaced` | forgets a server whose address another server has taken |
+//! | `two_copies` | decides when writes start and stop needing two copies |
 //!
 //! **Owns** no state.
 //!

@@ -1,13 +1,14 @@
-//! Forgets a server whose address or host name another one has taken (R85).
+//! Forgets a server whose address or host name another server has taken (R85).
 //!
-//! A machine that loses its disk comes back as a new server. The old one would stay in the status as
-//! *away* for good, and hold back the format level. So it leaves as by an operator's `leave`, when
-//! no slot needs it any more. If its folder turns up after all, it joins like a new server.
+//! A machine that loses its disk comes back as a new server. The old server would stay in the
+//! status as *away* forever, and keep the format level from rising. So once no slot needs the old
+//! server, the ECS removes it as an operator's `leave` would. If its folder turns up after all, it
+//! joins like a new server.
 //!
 //! The old server stays while it holds a slot or any slot lacks a copy, so that `cluster recover`
-//! does not overlook a folder that may still exist. Its successor has *caught up* only when all
-//! slots have their copies, on any servers. Otherwise a supervisor would stop the next server too
-//! early.
+//! does not overlook a folder that may still exist. Its successor has *caught up* only when every
+//! slot has all its copies, on whichever servers. Otherwise a supervisor would stop the next server
+//! too early.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +26,7 @@ fn places_of(server: &Server) -> impl Iterator<Item = String> {
 }
 
 impl Coordinator {
-    /// Lets the replaced servers leave, if all slots have their copies.
+    /// Marks the replaced servers as leaving, if every slot has all its copies.
     pub(in crate::coordinator) fn forget_replaced(&mut self, now: Time, actions: &mut Vec<Action>) {
         let replaced = self.replaced_servers(now);
         if replaced.is_empty() || !self.has_all_copies() {
@@ -41,9 +42,11 @@ impl Coordinator {
         }
     }
 
-    /// Returns whether a server need not be awaited for the rejoin grace, because another one runs in
-    /// its place and no slot needs it. An address counts only for servers without a host name: those
-    /// with one may swap their addresses.
+    /// Returns whether another server runs in place of server `id`, and no slot needs `id`. The ECS
+    /// then need not wait out the rejoin grace period.
+    ///
+    /// Addresses are compared only for servers without a host name, because servers with host names
+    /// may swap addresses.
     pub(in crate::coordinator) fn has_successor(&self, now: Time, id: ServerId) -> bool {
         let servers = self.map.known_servers();
         let Some(place) = servers.get(&id).map(Server::place) else { return false };
@@ -53,7 +56,8 @@ impl Coordinator {
             && !self.holds(id)
     }
 
-    /// Returns the servers that are off the ring and absent, while another is seen at their address.
+    /// Returns the servers that are off the ring and absent, and at whose address another server is
+    /// seen.
     fn replaced_servers(&self, now: Time) -> Vec<ServerId> {
         let servers = self.map.known_servers();
         let is_absent = |(id, server): &(&ServerId, &Server)| {
@@ -73,7 +77,8 @@ impl Coordinator {
         replaced.map(|(id, _)| *id).collect()
     }
 
-    /// Returns whether every slot has all its copies. A cluster with few addresses has fewer.
+    /// Returns whether every slot has all its copies. If the cluster has fewer distinct addresses
+    /// than the replica count, one copy per address is enough.
     fn has_all_copies(&self) -> bool {
         let servers =
             self.map.known_servers().values().filter(|server| server.is_on_ring_or_away());
@@ -84,7 +89,7 @@ impl Coordinator {
     }
 }
 
-/// Drops the servers that have left, and whose address belongs to another one now.
+/// Filters out the servers that have left and whose address now belongs to another server.
 pub(in crate::coordinator) fn without_replaced(
     mut servers: Vec<ServerStatus>,
 ) -> Vec<ServerStatus> {

@@ -1,14 +1,16 @@
 //! Decides whether a server may leave at its own request, as after SIGTERM (R149).
 //!
-//! A signal does not say that the cluster should have fewer copies: machines also get one when they
-//! shut down. So a server leaves only if the others can hold all copies. The ECS handles one request
-//! at a time, so of several servers that ask at once, each is judged without those before it.
+//! A signal does not mean that the cluster should have fewer copies: processes also get one when
+//! their machine shuts down. So a server leaves only if the others can hold all copies. The ECS
+//! handles one request at a time, so if several servers ask at once, each decision takes the
+//! earlier departures into account.
 //!
-//! Nor does it leave while a slot is in danger, because its folder may then have the last copy of
-//! some writes, and a recovery does not wait for a server that has left.
+//! A server also stays while any slot is at risk. Its folder may then have the last copy of some
+//! writes, and a recovery does not wait for a server that has left.
 //!
-//! The others may stop or fail before the hand-over ends. The leaving server then gives up, and the
-//! ECS puts it back on the ring. Otherwise it would drop its copies after its next start.
+//! The other servers may stop or fail before the hand-over ends. The leaving server then cancels
+//! its departure, and the ECS puts it back on the ring. Otherwise the server would drop its copies
+//! after its next start.
 
 use crate::coordinator::coordinator_machine::Coordinator;
 use crate::coordinator::draft::Draft;
@@ -17,8 +19,8 @@ use crate::rules::membership;
 use crate::types::{ServerId, Time};
 
 impl Coordinator {
-    /// Takes a server off the ring, if enough others remain and no slot is in danger. A standby
-    /// without copies may always leave.
+    /// Takes a server off the ring, if enough others remain and no slot is at risk. A standby
+    /// server without copies may always leave.
     pub(in crate::coordinator) fn grant_leave(
         &self,
         now: Time,
@@ -35,7 +37,8 @@ impl Coordinator {
         }
     }
 
-    /// Puts a server that has given up its leave back on the ring, unless enough others remain.
+    /// Puts a server that has cancelled its departure back on the ring, unless enough others
+    /// remain.
     pub(in crate::coordinator) fn take_leave_back(
         &self,
         now: Time,
@@ -51,7 +54,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns whether every slot is served, and has two members that are seen if it should have as many.
+    /// Returns whether every slot is served and has two members that are seen (one, if the replica
+    /// count is one).
     fn are_all_slots_safe(&self, now: Time) -> bool {
         let needed_count = self.map.replica_count().min(2);
         self.map.slots().all(|(id, slot)| {
@@ -64,7 +68,7 @@ impl Coordinator {
         let is_fit = |id: &ServerId| {
             let is_seen =
                 self.is_seen(now, *id) || mutant!("an unseen server counted as remaining");
-            // On a ring with very few slots a server may have got none.
+            // On a ring with very few slots, a server may own none.
             is_seen && !self.has_failed(*id) && self.map.ring().contains(*id)
         };
         let remaining_count = self.map.servers_that_stay(server).filter(is_fit).count();

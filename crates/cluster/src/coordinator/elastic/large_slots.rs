@@ -1,12 +1,13 @@
-//! Levels a ring that has large pinned databases (R105).
+//! Rebalances a ring that has large pinned databases (R105).
 //!
-//! Shares count what a server owns. A pinned database weighs as much on its replicas, so equal shares
-//! would give these even more. Here it counts for all its members, and other slots move away from them.
-//! Large databases that share their servers are moved apart.
+//! A server's share normally counts only the slots that it owns. But a pinned database takes as
+//! much space on its replicas as on its primary, so equal shares would overload the replicas. Here
+//! a large database counts against all its members, and other slots move away from them. Large
+//! databases that have servers in common are moved apart.
 //!
-//! A large database gets other members only if it shares one with another such database, and if the
-//! fullest server then stores a tenth less. Otherwise its bytes would move back and forth. Joins,
-//! leaves and `cluster spread` place it like any slot.
+//! A large database moves to other members only if it has a member in common with another large
+//! database, and if the fullest server then stores a tenth less. Otherwise its bytes would move
+//! back and forth. Joins, leaves and `cluster spread` place it like any other slot.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,18 +17,18 @@ use hashring::placement::{self, FixedSlot, Settings};
 
 use crate::types::{ServerId, SlotId};
 
-/// A pinned database is large from one part in this many of a mean share. Less is within the dead
-/// band of shares.
+/// A pinned database is large if it exceeds the mean share divided by this. A smaller database is
+/// within the dead band of the shares.
 const LARGE_PART: u64 = 10;
 
-/// A large database gets other members only if the fullest server then stores one part in this many
-/// less. Its copy takes long.
+/// A large database moves only if the fullest server's bytes then fall by more than
+/// `1 / RELIEF_PART`, because copying it takes long.
 const RELIEF_PART: u64 = 10;
 
-/// A server's bytes count as unchanged within one part in this many of the mean.
+/// A server's bytes count as unchanged if they differ by at most the mean divided by this.
 const NOISE_PART: u64 = 50;
 
-/// The pinned databases that decide how full their servers are.
+/// The pinned databases that are large enough to determine how full their servers are.
 #[derive(Debug)]
 pub(super) struct LargeSlots<'a> {
     ring: &'a Ring,
@@ -37,8 +38,8 @@ pub(super) struct LargeSlots<'a> {
 }
 
 impl<'a> LargeSlots<'a> {
-    /// Returns the large ones of the `pinned` slots. Returns `None` if there are none, or if all
-    /// servers hold everything anyway.
+    /// Selects the large slots among `pinned`. Returns `None` if there are none, or if every server
+    /// holds all slots anyway.
     pub(super) fn find(
         ring: &'a Ring,
         loads: &'a [u64],
@@ -55,8 +56,8 @@ impl<'a> LargeSlots<'a> {
         if slots.is_empty() { None } else { Some(Self { ring, loads, replica_count, slots }) }
     }
 
-    /// Returns a ring whose fullest servers store less, or the present one if there is none. Only
-    /// `takers` become new members of a large slot.
+    /// Returns a ring whose fullest servers store less, or the current ring if none is found. Only
+    /// `takers` may become new members of a large slot.
     pub(super) fn levelled(&self, takers: &[ServerId], settings: Settings) -> Ring {
         let around = self.levelled_around(self.ring.clone(), settings);
         let mut apart = self.ring.clone();
@@ -75,7 +76,8 @@ impl<'a> LargeSlots<'a> {
         }
     }
 
-    /// Moves other slots away from the members of the large ones, if that is a relief.
+    /// Moves other slots away from the members of the large slots, if that relieves the fullest
+    /// servers.
     fn levelled_around(&self, ring: Ring, settings: Settings) -> Ring {
         let fixed = |&slot: &SlotId| FixedSlot {
             slot,
@@ -84,7 +86,8 @@ impl<'a> LargeSlots<'a> {
         };
         let fixed: Vec<_> = self.slots.iter().map(fixed).collect();
 
-        // A slot keeps its members only if the arcs up to the last one stay. So make those arcs short.
+        // A slot keeps its members only if the arcs from the slot up to its last member stay in
+        // place. So make those arcs short.
         let mut levelled = ring.clone();
         for FixedSlot { slot, members, .. } in &fixed {
             let moved = placement::relocate(&levelled, *slot, members, members.len(), settings);
@@ -96,7 +99,7 @@ impl<'a> LargeSlots<'a> {
         if relief(&self.stored(&ring), &self.stored(&levelled)).is_some() { levelled } else { ring }
     }
 
-    /// Returns whether a member of a slot holds another large one.
+    /// Returns whether any member of `slot` also holds another large slot.
     fn shares_a_server(&self, ring: &Ring, slot: SlotId) -> bool {
         let members = ring.ideal(slot, self.replica_count);
         let others = self.slots.iter().filter(|other| **other != slot);
@@ -105,7 +108,8 @@ impl<'a> LargeSlots<'a> {
             .any(|it| members.contains(&it))
     }
 
-    /// Gives a slot to the takers that store least without it, if that relieves its fullest member.
+    /// Moves `slot` to the `takers` that store least apart from it, if that relieves its fullest
+    /// member.
     fn relocated(&self, ring: Ring, slot: SlotId, takers: &[ServerId], settings: Settings) -> Ring {
         let mut others = self.stored(&ring);
         for member in ring.ideal(slot, self.replica_count) {
@@ -115,7 +119,8 @@ impl<'a> LargeSlots<'a> {
         }
         let mut servers = takers.to_vec();
         servers.sort_by_key(|server| others.get(server));
-        // Copies go to different zones first, so the emptiest server of each comes before all others.
+        // Copies are spread over zones first, so the emptiest server of each zone comes before all
+        // other servers.
         if let Some(zones) = ring.zones() {
             let mut seen = BTreeSet::new();
             let (first, rest): (Vec<_>, Vec<_>) =
@@ -141,12 +146,14 @@ fn load_of(loads: &[u64], slot: SlotId) -> u64 {
     loads.get(usize::from(slot.index())).copied().unwrap_or_default()
 }
 
-/// Returns whether a change of a server's bytes is worth copying a large database.
+/// Returns whether reducing a server's bytes from `before` to `after` is worth copying a large
+/// database.
 fn is_worth_a_copy(before: u64, after: u64) -> bool {
     after < before - before / RELIEF_PART
 }
 
-/// The fullest server that a change of the ring concerns, with the bytes at its rank.
+/// The fullest server that a ring change affects. `before` and `after` are the bytes stored at its
+/// position in the ranking by size.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Relief {
     pub(super) server: ServerId,
@@ -154,8 +161,11 @@ pub(super) struct Relief {
     pub(super) after: u64,
 }
 
-/// Compares what servers store, from the fullest down. Returns the first difference if it is for the
-/// better. The fullest may be beyond help: a server that is alone in its zone holds everything.
+/// Compares the servers' stored bytes before and after a change, from the fullest server down.
+/// Returns the first difference, if it is an improvement.
+///
+/// Comparing only the fullest server is not enough: a server that is alone in its zone holds
+/// everything, and cannot be relieved.
 pub(super) fn relief(
     before: &BTreeMap<ServerId, u64>,
     after: &BTreeMap<ServerId, u64>,
@@ -173,7 +183,7 @@ pub(super) fn relief(
         .filter(|it| it.after < it.before)
 }
 
-/// Returns the bytes of each server of a ring, if each slot has so many copies.
+/// Returns the bytes that each server of `ring` stores, if each slot has `copy_count` copies.
 pub(super) fn stored(ring: &Ring, loads: &[u64], copy_count: usize) -> BTreeMap<ServerId, u64> {
     let mut stored: BTreeMap<ServerId, u64> = BTreeMap::new();
     let mut members = Vec::new();

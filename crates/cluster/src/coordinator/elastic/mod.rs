@@ -1,7 +1,9 @@
-//! Decides when the ring should grow, shrink or be levelled, from the stored bytes and operations of each slot.
+//! Decides when the ring should grow, shrink or be rebalanced, based on each slot's stored bytes
+//! and operations.
 //!
-//! [`next_step`] is a pure function: it returns the step that is right now, or why none is. [`StepTimer`] delays the step until it
-//! has been right for long enough, and until enough time has passed since the ring last changed.
+//! [`next_step`] is a pure function: it returns the step that the current load calls for, or the
+//! reason why there is none. [`StepTimer`] delays the step until it has been needed for long
+//! enough, and until enough time has passed since the ring last changed.
 //!
 //! ```text
 //! bytes that the fullest server stores
@@ -18,22 +20,26 @@
 //! | for a cool-down after any change of the ring, and after the start of the ECS | changes are made one at a time |
 //! | to drain a server, with only as many servers as copies | a copy would be lost |
 //!
-//! **Noise.** Growing must have been right for an eighth of a cool-down without a break; levelling and draining for a whole one. So
-//! with a load that changes between day and night, the ring grows at the peak. It shrinks only if the peak of a whole cool-down
-//! would fit. One step does not undo the step before, unless the load leaves the dead band for good.
+//! **Noise.** Growing must have been needed without a break for an eighth of a cool-down;
+//! rebalancing and draining for a whole cool-down. So under a load that changes between day and
+//! night, the ring grows at the peak. It shrinks only if the peak load of a whole cool-down would
+//! fit. A step does not undo the previous step, unless the load leaves the dead band for good.
 //!
-//! **Levelling.** Shares are levelled if the busiest server owns more than 1.10 of the mean and moving whole slots helps. As few
-//! bytes as possible are moved. Shares count stored bytes or operations ([`By`]). When they count operations, a busy arc is split,
-//! but no server may store too much afterwards. A slot that alone exceeds a mean share is reported ([`hot_slot`], [`hot_key`]) and
-//! not moved around. Only bytes decide the number of servers.
+//! **Rebalancing** (*levelling* in the code). A server's *share* is the part of the load that it
+//! owns, in stored bytes or in operations ([`By`]). Shares are rebalanced if the busiest server
+//! owns more than 1.10 times the mean and moving whole slots helps. As few bytes as possible are
+//! moved. When shares count operations, a busy arc is split, but no server may store too much
+//! afterwards. A slot that exceeds the mean share by itself is reported ([`hot_slot`], [`hot_key`])
+//! and not moved around. Only bytes decide the number of servers.
 //!
 //! **Disks.** A server with a full disk counts as the fullest, whatever it stores. One more server joins, and none is drained.
 //!
-//! **Pinned databases.** No server joins for one that alone nearly reaches the limit or fills a server. Beside a large one, the
-//! shares are what servers store, with all copies (`large_slots`).
+//! **Pinned databases.** No server is added for a pinned database that by itself nearly reaches the
+//! limit or fills a server. If there is a large pinned database, a server's share is everything
+//! that it stores, including replicas (`large_slots`).
 //!
-//! **Zones.** A standby server joins only if its zone lets it relieve a server that is too full. No
-//! server is drained if slots would then have copies in fewer zones.
+//! **Zones.** A standby server joins only if, given its zone, it can relieve a server that is too
+//! full. No server is drained if slots would then have copies in fewer zones.
 //!
 //! Not supported: growing by operations, forecasts, and servers of different sizes.
 //!
@@ -54,32 +60,37 @@ use crate::rules::scaling;
 use crate::types::{ServerId, SlotId, Time};
 use large_slots::{LargeSlots, most};
 
-/// How long growing must have been right, as a part of a cool-down. A server that fills up cannot wait long.
+/// Growing must have been needed for the cool-down divided by this. A server that is filling up
+/// cannot wait long.
 const GROW_PART: u32 = 8;
 
-/// Shares are levelled if the busiest server owns more than this, in hundredths of the mean.
+/// Shares are rebalanced if the busiest server owns more than this percentage of the mean.
 const LEVEL_ABOVE_PERCENT: u64 = 110;
 
-/// The least that levelling must gain, in hundredths of the mean. Less is not worth the copying.
+/// The minimum gain of rebalancing, in percent of the mean. A smaller gain is not worth the
+/// copying.
 const LEVEL_GAIN_PERCENT: u64 = 2;
 
-/// Levelling replaces growing only if the fullest then stores at most this part of the upper limit, in hundredths.
+/// Rebalancing replaces growing only if the fullest server then stores at most this percentage of
+/// the upper limit.
 const LEVEL_ENOUGH_PERCENT: u64 = 90;
 
-/// The lower limit is at most this part of the upper one, in hundredths. The rest is the dead band.
+/// The lower limit is at most this percentage of the upper limit. The gap is the dead band.
 const DOWN_PERCENT_MAX: u64 = 80;
 
-/// A join relieves a server if it leaves it less than this part of its copies. The rest is rounding.
+/// A join relieves a server if the server keeps less than this fraction of its copies. The margin
+/// allows for rounding.
 const RELIEVED_BELOW: f64 = 0.9999;
 
-/// The weight of one operation a minute. One operation a second weighs as much as the constant that placement adds for each slot.
-/// So on an almost idle ring the shares are level by slots, and a few operations do not matter.
+/// The weight of one operation per minute. One operation per second weighs as much as the constant
+/// that placement adds for each slot. So an almost idle ring is balanced by slot count, and a few
+/// operations do not matter.
 const RATE_WEIGHT: u64 = 64 * 1024 / 60;
 
-/// A slot with fewer operations a minute is not reported as hot. This is 100 a second.
+/// A slot with fewer operations per minute is not reported as hot. This is 100 per second.
 const HOT_RATE_MIN: u64 = 6000;
 
-/// What the shares count when they are levelled.
+/// The measure by which shares are rebalanced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum By {
@@ -90,7 +101,7 @@ pub enum By {
     Operations,
 }
 
-/// Who decides about the ring.
+/// Who decides when the ring changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
@@ -106,9 +117,9 @@ pub enum Mode {
 /// The limits between which a server is neither too full nor too empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// A server joins if the fullest one stores more.
+    /// A server joins if the fullest server stores more than this.
     pub up_bytes: u64,
-    /// A server is drained if no other would then store more.
+    /// A server is drained if no remaining server would then store more than this.
     pub down_bytes: u64,
 }
 
@@ -121,18 +132,19 @@ impl Limits {
     }
 }
 
-/// Settings of the policy.
+/// Settings of the scaling policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Elastic {
-    /// Who decides about the ring.
+    /// Who decides when the ring changes.
     pub mode: Mode,
-    /// The limits. Without them the number of servers stays the same, and only shares are levelled.
+    /// The byte limits. Without them the number of servers stays the same, and the ring is only
+    /// rebalanced.
     pub limits: Option<Limits>,
-    /// What the shares count.
+    /// The measure by which shares are rebalanced.
     pub level_by: By,
     /// How long the ring stays the same after each change.
     pub cool_down: Duration,
-    /// The most bytes that each server sends in a second, to estimate how long a move takes.
+    /// The most bytes that each server sends per second. Used to estimate how long a move takes.
     pub move_rate: u64,
 }
 
@@ -152,13 +164,13 @@ impl Default for Elastic {
 /// A server on the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RingServer {
-    /// Its id.
+    /// The server's id.
     pub id: ServerId,
-    /// Whether it was heard lately.
+    /// Whether the ECS has heard from the server recently.
     pub is_seen: bool,
-    /// Whether its disk is full.
+    /// Whether the server's disk is full.
     pub is_full: bool,
-    /// Whether the host started its process on demand. Such servers are drained first.
+    /// Whether the host started the server's process on demand. Such servers are drained first.
     pub is_spawned: bool,
 }
 
@@ -169,11 +181,11 @@ pub struct RingFacts<'a> {
     pub ring: &'a Ring,
     /// Stored bytes of each slot.
     pub loads: &'a [u64],
-    /// Operations a minute of each slot.
+    /// Operations per minute of each slot.
     pub rates: &'a [u64],
     /// The slots of the pinned databases.
     pub pinned_slots: Vec<SlotId>,
-    /// What the shares count.
+    /// The measure by which shares are rebalanced.
     pub level_by: By,
     /// How many slots' loads have not been reported yet.
     pub unknown_count: usize,
@@ -185,7 +197,7 @@ pub struct RingFacts<'a> {
     pub seated: Vec<RingServer>,
     /// The servers on standby, by id.
     pub standbys: Vec<ServerId>,
-    /// Their zones.
+    /// The zones of the servers on standby.
     pub standby_zones: BTreeMap<ServerId, &'a str>,
     /// Whether at least half of the servers are seen.
     pub is_half_seen: bool,
@@ -196,45 +208,46 @@ pub struct RingFacts<'a> {
 /// A useful change of the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// A standby server joins, to relieve the fullest.
+    /// A standby server joins, to relieve the fullest server.
     Add {
         /// The server that joins.
         server: ServerId,
         /// The fullest server.
         fullest: ServerId,
-        /// What it stores.
+        /// The bytes that the fullest server stores.
         bytes: u64,
     },
-    /// A server should join, but none that would help is on standby.
+    /// A server should join, but no standby server would help.
     Lack {
         /// The fullest server.
         fullest: ServerId,
-        /// What it stores.
+        /// The bytes that the fullest server stores.
         bytes: u64,
     },
-    /// The shares are levelled.
+    /// The shares are rebalanced.
     Level {
-        /// What the shares count.
+        /// The measure by which shares are rebalanced.
         by: By,
-        /// The server that owns most.
+        /// The server with the largest share.
         busiest: ServerId,
-        /// What it owns now, in hundredths of the mean. Beside a large pinned database, all copies count.
+        /// The busiest server's share now, in percent of the mean. If there is a large pinned
+        /// database, all copies count.
         before_percent: u64,
-        /// What the busiest server would own afterwards.
+        /// The largest share afterwards, in percent of the mean.
         after_percent: u64,
     },
     /// The emptiest server goes back to standby.
     Drain {
         /// The emptiest server.
         server: ServerId,
-        /// What it stores.
+        /// The bytes that the emptiest server stores.
         bytes: u64,
         /// What the fullest of the other servers would store afterwards.
         then_bytes: u64,
     },
 }
 
-/// Why no step is right now.
+/// The reason why no scaling step should be taken now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoStep {
     /// No server is on the ring.
@@ -251,21 +264,21 @@ pub enum NoStep {
     Fits,
 }
 
-/// A slot that alone exceeds a mean share.
+/// A slot that exceeds the mean share by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HotSlot {
     /// The slot.
     pub slot: SlotId,
-    /// What it stores.
+    /// The bytes that the slot stores.
     pub bytes: u64,
     /// The mean share of a server.
     pub mean_bytes: u64,
 }
 
-/// Returns the step that is right now.
+/// Returns the scaling step that the current load calls for.
 ///
 /// # Errors
-/// Why no step is right now.
+/// The reason why no step should be taken now.
 ///
 /// # Panics
 /// If the number of loads is not the number of slots.
@@ -313,12 +326,13 @@ pub fn next_step(limits: Option<Limits>, known: &RingFacts<'_>) -> Result<Step, 
         let too_full: Vec<_> = too_full.iter().rev().map(|it| (it.id, bytes_of(it))).collect();
         return Ok(known.added(&too_full).unwrap_or(Step::Lack { fullest: fullest.id, bytes }));
     }
-    // Data that is levelled just before a server is drained would move twice.
+    // Prefer draining: data that is rebalanced just before a server is drained would move twice.
     let drained = limits.and_then(|limits| known.drained(limits, &stored));
     drained.or(level.map(|(_, step)| step)).ok_or(NoStep::Fits)
 }
 
-/// Returns the ring with level shares of stored bytes or of operations. Both lists have one value for each slot.
+/// Returns the ring, rebalanced by stored bytes or by operations. `loads` and `rates` have one
+/// value for each slot.
 #[must_use]
 pub fn levelled(
     ring: &Ring,
@@ -332,12 +346,13 @@ pub fn levelled(
     }
 }
 
-/// Returns the operations of each slot as weights.
+/// Converts each slot's operations per minute into a weight.
 fn weights(rates: &[u64]) -> Vec<u64> {
     rates.iter().map(|rate| rate.saturating_mul(RATE_WEIGHT)).collect()
 }
 
-/// Returns the slot that is too busy for levelling to help, if any, with its operations a minute and the mean share of a server.
+/// Returns the slot that is too busy for rebalancing to help, if any, with its operations per
+/// minute and the mean share of a server.
 #[must_use]
 pub fn hot_key(ring: &Ring, rates: &[u64]) -> Option<(SlotId, u64, u64)> {
     let hot = hot_slot(ring, &weights(rates))?;
@@ -345,7 +360,7 @@ pub fn hot_key(ring: &Ring, rates: &[u64]) -> Option<(SlotId, u64, u64)> {
     (rate >= HOT_RATE_MIN).then_some((hot.slot, rate, mean))
 }
 
-/// Returns the slot that is too large for levelling to help, if any.
+/// Returns the slot that is too large for rebalancing to help, if any.
 #[must_use]
 pub fn hot_slot(ring: &Ring, loads: &[u64]) -> Option<HotSlot> {
     let count = u64::try_from(ring.servers().len()).unwrap_or(u64::MAX);
@@ -356,7 +371,7 @@ pub fn hot_slot(ring: &Ring, loads: &[u64]) -> Option<HotSlot> {
 }
 
 impl RingFacts<'_> {
-    /// Returns the ring that a step leads to.
+    /// Returns the ring that results from `step`.
     #[must_use]
     pub fn ring_after(&self, step: &Step) -> Ring {
         match step {
@@ -375,8 +390,9 @@ impl RingFacts<'_> {
         }
     }
 
-    /// Returns whether a server is full, and its bytes, as far as one more server could change that.
-    /// A pinned database cannot be divided, so any server that gets it is as full again (R105).
+    /// Returns whether a server is full and how many bytes it stores, ignoring what one more server
+    /// could not relieve. A pinned database cannot be split, so it would fill any other server just
+    /// the same (R105).
     fn relievable(
         &self,
         server: &RingServer,
@@ -397,7 +413,7 @@ impl RingFacts<'_> {
         (is_full, if is_too_large { bytes.saturating_sub(largest) } else { bytes })
     }
 
-    /// Returns whether no server stores so much that another would join.
+    /// Returns whether every server is within the upper limit, so that no server needs to join.
     fn is_within(&self, limits: Limits) -> bool {
         let stored = self.stored(self.ring);
         let bytes_of = |server| self.relievable(server, &stored, Some(limits)).1;
@@ -408,7 +424,8 @@ impl RingFacts<'_> {
         self.standby_zones.get(&server).copied().unwrap_or_default()
     }
 
-    /// Returns the step by which a standby server relieves the first of `too_full` that one can.
+    /// Returns the step that adds a standby server, to relieve the first server in `too_full` that
+    /// any standby server can relieve.
     fn added(&self, too_full: &[(ServerId, u64)]) -> Option<Step> {
         let steps = self.standbys.iter().filter_map(|server| {
             let relieved = self.relieved_by(*server);
@@ -419,7 +436,8 @@ impl RingFacts<'_> {
         steps.min_by_key(|(index, _)| *index).map(|(_, step)| step)
     }
 
-    /// Returns the servers that hold more now than both they and `standby` would after its join.
+    /// Returns the servers that `standby` would relieve by joining: each holds more now than either
+    /// it or `standby` would hold afterwards.
     fn relieved_by(&self, standby: ServerId) -> BTreeSet<ServerId> {
         let all = || self.seated.iter().map(|server| server.id).collect();
         let Some(before) = self.ring.zones() else { return all() };
@@ -456,7 +474,7 @@ impl RingFacts<'_> {
         large_slots::stored(ring, self.loads, scaling::copy_count(self.replica_count))
     }
 
-    /// Returns the large pinned databases, if shares count bytes.
+    /// Returns the large pinned databases, if the ring is rebalanced by bytes.
     fn large_slots(&self, by: By) -> Option<LargeSlots<'_>> {
         match by {
             By::Bytes => {
@@ -466,7 +484,7 @@ impl RingFacts<'_> {
         }
     }
 
-    /// Returns the ring with level shares.
+    /// Returns the rebalanced ring.
     pub(super) fn levelled_ring(&self, by: By) -> Ring {
         match self.large_slots(by) {
             Some(large) => {
@@ -478,7 +496,7 @@ impl RingFacts<'_> {
         }
     }
 
-    /// Returns the step that levels the shares, if they are uneven and levelling helps.
+    /// Returns the rebalanced ring and its step, if the shares are uneven and rebalancing helps.
     fn levelled(
         &self,
         by: By,
@@ -498,7 +516,8 @@ impl RingFacts<'_> {
         }
         let ring = self.levelled_ring(by);
         let (_, after_percent) = busiest_percent(&shares(&ring))?;
-        // Levelling by operations must not make a server too full. Otherwise the ring would grow, and then be levelled again.
+        // Rebalancing by operations must not make a server too full. Otherwise the ring would grow,
+        // and then be rebalanced again.
         let most_bytes = limits.map_or(u64::MAX, |limits| limits.up_bytes).max(most(stored));
         if scaling::must_check_bytes(by == By::Operations) && most(&self.stored(&ring)) > most_bytes
         {
@@ -510,7 +529,8 @@ impl RingFacts<'_> {
         is_better.then_some((ring, step))
     }
 
-    /// Does the same by what servers store with all copies, in place of what they own.
+    /// Like `levelled`, but compares all that the servers store, including replicas, instead of
+    /// what they own.
     fn levelled_beside_large_slots(
         &self,
         stored: &BTreeMap<ServerId, u64>,
@@ -539,7 +559,7 @@ impl RingFacts<'_> {
         }
         let bytes_of = |server: &RingServer| stored.get(&server.id).copied().unwrap_or_default();
         let needed = self.needed_for_zones();
-        // Among equals the last one is drained, because the first ones are usually the oldest.
+        // In a tie the last server is drained, because the first servers are usually the oldest.
         let spare = self.seated.iter().rev().filter(|server| !needed.contains(&server.id));
         let emptiest = spare.clone().min_by_key(|server| bytes_of(server))?;
         let is_any_full = self.seated.iter().any(|server| server.is_full);
@@ -560,7 +580,7 @@ impl RingFacts<'_> {
     }
 }
 
-/// Returns the largest share, in hundredths of the mean.
+/// Returns the server with the largest share, and that share in percent of the mean.
 fn busiest_percent(shares: &BTreeMap<ServerId, u64>) -> Option<(ServerId, u64)> {
     let (busiest, most) = shares.iter().max_by_key(|(_, bytes)| **bytes)?;
     let all: u128 = shares.values().map(|bytes| u128::from(*bytes)).sum();
@@ -568,7 +588,7 @@ fn busiest_percent(shares: &BTreeMap<ServerId, u64>) -> Option<(ServerId, u64)> 
     Some((*busiest, u64::try_from(of_mean.checked_div(all)?).unwrap_or(u64::MAX)))
 }
 
-/// Returns `percent` hundredths of `bytes`.
+/// Returns `percent` percent of `bytes`.
 fn percent(bytes: u64, percent: u64) -> u64 {
     (u128::from(bytes) * u128::from(percent) / 100).try_into().unwrap_or(u64::MAX)
 }
@@ -594,7 +614,8 @@ impl Step {
         }
     }
 
-    /// Returns the kind of step. Its waiting time goes on when the step is the same but would use another server.
+    /// Returns the kind of step. The timer keeps running while the kind stays the same, even if the
+    /// step names another server.
     fn kind(&self) -> Kind {
         match self {
             Self::Add { .. } | Self::Lack { .. } => Kind::Grow,
@@ -657,7 +678,7 @@ enum Kind {
 }
 
 impl Kind {
-    /// Returns how long a step must have been right.
+    /// Returns how long a step of this kind must have been needed before it is taken.
     fn hold(self, cool_down: Duration) -> Duration {
         match self {
             Self::Grow => cool_down / GROW_PART,
@@ -673,12 +694,13 @@ pub struct StepTimer {
     cool_down: Duration,
     /// When the ring last changed, or the ECS started.
     rested_from: Time,
-    /// The step that is right, and since when.
+    /// The kind of step that is needed, and since when.
     wish: Option<(Kind, Time)>,
 }
 
 impl StepTimer {
-    /// Begins a cool-down at the start of the ECS, which does not know the last change of the ring.
+    /// Returns a timer that begins with a cool-down, because an ECS that has just started does not
+    /// know when the ring last changed.
     #[must_use]
     pub fn new(now: Time, cool_down: Duration) -> Self {
         Self { cool_down, rested_from: now, wish: None }
@@ -690,7 +712,8 @@ impl StepTimer {
         self.rested_from = scaling::cools_down_from(self.rested_from, now);
     }
 
-    /// Records the step that is right now, and returns how long to wait before taking it. Zero means now.
+    /// Records that `step` is needed now, and returns how long to wait before taking it. Zero means
+    /// now.
     pub fn wait(&mut self, now: Time, step: &Step) -> Duration {
         if self.wish.is_none_or(|(wished, _)| wished != step.kind()) {
             self.wish = Some((step.kind(), now));
@@ -698,7 +721,7 @@ impl StepTimer {
         self.wait_of(now, step)
     }
 
-    /// Returns how long to wait before taking a step, if it stays right.
+    /// Returns how long to wait before taking `step`, assuming that it remains needed.
     #[must_use]
     pub fn wait_of(&self, now: Time, step: &Step) -> Duration {
         let kind = step.kind();
@@ -707,7 +730,7 @@ impl StepTimer {
         until.since(now)
     }
 
-    /// Records that no step is right now.
+    /// Records that no step is needed now.
     pub fn note_no_step(&mut self) {
         self.wish = None;
     }
