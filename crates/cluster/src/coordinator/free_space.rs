@@ -1,15 +1,17 @@
 //! Gives a server only the copies that fit into its free space (R115).
 //!
-//! While a server lacks copies, the host asks it for its free space and for what it has of each
-//! slot. Those that do not fit *wait for room*: they get no learner there, and lose the one they have.
+//! While a server lacks copies, the host asks the server for its free space and for how much of
+//! each slot it already has. Slots that do not fit *wait for free space*: the server does not
+//! become their learner, and stops being one if it already is.
 //!
 //! ```text
 //! lacks copies ──▶ awaited ──the host reports──▶ reported ──has all its copies──▶ forgotten
 //!                     └── no report in time: unknown, which blocks nothing
 //! ```
 //!
-//! Copies that are under way get their space first, and then the smallest. So one large slot keeps no
-//! other from being copied. The server is told to drop an unfinished copy that waits.
+//! Space goes first to the copies in progress, and then to the smallest slots. So one large slot
+//! does not keep other slots from being copied. If a waiting slot has an unfinished copy on the
+//! server, the server is told to drop that copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,60 +29,61 @@ use crate::message::FromEcs;
 use crate::slot_copies::SlotCopy;
 use crate::types::{ServerId, SlotId, Time};
 
-/// After a new copy, one part in this many of a server's data must still be free. Reported sizes may
-/// be 1/32 too small, and a server without free space refuses puts to all its slots.
+/// After a new copy, a server's free space must still be at least its data size divided by this.
+/// Reported sizes may be 1/32 too small, and a server without free space refuses puts to all its
+/// slots.
 const HEADROOM_PART: u64 = 16;
 
-/// A server regains a copy that lacks at most so many bytes, even if it is full (R79). Copies may
+/// Even a full server may regain a former copy that lacks at most this many bytes (R79). Copies may
 /// use this much of the default reserve.
 const REGAINED_LEN_MAX: u64 = 16 << 20;
 
-/// How long a copy that has filled a server's memory is not tried again, unless the server restarts
-/// or has less to store. Each try makes the server refuse puts for some seconds.
+/// How long to wait before retrying a copy that has filled a server's memory, unless the server
+/// restarts or has less to store. Each attempt makes the server refuse puts for a few seconds.
 const RETRY_AFTER: Duration = Duration::from_secs(3600);
 
-/// The most runs of slots that a hint names.
+/// The most ranges of slots that a hint lists.
 const SHOWN_RUN_COUNT_MAX: usize = 8;
 
-/// What a server has told the host about its space.
+/// A server's report of its free space and its copies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Space {
-    /// The bytes that puts may still take of its disk.
+    /// The bytes of disk space that puts may still use.
     pub free_len: u64,
-    /// Whether it refuses puts for lack of memory.
+    /// Whether the server refuses puts for lack of memory.
     pub is_memory_full: bool,
-    /// Its copies, whether it is a member or not.
+    /// The server's copies, including those of slots of which it is not a member.
     pub copies: Vec<SlotCopy>,
 }
 
-/// The slots that one server has no room for.
+/// The slots for which one server lacks free space.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shortage {
     /// The server.
     #[serde(with = "json_ids::id")]
     pub server: ServerId,
-    /// Where it listens.
+    /// The server's address.
     pub address: String,
-    /// The slots, as runs (first, last).
+    /// The slots, as ranges (first, last).
     pub slots: Vec<(u16, u16)>,
-    /// How many they are.
+    /// The number of slots.
     pub slot_count: usize,
-    /// Their stored bytes.
+    /// The stored bytes of the slots.
     pub bytes: u64,
     /// The free bytes that the server has reported.
     pub free_bytes: u64,
 }
 
-/// What the coordinator knows of the space of a server that lacks copies.
+/// What the coordinator knows about the free space of a server that lacks copies.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Receiver {
-    /// Since when its first report is awaited.
+    /// When the coordinator began to wait for the server's first report.
     awaited_since: Option<Time>,
-    /// `None` if its free space is unknown.
+    /// The server's latest report. `None` if its free space is unknown.
     report: Option<Report>,
-    /// The copies that have filled its memory.
+    /// The copies that have filled the server's memory.
     overfilled: BTreeMap<SlotId, Overfill>,
-    /// The slots that wait for room.
+    /// The slots that wait for free space on the server.
     waiting: BTreeSet<SlotId>,
 }
 
@@ -97,12 +100,12 @@ struct Overfill {
     at: Time,
 }
 
-/// What one server holds, and what the ring asks of it besides.
+/// What one server holds, and which further copies the ring assigns to it.
 #[derive(Default)]
 struct Needs {
-    /// The bytes of the slots that it is a member of.
+    /// The bytes of the slots of which the server is a member.
     stored_len: u64,
-    /// The slots that it should have a copy of, and is no member of.
+    /// The slots that the server should have a copy of, but is not a member of.
     lacking: Vec<SlotId>,
 }
 
@@ -117,32 +120,34 @@ impl Report {
         len.saturating_sub(self.copies.get(&slot).map_or(0, |copy| copy.bytes))
     }
 
-    /// Returns whether the server has a part of a slot, and has never had all of it.
+    /// Returns whether the server has part of a slot, and has never had a complete copy.
     fn is_unfinished(&self, slot: SlotId) -> bool {
         self.copies.get(&slot).is_some_and(|copy| copy.commit == 0 && copy.bytes > 0)
     }
 }
 
 impl Coordinator {
-    /// Returns the servers whose space the host should report with
-    /// [`Event::Space`](super::Event::Space), each with whether its first report is still missing.
+    /// Returns the servers whose free space the host should report with
+    /// [`Event::Space`](super::Event::Space). The flag says whether the server's first report is
+    /// still missing.
     pub fn receivers(&self) -> impl Iterator<Item = (ServerId, bool)> + '_ {
         self.receivers.iter().map(|(id, receiver)| (*id, receiver.awaited_since.is_some()))
     }
 
-    /// Returns whether a server gets no copy of a slot because of its free space.
+    /// Returns whether a server is denied a copy of a slot for lack of free space.
     pub(super) fn lacks_room(&self, slot: SlotId, server: ServerId) -> bool {
         self.receivers.get(&server).is_some_and(|receiver| receiver.waiting.contains(&slot))
     }
 
-    /// Returns whether a copy is not begun yet, because the server's free space is about to be known.
+    /// Returns whether a copy must not start yet, because the server's report of its free space is
+    /// expected soon.
     pub(super) fn awaits_space(&self, now: Time, slot: SlotId, server: ServerId) -> bool {
         let since = self.receivers.get(&server).and_then(|receiver| receiver.awaited_since);
         let is_awaited = since.zip(self.settings.space_wait).is_some_and(|(at, it)| now < at + it);
         is_awaited && self.ring_planner.load(slot).is_some_and(|len| len > 0)
     }
 
-    /// Finds the servers that lack copies, and the slots that wait for room there.
+    /// Finds the servers that lack copies, and the slots that wait for free space on each.
     pub(super) fn review_space(&mut self, now: Time) {
         if self.settings.space_wait.is_none() {
             return;
@@ -152,7 +157,7 @@ impl Coordinator {
             let awaited = Receiver { awaited_since: Some(now), ..Receiver::default() };
             let mut receiver = before.remove(&server).unwrap_or(awaited);
             if !self.is_seen(now, server) {
-                // It cannot be asked, so its time has not begun.
+                // The server cannot be asked, so the wait for its report has not begun.
                 receiver.awaited_since = Some(now);
             }
             receiver.overfilled.retain(|_, overfill| now.since(overfill.at) < RETRY_AFTER);
@@ -161,7 +166,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns the needs of the servers that lack copies, in one pass: there may be a thousand.
+    /// Returns the needs of the servers that lack copies. Uses a single pass, because there may be
+    /// a thousand servers.
     fn needs(&self, ideal: impl Fn(SlotId) -> Vec<ServerId>) -> BTreeMap<ServerId, Needs> {
         let mut all: BTreeMap<ServerId, Needs> = BTreeMap::new();
         for (id, slot) in self.map.slots().filter(|(_, slot)| slot.primary.is_some()) {
@@ -215,7 +221,8 @@ impl Coordinator {
             || report.copies.get(&slot).is_some_and(|copy| copy.commit > 0)
     }
 
-    /// Takes a finished copy off its server's reported free space, which is from before its end.
+    /// Subtracts a finished copy from its server's reported free space, because the report predates
+    /// the end of the copy.
     pub(super) fn note_finished_copy(&mut self, slot: SlotId, server: ServerId) {
         let len = self.ring_planner.load(slot).unwrap_or(0);
         if let Some(report) = self.receivers.get_mut(&server).and_then(|it| it.report.as_mut()) {
@@ -223,7 +230,8 @@ impl Coordinator {
         }
     }
 
-    /// Takes the host's report on a server, or its word that the server does not tell its space.
+    /// Records the host's report on a server's free space. `space` is `None` if the server does not
+    /// report it.
     pub(super) fn note_space(
         &mut self,
         now: Time,
@@ -254,8 +262,9 @@ impl Coordinator {
         }
     }
 
-    /// Tells a server to drop its unfinished copies of the slots that wait for room. Such a copy is
-    /// all that is left if the members are lost, so it goes only while its slot is served.
+    /// Tells a server to drop its unfinished copies of the slots that wait for free space. If a
+    /// slot's members are lost, such a copy is all that is left, so it is dropped only while its
+    /// slot is served.
     fn have_unfinished_dropped(&mut self, now: Time, server: ServerId, actions: &mut Vec<Action>) {
         let Some(receiver) = self.receivers.get(&server) else { return };
         let Some(report) = &receiver.report else { return };
@@ -278,19 +287,20 @@ impl Coordinator {
                 "{server} has no room for its unfinished copies of {} slots, and is told to drop them",
                 slots.len()
             )));
-            // The server needs the map in which it is no learner any more.
+            // The server first needs the map in which it is no longer a learner.
             self.push_map_to(|id| id == server, actions);
             actions.push(Action::Send(connection, FromEcs::DropUnfinished(slots)));
         }
     }
 
-    /// Returns the slots that wait for room, by server, and a hint for each server.
+    /// Returns, for each server, the slots that wait for free space and a hint for the operator.
     pub(super) fn shortages(&self, now: Time) -> (Vec<Shortage>, Vec<String>) {
         let seen = self.receivers.iter().filter(|(id, _)| self.is_seen(now, **id));
         seen.filter_map(|(id, receiver)| self.describe_shortage(*id, receiver)).unzip()
     }
 
-    /// Returns the same for another ring, given what the servers have told of their `spaces`.
+    /// Returns the shortages and hints that `ring` would cause, given the servers' reported
+    /// `spaces`.
     pub(super) fn shortages_with(
         &self,
         ring: &Ring,
@@ -333,7 +343,7 @@ impl Coordinator {
         Some((shortage, hint))
     }
 
-    /// Returns words for the slots of a shortage, with the pinned databases among them.
+    /// Describes the slots of a shortage in words, and names the pinned databases among them.
     fn name_slots(&self, shortage: &Shortage, slots: &BTreeSet<SlotId>) -> String {
         let run = |(first, last): &(u16, u16)| {
             if first == last { first.to_string() } else { format!("{first}-{last}") }

@@ -1,16 +1,17 @@
-//! Takes servers with full disks off the ring, and puts them back when there is room.
+//! Takes servers with full disks off the ring, and puts them back when they have free space again.
 //!
 //! While one member's disk is full, puts to the slot are refused. So a server with a full disk is soon taken off the ring.
 //!
 //! | a server | if | becomes |
 //! |---|---|---|
 //! | on the ring, and full for [`FULL_FOR`] | the others can hold all copies and have [room](Coordinator::fits) for its share | standby, and hands over its slots |
-//! | taken off the ring because it was full, and now empty | its disk is not full, and has room for its share | on the ring |
+//! | taken off the ring because it was full, and now empty | its disk is not full, and has free space for its share | on the ring |
 //!
-//! A server whose memory is full counts as one with a full disk (R78). A full server becomes a learner only to regain a copy that it has
-//! lost (R79).
+//! A server whose memory is full is treated like a server with a full disk (R78). A full server
+//! becomes a learner only to regain a copy that it has lost (R79).
 //!
-//! Servers do not report their free space with their requests. The host asks them for it, and only while it is [needed](Coordinator::wants_room).
+//! Servers do not include their free space in their requests. The host polls them for it, and only
+//! while it is [needed](Coordinator::wants_room).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,11 +28,13 @@ use crate::types::{ServerId, SlotId, Time};
 /// How long a disk may be full before its slots move. A shorter shortage costs less than the copying.
 const FULL_FOR: Duration = Duration::from_secs(30);
 
-/// A server needs this many free bytes for each byte it is to receive, because clients also write to it and merges need room.
+/// A server needs this many free bytes for each byte that it will receive, because clients also
+/// write to it and merges need free space.
 const ROOM_FACTOR: u64 = 2;
 
-/// Returns the copies that may have been lost before this coordinator began. The map does not say
-/// who had them, so any server counts that should have one, or is away.
+/// Returns the copies that may have been lost before this coordinator started. The map does not
+/// record who held them. So for a slot that lacks copies, this counts every server that should have
+/// a copy or is away.
 pub(super) fn possibly_lost_copies(map: &Map) -> BTreeSet<(SlotId, ServerId)> {
     let away = map.known_servers().iter().filter(|(_, server)| server.standing == Standing::Away);
     let away: Vec<_> = away.map(|(id, _)| *id).collect();
@@ -44,7 +47,8 @@ pub(super) fn possibly_lost_copies(map: &Map) -> BTreeSet<(SlotId, ServerId)> {
 }
 
 impl Coordinator {
-    /// Notes the members that a decision takes from a slot, which then lacks copies.
+    /// Records the members that a decision removes from a slot, if the slot then lacks copies.
+    /// Clears the record once the slot has all its copies.
     pub(super) fn note_lost_copies(&mut self, id: SlotId, next: &Slot) {
         if next.members().count() < self.map.replica_count() {
             let lost = self.map.slot(id).members().filter(|member| !next.is_member(*member));
@@ -57,7 +61,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns whether a server may get a copy of a slot. A full one only regains those that it held.
+    /// Returns whether a server may get a copy of a slot. A full server may only regain copies that
+    /// it has held before.
     pub(super) fn takes_copy(&self, slot: SlotId, server: ServerId) -> bool {
         if self.lacks_room(slot, server) {
             return false;
@@ -68,7 +73,8 @@ impl Coordinator {
         self.lost_copies.contains(&(slot, server)) && !mutant!("a full server regains nothing")
     }
 
-    /// Returns how many slots wait for nothing but servers without room to take their copies.
+    /// Returns how many slots are blocked only because the servers that should take their copies
+    /// lack free space.
     pub(super) fn held_up_count(&self) -> usize {
         if mutant!("waits for moves to a full server") {
             return 0;
@@ -91,7 +97,8 @@ impl Coordinator {
             || !self.full_for_long(now).is_empty()
     }
 
-    /// Takes full servers off the ring, or puts one back, if all copies fit into the free bytes of the servers' disks (`room`).
+    /// Takes full servers off the ring, or puts one server back, if all copies then fit. `room`
+    /// holds the free bytes on each server's disk.
     pub(super) fn handle_full_disks(
         &mut self,
         now: Time,
@@ -147,12 +154,14 @@ impl Coordinator {
         servers.filter(move |id| self.is_seen(now, *id) && !self.is_full(*id) && !self.holds(*id))
     }
 
-    /// Returns whether every server of the draft's ring has room for the copies that it lacks.
+    /// Returns whether every server on the draft's ring has free space for the copies that it
+    /// lacks.
     fn fits(&self, draft: &Draft<'_>, room: &BTreeMap<ServerId, u64>) -> bool {
         self.shortage(draft.ring(), room).is_none()
     }
 
-    /// Returns a server without room for the copies that `ring` adds, and the free bytes it needs.
+    /// Returns a server that lacks free space for the copies that `ring` adds, and how many free
+    /// bytes it needs.
     pub(super) fn shortage(
         &self,
         ring: &Ring,

@@ -1,4 +1,5 @@
-//! The ECS on disk: a log with one JSON line per entry, and an occasional snapshot, after which older entries can be deleted.
+//! The on-disk format of the ECS: a log with one JSON line per entry, and an occasional snapshot,
+//! after which older entries can be deleted.
 //!
 //! ```text
 //! snapshot   {"format":1,"slot_count":4096,"replica_count":3}     settings that are fixed when the cluster is founded
@@ -6,10 +7,14 @@
 //! log        {"delta":{"from":41,"to":42,…},"why":"…"}            one decision, one version
 //! ```
 //!
-//! The lines have no newline here. The host handles checksums, syncs and torn tails. If a crash comes between a snapshot and the
-//! deletion of older entries, the log begins before the snapshot's version. Those entries are skipped. Each later entry must follow
-//! the one before it and keep the rules of [`super::check`]. Only the snapshot has the fixed settings, so the host writes one when
-//! the cluster is founded.
+//! This module produces lines without a newline. The host handles checksums, syncs and torn tails.
+//!
+//! After a crash between a snapshot and the deletion of older entries, the log begins before the
+//! snapshot's version. Those older entries are skipped. Each later entry must follow its
+//! predecessor and keep the invariants in [`super::check`].
+//!
+//! Only the snapshot stores the fixed settings, so the host writes a snapshot when the cluster is
+//! founded.
 
 use serde::{Deserialize, Serialize};
 
@@ -44,10 +49,10 @@ impl Entry {
         parse("a log's entry", line)
     }
 
-    /// Applies the entry to the map that it follows.
+    /// Applies the entry to `map`, which must be at the preceding version.
     ///
     /// # Errors
-    /// If it follows another map, or breaks a rule. The map is then unchanged.
+    /// If `map` is at another version, or the entry breaks an invariant. The map is then unchanged.
     pub fn apply(&self, map: &mut Map) -> Result<(), Error> {
         let (expected, found) = (map.version().next(), self.delta.to);
         if (self.delta.from, found) != (map.version(), expected) {
@@ -57,8 +62,8 @@ impl Entry {
     }
 }
 
-/// Returns the snapshot of a map. If a coordinator has lost its own, [`Coordinator::restore`](super::Coordinator::restore) can start
-/// from this one.
+/// Returns a snapshot of `map`. If a coordinator has lost its own snapshot,
+/// [`Coordinator::restore`](super::Coordinator::restore) can start from this one.
 #[must_use]
 pub fn snapshot_of(map: &Map) -> String {
     let head =
@@ -96,7 +101,7 @@ pub(super) fn restore(
     Ok(map)
 }
 
-/// Applies an entry to the map, if it keeps the rules.
+/// Applies an entry's changes to the map, unless they break an invariant.
 fn take(map: &mut Map, delta: &Delta) -> Result<(), Error> {
     let version = delta.to;
     if let Some(rule) = check::broken_rule(map, delta) {

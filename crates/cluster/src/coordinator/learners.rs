@@ -1,8 +1,10 @@
-//! Names learners and gives them up, and takes absent servers off the ring.
+//! Assigns and abandons learners, and takes absent servers off the ring. A *learner* is a server
+//! that is still copying a slot.
 //!
-//! There is no list of moves. The ring says which members a slot should have, and the map says which it has. The difference is the
-//! remaining work, so it resumes by itself after a crash. The ECS names learners. The slot's primary requests the other changes
-//! (promotions, hand-overs and removals), because only the primary knows when they are safe.
+//! There is no list of moves. The ring says which members a slot should have, and the map says
+//! which it has. The difference is the remaining work, so the work resumes by itself after a crash.
+//! The ECS assigns learners. The slot's primary requests the other changes (promotions, hand-overs
+//! and removals), because only the primary knows when they are safe.
 //!
 //! ```text
 //! a slot lacks a member ──name──▶ learner ──the primary requests it──▶ backup
@@ -10,29 +12,35 @@
 //!      └── no longer wanted, absent, failed, or without progress for longer than `learner_max`
 //! ```
 //!
-//! **Order.** Slots with the fewest members come first, so that lost copies are replaced before data moves for balance. Each
-//! learner that took too long counts like a member, or a slot that cannot be copied would keep a place for ever longer times. Among
-//! equals, the slots whose learners were given up the fewest times come first, and then the
-//! [urgent](Coordinator::urgent_slots) ones. If a slot lacks several members, its future primary
-//! comes last, so that the slot is handed to it when all backups are in place.
+//! **Order.** Slots with the fewest members come first, so that lost copies are replaced before
+//! data moves for balance. In this order each learner that timed out counts as a member. Otherwise
+//! a slot that cannot be copied would occupy the quota for longer and longer. Ties go to the slots
+//! with the fewest abandoned learners, and then to the [urgent](Coordinator::urgent_slots) slots.
+//! If a slot lacks several members, its future primary is copied last, so that the slot is handed
+//! over when all replicas are in place.
 //!
-//! **Limits.** Each primary has `learner_count_max` places for learners, and small slots take only part of a place (see
-//! `copy_quota`). From the second failure on, a slot waits longer each time before it gets another learner. A server that took too
-//! long gets half as many places each time, until it is promoted somewhere. So a slow server does not hold up the others.
+//! **Limits.** Each primary has `learner_count_max` places for learners, and small slots take only
+//! part of a place (see `copy_quota`). From its second failure on, a slot backs off exponentially
+//! before it gets another learner. Each time a server times out as a learner, its number of places
+//! is halved, until it is promoted in some slot. So a slow server does not hold up the others.
 //!
-//! **Seen and absent.** A server is *seen* if it is connected and was heard within `unseen_after`. A learner is given up after that
-//! time, and a server leaves the ring after `rejoin_grace`. Both times begin at the earliest one grace after the start of the ECS.
-//! They are longer in clusters of more than 100 servers, which report less often. While fewer than half of the servers are seen,
-//! this file changes nothing, because the ECS itself is probably cut off.
+//! **Seen and absent.** A server is *seen* if it is connected and was heard from within
+//! `unseen_after`. A silent learner is abandoned after that time, and a silent server leaves the
+//! ring after `rejoin_grace`. Both timers start no earlier than one failure timeout after the start
+//! of the ECS. They run longer in clusters of more than 100 servers, where servers report less
+//! often. While fewer than half of the servers are seen, this file changes nothing, because the ECS
+//! itself is probably cut off.
 //!
-//! A full server becomes a learner only for a slot that has lost its copy (R79). After an election,
-//! a slot that lacks copies counts as lost by each server that should have one or is away.
+//! A full server becomes a learner only to regain a copy that it has lost (R79). After an election,
+//! if a slot lacks copies, every server that should have a copy or is away is assumed to have lost
+//! one.
 //!
 //! A slot that never had an epoch was never written, so it begins with all its members at once:
-//! when `--replicas` servers are there, or a second after the first (R17).
+//! when `--replicas` servers are present, or one second after the first server arrives (R17).
 //!
-//! A copy that takes over 30 s, or a large one that stands still for that long (R109), is given up.
-//! Each further try gets twice the time, so that a large slot on a slow link is copied in the end.
+//! A copy is abandoned if it takes over 30 s, or, for a large slot, if it makes no progress for
+//! that long (R109). Each further attempt gets twice the time, so that a large slot on a slow link
+//! is eventually copied.
 
 use std::time::Duration;
 
@@ -45,28 +53,32 @@ use crate::map::listed::{Server, Slot, Standing};
 use crate::rules::keep_alives::patience;
 use crate::types::{Epoch, ServerId, SlotId, Time};
 
-/// How long a slot waits after its second failure, as a part of `learner_max`. The wait doubles each time.
+/// After its second failure, a slot waits for `learner_max` divided by this. The wait doubles with
+/// each further failure.
 const WAIT_DIVISOR: u32 = 16;
 
-/// How often the wait doubles: up to one `learner_max`.
+/// How many times the wait doubles at most. It then equals `learner_max`.
 const WAIT_DOUBLING_COUNT_MAX: u32 = 4;
 
-/// How often a learner's time doubles. It does after each learner that took too long, or a large slot would never be copied.
+/// How many times a learner's time limit doubles at most. The limit doubles after each learner that
+/// timed out; otherwise a large slot would never be copied.
 const TIME_DOUBLING_COUNT_MAX: u32 = 7;
 
-/// Why a learner is given up.
+/// Why a learner is abandoned.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
-    /// The ring no longer asks for it, or it is stopping, full or without room.
+    /// The ring no longer assigns the slot to the learner, or the learner is stopping, full or
+    /// short of free space.
     NotIdeal,
-    /// It is absent, or its disk has failed.
+    /// The learner is absent, or its disk has failed.
     Lost,
-    /// It took too long.
+    /// The learner took too long.
     Overdue,
 }
 
 impl Coordinator {
-    /// Makes the decisions that are due: takes absent servers off the ring, gives up learners and names new ones.
+    /// Makes the decisions that are due: takes absent servers off the ring, abandons learners and
+    /// assigns new ones.
     pub(super) fn follow_up(&mut self, now: Time, actions: &mut Vec<Action>) {
         self.raise_level(now, actions);
         self.follow_zones(now, actions);
@@ -87,7 +99,8 @@ impl Coordinator {
         self.complete_at = self.is_complete().then_some(self.map.version());
     }
 
-    /// Returns whether no slot has a learner or needs one, so that time alone changes nothing.
+    /// Returns whether no slot has a learner or needs one. If so, the passing of time alone changes
+    /// nothing.
     fn is_complete(&self) -> bool {
         self.map.slots().all(|(id, slot)| {
             let has_all = || self.map.ideal(id).iter().all(|ideal| slot.is_member(*ideal));
@@ -100,7 +113,8 @@ impl Coordinator {
         seen_count * 2 >= count
     }
 
-    /// Returns how many servers with slots or a share are seen, and how many there are.
+    /// Counts the servers that hold slots or are on the ring. Returns how many of them are seen,
+    /// and their total.
     pub(super) fn witness_counts(&self, now: Time) -> (usize, usize) {
         // A server that is leaving, or going back to standby, counts for as long as it holds a slot.
         let holds = |id| self.map.slots().any(|(_, slot)| slot.is_holder(id));
@@ -118,7 +132,7 @@ impl Coordinator {
         (seen_count, count)
     }
 
-    /// Returns whether a server is connected and was heard lately.
+    /// Returns whether a server is connected and was heard from recently.
     pub(super) fn is_seen(&self, now: Time, server: ServerId) -> bool {
         self.peers.get(server).is_some_and(|peer| {
             let is_lately = |heard_at| now.since(heard_at) <= self.unseen_after();
@@ -131,7 +145,8 @@ impl Coordinator {
         self.settings.unseen_after + patience(self.map.known_servers().len())
     }
 
-    /// Returns whether a server was silent for longer than `limit`. In large clusters it may be silent for longer.
+    /// Returns whether a server has been silent for longer than `limit`. Large clusters get extra
+    /// time.
     pub(super) fn is_unheard(&self, now: Time, server: ServerId, limit: Duration) -> bool {
         let heard_at = self.peers.get(server).and_then(|peer| peer.heard_at).unwrap_or_default();
         let from = heard_at.max(self.started_at.unwrap_or(now) + self.settings.grace);
@@ -147,7 +162,8 @@ impl Coordinator {
             serving.map(|(id, _)| *id).partition(|id| self.is_seen(now, *id));
         let is_absent = |id: &ServerId| self.is_unheard(now, *id, self.settings.rejoin_grace);
         if seen.is_empty() && unseen.iter().all(is_absent) {
-            // The ring has only servers that are gone. A leaving server cannot hand over its data, so it joins again.
+            // All servers on the ring are gone. Leaving servers cannot hand over their data, so
+            // they join again.
             for id in self.leaving_holders(now) {
                 self.join(id, &mut draft);
             }
@@ -197,7 +213,8 @@ impl Coordinator {
         (now.since(named_at) > time_max).then_some(End::Overdue)
     }
 
-    /// Gives a learner its time anew, because its primary says that the copy advances (R109).
+    /// Restarts a learner's timer, because its primary reports that the copy is making progress
+    /// (R109).
     pub(super) fn note_copy_progress(
         &mut self,
         now: Time,
@@ -248,7 +265,7 @@ impl Coordinator {
         }
     }
 
-    /// Gives up learners and names new ones.
+    /// Returns the decision that abandons the learners in `ends` and assigns new ones.
     fn learner_changes(&self, now: Time, ends: &[(SlotId, ServerId, End)]) -> Option<Entry> {
         let mut draft = Draft::new(&self.map);
         for (id, _, end) in ends {

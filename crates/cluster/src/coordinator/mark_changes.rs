@@ -1,5 +1,8 @@
-//! All changes of a slot's [marks](crate::Marks). Like those of its members, each is a function from
-//! the old slot to the new one, and returns `None` if the server may not request it.
+//! Changes a slot's [marks](crate::Marks), which record the state of copies that are absent or may
+//! have diverged.
+//!
+//! As with changes of members, each change is a function from the old slot to the new one. It
+//! returns `None` if the server may not request the change.
 //!
 //! | function | requested by | what happens |
 //! |---|---|---|
@@ -13,7 +16,7 @@
 //! | `give_way` | a primary whose history is old or wrong | a server with the other history becomes primary |
 //! | `condemn` | an operator | a copy is marked wrong (R103) |
 //!
-//! A slot keeps the marks of its disputed copies, and its six newest other marks.
+//! A slot keeps the marks of its disputed copies, and the six newest of its other marks.
 
 use std::cmp::Reverse;
 
@@ -24,13 +27,13 @@ use crate::map::marks::{CopyState, LogEnd, Mark};
 use crate::message::CopyReport;
 use crate::types::{Epoch, ServerId, SlotId};
 
-/// The most marks of a slot that are no disputes. Servers that never come back would let them grow
-/// without end. With this many, the largest map still fits into a message.
+/// The most undisputed marks that a slot keeps. Without a limit, the marks of servers that never
+/// come back would pile up forever. With this many, the largest map still fits into a message.
 const UNDISPUTED_COUNT_MAX: usize = 6;
 
 /// Makes the marks of `next` agree with its members, which have changed since `before`.
 pub(super) fn follow(before: &Slot, next: &mut Slot) {
-    // After a replacement the former members have nothing that is worth a mark.
+    // Once the slot's history has been replaced, the former members' copies are not worth marking.
     if next.marks.replaced_in == before.marks.replaced_in {
         change_sides(before, next);
         for server in before.members() {
@@ -51,13 +54,14 @@ pub(super) fn follow(before: &Slot, next: &mut Slot) {
             _ if former.contains(&mark.server) => false,
             CopyState::Absent | CopyState::Unchecked | CopyState::Ahead => !is_member,
             CopyState::Differs => true,
-            // Nobody is left to take over from a primary that all others agree with.
+            // If all other copies agree with the primary, nobody is left to take over from it.
             CopyState::Wrong => is_disputed || primary != Some(mark.server),
         }
     });
     forget_oldest(next);
 
-    // Only an unchecked copy offers a tail. In a dispute it is checked again, and may be ahead.
+    // Only an unchecked copy may offer a tail. In a dispute the offer is cleared, so that the copy
+    // is checked again and may turn out to be ahead.
     for mark in &mut next.marks.copies {
         if is_disputed || mark.state != CopyState::Unchecked {
             mark.tail_in = Epoch(0);
@@ -74,8 +78,8 @@ pub(super) fn follow(before: &Slot, next: &mut Slot) {
     }
 }
 
-/// Notes the epoch of a new term that may lack committed records (R133). `is_unvouched` says that
-/// no member's copy is known to be that which has served last.
+/// Records the epoch of a new term that may lack committed records (R133). `is_unvouched` means
+/// that no member's copy is known to be the copy that served last.
 pub(super) fn note_loss(before: &Slot, next: &mut Slot, is_unvouched: bool) {
     let has_given_way = next.marks.replaced_in > before.marks.replaced_in;
     let is_other_side =
@@ -87,8 +91,8 @@ pub(super) fn note_loss(before: &Slot, next: &mut Slot, is_unvouched: bool) {
     }
 }
 
-/// A member that leaves while another copy is ahead lacks that copy's writes, whatever it has
-/// besides. So it counts as a copy with holes.
+/// Marks the members that leave a slot while another copy is ahead as having holes. Whatever else
+/// such a member has, it lacks the other copy's writes.
 fn mark_foreign(before: &Slot, next: &mut Slot) {
     if !before.marks.has_two_histories() || mutant!("a member of a disputed slot stays whole") {
         return;
@@ -100,15 +104,15 @@ fn mark_foreign(before: &Slot, next: &mut Slot) {
     }
 }
 
-/// Removes the marks of the absent copies that a slot no longer needs. Its primary must be serving:
-/// until then, all members may be old images.
+/// Removes the marks of the absent copies that a slot no longer needs. The slot's primary must be
+/// serving: until then, all members may have been restored from old disk images.
 pub(super) fn forget_absent(map: &Map, id: SlotId, slot: &mut Slot) {
     let is_needed = |mark: &&Mark| !map.is_needless(id, slot, mark);
     slot.marks.copies = slot.marks.copies.iter().filter(is_needed).copied().collect();
 }
 
-/// A mark says who differs from the primary. So if a differing member becomes the primary, the
-/// copies that went with the old primary are the ones that differ.
+/// Inverts the `Differs` marks if a differing member becomes the primary. A mark is relative to the
+/// primary, so the copies that agreed with the old primary are now the ones that differ.
 fn change_sides(before: &Slot, next: &mut Slot) {
     let Some(primary) = next.primary_id() else { return };
     if next.marks.state_of(primary) != Some(CopyState::Differs) {
@@ -134,14 +138,15 @@ fn forget_oldest(slot: &mut Slot) {
     }
 }
 
-/// A primary that has not served since its start says where its log ends.
+/// Records where a restarted primary's log ends, and marks the absent copies for a check against
+/// that end. The primary requests this before it serves.
 pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: LogEnd) -> Option<Slot> {
     if slot.primary != Some(asker) || !slot.has_copies_to_check(log_end) {
         return None;
     }
     let mut next = raised(slot);
     for mark in next.marks.copies.iter_mut().filter(|mark| mark.needs_check(slot.term, log_end)) {
-        // An earlier primary's log may have ended sooner.
+        // Keep the lowest end: an earlier primary's log may have ended sooner.
         if mark.state == CopyState::Absent || log_end.lsn < mark.log_end {
             mark.log_end = log_end.lsn;
             mark.log_term = slot.term;
@@ -153,19 +158,22 @@ pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: LogEnd) -> Optio
         mark.is_log_unproven |= log_end.is_unproven;
         mark.checked_in = slot.term;
         mark.tail_in = Epoch(0);
-        // This primary has sent no learner anything yet.
+        // This primary has not sent anything to a learner yet, so the copy has no holes from this
+        // term.
         if mark.learned_in == slot.term {
             mark.learned_in = Epoch(0);
         }
     }
-    // The slot goes on without a copy that it had, and all its members may be old images (R133).
+    // The slot continues without one of its copies, and all its members may have been restored from
+    // old disk images (R133).
     if !mutant!("a chain that goes on with an unconfirmed only member") {
         next.marks.lost_in = next.epoch;
     }
     Some(next)
 }
 
-/// A server that has said that its copy is ahead, or has a tail, has restarted.
+/// Invalidates a restarted server's report that its copy is ahead or has a tail. The report counts
+/// again only when the server repeats it.
 pub(super) fn doubt_report(slot: &Slot, server: ServerId) -> Option<Slot> {
     let mark = slot.marks.of(server)?;
     let is_rival = mark.state == CopyState::Ahead && mark.is_whole() && !mark.is_report_old;
@@ -179,7 +187,8 @@ pub(super) fn doubt_report(slot: &Slot, server: ServerId) -> Option<Slot> {
     Some(next)
 }
 
-/// The primary keeps the slot, so the copies that offer their tails may catch up with it.
+/// Declines all offered tails. The primary keeps the slot, so the copies that offered them may
+/// catch up with the primary.
 pub(super) fn decline_tails(slot: &Slot, asker: ServerId) -> Option<Slot> {
     if slot.primary_id() != Some(asker) || !slot.marks.copies.iter().any(Mark::offers_tail) {
         return None;
@@ -191,7 +200,7 @@ pub(super) fn decline_tails(slot: &Slot, asker: ServerId) -> Option<Slot> {
     Some(next)
 }
 
-/// A server reports on its own copy.
+/// Applies a server's report on its own copy.
 pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Option<Slot> {
     let is_replica = slot.backups.contains(&server);
     let mut next = raised(slot);
@@ -203,14 +212,16 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
             mark.tail_in = epoch;
         }
         (_, CopyReport::DeclinesTails) => return decline_tails(slot, server),
-        // A copy that is no longer ahead has lost writes that nobody else has. An operator must know.
+        // `Behind` gets here only if the copy was ahead before. It has then lost writes that nobody
+        // else has, which an operator must know.
         (_, CopyReport::Ahead | CopyReport::AheadWithHoles | CopyReport::Behind) => {
             let mark =
                 marks.copies.iter_mut().find(|it| it.server == server && it.awaits_report())?;
             mark.state = CopyState::Ahead;
             mark.is_report_old = false;
             if report != CopyReport::Ahead {
-                // The old epoch may be the primary's term, whose checks take back what it has marked.
+                // Use the new epoch. The old epoch may equal the primary's term, and
+                // `ask_for_checks` resets a `learned_in` that equals the term.
                 let is_kept = !mutant!("a new check forgets a copy's holes");
                 mark.learned_in = if is_kept { next.epoch } else { slot.epoch };
             }
@@ -222,7 +233,8 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
         }
         _ => return None,
     }
-    // Now that the primary is known to be old, the pending records of the others count too (R101).
+    // The primary is now known to be out of date, so the other copies' pending records count too,
+    // and those copies must be checked again (R101).
     if marks.has_two_histories() && !slot.marks.has_two_histories() {
         let was_checked = |mark: &&mut Mark| {
             mark.state == CopyState::Absent
@@ -236,13 +248,14 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
     Some(next)
 }
 
-/// Returns the servers that may take a slot over from its primary, the best first. Unless an
-/// operator has marked the primary wrong, only whole copies that are ahead of the earliest point may,
-/// or those that offer their tails.
+/// Returns the servers that may take over a slot from its primary, the best first. Unless an
+/// operator has marked the primary wrong, a copy qualifies only if it offers its tail, or if it has
+/// no holes and is ahead of the earliest checked log end.
 pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
     let is_wrong =
         slot.primary_id().and_then(|id| slot.marks.state_of(id)) == Some(CopyState::Wrong);
-    // A copy that has parted from the primary later shares the history that is to be replaced.
+    // A copy that diverged from the primary at a later point shares the history that is being
+    // replaced.
     let rivals =
         slot.marks.copies.iter().filter(|it| it.state == CopyState::Ahead && it.is_whole());
     let earliest = rivals.map(|mark| mark.log_end).min();
@@ -260,8 +273,8 @@ pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
     fit.into_iter().map(|mark| mark.server).collect()
 }
 
-/// The primary gives the slot to one of its [`successors`]. All copies that went with the old
-/// primary are replaced.
+/// Transfers the slot from its primary to one of its [`successors`]. All copies that agreed with
+/// the old primary are replaced.
 pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot> {
     if slot.primary != Some(asker) {
         return None;
@@ -273,24 +286,25 @@ pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot
     next.marks.copies.retain(|mark| mark.state != CopyState::Absent);
     let has_more = |mark: &&Mark| mark.state == CopyState::Ahead || mark.offers_tail();
     if let Some(ahead) = slot.marks.of(successor.0).filter(has_more) {
-        // Replicas that differ belong to the replaced history too. So do members that it has lost
-        // after its first write, which could otherwise bring it back.
+        // Replicas that differ belong to the replaced history too. So do the members that this
+        // history lost after its first write; they could otherwise bring it back.
         next.marks.copies.retain(|mark| match mark.state {
             CopyState::Differs => false,
             CopyState::Unchecked => mark.log_end <= ahead.log_end,
             _ => true,
         });
-        // These have the successor's history, and perhaps more of it. It has them checked anew.
-        // But its log says nothing about a copy that has parted from an earlier point, and a log with
-        // holes nothing about another copy that is ahead.
+        // These copies have the successor's history, and perhaps more of it, so the successor will
+        // check them again. But the successor's log says nothing about a copy that diverged at an
+        // earlier point. And if that log has holes, it says nothing about another copy that is
+        // ahead.
         let is_checked_anew = |mark: &&mut Mark| {
             let is_covered = mark.log_end >= ahead.log_end
                 && (ahead.is_whole() || mark.state != CopyState::Ahead);
             mark.state != CopyState::Wrong && (is_covered || mutant!("an earlier point forgotten"))
         };
         for mark in next.marks.copies.iter_mut().filter(is_checked_anew) {
-            // One that was ahead of a later point has writes of the replaced history, and lacks the
-            // successor's. It stays, but takes over only on an operator's command.
+            // A copy that was ahead of a later point has writes of the replaced history, and lacks
+            // the successor's writes. It is kept, but takes over only on an operator's command.
             let is_foreign = mark.state == CopyState::Ahead && mark.log_end > ahead.log_end;
             if is_foreign && !mutant!("a copy that was ahead of the replaced history takes over") {
                 mark.learned_in = slot.epoch;
@@ -306,8 +320,11 @@ pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot
     Some(next)
 }
 
-/// Has the successor check all copies of a history that no operator has given up. Its primary may be
-/// an image, and may not have known of their writes. They lack the successor's, so they have holes.
+/// Marks all copies of the replaced history for a check by the successor. This applies unless an
+/// operator has discarded that history.
+///
+/// The old primary may have been restored from a disk image, and so may not have known of these
+/// copies' writes. The copies lack the successor's writes, so they count as having holes.
 fn mark_replaced(before: &Slot, next: &mut Slot) {
     let marked = before.marks.copies.iter().map(|mark| mark.server);
     for server in before.members().chain(marked) {
@@ -319,7 +336,7 @@ fn mark_replaced(before: &Slot, next: &mut Slot) {
     }
 }
 
-/// An operator says that a server's copy is wrong, if it is one side of a dispute.
+/// Marks a server's copy as wrong on an operator's command, if the copy is one side of a dispute.
 pub(super) fn condemn(slot: &Slot, server: ServerId) -> Option<Slot> {
     let is_side = match slot.marks.of(server) {
         Some(mark) => mark.is_dispute(),

@@ -1,7 +1,7 @@
-//! What one coordinator leaves to the next besides the map (R33).
+//! The state that one coordinator passes on to the next, besides the map (R33).
 //!
-//! All else starts anew with each leadership: loads, suspicions and timers. So frequent elections
-//! delay scaling and the removal of absent servers.
+//! Everything else starts afresh with each leader: loads, suspicions and timers. So frequent
+//! elections delay scaling and the removal of absent servers.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,8 @@ pub struct Memory {
 }
 
 impl Coordinator {
-    /// Returns a coordinator that goes on from another one's map and memory. Its timers start anew.
+    /// Returns a coordinator that continues from its predecessor's map and memory. Its timers start
+    /// afresh.
     #[must_use]
     pub fn resume(now: Time, settings: Settings, map: Map, memory: &Memory) -> Self {
         let (slot_count, replica_count) = (map.slot_count(), map.replica_count());
@@ -51,7 +52,8 @@ impl Coordinator {
         Memory {
             removed_when_full: self.removed_when_full.iter().copied().collect(),
             merging: merging.map(|slot| slot.index()).collect(),
-            // Older programs may take an outdated cluster back, and must not find a higher hold.
+            // An outdated cluster may be downgraded, and the older programs must not find a higher
+            // hold.
             level_max: if self.map.is_outdated() { self.level_max } else { self.hold() },
         }
     }

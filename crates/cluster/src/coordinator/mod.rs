@@ -1,8 +1,9 @@
 //! The coordinator: the state machine of the ECS. It decides which servers are on the ring and which hold each slot.
 //!
-//! [`Coordinator::step`] handles one event and returns actions. Each decision is one [`Entry`] and makes one new version of the
-//! map. The machine applies it at once, and asks the host to make it durable before any later action. Then it replies to the
-//! request and sends the changes to the other servers.
+//! [`Coordinator::step`] handles one event and returns actions. Each decision is one [`Entry`] and
+//! makes one new version of the map. The state machine applies the decision at once, and asks the
+//! host to make it durable before any later action. Then the state machine replies to the request
+//! and sends the changes to the other servers.
 //!
 //! ```text
 //! event ─▶ draft of a decision ─▶ rules ─▶ Log ─▶ map ─┐        (then once more for the decisions that follow from it:
@@ -18,26 +19,26 @@
 //! | `command` | operators' commands |
 //! | `founding` | the first members of a new cluster's slots |
 //! | `slot_changes` | the changes that one slot's members can go through |
-//! | `mark_changes`, `differences` | the marks of copies that are absent, ahead or different, and what operators see of them |
-//! | `learners`, `copy_quota` | names learners, gives them up, and takes absent servers off the ring |
-//! | `pinning` | the forms of databases, and the primaries of pinned ones |
+//! | `mark_changes`, `differences` | the marks of copies that are absent, ahead or different, and how operators see them |
+//! | `learners`, `copy_quota` | assigns and abandons learners, and takes absent servers off the ring |
+//! | `pinning` | the placements of databases, and the primaries of pinned databases |
 //! | `recover` | recovery of slots whose members are all lost |
 //! | `departures` | servers that ask to leave or are replaced, and the copies that a write needs |
 //! | `server_names` | which server an operator means by an address |
-//! | `elastic` | decides whether the ring should grow, shrink or be levelled: a pure function |
-//! | `scale` | carries these steps out, or suggests them |
+//! | `elastic` | decides whether the ring should grow, shrink or be rebalanced: a pure function |
+//! | `scale` | executes or suggests the steps that `elastic` decides |
 //! | `full_disks` | servers whose disks stay full |
-//! | `free_space` | copies that wait for room |
+//! | `free_space` | copies that wait for free space |
 //! | `zones` | the zones by which copies are placed |
 //! | `spawn` | server processes that the host starts and stops |
-//! | `draft`, `check`, `journal` | a decision that is being prepared, the rules it must keep, and its line in the log |
+//! | `draft`, `check`, `journal` | a decision that is being prepared, the invariants it must keep, and its line in the log |
 //! | `status` | what operators see: servers, moves, zones, waits and health |
 //! | `memory` | what is durable besides the map |
 //! | `outgoing` | sends replies and new maps at the end of a step |
 //! | `peers`, `ring_planner` | connections and loads, which a restart forgets |
 //!
-//! Only the map and the [`Memory`] are durable. Everything else (connections, request numbers, loads, the ages of learners) starts
-//! anew after each election.
+//! Only the map and the [`Memory`] are durable. Everything else (connections, request numbers,
+//! loads, the ages of learners) starts afresh after each election.
 //!
 //! Based on PacificA's configuration manager (Lin et al., 2008, section 2.2).
 //!

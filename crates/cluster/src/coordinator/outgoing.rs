@@ -1,16 +1,17 @@
 //! Sends replies and new maps at the end of a step, when all its decisions are made.
 //!
-//! The server that made a request gets everything that changed since the version that it named. Other connected servers get what
-//! changed since the last map that they were sent on their connection. So the changes on one connection follow each other without a
-//! gap.
+//! The server that made a request gets all changes since the version that it named. Every other
+//! connected server gets the changes since the last map that was sent on its connection. So the
+//! changes on one connection follow each other without a gap.
 //!
 //! | [`push_count_max`](super::Settings::push_count_max) | who else gets a change | messages for a change |
 //! |---|---|---|
 //! | `None` | every connected server | as many as there are servers |
 //! | `Some(count)` | the primaries of the changed slots, because they must act first, then others in turn | `count` at most |
 //!
-//! A change of the databases' forms goes to all. Otherwise the other servers learn from gossip that there is a newer map, and fetch it from a server that has it. If that fails, they get
-//! it with the reply to their next request.
+//! A change of the databases' placements goes to all servers. For other changes, the servers that
+//! are left out learn from gossip that there is a newer map, and fetch it from a server that has
+//! it. If that fails, they get the map with the reply to their next request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +60,8 @@ impl Coordinator {
             if since == version {
                 return;
             }
-            // A database stays closed until all servers have heard of it, and then of its form.
+            // Push placement changes to everyone: a database stays closed until all servers have
+            // heard of the closing, and then of its new placement.
             if self.map.forms_changed() <= since {
                 let chosen = self.choose_receivers(since, count_max);
                 return self.push_map_to(|server| chosen.contains(&server), actions);
@@ -68,7 +70,7 @@ impl Coordinator {
         self.push_map_to(|_| true, actions);
     }
 
-    /// Returns the servers that are sent the changes since a version.
+    /// Chooses up to `count_max` servers to receive the changes after version `since`.
     fn choose_receivers(&mut self, since: Version, count_max: usize) -> BTreeSet<ServerId> {
         let version = self.map.version();
         let is_behind = |server: &ServerId| {
@@ -104,7 +106,7 @@ impl Coordinator {
         actions: &mut Vec<Action>,
     ) {
         let (map, version) = (&self.map, self.map.version());
-        // Most servers have the same version.
+        // Cache the deltas, because most servers have the same version.
         let mut deltas: BTreeMap<Version, Delta> = BTreeMap::new();
         for (server, connection, peer) in self.peers.connected() {
             if peer.sent >= version || !is_receiver(server) {

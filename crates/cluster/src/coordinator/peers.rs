@@ -1,7 +1,8 @@
 //! What the ECS remembers about each server's connection.
 //!
-//! This state is not logged, and losing it in a restart does no harm: all connections and all messages under way end with the
-//! process. The number of a server's newest request makes late requests ineffective (R9). So it is not needed after a restart.
+//! This state is not logged. Losing it in a restart does no harm, because all connections and all
+//! messages in flight end with the process. For example, the number of a server's newest request
+//! only serves to ignore late requests (R9), so it is not needed after a restart.
 //!
 //! ```text
 //! connected ──first message of a server──▶ bound to it ──closed, or the server opens another──▶ gone
@@ -22,31 +23,31 @@ use crate::types::{Incarnation, Number, ServerId, SlotId, Time, Version};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Peer {
     pub(super) connection: Option<ConnectionId>,
-    /// The newest connection so far. Messages on an earlier one are late.
+    /// The server's newest connection so far. Messages on an earlier connection are stale.
     newest: Option<ConnectionId>,
-    /// When the server was last heard.
+    /// When the server was last heard from.
     pub(super) heard_at: Option<Time>,
     /// The newest version of the map that the server has, or that was sent to it on this connection.
     pub(super) sent: Version,
-    /// The newest request that was handled.
+    /// The incarnation and number of the newest request that was handled.
     latest: (Incarnation, Number),
     /// The incarnation that reported a failed disk.
     pub(super) failed: Option<Incarnation>,
-    /// Since when the server reports a full disk.
+    /// Since when the server has been reporting a full disk.
     pub(super) full_since: Option<Time>,
     /// The servers that every peer suspects, as this server last reported.
     pub(super) unanimous_suspects: BTreeSet<ServerId>,
-    /// The slots in which it waits, as it last reported on this connection.
+    /// The slots in which the server is waiting, as it last reported on this connection.
     pub(super) waits: BTreeMap<SlotId, WaitReport>,
-    /// When it last restarted, or reported other waits.
+    /// When the server last restarted, or reported a change in its waits.
     pub(super) waits_changed_at: Option<Time>,
-    /// How many times in a row it was given up as a learner because it took too long.
+    /// How many times in a row the server timed out as a learner.
     pub(super) strikes: u32,
-    /// The format level that it stated on its newest connection.
+    /// The format level that the server stated on its newest connection.
     pub(super) level: Level,
-    /// The zone that it stated there.
+    /// The zone that the server stated on its newest connection.
     pub(super) zone: Option<Zone>,
-    /// The names that it stated there.
+    /// The names that the server stated on its newest connection.
     pub(super) names: Names,
 }
 
@@ -59,9 +60,9 @@ pub(super) struct Peers {
     levels: BTreeMap<ConnectionId, Level>,
     /// The zones that were stated on open connections.
     zones: BTreeMap<ConnectionId, Zone>,
-    /// The same for names.
+    /// The names that were stated on open connections.
     names: BTreeMap<ConnectionId, Names>,
-    /// Since when one of a new cluster's first servers is seen.
+    /// Since when at least one founding server of a new cluster has been seen.
     pub(super) gathering_since: Option<Time>,
 }
 
@@ -122,7 +123,8 @@ impl Peers {
         self.connections.contains_key(&connection)
     }
 
-    /// Returns whether `server` may use `connection`: no other server uses it, and it is not older than the server's newest.
+    /// Returns whether `server` may use `connection`: no other server uses the connection, and it
+    /// is not older than the server's newest connection.
     pub(super) fn may_speak(&self, connection: ConnectionId, server: ServerId) -> bool {
         let is_free = self
             .connections
@@ -131,7 +133,8 @@ impl Peers {
         is_free && self.get(server).is_none_or(|peer| peer.newest <= Some(connection))
     }
 
-    /// Records a sign of life of `server`, which has `version` of the map. Returns the connection that this one replaces.
+    /// Records that `server` was heard from, and has `version` of the map. Returns the server's
+    /// previous connection, if `connection` replaces it.
     pub(super) fn note_contact(
         &mut self,
         (connection, server): (ConnectionId, ServerId),
@@ -155,7 +158,8 @@ impl Peers {
         peer.connection.replace(connection)
     }
 
-    /// Returns the servers that every peer suspects, from the reports of servers that were heard since the given time.
+    /// Returns, for each server that was heard from within `age_max`, the servers that it reported
+    /// as suspected by every peer.
     pub(super) fn unanimous_suspects(
         &self,
         now: Time,
@@ -168,7 +172,8 @@ impl Peers {
             .filter(|(_, suspects)| !suspects.is_empty())
     }
 
-    /// Returns whether a request is newer than all that were handled, and remembers its number.
+    /// Returns whether a request is newer than all handled requests of `server`, and remembers its
+    /// number.
     pub(super) fn is_newest(&mut self, server: ServerId, number: (Incarnation, Number)) -> bool {
         let Some(peer) = self.servers.get_mut(&server) else { return false };
         let is_newest = old_messages::is_newest_request(number, peer.latest);

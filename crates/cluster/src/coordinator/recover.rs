@@ -1,4 +1,5 @@
-//! Recovery: gives new members to slots whose members are all lost, on an operator's command.
+//! Disaster recovery: on an operator's command, gives new members to slots whose members are all
+//! lost.
 //!
 //! The ECS never does this by itself (R17: a new primary must have been a member), because an absent server may come back with
 //! every acknowledged write. An operator names the lost servers, and every other server reports what is on its disk ([`SlotCopy`]).
@@ -8,7 +9,8 @@
 //! | some servers have a copy | they become its members. The one with the most complete copy is primary, and takes what it lacks from the others (R18) |
 //! | no server has a copy | it begins empty, with the members that the ring asks for |
 //!
-//! The new epoch is higher than any that a copy has seen. All of this is one decision. It is refused if
+//! The new epoch is higher than any epoch that a copy has seen. The whole recovery is one decision.
+//! It is refused if
 //!
 //! * a server is absent and was not named as lost, because its copy may be complete;
 //! * a connected server has not reported its copies;
@@ -17,11 +19,12 @@
 //! **A slot that waits** for a lost server (R114) keeps its members. The lost server is told to leave, which ends the wait. If
 //! it comes back, its copy is checked like any other (R101).
 //!
-//! **If a lost server comes back** to a slot that was given new members, it is turned away, because it would lose its data if it became a learner. Its folder is not
-//! changed. Each recovered slot lists the servers that were given up in `former`.
+//! **If a lost server comes back** to a slot that was given new members, it is rejected, because it
+//! would lose its data if it became a learner. Its folder is not changed. Each recovered slot lists
+//! the abandoned servers in `former`.
 //!
-//! **While copies are merged**, no member is removed for being silent, for [`Settings::rejoin_grace`](super::Settings), because it
-//! may have records that the others lack.
+//! **While copies are merged**, no member is removed for being silent, because it may have records
+//! that the others lack. This lasts for [`Settings::rejoin_grace`](super::Settings).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,46 +43,47 @@ use crate::message::FromEcs;
 use crate::slot_copies::SlotCopy;
 use crate::types::{Epoch, Lsn, ServerId, SlotId, Time};
 
-/// The system key that has the settings (R116).
+/// The system key that stores the settings (R116).
 const SETTINGS_KEY: &[u8] = b"e";
 
-/// What a recovery would do.
+/// A preview of what a recovery would do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Identifies this outcome, to carry out exactly this one.
+    /// Identifies this outcome, so that the operator can confirm exactly this recovery.
     pub number: String,
-    /// Why it cannot be carried out now.
+    /// Why the recovery cannot be executed now, if it cannot.
     pub refusal: Option<String>,
     /// How many slots have lost all their members, or wait for absent servers.
     pub slots: usize,
-    /// Absent servers that were not named as lost, with how many of these slots each held.
+    /// Absent servers that were not named as lost, each with how many of the affected slots it
+    /// held.
     pub away: Vec<Holder>,
-    /// Servers that were named as lost, likewise.
+    /// Servers that were named as lost, each with how many of the affected slots it held.
     pub lost: Vec<Holder>,
-    /// Servers that have copies of these slots.
+    /// Servers that have copies of the affected slots.
     pub found: Vec<Holder>,
-    /// Slots that begin empty, as runs (first, last).
+    /// Slots that begin empty, as ranges (first, last).
     pub empty: Vec<(u16, u16)>,
-    /// The last reported bytes of these.
+    /// The last reported bytes of the slots that begin empty.
     pub empty_bytes: u64,
-    /// Slots that are recovered from a copy which may lack writes, as runs.
+    /// Slots that are recovered from a copy which may lack writes, as ranges.
     pub partial: Vec<(u16, u16)>,
-    /// The slot that has the settings of all applications. `None` from an ECS of version 0.1.15.
+    /// The slot that stores the settings of all applications. `None` from an ECS of version 0.1.15.
     #[serde(default)]
     pub settings_slot: Option<u16>,
 }
 
-/// A server, with its slots that have lost all members.
+/// A server, and its part in the slots that have lost all members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
     /// The server.
     #[serde(with = "json_ids::id")]
     pub server: ServerId,
-    /// Where it listens.
+    /// The server's address.
     pub address: String,
-    /// How many slots.
+    /// How many of the affected slots the server held or has a copy of.
     pub slots: usize,
-    /// Their stored bytes, where known.
+    /// The stored bytes of those slots, where known.
     pub bytes: u64,
 }
 
@@ -95,7 +99,7 @@ struct RecoveryPlan<'a> {
 struct Found {
     /// The newest epoch that any copy has seen.
     epoch: Epoch,
-    /// The copies that can be merged. The server of the first one becomes primary.
+    /// The copies that can be merged. The server with the first copy becomes primary.
     copies: Vec<(ServerId, SlotCopy)>,
 }
 
@@ -107,7 +111,8 @@ impl Coordinator {
         seen.map(|(id, server)| (*id, server.address.clone())).collect()
     }
 
-    /// Returns how many slots had members and have no connected member left, or one that waits.
+    /// Returns how many slots once had members, and now have no connected member or only one that
+    /// waits.
     #[must_use]
     pub fn unserved_count(&self, now: Time) -> usize {
         self.dead_slots(now).len() + self.waiting_slots(now).len()
@@ -152,7 +157,7 @@ impl Coordinator {
         recovery
     }
 
-    /// Carries out a recovery, if its outcome still has this number.
+    /// Executes a recovery, if its outcome still matches `number`.
     pub(super) fn recover(
         &mut self,
         now: Time,
@@ -220,7 +225,8 @@ impl Coordinator {
         let mut hasher = DefaultHasher::new();
         surviving.lost.hash(&mut hasher);
         let (found, nothing) = (by_slot(surviving), Found::default());
-        // A server that held none of these slots may still have an old copy of one. So the first slot remembers it.
+        // A lost server that held none of these slots may still have an old copy of one. So the
+        // first slot lists such servers in `former`.
         let is_holder = |id: &ServerId| dead.iter().any(|(_, slot)| held_by(slot, *id));
         let mut others: Vec<ServerId> =
             surviving.lost.iter().copied().filter(|id| !is_holder(id)).collect();
@@ -286,7 +292,8 @@ impl Coordinator {
         draft: &Draft<'_>,
     ) -> Option<Slot> {
         let mut members: Vec<ServerId> = found.copies.iter().map(|(server, _)| *server).collect();
-        // A connected holder stays a member even without a copy. Otherwise it would count as given up.
+        // A connected holder stays a member even without a copy. Otherwise it would count as
+        // abandoned.
         let holders = slot.holders().chain(slot.former.iter().copied());
         for server in holders.filter(|server| self.is_seen(now, *server)) {
             if !members.contains(&server) {
@@ -315,8 +322,8 @@ impl Coordinator {
         at.is_some_and(|at| now.since(*at) < self.settings.rejoin_grace)
     }
 
-    /// Turns a server away if it was given up in a recovery and is back with its disk. If it were let in, it would lose its data.
-    /// Returns whether it was turned away.
+    /// Rejects a server that was abandoned in a recovery and is back with its disk. If the server
+    /// were admitted, it would lose its data. Returns whether it was rejected.
     pub(super) fn turn_away_given_up(
         &mut self,
         (connection, server): (ConnectionId, ServerId),
@@ -345,8 +352,11 @@ fn held_by(slot: &Slot, server: ServerId) -> bool {
     slot.is_holder(server) || slot.former.contains(&server)
 }
 
-/// Returns the mergeable copies of each slot, the best first: by commit point, then readable as a whole, then by size. No other
-/// copy may lead, because the others may have forgotten deletes before that point (R5: a tombstone stays while a copy may need it).
+/// Returns the mergeable copies of each slot, the best first: by commit point, then undamaged
+/// before damaged, then by size.
+///
+/// Only the first copy may become primary, because the others may have forgotten deletes before its
+/// commit point (R5: a tombstone stays while a copy may need it).
 fn by_slot(surviving: &SurvivingCopies) -> BTreeMap<SlotId, Found> {
     let mut all: BTreeMap<SlotId, Found> = BTreeMap::new();
     for (server, copies) in &surviving.copies {
@@ -362,7 +372,7 @@ fn by_slot(surviving: &SurvivingCopies) -> BTreeMap<SlotId, Found> {
         copies.sort_by_key(|(server, copy)| {
             (Reverse(copy.commit), copy.is_damaged, Reverse(copy.bytes), *server)
         });
-        // A copy with damage cannot be merged with others. It is used alone, or left out.
+        // A damaged copy cannot be merged with others. It is used alone, or left out.
         let is_first_damaged = copies.first().is_some_and(|(_, copy)| copy.is_damaged);
         match is_first_damaged {
             true => copies.truncate(1),
@@ -372,7 +382,8 @@ fn by_slot(surviving: &SurvivingCopies) -> BTreeMap<SlotId, Found> {
     all
 }
 
-/// Returns how many of these slots each server has a copy of, and their bytes.
+/// Returns, for each server, how many of the `dead` slots it has a copy of, and the bytes of those
+/// copies.
 fn found_by(
     dead: &[(SlotId, &Slot)],
     surviving: &SurvivingCopies,
@@ -386,7 +397,7 @@ fn found_by(
     })
 }
 
-/// Returns sorted slots as runs.
+/// Compresses a sorted list of slots into ranges (first, last).
 pub(super) fn runs(slots: &[SlotId]) -> Vec<(u16, u16)> {
     let mut runs: Vec<(u16, u16)> = Vec::new();
     for index in slots.iter().map(|slot| slot.index()) {

@@ -1,12 +1,13 @@
 //! Registration: a server reports that it has started, and gets an incarnation number.
 //!
-//! Each process draws a random number when it starts. So the ECS recognises a registration that is sent twice, and gives it the
-//! same incarnation. A new process gets the next one, and its slots change like this:
+//! Each process draws a random run id when it starts. So the ECS recognises a repeated
+//! registration, and answers it with the same incarnation. A new process gets the next incarnation,
+//! and its slots change like this:
 //!
 //! | role in a slot | it still has everything it acknowledged | it does not |
 //! |---|---|---|
-//! | primary | stays primary, in a new term (R19) | a backup becomes primary. Without one, the slot is refused, and `former` says who held it |
-//! | backup | stays backup, in the same epoch | is removed |
+//! | primary | stays primary, in a new term (R19) | a replica becomes primary. Without one, the slot is refused, and `former` says who held it |
+//! | replica | stays replica, in the same epoch | is removed |
 //! | learner | is no longer a learner | is no longer a learner |
 //!
 //! A server that was removed comes back as a learner.
@@ -29,24 +30,24 @@ use crate::types::{Epoch, Incarnation, ServerId, SlotId, Time, Version};
 /// The most servers that the map may contain. Each takes about 150 bytes.
 pub(super) const SERVER_COUNT_MAX: usize = 4096;
 
-/// The longest address in bytes: `ip:port`, or a host name of 255 bytes and a port.
+/// The maximum length of an address in bytes: `ip:port`, or a host name of 255 bytes and a port.
 pub(super) const ADDRESS_LEN_MAX: usize = 261;
 
 /// Why a registration is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Objection {
-    /// The server's map is newer than the newest one of the ECS.
+    /// The server's map is newer than the newest map of the ECS.
     OldFolder {
-        /// Its version.
+        /// The version of the server's map.
         version: Version,
-        /// The newest version of the ECS.
+        /// The newest version that the ECS has.
         known: Version,
     },
-    /// The cluster has the most servers it can have.
+    /// The cluster already has the maximum number of servers.
     TooMany,
     /// The server brings data of its own, but the cluster already has data.
     BringsData,
-    /// The server's program does not know the map's format level (R48).
+    /// The server's program does not support the map's format level (R48).
     OldProgram {
         /// The map's level.
         level: Level,
@@ -78,8 +79,8 @@ impl std::fmt::Display for Objection {
 }
 
 impl Coordinator {
-    /// Returns why a registration is refused, so that the host can tell the server. The machine itself only closes the
-    /// connection.
+    /// Returns why a registration is refused, so that the host can tell the server. The state
+    /// machine itself only closes the connection.
     #[must_use]
     pub fn objection(&self, message: &ToEcs) -> Option<Objection> {
         let (ToEcs::Register { version, .. } | ToEcs::Request { version, .. }) = message else {
@@ -134,8 +135,8 @@ impl Coordinator {
         Some(PendingReply::Registered { connection, server: said.server, life, version })
     }
 
-    /// Notes the slots of a restarted server that have no other member which could show up an old
-    /// image of its disk (R100, R133).
+    /// Records the slots of a restarted server in which no other member is seen. In these slots
+    /// nobody could detect that the server's disk is an old image (R100, R133).
     fn note_unvouched(&mut self, now: Time, server: ServerId) {
         let is_witness = |id: ServerId| id != server && self.is_seen(now, id);
         let held = self.map.slots().filter(|(_, slot)| slot.is_member(server));
@@ -150,7 +151,8 @@ impl Coordinator {
         let servers = self.map.known_servers();
         let known = servers.get(&said.server);
         let is_same = known.is_some_and(|known| known.life == said.life);
-        // A forgotten server may come back. Its incarnations were never above the map's version.
+        // A server that the map has forgotten may come back. Its earlier incarnations never
+        // exceeded the map's version, so continue from there.
         let forgotten = if servers.len() < SERVER_COUNT_KEPT { 0 } else { self.map.version().0 };
         let before = known.map_or(Incarnation(forgotten), |known| known.incarnation);
         let standing = known.map(|known| known.standing);
@@ -170,7 +172,7 @@ impl Coordinator {
         let life = (said.server, server.incarnation);
         draft.set_server(said.server, server);
         self.draft_level(Some(said.server), &mut draft);
-        // A join needs the zones.
+        // Draft the zones first, because a join needs them.
         self.draft_stated_zone(said.server, &mut draft);
         self.draft_stated_names(said.server, &mut draft);
         self.draft_first_zones(&mut draft);
@@ -199,8 +201,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns whether a server holds a slot, was the last to hold a slot that has no primary now,
-    /// or has one side of a dispute.
+    /// Returns whether a server holds a slot, was the last to hold a slot that now has no primary,
+    /// or has a copy that is one side of a dispute.
     pub(super) fn holds(&self, server: ServerId) -> bool {
         self.map.slots().any(|(_, slot)| slot.needs(server))
     }
@@ -220,7 +222,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns the backup that becomes the next primary: the first one clockwise on the ring that is seen.
+    /// Returns the replica that should become the next primary: the first one clockwise on the ring
+    /// that is seen.
     pub(super) fn heir(&self, now: Time, id: SlotId, slot: &Slot) -> Option<Life> {
         let ideal = self.map.ideal(id);
         let place = |server| ideal.iter().position(|i| *i == server).unwrap_or(ideal.len());
@@ -240,7 +243,8 @@ impl Coordinator {
         set_standing(server, Standing::Serving, draft);
     }
 
-    /// Takes a server off the ring, if another one is left on it. Returns whether it did.
+    /// Takes a server off the ring, if another server remains on it. Returns whether the server was
+    /// taken off.
     pub(super) fn leave(&self, server: ServerId, to: Standing, draft: &mut Draft<'_>) -> bool {
         let Some(ring) = self.ring_planner.leave(draft.ring(), server) else { return false };
         // A connected server must stay, because a ring of lost servers could not be repaired.

@@ -1,16 +1,16 @@
-//! Servers' requests for changes of slots.
+//! Handles servers' requests to change slots.
 //!
-//! A request is handled only if it comes from the newest incarnation of a server and has a higher number than every request before
-//! it. An older one is dropped without a reply, because the reply to the later one settles it too (R9: a late request has no
-//! effect).
+//! A request is handled only if it comes from the newest incarnation of a server and has a higher
+//! number than every request before it. An older request is dropped without a reply, because the
+//! reply to the later request settles it too (R9: a late request has no effect).
 //!
 //! | change | requested by | what happens |
 //! |---|---|---|
-//! | depose | a backup | it becomes primary in a new term; the old primary is no longer a member |
-//! | remove | the primary | the backup is no longer a member |
-//! | exclude | a primary that has not served since its start | the same, and the backup is marked absent even if the slot has all its copies |
-//! | promote | the primary | the learner becomes a backup, if it has not restarted since |
-//! | hand over | the primary | the backup becomes primary in a new term, and the old primary its backup |
+//! | depose | a replica | it becomes primary in a new term; the old primary is no longer a member |
+//! | remove | the primary | the replica is no longer a member |
+//! | exclude | a primary that has not served since its start | like remove, and the replica is marked absent even if the slot has all its copies |
+//! | promote | the primary | the learner becomes a replica, if it has not restarted since |
+//! | hand over | the primary | the replica becomes primary in a new term, and the old primary becomes a replica |
 //! | resign | a member | it is no longer a member, if another member is seen |
 //! | ask for checks, report, give way | see `mark_changes` | the slot's marks change |
 //! | fail | any server, for itself | it is removed from every slot that has another member which is seen |
@@ -34,7 +34,8 @@ use crate::message::{Change, CopyReport, FromEcs};
 use crate::rules::accusations;
 use crate::types::{Epoch, ServerId, SlotId, Time};
 
-/// How many changes a request may contain for each slot of the cluster. Two more may concern the server itself.
+/// How many changes a request may contain for each slot of the cluster. A request may contain two
+/// more changes that concern the server itself.
 const CHANGE_COUNT_MAX_PER_SLOT: usize = 4;
 
 impl Coordinator {
@@ -103,7 +104,7 @@ impl Coordinator {
         let mut draft = Draft::new(&self.map);
         let standing = self.map.known_servers().get(&asker.0).map(|server| server.standing);
         if standing == Some(Standing::Away) && !request.changes.contains(&Change::Leave) {
-            // It was only silent. No other server has registered with its id.
+            // The server was only silent: no other process has registered with its id.
             self.join(asker.0, &mut draft);
         }
         if request.changes.contains(&Change::Fail) {
@@ -126,13 +127,13 @@ impl Coordinator {
 
     fn apply_change(&self, now: Time, asker: Life, change: Change, draft: &mut Draft<'_>) {
         match change {
-            // Right after a recovery, a silent member may have unique records.
+            // Right after a recovery, a silent member may have records that no other member has.
             Change::Depose { slot, .. }
             | Change::Remove { slot, .. }
             | Change::Exclude { slot, .. }
                 if self.is_merging(now, slot) => {}
-            // These were requested before the mark was known. They would leave the slot to a
-            // server that is about to end (R58).
+            // The requester did not know yet that the server is marked as stopping. These changes
+            // would leave the slot to a server that is about to exit (R58).
             Change::Depose { .. } | Change::Remove { .. } | Change::Exclude { .. }
                 if is_stopping(draft, asker.0) => {}
             Change::HandOver { to, .. } if is_stopping(draft, to) => {}
@@ -194,7 +195,7 @@ impl Coordinator {
         }
     }
 
-    /// Returns a slot after a change of its marks, with the words for the log.
+    /// Applies a change to a slot's marks. Returns a description for the log, and the new slot.
     fn changed_marks(
         &self,
         now: Time,
@@ -220,7 +221,7 @@ impl Coordinator {
             }
             Change::GiveWay { .. } => {
                 let Some(successor) = self.successor(now, slot) else {
-                    // A primary does not wait for a server that has only a tail (R181).
+                    // A primary does not wait for a server that offers only a tail (R181).
                     return Some(("tails declined", mark_changes::decline_tails(slot, asker.0)?));
                 };
                 Some(("given to the other copy", mark_changes::give_way(slot, asker, successor)?))
@@ -244,8 +245,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns whether a member is surplus: the slot has too many members, and the ring does not ask for this one. It may be
-    /// removed without an accusation.
+    /// Returns whether a member is surplus: the slot has too many members, and the ring does not
+    /// assign the slot to this one. A surplus member may be removed without an accusation.
     fn is_surplus(&self, slot: SlotId, at: &Slot, member: ServerId) -> bool {
         let ideal = self.map.ideal(slot);
         at.members().count() > ideal.len() && !ideal.contains(&member)
@@ -261,7 +262,7 @@ impl Coordinator {
         accusations::is_believed(is_suspected(accuser), is_suspected(accused))
     }
 
-    /// Records which servers every peer suspects, as a server reports.
+    /// Records a server's report of the servers that every peer suspects.
     pub(super) fn note_unanimous_suspects(
         &mut self,
         connection: ConnectionId,

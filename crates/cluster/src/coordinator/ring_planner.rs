@@ -1,8 +1,9 @@
-//! Changes of the ring, computed from the loads that primaries report.
+//! Computes changes of the ring from the loads that primaries report.
 //!
-//! The load of a slot is its stored bytes and its operations. Loads are not logged. After a restart they are zero until they are
-//! reported again, and placement counts slots instead. Each log entry contains the new ring, so reading the log needs no loads.
-//! Joins and leaves are balanced by bytes. Levelling can use bytes or operations.
+//! The load of a slot is its stored bytes and its operations. Loads are not logged. After a restart
+//! they are zero until they are reported again, and meanwhile placement balances the number of
+//! slots. Each log entry contains the new ring, so replaying the log needs no loads. Joins and
+//! leaves are balanced by bytes. Rebalancing can use bytes or operations.
 
 use hashring::{Ring, placement};
 
@@ -12,9 +13,9 @@ use crate::types::{ServerId, SlotId, SlotLoad};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RingPlanner {
     token_count: usize,
-    /// Stored bytes.
+    /// The stored bytes of each slot.
     loads: Vec<u64>,
-    /// Operations a minute.
+    /// The operations per minute of each slot.
     rates: Vec<u64>,
     /// Whether each slot's load was reported since the start, by index.
     known: Vec<bool>,

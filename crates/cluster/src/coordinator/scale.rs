@@ -1,14 +1,15 @@
-//! Lets the ring grow, shrink and be levelled automatically, or suggests it.
+//! Grows, shrinks and rebalances the ring automatically, or suggests these steps to operators.
 //!
-//! [`super::elastic`] decides which step is right. This file asks it several times in each cool-down, but at most once a second,
-//! because it looks at every slot. In mode `on` the step becomes a decision, as if an operator had made it. In mode `suggest` it is
-//! reported once. A drained server goes back to standby: its process keeps running, and it can join again.
+//! [`super::elastic`] decides which step is needed. This file calls it several times in each
+//! cool-down, but not all the time, because it examines every slot. In mode `on` the step becomes a
+//! decision, as if an operator had made it. In mode `suggest` the step is reported once. A drained
+//! server goes back to standby: its process keeps running, and it can join again.
 //!
 //! Only decisions are logged. After a restart the ECS starts again with a whole cool-down.
 //!
-//! Scaling does not wait for moves to a full server, because nothing would relieve that server
-//! then. The ECS counts memory in a server's free space, so that the relief does not fill the
-//! others (R79).
+//! Scaling does not wait for moves to a full server, because nothing would then relieve that
+//! server. The ECS includes memory in a server's free space, so that relieving one server does not
+//! fill the others (R79).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,18 +31,18 @@ const LOOKS_PER_COOL_DOWN: u32 = 32;
 /// The longest time between two checks.
 const LOOK_EVERY_MAX: Duration = Duration::from_secs(1);
 
-/// The next automatic decision, with its figures.
+/// The next automatic decision, with its estimated cost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Next {
-    /// Who decides about the ring.
+    /// Who decides when the ring changes.
     pub mode: Mode,
     /// `add`, `start` (a server is needed and none is on standby), `drain`, `rebalance`, or `none`.
     pub step: String,
     /// The server that would join or leave.
     pub server: Option<String>,
-    /// The reason, with figures.
+    /// The reason, with the numbers behind it.
     pub why: String,
-    /// The milliseconds until the decision, if the step stays right.
+    /// The milliseconds until the decision, if the step remains needed.
     pub in_ms: Option<u64>,
     /// Slots that would be copied.
     pub slots: usize,
@@ -56,12 +57,12 @@ pub struct Next {
 pub struct Decided {
     /// The decision and its reason.
     pub why: String,
-    /// How long ago, in milliseconds.
+    /// How long ago the decision was made, in milliseconds.
     pub ago_ms: u64,
 }
 
 impl Coordinator {
-    /// Checks whether the ring should change. Changes it, or suggests the change.
+    /// Checks whether the ring should change, and then makes or suggests the change.
     pub(super) fn scale(&mut self, now: Time, actions: &mut Vec<Action>) {
         let (mode, cool_down) = (self.settings.elastic.mode, self.settings.elastic.cool_down);
         if mode == Mode::Off || !self.is_time_to_check(now) {
@@ -100,7 +101,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns a step as text. If a server is lacking in one of several zones, it names that zone.
+    /// Describes a step. If a cluster with several zones lacks a server, the text names the zone
+    /// that needs one.
     fn explain(&self, step: &Step) -> String {
         if let Step::Lack { fullest, .. } = step
             && self.map.ring().zones().is_some()
@@ -130,7 +132,7 @@ impl Coordinator {
         step_timer.ring_changed(now);
     }
 
-    /// Returns the decision that carries out a step.
+    /// Returns the decision that executes a step.
     fn scaled(&self, now: Time, step: &Step) -> Option<Entry> {
         let mut draft = Draft::new(&self.map);
         match step {
@@ -149,18 +151,19 @@ impl Coordinator {
         draft.finish(&format!("elastic: {step}"))
     }
 
-    /// Returns the ring with level shares.
+    /// Returns the rebalanced ring.
     pub(super) fn levelled_ring(&self, now: Time, by: By) -> Ring {
         self.known(now).levelled_ring(by)
     }
 
-    /// Returns the step that the byte limits and full servers ask for.
+    /// Returns the step that the byte limits and full servers call for.
     fn step_by_limits(&self, now: Time) -> Result<Step, NoStep> {
         elastic::next_step(self.settings.elastic.limits, &self.known(now))
     }
 
-    /// Replaces a drain that would fill a server with the next best step. The byte limits know nothing
-    /// of memory, so they would drain the server that has just relieved a full one (R79).
+    /// If `step` is a drain that would fill a server, returns the next best step instead. The byte
+    /// limits ignore memory, so they would drain the server that has just relieved a full server
+    /// (R79).
     fn fit_to_room(&self, now: Time, step: Step) -> Result<Step, NoStep> {
         let (Step::Drain { .. }, Some(reported)) = (step, &self.scaling.room) else {
             return Ok(step);
@@ -168,7 +171,7 @@ impl Coordinator {
         if reported.is_empty() || mutant!("drains onto servers without room") {
             return Ok(step);
         }
-        // A server that has never told its free space is judged by the byte limits alone.
+        // A server that has never reported its free space is checked against the byte limits alone.
         let mut room: BTreeMap<_, _> =
             self.map.known_servers().keys().map(|id| (*id, u64::MAX)).collect();
         room.extend(reported);
@@ -183,7 +186,7 @@ impl Coordinator {
     fn known(&self, now: Time) -> RingFacts<'_> {
         let seated = self.map.ring().servers().into_iter().map(|id| RingServer {
             id,
-            // A stopping server is about to be absent, so no other may be drained meanwhile.
+            // A stopping server is about to be absent, so no other server may be drained meanwhile.
             is_seen: self.is_seen(now, id) && !self.map.is_stopping(id),
             is_full: self.is_full(id),
             is_spawned: self.spawned.contains(&id),
@@ -214,7 +217,7 @@ impl Coordinator {
             standby_zones: standbys.clone().map(|(id, it)| (*id, it.zone_name())).collect(),
             standbys: standbys.map(|(id, _)| *id).collect(),
             is_half_seen: self.is_half_seen(now),
-            // Only another server can end the moves to a full one.
+            // Moves to a full server do not count, because only adding another server can end them.
             move_count: self.moves().count() - self.held_up_count(),
         }
     }
@@ -225,7 +228,8 @@ impl Coordinator {
         self.scaling.is_lacking
     }
 
-    /// Records which servers the host has started. These are drained first. A restart forgets them.
+    /// Records which servers the host has started. These servers are drained first. The set does
+    /// not survive a restart.
     pub fn set_spawned(&mut self, servers: BTreeSet<ServerId>) {
         self.spawned = servers;
     }
@@ -277,7 +281,7 @@ impl Coordinator {
         Some(Decided { why, ago_ms: millis(now.since(at)) })
     }
 
-    /// Returns hints about slots that are too large or too busy for levelling to help.
+    /// Returns hints about slots that are too large or too busy for rebalancing to help.
     pub(super) fn hot_hints(&self) -> Vec<String> {
         let ring = self.map.ring();
         let mut hints = Vec::new();
@@ -298,7 +302,8 @@ impl Coordinator {
         hints
     }
 
-    /// Returns the hint about a slot. The `advice` does not hold for that of a pinned database.
+    /// Returns the hint about a hot slot. The slot of a pinned database gets other advice than
+    /// `advice`.
     fn hot_hint(&self, slot: SlotId, fact: &str, advice: &str) -> String {
         let mut pinned = self.map.forms().pinned.iter();
         match pinned.find(|database| self.map.pinned_slot(*database) == slot) {

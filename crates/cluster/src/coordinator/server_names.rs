@@ -1,25 +1,27 @@
-//! Which server an operator means by an id, an address or a host name.
+//! Resolves an id, an address or a host name in an operator's command to a server.
 //!
-//! A machine that loses its disk comes back as a new server, and the map keeps the old one (R85).
-//! So several servers may have one address. It then means the server that runs there, or else the
-//! one that has not left. The status advises the id of any other.
+//! A machine that loses its disk comes back as a new server, and the map keeps the old server
+//! (R85). So several servers may have the same address. The address then means the server that runs
+//! there, or else the server that has not left. For any other server, the status tells the operator
+//! to use the id.
 
 use super::coordinator_machine::Coordinator;
 use crate::map::listed::{Server, Standing};
 use crate::types::{ServerId, Time};
 
-/// Which of several servers with one address a command is about.
+/// Which server a command means if several have the same address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Preference {
-    /// The one that runs there, if any does.
+    /// The server that runs at the address, if any does.
     Running,
-    /// One that does not, because the command is about lost servers.
+    /// A server that does not run, because the command is about lost servers.
     Absent,
 }
 
 impl Coordinator {
-    /// Returns the servers that `name` may mean: an id, a beginning of one, or an address with its
-    /// IP address or its host name. There are several only if the name is ambiguous.
+    /// Returns the servers that `name` may mean. `name` is an id, a prefix of an id, or an address
+    /// with an IP address or a host name. Several servers are returned only if the name is
+    /// ambiguous.
     #[must_use]
     pub fn servers_called(&self, now: Time, name: &str, preference: Preference) -> Vec<ServerId> {
         let servers = self.map.known_servers();
@@ -39,7 +41,7 @@ impl Coordinator {
             found.retain(is_preferred);
         }
         if found.iter().all(|id| self.has_left(now, *id)) {
-            // A repeated command succeeds again.
+            // Return the server that changed last, so that a repeated command succeeds again.
             let last = found.into_iter().max_by_key(|id| servers.get(id).map(|it| it.changed));
             return last.into_iter().collect();
         }
@@ -58,7 +60,7 @@ impl Coordinator {
         }
     }
 
-    /// Returns where a server listens, or its id if the map has forgotten it.
+    /// Returns a server's address, or its id if the map has forgotten the server.
     pub(super) fn address_of(&self, id: ServerId) -> String {
         self.map.known_servers().get(&id).map_or_else(|| id.to_string(), |it| it.address.clone())
     }

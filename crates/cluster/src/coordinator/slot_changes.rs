@@ -13,12 +13,14 @@
 //! with the next epoch. A new or restarted primary begins a new term (R19). A new primary was a member before (R17), except after
 //! `begin`, `force`, `recover` and `mark_changes::give_way`. A learner can become primary only after `promote`.
 //!
-//! `former` has two uses. If the slot has no primary, it lists the last holders. If it has one, it lists the servers that an
-//! operator gave up when the slot was recovered. They may still have a copy that was never compared with the others, so they are
-//! not let in again.
+//! `former` has two uses. If the slot has no primary, `former` lists the last holders. If the slot
+//! has a primary, it lists the servers that an operator abandoned when the slot was recovered.
+//! Those servers may still have a copy that was never compared with the others, so they are not
+//! admitted again.
 //!
-//! An epoch has 24 bits, because it is part of each lsn. Changes of learners could use them all up. They stop [`EPOCH_RESERVE`]
-//! before the end, so that restarts and accusations can still get an epoch.
+//! An epoch has 24 bits, because it is part of each lsn. Changes of learners could use up all
+//! epochs. So such changes stop [`EPOCH_RESERVE`] epochs before the end, and restarts and
+//! accusations can still get an epoch.
 
 use crate::map::listed::Slot;
 use crate::types::{Epoch, Incarnation, ServerId};
@@ -28,7 +30,7 @@ pub(super) type Life = (ServerId, Incarnation);
 /// The last epoch that fits into an lsn.
 const EPOCH_MAX: u32 = (1 << 24) - 1;
 
-/// Epochs kept for other changes than learners: one restart a minute for 45 days.
+/// Epochs that changes of learners may not use: enough for one restart a minute for 45 days.
 const EPOCH_RESERVE: u32 = 1 << 16;
 
 /// Gives a new slot its first member. `above` is the newest epoch of existing records.
@@ -37,18 +39,18 @@ pub(super) fn begin(slot: &Slot, first: Life, above: Epoch) -> Option<Slot> {
     (slot.epoch == Epoch(0)).then(|| with_primary(raised(&from), first))
 }
 
-/// A backup accuses the primary and takes its place.
+/// Replaces the primary with the replica `asker`, which accuses it.
 pub(super) fn depose(slot: &Slot, asker: Life) -> Option<Slot> {
     slot.backups.contains(&asker.0).then(|| with_primary(raised(slot), asker))
 }
 
-/// The primary accuses a backup.
+/// Removes the replica `member`, which the primary accuses.
 pub(super) fn remove(slot: &Slot, asker: Life, member: ServerId) -> Option<Slot> {
     let is_right = slot.primary == Some(asker) && slot.backups.contains(&member);
     is_right.then(|| without_backup(raised(slot), member))
 }
 
-/// The primary promotes a complete learner.
+/// Makes a learner with a complete copy a replica, at the primary's request.
 pub(super) fn promote(slot: &Slot, asker: Life, learner: Life) -> Option<Slot> {
     let is_right = slot.primary == Some(asker) && slot.learner == Some(learner);
     is_right.then(|| {
@@ -59,7 +61,7 @@ pub(super) fn promote(slot: &Slot, asker: Life, learner: Life) -> Option<Slot> {
     })
 }
 
-/// The primary swaps roles with a backup.
+/// Swaps the roles of the primary and the replica `to`, at the primary's request.
 pub(super) fn hand_over(slot: &Slot, asker: Life, to: Life) -> Option<Slot> {
     let is_right = slot.primary == Some(asker) && slot.backups.contains(&to.0);
     is_right.then(|| {
@@ -69,7 +71,7 @@ pub(super) fn hand_over(slot: &Slot, asker: Life, to: Life) -> Option<Slot> {
     })
 }
 
-/// A member has restarted with a complete copy.
+/// Updates a slot after one of its holders has restarted with a complete copy.
 pub(super) fn renew(slot: &Slot, life: Life) -> Option<Slot> {
     if slot.learner_id() == Some(life.0) {
         return drop_learner(slot);
@@ -77,7 +79,8 @@ pub(super) fn renew(slot: &Slot, life: Life) -> Option<Slot> {
     (slot.primary_id() == Some(life.0)).then(|| with_primary(raised(slot), life))
 }
 
-/// Removes a server that has lost its data, whatever its role was. `heir` is the backup that replaces a primary.
+/// Removes a server that has lost its data, whatever its role was. If it was the primary, the
+/// replica `heir` replaces it.
 pub(super) fn take_out(slot: &Slot, server: ServerId, heir: Option<Life>) -> Option<Slot> {
     if slot.learner_id() == Some(server) {
         return drop_learner(slot);
@@ -114,13 +117,13 @@ pub(super) fn drop_learner(slot: &Slot) -> Option<Slot> {
     slot.learner.is_some().then(|| Slot { learner: None, ..raised(slot) })
 }
 
-/// Names the member that is to be the primary in place of the ring's first, or none (R196).
+/// Sets or clears the member that should be primary instead of the ring's first choice (R196).
 pub(super) fn prefer(slot: &Slot, preferred: Option<ServerId>) -> Option<Slot> {
     let has_epochs = slot.epoch.0 < EPOCH_MAX - EPOCH_RESERVE;
     (slot.primary.is_some() && has_epochs).then(|| Slot { preferred, ..raised(slot) })
 }
 
-/// An operator accepts a former member's copy as complete.
+/// Makes a former member the primary, because an operator accepts its copy as complete.
 pub(super) fn force(slot: &Slot, life: Life) -> Option<Slot> {
     let is_right = slot.primary.is_none() && slot.former.contains(&life.0);
     is_right.then(|| {
@@ -130,8 +133,8 @@ pub(super) fn force(slot: &Slot, life: Life) -> Option<Slot> {
     })
 }
 
-/// Gives up the holders that are absent. The new primary and `backups` have the copies that are left, or begin empty. The new epoch
-/// is higher than `last`, the newest that any of them has seen.
+/// Abandons the holders that are absent. The new primary and `backups` have the surviving copies,
+/// or begin empty. The new epoch is higher than `last`, the newest epoch that any copy has seen.
 pub(super) fn recover(
     slot: &Slot,
     primary: Life,
@@ -156,7 +159,7 @@ pub(super) fn raised(slot: &Slot) -> Slot {
     Slot { epoch: slot.epoch.next(), ..slot.clone() }
 }
 
-/// Begins a term with a new primary. The old one is no longer a member.
+/// Begins a term with a new primary. The old primary is no longer a member.
 pub(super) fn with_primary(mut slot: Slot, primary: Life) -> Slot {
     slot.backups.retain(|backup| *backup != primary.0);
     Slot { primary: Some(primary), term: slot.epoch, ..slot }

@@ -1,8 +1,9 @@
 //! Decides when the host starts and stops server processes.
 //!
-//! This state machine runs beside the coordinator. The host gives it a [`ClusterView`] of the cluster and [`ProcessEvent`] about
-//! its processes, and carries out its [`Order`]s. Processes are numbered from 1. Each number has a folder that is kept, so a
-//! process that is started again under the same number is the same server.
+//! This state machine runs beside the coordinator. The host gives it a [`ClusterView`] and a
+//! [`ProcessEvent`] for each change in its processes, and executes the [`Order`]s that it returns.
+//! Processes are numbered from 1. Each number has a permanent folder, so a process that is started
+//! again under the same number is the same server.
 //!
 //! ```text
 //!             needed                  registered               idle for long enough, and released
@@ -20,10 +21,12 @@
 //! | back-off | [`BACK_OFF_MIN`], doubled with each failure up to [`BACK_OFF_MAX`], until a server is on the ring again |
 //! | kills | a process that holds nothing and has not ended [`END_MAX`] after it was told to |
 //!
-//! A process is matched to a server by the address on which it listens, because no other server is registered with it. The host
-//! saves the match ([`Order::Remember`]) and reports it at its next start.
+//! A process is matched to a server by the address on which it listens, because no other server is
+//! registered with that address. The host saves the match ([`Order::Remember`]) and reports it at
+//! its next start.
 //!
-//! Not supported: a server that was taken off the ring and holds nothing is not started again before a server is needed.
+//! Limitation: a server that was taken off the ring and holds nothing is not restarted until a
+//! server is needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,13 +42,13 @@ use crate::types::{ServerId, Time, millis};
 /// The most processes that can be configured. For more, use a scheduler.
 pub const SPAWN_COUNT_MAX: u16 = 256;
 
-/// The wait after the first failure. A typing error fails again at once.
+/// The wait after the first failure. A start with a typo in its command would fail again at once.
 pub const BACK_OFF_MIN: Duration = Duration::from_secs(1);
 
-/// The longest wait after a failure. A repaired cause should be noticed within minutes.
+/// The longest wait after a failure. Once the cause is fixed, a start should follow within minutes.
 pub const BACK_OFF_MAX: Duration = Duration::from_secs(300);
 
-/// How long a process that holds nothing may take to end. It only has to close its log.
+/// How long a process that holds nothing may take to exit. It only has to close its log.
 pub const END_MAX: Duration = Duration::from_secs(30);
 
 /// How many bytes of a failure's reason are kept.
@@ -62,18 +65,18 @@ pub struct Settings {
     pub idle_max: Duration,
 }
 
-/// A registered server, as far as it matters for its process.
+/// The facts about a registered server that matter for managing its process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegisteredServer {
-    /// Its id.
+    /// The server's id.
     pub id: ServerId,
-    /// Where it listens.
+    /// The server's address.
     pub address: String,
-    /// Its state in the cluster.
+    /// The server's standing in the cluster.
     pub standing: Standing,
-    /// Whether it was heard lately.
+    /// Whether the ECS has heard from the server recently.
     pub is_seen: bool,
-    /// Whether it holds no slot, and the ring gives it none.
+    /// Whether the server holds no slot, and the ring assigns it none.
     pub is_empty: bool,
     /// Whether this incarnation reported a failed disk.
     pub has_failed: bool,
@@ -95,70 +98,71 @@ pub struct ClusterView {
 pub enum ProcessEvent {
     /// The process was already running when the host started.
     Found {
-        /// Its number.
+        /// The process's number.
         number: u16,
-        /// Its process id.
+        /// The operating system's process id.
         pid: u32,
     },
-    /// A process with this number was this server earlier.
+    /// The host has saved which server ran under this number earlier.
     Known {
         /// The number.
         number: u16,
         /// The server.
         server: ServerId,
     },
-    /// It was started.
+    /// The process was started.
     Started {
-        /// Its number.
+        /// The process's number.
         number: u16,
-        /// Its process id.
+        /// The operating system's process id.
         pid: u32,
     },
-    /// It could not be started.
+    /// The process could not be started.
     Refused {
-        /// Its number.
+        /// The process's number.
         number: u16,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// It said where it listens.
+    /// The process reported the address on which it listens.
     Listening {
-        /// Its number.
+        /// The process's number.
         number: u16,
         /// The address.
         address: String,
     },
-    /// It ended.
+    /// The process exited.
     Ended {
-        /// Its number.
+        /// The process's number.
         number: u16,
-        /// How it ended, for people.
+        /// How the process exited, as text for operators.
         how: String,
     },
     /// The process should be stopped, but the coordinator still needs the server.
     Kept {
-        /// Its number.
+        /// The process's number.
         number: u16,
     },
 }
 
-/// An action for the host to carry out.
+/// An action for the host to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
     /// Start a process under this number.
     Start(u16),
-    /// Ask the coordinator to release the server, if the process is one, and then tell the process to stop.
+    /// Ask the coordinator to release the process's server, if it has one, and then tell the
+    /// process to stop.
     End {
-        /// Its number.
+        /// The process's number.
         number: u16,
-        /// Which server it is, if that is known.
+        /// The server that runs in the process, if known.
         server: Option<ServerId>,
     },
     /// Kill a process that was told to stop.
     Kill(u16),
-    /// Save which server a process is, for [`ProcessEvent::Known`].
+    /// Save which server runs in a process, for [`ProcessEvent::Known`].
     Remember {
-        /// Its number.
+        /// The process's number.
         number: u16,
         /// The server.
         server: ServerId,
@@ -183,9 +187,9 @@ enum Stage {
     Starting(Time),
     /// Running since before the host started, and not matched to a server yet.
     Found,
-    /// Registered. If it is idle, since when.
+    /// Registered. Holds the time since which the server has been idle, if it is.
     Registered(Option<Time>),
-    /// Told to stop at this time; and whether it was killed.
+    /// Told to stop at this time. The flag says whether the process was killed since.
     Ending(Time, bool),
 }
 
@@ -194,21 +198,21 @@ enum Stage {
 pub struct Spawner {
     settings: Settings,
     processes: BTreeMap<u16, Process>,
-    /// The server of each number, whether its process runs or not.
+    /// The server that belongs to each number, whether or not its process runs.
     known: BTreeMap<u16, ServerId>,
     failure_count: u32,
     failed: Option<(u16, String)>,
     not_before: Option<Time>,
 }
 
-/// The processes, for operators.
+/// The status of the spawned processes, for operators.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spawned {
     /// The most processes at the same time.
     pub max: u16,
     /// The running processes, by number.
     pub processes: Vec<SpawnedProcess>,
-    /// Why the last process failed, until one works.
+    /// Why the last process failed. Cleared when a process works again.
     pub failure: Option<String>,
     /// The milliseconds until another process may be started, after a failure.
     pub retry_ms: Option<u64>,
@@ -217,20 +221,20 @@ pub struct Spawned {
 /// A process that the host started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpawnedProcess {
-    /// Its number, which is also its folder's name.
+    /// The process's number, which is also its folder's name.
     pub number: u16,
-    /// Its process id.
+    /// The operating system's process id.
     pub pid: u32,
-    /// The id of its server.
+    /// The id of the server that runs in the process.
     pub server: Option<String>,
-    /// Where it listens.
+    /// The address on which the process listens.
     pub address: Option<String>,
     /// `starting`, `found` (running at the host's start, not matched to a server yet), `working`, `idle`, or `ending`.
     pub state: String,
 }
 
 impl Spawner {
-    /// Returns a machine that has started nothing.
+    /// Returns a spawner that has started nothing.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         Self {
@@ -243,7 +247,8 @@ impl Spawner {
         }
     }
 
-    /// Handles news about processes, compares them with the cluster's state, and returns what the host must do.
+    /// Handles `events`, compares the processes with the cluster's state, and returns what the host
+    /// must do.
     pub fn step(&mut self, now: Time, events: Vec<ProcessEvent>, view: &ClusterView) -> Vec<Order> {
         let mut orders = Vec::new();
         for event in events {
@@ -293,7 +298,7 @@ impl Spawner {
         self.processes.insert(number, process);
     }
 
-    /// Records a failure. The next start waits twice as long as after the failure before.
+    /// Records a failure, and doubles the backoff before the next start.
     fn fail(&mut self, now: Time, number: u16, why: String) -> Order {
         let doubled = 1_u32.checked_shl(self.failure_count).unwrap_or(u32::MAX);
         let wait = BACK_OFF_MIN.saturating_mul(doubled).min(BACK_OFF_MAX);
@@ -373,7 +378,7 @@ impl Spawner {
         Some(Order::Start(number))
     }
 
-    /// Returns the number of a process that does not run but whose server is missing.
+    /// Returns the number of a stopped process whose server the cluster still needs.
     fn stopped_process(&self, view: &ClusterView) -> Option<u16> {
         let is_missed = |server: ServerId| {
             let seen = view.servers.iter().find(|seen| seen.id == server);
@@ -401,7 +406,7 @@ impl Spawner {
             return None;
         }
         let is_free = |number: &u16| !self.processes.contains_key(number);
-        // The cause of the last failure may be its folder, so its number is avoided.
+        // The last failure may have been caused by that process's folder, so avoid its number.
         let last = self.failed.as_ref().map(|(number, _)| *number);
         let mut free = (1..=self.settings.count_max).filter(is_free);
         let first = free.next()?;

@@ -1,10 +1,12 @@
-//! Raises the map's format level when all servers and all nodes of the ECS know a higher one (R48).
+//! Raises the map's format level when all servers and all nodes of the ECS support a higher level
+//! (R48).
 //!
-//! A server states its level on each connection. That is not logged, so after an election a server
-//! counts as old until it is heard. Only a server that has left and holds no slot does not count.
+//! A server states its level on each connection. The ECS does not log this, so after an election a
+//! server counts as old until it is heard from. A server is ignored only if it has left and holds
+//! no slot.
 //!
-//! An operator may hold the level. The hold is in the ECS's [memory](crate::coordinator::Memory), so the flag of a
-//! later leader does not change it.
+//! An operator may cap the level; the cap is called a *hold*. The hold is stored in the ECS's
+//! [memory](crate::coordinator::Memory), so a later leader's flag does not change it.
 //!
 //! `outdated` keeps a cluster of an older release waiting until its level is raised.
 //!
@@ -28,14 +30,15 @@ impl Coordinator {
         self.storable_level = level.min(Level::OWN);
     }
 
-    /// Returns why the server on a connection is refused, if it does not know the map's level.
+    /// Returns why the server on a connection is refused, if that server does not support the map's
+    /// level.
     #[must_use]
     pub fn level_objection(&self, connection: ConnectionId) -> Option<Objection> {
         let level = self.map.level().max(Level::OLDEST);
         (self.peers.level_of(connection) < level).then_some(Objection::OldProgram { level })
     }
 
-    /// Raises the level in a decision of its own, if it can be raised.
+    /// Raises the level in a separate decision, if it can be raised.
     pub(in crate::coordinator) fn raise_level(&mut self, now: Time, actions: &mut Vec<Action>) {
         let mut draft = Draft::new(&self.map);
         self.draft_level(None, &mut draft);
@@ -43,7 +46,8 @@ impl Coordinator {
         self.commit(now, entry, actions);
     }
 
-    /// Adds the highest common level to a decision, which may register a `newcomer`.
+    /// Adds to `draft` a raise to the highest level that everyone supports. `newcomer` is the
+    /// server that the same decision registers, if any.
     pub(in crate::coordinator) fn draft_level(
         &self,
         newcomer: Option<ServerId>,
@@ -51,7 +55,8 @@ impl Coordinator {
     ) {
         let mut level_max = self.storable_level.min(self.hold().unwrap_or(Level::OWN));
         if self.map.known_servers().is_empty() {
-            // A new cluster waits for no node: it has no old data that one could misread.
+            // A new cluster waits for no node of the ECS: it has no old data that a node could
+            // misread.
             level_max = level_max.max(Level::OLDEST);
         }
         if level_max > self.map.level() {
@@ -82,7 +87,8 @@ impl Coordinator {
         self.counted_servers().filter(|(id, _)| is_old(*id)).map(sentence).chain(hold).collect()
     }
 
-    /// Moves the hold to this version's level. So the next upgrade is held too.
+    /// Moves the hold up to this version's level. The hold is not removed, so the next upgrade is
+    /// held too.
     pub(in crate::coordinator) fn raise_hold(&mut self) -> Answer {
         if self.hold().is_none_or(|level| level >= Level::OWN) {
             return Answer::Already;
@@ -91,14 +97,15 @@ impl Coordinator {
         Answer::Done
     }
 
-    /// Returns the level at which the cluster is held. The flag stays in people's units after an
-    /// upgrade, so it never holds a cluster below the oldest level.
+    /// Returns the level at which the cluster is held. Operators leave the flag in their service
+    /// units after an upgrade, so the flag never holds a cluster below the oldest supported level.
     pub(in crate::coordinator) fn hold(&self) -> Option<Level> {
         self.level_max.or(self.settings.level_max.map(|level| level.max(Level::OLDEST)))
     }
 
     fn counted_servers(&self) -> impl Iterator<Item = (ServerId, &Server)> {
-        // Nobody takes over the slots of a server that leaves an outdated cluster (R155).
+        // In an outdated cluster nobody takes over a leaving server's slots, so they are ignored
+        // (R155).
         let holds =
             |id| !self.map.is_outdated() && self.map.slots().any(|(_, slot)| slot.is_holder(id));
         let servers = self.map.known_servers().iter().map(|(id, server)| (*id, server));

@@ -1,21 +1,24 @@
 //! Keeps a cluster of an older release waiting until its format level is raised (R155).
 //!
-//! This version has no code for the levels below [`Level::OLDEST`]. It needs
-//! none: no raise has ever migrated data, and a restarted server has no role before it registers.
-//! So the ECS answers no registration, and makes no decision of its own, until all servers and nodes
-//! have called with the new programs. The cluster then resumes as after a power cut.
+//! This version has no code for the levels below [`Level::OLDEST`], and needs none: no raise has
+//! ever migrated data, and a restarted server has no role until it registers. So the ECS answers no
+//! registration, and makes no decision of its own, until all servers and nodes have connected with
+//! the new programs. The cluster then resumes as after a power cut.
 //!
-//! An operator can end the wait for a lost server with `leave`, and a hold with `raise-level`. If
-//! the lost server is the only one on the ring, another must `join` first.
+//! An operator can end the wait for a lost server with `leave`, and lift a hold with `raise-level`.
+//! If the lost server is the only one on the ring, another server must `join` first.
 //!
-//! During the wait the status names whoever is missing, and a server that leaves no longer counts,
-//! although it holds slots. A stored hold below the last release's level waits for `raise-level`,
-//! so the operator does not lose the way back unasked. A lower `--max-format-level` counts as that
-//! level. It is stored only with the raise, because the older programs would find a hold above
-//! their own.
+//! During the wait the status lists the missing servers and nodes. A server that leaves no longer
+//! counts, even though it holds slots.
 //!
-//! A node stops when it hears an older node of an outdated cluster, and a leader also when it hears
-//! an older server. Otherwise it would take over a cluster that serves, and answer nobody.
+//! A stored hold below the last release's level makes the cluster wait for `raise-level`, so that
+//! the operator does not unknowingly lose the ability to downgrade. A lower `--max-format-level` is
+//! treated as the last release's level. That flag is stored only together with the raise, because
+//! the older programs would otherwise find a hold above their own level.
+//!
+//! A node stops when it hears from an older node of an outdated cluster. A leader also stops when
+//! it hears from an older server. Otherwise the new node would take over a cluster that is still
+//! serving, and then answer nobody.
 
 use crate::coordinator::coordinator_machine::{Coordinator, PendingReply};
 use crate::coordinator::event::{Action, Answer, Command, ConnectionId, Event};
@@ -73,7 +76,7 @@ impl Coordinator {
         };
         self.raise_level(now, actions);
         if !self.map.is_outdated() {
-            // No server could serve so far, so all failure timeouts begin with the raise.
+            // No server could serve until now, so all failure timeouts start from the raise.
             self.started_at = Some(now);
         }
         self.send_reply(due, actions);

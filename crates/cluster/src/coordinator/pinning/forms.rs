@@ -1,11 +1,13 @@
-//! Pins a database, or spreads it again. Its form changes only while it is closed and empty (R106).
+//! Changes a database's placement: pins it to one slot, or spreads it over all slots again. The
+//! placement changes only while the database is closed and empty (R106).
 //!
 //! ```text
 //! open ── a command ──▶ closed ── every member has this map, and no primary has keys ──▶ open, in the other form
 //!                          └───── keys, or no count in time, or a new leader ──────────▶ open, in its old form
 //! ```
 //!
-//! Only the map's `closed` is stored. So a new leader finds no [`Closing`], and reopens the database.
+//! Only the map's `closed` field is durable. So a new leader finds no [`Closing`], and reopens the
+//! database.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,21 +22,21 @@ use crate::map::forms::Forms;
 use crate::map::listed::Slot;
 use crate::types::{ServerId, Time, Version};
 
-/// How long a database stays closed at most. Routers try for a second longer, so no client gets an
-/// error.
+/// How long a database stays closed at most. Routers retry for one second longer, so no client gets
+/// an error.
 const CLOSED_MAX: Duration = Duration::from_secs(3);
 
-/// Why a database has kept its form.
+/// Why a database's placement was not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FormRefusal {
-    /// It has at least so many keys.
+    /// The database has at least this many keys.
     HasKeys(u64),
     /// Some server has not counted its keys in time.
     Uncounted,
 }
 
-/// A change of form that waits for the servers' counts.
+/// A placement change that waits for the servers' key counts.
 #[derive(Clone, Debug)]
 pub(in crate::coordinator) struct Closing {
     form: Form,
@@ -42,7 +44,7 @@ pub(in crate::coordinator) struct Closing {
     counts: BTreeMap<ServerId, Count>,
 }
 
-/// What a server has counted in the slots that it leads in one version of the map.
+/// How many keys a server counted in the slots that it leads in one version of the map.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::coordinator) struct Count {
     pub(in crate::coordinator) version: Version,
@@ -50,13 +52,13 @@ pub(in crate::coordinator) struct Count {
 }
 
 impl Coordinator {
-    /// Returns why the last closed database has kept its form, if this leader knows.
+    /// Returns why the placement of the last closed database was not changed, if this leader knows.
     #[must_use]
     pub fn form_refusal(&self) -> Option<FormRefusal> {
         self.form_refusal
     }
 
-    /// Closes a database that is to get another form.
+    /// Closes a database in order to change its placement to `form`.
     pub(in crate::coordinator) fn close_database(
         &mut self,
         now: Time,
@@ -68,7 +70,7 @@ impl Coordinator {
         if forms.closed.is_none() && forms.pinned.form_of(database) == form {
             return Answer::Already;
         }
-        // Closing is in vain unless every server that must count can do so.
+        // Closing is pointless unless every server that must count keys can do so.
         let can_count = |slot: &Slot| {
             slot.primary.is_some() && slot.members().all(|member| self.is_seen(now, member))
         };
@@ -85,7 +87,7 @@ impl Coordinator {
         Answer::Done
     }
 
-    /// Takes a server's count of the closed database.
+    /// Records a server's count of the keys in the closed database.
     pub(in crate::coordinator) fn note_count(
         &mut self,
         now: Time,
@@ -101,7 +103,7 @@ impl Coordinator {
         }
     }
 
-    /// Reopens the closed database, if its form is decided.
+    /// Reopens the closed database, if its placement is decided.
     pub(in crate::coordinator) fn reopen_database(&mut self, now: Time, actions: &mut Vec<Action>) {
         let old = self.map.forms();
         let Some(database) = old.closed else { return };
@@ -127,7 +129,8 @@ impl Coordinator {
         self.commit_forms(now, forms, &format!("database {database} {outcome}"), actions);
     }
 
-    /// Returns the new form, or why the database keeps its old one. `None`: counts are missing.
+    /// Returns the new placement, or why the database keeps its old one. Returns `None` while
+    /// counts are still awaited.
     fn decide_form(&self, now: Time, closing: &Closing) -> Option<Result<Form, FormRefusal>> {
         let key_count =
             closing.counts.values().map(|count| count.key_count).fold(0, u64::saturating_add);
@@ -156,7 +159,8 @@ impl Coordinator {
         self.commit(now, entry, actions);
     }
 
-    /// Pins the databases of `--pin` in the decision that founds the cluster, when no key exists.
+    /// Pins the databases that `--pin` names. This is part of the decision that founds the cluster,
+    /// when no key exists yet.
     pub(in crate::coordinator) fn draft_first_forms(&self, draft: &mut Draft<'_>) {
         let pinned = self.settings.pinned;
         if pinned != Pinned::NONE {
@@ -164,7 +168,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns a warning if `--pin` has had no effect, and no operator has chosen forms since.
+    /// Returns a warning if `--pin` has had no effect, and no operator has chosen a placement
+    /// since.
     pub(in crate::coordinator) fn unused_pin_hint(&self) -> Option<String> {
         let database = self.settings.pinned.iter().next()?;
         (self.is_founded() && self.map.forms().change_count == 0).then(|| {

@@ -3,9 +3,9 @@
 //! | file | what it does |
 //! |---|---|
 //! | `forms` | pins a database, or spreads it again |
-//! | `preferred_primaries` | lets the primary of a pinned slot follow the slot's writes |
+//! | `preferred_primaries` | moves the primary of a pinned slot to the server that receives the slot's writes |
 //!
-//! **Owns** the change of form that is under way, and the counts of the pinned slots' writes.
+//! **Owns** the placement change in progress, and the counts of the pinned slots' writes.
 //!
 //! **May call** the rest of `coordinator/`, and `map/`.
 

@@ -1,17 +1,18 @@
-//! Lets the primary of a pinned slot follow the slot's writes (R196). CockroachDB calls this
-//! *follow-the-workload*.
+//! Moves the primary of a pinned slot to the server that receives the slot's writes (R196).
+//! CockroachDB calls this *follow-the-workload*.
 //!
 //! Servers report how many writes their own clients have sent to each pinned slot, and the ECS adds
-//! these up in *rounds*. A member *wins* a round if nearly all writes have come through it. When
-//! another member than the intended primary has won enough rounds in a row, the map names it as the
-//! slot's *preferred primary*. The slot's primary then hands the slot over, as in any move (R23).
+//! up the counts in *rounds*. A member *wins* a round if nearly all writes came through it. When a
+//! member other than the intended primary has won enough rounds in a row, the map names that member
+//! as the slot's *preferred primary*. The slot's primary then hands the slot over, as in any move
+//! (R23).
 //!
-//! The first change needs two rounds, and each further one twice as many as the last. So clients
-//! that take turns at two members soon stop moving the slot. The need is two rounds again after an
-//! hour in which no other member has won a round.
+//! The first change needs two rounds, and each further change twice as many as the previous one. So
+//! clients that alternate between two members soon stop moving the slot. The requirement drops back
+//! to two rounds after an hour in which no other member has won a round.
 //!
-//! Limits: a new leader of the ECS knows no earlier changes. The ring's levelling counts a slot's
-//! operations for its owner, whoever its primary is.
+//! Limits: a new leader of the ECS does not know of earlier changes. Rebalancing counts a slot's
+//! operations for its owner on the ring, regardless of which member is its primary.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,21 +25,23 @@ use crate::map::feature::Feature;
 use crate::map::listed::Slot;
 use crate::types::{ServerId, SlotId, Time};
 
-/// The share of a round's writes that wins it. The rest may be a monitor's or a scheduler's.
+/// The percentage of a round's writes that a server needs to win the round. The rest may come from
+/// a monitor or a scheduler.
 const WINNING_PERCENT: u64 = 90;
 
-/// The rounds in a row that a first change needs. One round could be a single burst.
+/// How many rounds in a row the first change needs. One round could be a single burst.
 const ROUND_COUNT_MIN: u32 = 2;
 
-/// How long no other member must have won a round until a slot's earlier changes are forgotten.
+/// A slot's earlier changes are forgotten after no other member has won a round for this long.
 const FORGET_AFTER: Duration = Duration::from_secs(3600);
 
-/// How the ECS judges where the clients of a pinned slot are.
+/// Settings for the rounds in which the ECS determines where a pinned slot's clients are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WriteRounds {
-    /// The length of a round. It should hold several reports of each server.
+    /// The length of a round. It should span several reports from each server.
     pub length: Duration,
-    /// The fewest writes that win a round. For fewer, a hand-over's pause costs more than their hops.
+    /// The minimum number of writes that wins a round. With fewer writes, a hand-over's pause costs
+    /// more than forwarding them.
     pub write_count_min: u64,
 }
 
@@ -52,26 +55,26 @@ impl Default for WriteRounds {
 #[derive(Clone, Debug, Default)]
 pub(in crate::coordinator) struct WriteOrigins {
     round_began_at: Option<Time>,
-    /// The writes of this round, by their slot and their clients' server.
+    /// The write counts of this round, by slot and by the server that the clients are connected to.
     counts: BTreeMap<SlotId, BTreeMap<ServerId, u64>>,
     contests: BTreeMap<SlotId, Contest>,
 }
 
-/// The attempts of other members to become a slot's preferred primary.
+/// Tracks the attempts of other members to become a slot's preferred primary.
 #[derive(Clone, Copy, Debug)]
 struct Contest {
-    /// The member that has won the last such round, and when.
+    /// The last member other than the intended primary that won a round. `won_at` says when.
     challenger: ServerId,
     won_at: Time,
-    /// How many rounds the challenger has won in a row, up to the last.
+    /// How many of the most recent rounds the challenger has won in a row.
     won_count: u32,
-    /// How many it must win.
+    /// How many rounds in a row the challenger must win.
     needed_count: u32,
 }
 
 impl WriteOrigins {
-    /// Notes which member other than the intended primary has won a slot's round, if any. Returns
-    /// that member if it has won enough rounds.
+    /// Records the outcome of a slot's round. `challenger` is the winner, if that is a member other
+    /// than the intended primary. Returns the challenger if it has won enough rounds.
     fn note_round(
         &mut self,
         now: Time,
@@ -90,7 +93,8 @@ impl WriteOrigins {
         (contest.won_count >= contest.needed_count).then_some(challenger)
     }
 
-    /// Notes that a slot has a new preferred primary, which makes the next change harder.
+    /// Records that a slot has a new preferred primary, and doubles the rounds that the next change
+    /// needs.
     fn note_change(&mut self, slot: SlotId) {
         let Some(contest) = self.contests.get_mut(&slot) else { return };
         contest.won_count = 0;
@@ -101,7 +105,7 @@ impl WriteOrigins {
 }
 
 impl Coordinator {
-    /// Takes a server's report of its clients' writes.
+    /// Records a server's report of its clients' writes.
     pub(in crate::coordinator) fn note_writes(
         &mut self,
         server: ServerId,
@@ -114,7 +118,7 @@ impl Coordinator {
         }
     }
 
-    /// Ends the round if its time is over, and changes the preferred primaries that are due.
+    /// Ends the round if its time is up, and makes the changes of preferred primaries that are due.
     pub(in crate::coordinator) fn follow_writes(&mut self, now: Time, actions: &mut Vec<Action>) {
         let origins = &mut self.write_origins;
         let began_at = origins.round_began_at.get_or_insert(now);
@@ -158,8 +162,8 @@ impl Coordinator {
             && !self.map.is_stopping(server)
     }
 
-    /// Ends the preferences for servers that the ring no longer asks for, and in slots that no longer
-    /// have a pinned database.
+    /// Clears a slot's preferred primary if the ring no longer assigns the slot to that server, or
+    /// if the slot no longer has a pinned database.
     fn drop_stale_preferences(&mut self, now: Time, actions: &mut Vec<Action>) {
         let pinned = self.map.pinned_slots();
         let is_stale = |(id, slot): &(SlotId, &Slot)| {
@@ -172,7 +176,7 @@ impl Coordinator {
         }
     }
 
-    /// Changes a slot's preferred primary, if the slot may change now. Returns whether it did.
+    /// Changes a slot's preferred primary, if the slot may change now. Returns whether it changed.
     fn set_preferred(
         &mut self,
         now: Time,
@@ -181,8 +185,8 @@ impl Coordinator {
         actions: &mut Vec<Action>,
     ) -> bool {
         let slot = self.map.slot(id);
-        // The reports of an unseen member are missing, so another one only seems to have all writes.
-        // And a new epoch would interrupt a learner's copy, or a comparison of copies.
+        // If a member is not seen, its reports are missing, so another member only appears to get
+        // all writes. Also, a new epoch would interrupt a learner's copy or a comparison of copies.
         let is_calm = slot.members().all(|member| self.is_seen(now, member))
             && slot.learner.is_none()
             && !slot.marks.is_disputed()

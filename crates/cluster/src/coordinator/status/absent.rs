@@ -1,12 +1,12 @@
-//! Tells a cluster whose servers are down from one that has too few. The remedies differ: a server
-//! that is started again has most of its data, and a new one must copy all of it.
+//! Distinguishes a cluster whose servers are down from a cluster that has too few servers. The
+//! remedies differ: a restarted server has most of its data, but a new server must copy all of it.
 
 use super::{ServerStatus, Status};
 use crate::map::listed::Standing;
 
 impl Status {
-    /// Returns the servers that should run and are not seen, except those whose place another has
-    /// taken.
+    /// Returns the servers that should run and are not seen, except those that another server has
+    /// replaced.
     pub fn absent_servers(&self) -> impl Iterator<Item = &ServerStatus> {
         self.servers.iter().filter(|server| {
             matches!(server.standing, Standing::Serving | Standing::Away)
@@ -15,7 +15,8 @@ impl Status {
         })
     }
 
-    /// Returns whether there would be too few servers for all copies even if every absent one ran.
+    /// Returns whether there would be too few servers for all copies even if every absent server
+    /// ran.
     #[must_use]
     pub fn needs_more_servers(&self) -> bool {
         self.ring_server_count() + returning_count(&self.servers) < self.replica_count
