@@ -1,9 +1,9 @@
 //! Grows, shrinks and rebalances the ring automatically, or suggests these steps to operators.
 //!
-//! [`super::elastic`] decides which step is needed. This file calls it several times in each
-//! cool-down, but not all the time, because it examines every slot. In mode `on` the step becomes a
-//! decision, as if an operator had made it. In mode `suggest` the step is reported once. A drained
-//! server goes back to standby: its process keeps running, and it can join again.
+//! [`super::elastic`] decides which step is needed. It examines every slot, so this file calls it
+//! only at intervals: several times in each cool-down, and at least once a second. In mode `on` the
+//! step becomes a decision, as if an operator had made it. In mode `suggest` the step is reported
+//! once. A drained server goes back to standby: its process keeps running, and it can join again.
 //!
 //! Only decisions are logged. After a restart the ECS starts again with a whole cool-down.
 //!

@@ -1,7 +1,8 @@
-//! Decides by which zones the ring places copies (R59).
+//! Decides which zones the ring uses to place copies (R59).
 //!
-//! A server's entry has the zone that it is in. The ring has the zone by which its copies are placed.
-//! The two are apart because a change of zones can multiply a server's data.
+//! A server's entry in the map records the zone that the server is in. The ring records the zone by
+//! which the server's copies are placed. The two are kept separate because a change of zones can
+//! multiply a server's data.
 //!
 //! | when | the ring |
 //! |---|---|
@@ -69,7 +70,8 @@ impl Coordinator {
         self.zones_compared_at = Some(self.map.version());
     }
 
-    /// Returns how many slots the servers' present zones would give other members.
+    /// Returns how many slots would get other members if copies were placed by the servers' current
+    /// zones.
     pub(super) fn misplaced_count(&self) -> usize {
         let ring = self.ring_with_present_zones();
         if ring == *self.map.ring() {
@@ -127,7 +129,7 @@ impl Coordinator {
         ))
     }
 
-    /// Places copies by the servers' present zones, if all servers have room for that.
+    /// Places copies by the servers' current zones, if all servers have enough free space.
     pub(super) fn spread(
         &mut self,
         now: Time,

@@ -1,44 +1,45 @@
-//! What the status says of the load: the requests of a database, and the use of a server.
+//! Load metrics in the cluster's status: the requests of a database, and the resource use of a
+//! server.
 
 use serde::{Deserialize, Serialize};
 
-/// The status warns from so many hundredths of a limit or a share on.
+/// The status warns once this percentage of a limit or a quota is used.
 pub(super) const WARNING_PERCENT: u64 = 80;
 
-/// Returns how many hundredths of `max` are used. Anything is all of nothing.
+/// Returns `used` as a percentage of `max`. If `max` is zero, any use counts as 100 %.
 pub(super) fn percent_of(used: u64, max: u64) -> u64 {
     let all_or_none = if used > 0 { 100 } else { 0 };
     let percent = (u128::from(used) * 100).checked_div(max.into()).unwrap_or(all_or_none);
     percent.try_into().unwrap_or(u64::MAX)
 }
 
-/// What has happened in some databases during some time (R124).
+/// Counts the requests and events in a set of databases over some period (R124).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Activity {
-    /// The commands that Redis's clients have sent.
+    /// The commands that Redis clients have sent.
     pub requests: u64,
-    /// How long their connections have waited for them.
+    /// The total time that connections have waited for these commands.
     pub request_us: u64,
     /// The requests with which client libraries set up or check a connection, such as `HELLO`.
     pub handshakes: u64,
-    /// The replies that were errors, except those to harmless probes (R165).
+    /// The replies that were errors, except replies to harmless probes (R165).
     pub errors: u64,
-    /// The entries that the slow log has got.
+    /// The commands that were added to the slow log.
     pub slow_commands: u64,
-    /// How long these have taken.
+    /// The total time that the slow commands took.
     pub slow_us: u64,
-    /// The commands and logins that were refused at a limit or a share.
+    /// The commands and logins that were refused because of a limit or a quota.
     pub refusals: u64,
     /// The keys that were evicted.
     pub evictions: u64,
 }
 
 impl Activity {
-    /// The seconds that a field named `recent` covers.
+    /// How many seconds the fields named `recent` cover.
     pub const RECENT_S: u64 = 10;
 
-    /// Returns the rate of a recent count.
+    /// Converts a count from a `recent` field into a rate per second.
     #[must_use]
     pub fn per_second(recent_count: u64) -> f64 {
         recent_count as f64 / Self::RECENT_S as f64
@@ -50,7 +51,7 @@ impl Activity {
         self.errors > self.requests.saturating_sub(self.handshakes) / 2
     }
 
-    /// Adds the counts of other databases, or of another server.
+    /// Adds the counts in `more`, which come from other databases or from another server.
     pub fn add(&mut self, more: &Self) {
         for (sum, count) in [
             (&mut self.requests, more.requests),
@@ -71,21 +72,20 @@ impl Activity {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ServerUse {
-    /// The memory of its process, if the system tells it.
+    /// The memory that the server's process uses, if the operating system reports it.
     pub memory_bytes: Option<u64>,
-    /// Its limit of memory.
+    /// The server's memory limit.
     pub max_memory_bytes: Option<u64>,
-    /// Its open connections.
+    /// The server's open connections.
     pub connections: u64,
-    /// Its limit of connections.
+    /// The server's connection limit.
     pub max_connections: u64,
-    /// Whether it has lately refused a connection, because it had too many.
+    /// Whether the server has recently refused a connection because it had too many.
     pub is_refusing: bool,
 }
 
 impl ServerUse {
-    /// Returns a warning if the server at `address` has all the connections that it can take, or
-    /// nearly so.
+    /// Returns a warning if the server at `address` is at or near its connection limit.
     #[must_use]
     pub fn warning(&self, address: &str) -> Option<String> {
         let Self { connections, max_connections, is_refusing, .. } = *self;

@@ -1,19 +1,22 @@
-//! What the status says of each application, and the replies to `APP STATS`, `SLOWLOG` and `LARGEST`.
+//! The status of each application, and the replies to `APP STATS`, `SLOWLOG` and `LARGEST`.
 //!
-//! Each server reports its own part of an application in the form of the whole, and
-//! [`ApplicationStatus::add_up`] makes the whole of the parts. The ECS does that for the status, and
-//! any server does it for `APP STATS` (R124).
+//! Each server reports its own part of an application as an `ApplicationStatus`, and
+//! [`ApplicationStatus::add_up`] sums the parts. The ECS sums them for the cluster's status, and
+//! any server sums them for `APP STATS` (R124).
 //!
-//! The status warns from 80 % of a share on, or of a limit unless the policy evicts. It also warns
-//! of refusals, of slow commands that take 0.2 s on average and half of the time together, and of a
-//! server that has 80 % of its connections or refuses some. No warning changes the exit code of
-//! `cluster health`. The part of a server that does not answer is missing, and `APP STATS` names
-//! that server.
+//! The status warns when an application uses 80 % of a quota, or 80 % of its data limit unless its
+//! policy evicts. It also warns of refusals, of slow commands that take 0.2 s on average and
+//! together take half of the time, and of a server that uses 80 % of its connections or refuses
+//! some. No warning changes the exit code of `cluster health`.
 //!
-//! After a minute, the status names a closed application that has a password. It gets no other
-//! warning, so a sibling raises no alert for its limit. A database from 16 on has *no owner* if
-//! every server that reports it has read the settings, and finds no entry that has or reserves it
-//! (R165).
+//! If a server does not answer, its part is missing from the sums, and `APP STATS` names that
+//! server.
+//!
+//! The status warns of an application that has a password and has been closed for a minute. A
+//! closed application gets no other warning, so a sibling raises no alert for its limit.
+//!
+//! A database numbered 16 or higher has *no owner* if every server that reports it has read the
+//! settings, and finds no application that has or reserves it (R165).
 
 use std::collections::BTreeMap;
 
@@ -25,87 +28,91 @@ use super::common_errors::CommonError;
 use super::databases::UnownedDatabase;
 use super::indexes::IndexStatus;
 
-/// The status names an application whose slow commands take this long on average, if together they
-/// take half of the time. A slow disk alone makes many commands slow, but none so long.
+/// The status warns of an application whose slow commands take this long on average, if together
+/// they take half of the time. A slow disk alone makes many commands slow, but not this slow.
 const WARNING_SLOW_US: u64 = 200_000;
 
-/// The status names an application whose requests mostly fail from so many recent errors on. A few
-/// typing mistakes stay below that, and a client that tries once a second does not.
+/// The status warns of an application whose requests mostly fail, once it has this many recent
+/// errors. A few typing mistakes stay below this count, but a client that retries once a second
+/// reaches it.
 const WARNING_ERROR_COUNT: u64 = 5;
 
-/// The status names a closed application after so many seconds. A swap takes a few.
+/// The status warns of an application that has been closed for this many seconds. A swap takes only
+/// a few seconds.
 const WARNING_CLOSED_S: u64 = 60;
 
-/// An application, or one server's part of it.
+/// The status of an application, or one server's part of that status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ApplicationStatus {
     /// The application's name.
     pub name: String,
-    /// The stored numbers of the databases that it calls 0, 1, and so on.
+    /// The stored numbers of the databases that the application calls 0, 1, and so on.
     pub databases: Vec<u8>,
-    /// Whether its database 0 is pinned.
+    /// Whether the application's database 0 is pinned.
     pub is_pinned: bool,
-    /// Whether any server answers its writes before their syncs.
+    /// Whether any server acknowledges the application's writes before they are synced.
     pub is_relaxed: bool,
-    /// Whether any server keeps its clients out (R157).
+    /// Whether any server refuses the application's clients (R157).
     pub is_closed: bool,
-    /// For how many seconds a server has seen it closed. Zero if it has no password, as a sibling.
+    /// For how many seconds a server has seen the application closed. Zero if the application has
+    /// no password, like a sibling.
     pub closed_s: u64,
-    /// Its policy of eviction.
+    /// The eviction policy.
     pub policy: String,
-    /// Whether that policy evicts. Such an application lives at its limit.
+    /// Whether the policy evicts. Such an application normally runs at its limit.
     pub is_cache: bool,
-    /// The keys of all its databases.
+    /// The keys in all the application's databases.
     pub keys: u64,
-    /// The bytes of one copy of its data, as its limit counts them.
+    /// The bytes of one copy of the application's data, as its limit counts them.
     pub bytes: u64,
-    /// Its limit of data; zero if it has none of its own.
+    /// The data limit, or zero if the application has no limit of its own.
     pub max_bytes: u64,
-    /// About how many bytes its largest collection has.
+    /// The approximate size of the largest collection, in bytes.
     pub largest_bytes: u64,
-    /// The connections that have logged in to it.
+    /// The connections that have logged in to the application.
     pub connections: u64,
-    /// What has happened in its databases since the servers' starts.
+    /// The activity in the application's databases since the servers started.
     pub total: Activity,
-    /// What has happened there in the last [ten seconds](Activity::RECENT_S).
+    /// The activity in the last [ten seconds](Activity::RECENT_S).
     pub recent: Activity,
-    /// Its [commonest](CommonError::commonest) errors.
+    /// The application's [commonest](CommonError::commonest) errors.
     pub common_errors: Vec<CommonError>,
-    /// Its search indexes.
+    /// The application's search indexes.
     pub indexes: Vec<IndexStatus>,
-    /// Each of its shares, at the server where it has used the most of it.
+    /// The use of each quota, taken from the server where that use is highest.
     pub shares: Vec<ShareStatus>,
-    /// Sentences for the operator. A server's part has none.
+    /// Warnings for the operator. Empty in a single server's part.
     pub warnings: Vec<String>,
 }
 
-/// How much an application holds of something that a server divides among all (R123).
+/// An application's use of one quota: its part of a resource that a server divides among all
+/// applications (R123).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ShareStatus {
-    /// What is divided, such as `connections` or `loaded scripts`.
+    /// The resource, such as `connections` or `loaded scripts`.
     pub of: String,
     /// The server's address.
     pub server: String,
-    /// What the application holds: a number of connections, or else bytes.
+    /// How much the application uses: a number of connections, or else bytes.
     pub used: u64,
-    /// The most that it may hold now.
+    /// The most that the application may use now.
     pub max: u64,
 }
 
 impl ShareStatus {
-    /// Returns how many hundredths of the share are used.
+    /// Returns the percentage of the quota that is used.
     #[must_use]
     pub fn percent(&self) -> u64 {
         percent_of(self.used, self.max)
     }
 }
 
-/// What all servers have answered to a subcommand of `APP`.
+/// The answers of all servers to a subcommand of `APP`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gathered<T> {
-    /// The answers, put together.
+    /// The combined answers.
     pub items: Vec<T>,
     /// The addresses of the servers that have not answered. Their parts are missing.
     #[serde(default)]
@@ -123,7 +130,8 @@ pub struct ApplicationStats {
     pub unowned_databases: Vec<UnownedDatabase>,
 }
 
-/// An entry of a server's slow log. In its texts, a byte that is not UTF-8 is written as `\xff`.
+/// An entry of a server's slow log. In the text fields, a byte that is not UTF-8 is escaped like
+/// `\xff`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SlowCommand {
@@ -131,11 +139,11 @@ pub struct SlowCommand {
     pub server: String,
     /// When the command arrived, in milliseconds since 1970.
     pub at_ms: u64,
-    /// How long its connection waited for it.
+    /// How long the connection waited for the command.
     pub took_us: u64,
-    /// Its database, by the application's number.
+    /// The command's database, as the application numbers it.
     pub database: u8,
-    /// The user of its connection.
+    /// The user that the connection is logged in as.
     pub user: String,
     /// The client's address.
     pub client: String,
@@ -149,16 +157,16 @@ pub struct SlowCommand {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LargeCollection {
-    /// Its database, by the application's number.
+    /// The database, as the application numbers it.
     pub database: u8,
-    /// Its key. A byte that is not UTF-8 is written as `\xff`.
+    /// The key. A byte that is not UTF-8 is escaped like `\xff`.
     pub key: String,
-    /// About how many bytes its pages have.
+    /// The approximate size of the value's pages, in bytes.
     pub bytes: u64,
 }
 
 impl ApplicationStatus {
-    /// Returns the applications of which these are the servers' parts, by name.
+    /// Sums the servers' `parts` into one status for each application, sorted by name.
     #[must_use]
     pub fn add_up<'p>(parts: impl Iterator<Item = &'p Self>) -> Vec<Self> {
         let mut by_name = BTreeMap::<&str, Self>::new();
@@ -171,13 +179,14 @@ impl ApplicationStatus {
         by_name.into_values().map(|sum| Self { warnings: sum.find_warnings(), ..sum }).collect()
     }
 
-    /// Returns the name of its form.
+    /// Returns the name of the application's placement.
     #[must_use]
     pub fn form(&self) -> &'static str {
         if self.is_pinned { "pinned" } else { "spread" }
     }
 
-    /// Returns whether it has lately evicted keys well below its limit, and so for lack of room.
+    /// Returns whether the application has recently evicted keys while well below its limit, which
+    /// means that its servers lack free space.
     #[must_use]
     pub fn evicts_for_room(&self) -> bool {
         let is_at_limit =
@@ -208,7 +217,7 @@ impl ApplicationStatus {
 
     fn find_warnings(&self) -> Vec<String> {
         let Self { name, recent, .. } = self;
-        // A closed application has no client that a limit could refuse.
+        // A closed application has no clients, so its limits need no warning.
         if self.is_closed {
             return self.closing_warning().into_iter().collect();
         }
@@ -283,7 +292,8 @@ impl ApplicationStatus {
 }
 
 impl Status {
-    /// Adds up the servers' parts of all applications, and warns of those that need care.
+    /// Adds up the servers' parts of all applications, and warns of the applications that need
+    /// attention.
     pub fn add_applications<'p>(&mut self, parts: impl Iterator<Item = &'p ApplicationStatus>) {
         self.applications = ApplicationStatus::add_up(parts);
         self.hints.extend(self.applications.iter().flat_map(|it| &it.warnings).cloned());

@@ -5,27 +5,28 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The error replies with one code to one command. All words are the server's own, never a
-/// client's, because the ECS's page has no login.
+/// Counts the error replies with one error code to one command. All text here comes from the
+/// server, never from a client, because the ECS's web page has no login.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CommonError {
     /// The first word of the reply, such as `WRONGTYPE`. It is `OTHER` if a script has made it up.
     pub code: String,
-    /// The command in small letters, with its subcommand behind a bar. `None` if it is unknown.
+    /// The command in lower case, followed by `|` and its subcommand, if any. `None` if the command
+    /// is unknown.
     pub command: Option<String>,
-    /// The option of the command that Ringcask lacks, if that is the cause.
+    /// The command's option that Ringcask does not support, if that is the cause.
     pub lacking: Option<String>,
-    /// Whether client libraries expect this error, and go on.
+    /// Whether client libraries expect this error, and continue after it.
     pub is_probe: bool,
-    /// How many there were since the servers' starts.
+    /// How often the error occurred since the servers started.
     pub total: u64,
-    /// How many there were in the last [ten seconds](super::activity::Activity::RECENT_S).
+    /// How often the error occurred in the last [ten seconds](super::activity::Activity::RECENT_S).
     pub recent: u64,
 }
 
 impl CommonError {
-    /// The most errors that are reported of one application.
+    /// The most errors that are reported for one application.
     pub const COUNT_MAX: usize = 10;
 
     /// Adds up the counts of equal errors, and returns the commonest. Recent errors come first, and
@@ -51,7 +52,7 @@ impl CommonError {
         (&self.code, self.command.as_deref(), self.lacking.as_deref())
     }
 
-    /// Returns the command as people write it, with the option that Ringcask lacks.
+    /// Returns the command as people write it, with the unsupported option, if any.
     #[must_use]
     pub fn command_in_words(&self) -> String {
         let command = match &self.command {

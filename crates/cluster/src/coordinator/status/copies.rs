@@ -15,13 +15,14 @@ pub struct Move {
     /// The server that gets the copies.
     #[serde(with = "json_ids::id")]
     pub to: ServerId,
-    /// Slots of its share, as primary or backup, that it is a member of.
+    /// Slots that the ring assigns to the server, as primary or replica, and of which it is already
+    /// a member.
     pub done: usize,
-    /// Slots of its share that it is not a member of yet.
+    /// Slots that the ring assigns to the server, and of which it is not a member yet.
     pub to_do: usize,
-    /// Stored bytes of these.
+    /// Stored bytes of the slots in `to_do`.
     pub bytes_to_do: u64,
-    /// Slots that it holds and should become primary of.
+    /// Slots that the server holds and should become primary of.
     pub hand_overs: usize,
     /// The primaries that send the copies.
     pub from: Vec<Source>,
@@ -33,9 +34,9 @@ pub struct Source {
     /// The server.
     #[serde(with = "json_ids::id")]
     pub server: ServerId,
-    /// How many slots.
+    /// How many slots the server sends.
     pub slots: usize,
-    /// Their stored bytes.
+    /// The stored bytes of those slots.
     pub bytes: u64,
 }
 
@@ -65,7 +66,7 @@ impl Coordinator {
     }
 }
 
-/// The copies that a server gets. Used while counting.
+/// Accumulates the copies that one server gets.
 #[derive(Default)]
 struct Copies {
     done: usize,

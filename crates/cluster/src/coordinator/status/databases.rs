@@ -1,4 +1,4 @@
-//! What the status says of each database that is in use.
+//! The status of each database that is in use.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,62 +6,64 @@ use super::Status;
 use super::activity::Activity;
 use super::indexes::IndexStatus;
 
-/// The status names a spread database that needs votes only after so many writes.
+/// The status suggests pinning a spread database whose writes need votes only after this many
+/// writes.
 const JUDGED_WRITE_COUNT_MIN: u64 = 1000;
 
-/// A database. A server reports its own share in the same form.
+/// The status of a database. Each server reports its own part with the same type.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseStatus {
-    /// Its number.
+    /// The database's number.
     pub database: u8,
-    /// Whether all its keys lie in one slot.
+    /// Whether all the database's keys are in one slot.
     pub is_pinned: bool,
-    /// Its keys that have not expired.
+    /// The keys that have not expired.
     pub keys: u64,
-    /// About how many bytes one copy of its records has.
+    /// The approximate size of one copy of the records, in bytes.
     pub bytes: u64,
-    /// Its policy of eviction.
+    /// The eviction policy.
     pub policy: String,
-    /// The writes of Redis's clients since the start of their servers.
+    /// The writes from Redis clients since the servers started.
     pub writes: u64,
-    /// Those of them that were batches from the start, which in a spread database need votes.
+    /// How many of the writes ran as batches from the start. In a spread database these need votes.
     pub voted_writes: u64,
-    /// Whether any server answers its writes before their syncs.
+    /// Whether any server acknowledges the database's writes before they are synced.
     #[serde(default)]
     pub is_relaxed: bool,
-    /// The application that it belongs to.
+    /// The application that the database belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub application: Option<String>,
-    /// Whether no client can reach it: it is not plain, and no application has or reserves it.
+    /// Whether no client can reach the database: it is not a shared database, and no application
+    /// has or reserves it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unowned: bool,
-    /// The connections of Redis's clients that have selected it. This field and the next two lack
-    /// the share of a server before version 0.1.15.
+    /// The connections of Redis clients that have selected the database. Servers before version
+    /// 0.1.15 do not contribute to this field and the next two.
     #[serde(default)]
     pub connections: u64,
-    /// What has happened in it since the servers' starts.
+    /// The activity in the database since the servers started.
     #[serde(default)]
     pub total: Activity,
-    /// What has happened in it in the last [ten seconds](Activity::RECENT_S).
+    /// The activity in the last [ten seconds](Activity::RECENT_S).
     #[serde(default)]
     pub recent: Activity,
-    /// Its search indexes, unless it is an application's.
+    /// The database's search indexes, unless it belongs to an application.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub indexes: Vec<IndexStatus>,
 }
 
-/// A database that has keys and no owner, because the settings were lost (R165). A server reports
-/// its own share in the same form.
+/// A database that has keys and no owner, because the settings were lost (R165). Each server
+/// reports its own part with the same type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnownedDatabase {
-    /// Its stored number.
+    /// The database's stored number.
     pub database: u8,
-    /// Its keys that have not expired.
+    /// The keys that have not expired.
     pub keys: u64,
 }
 
 impl UnownedDatabase {
-    /// Returns the databases of which these are the servers' shares, by number.
+    /// Sums the servers' parts into one entry for each database, sorted by number.
     #[must_use]
     pub fn add_up(shares: &[Self]) -> Vec<Self> {
         let sum_of = |database| {
@@ -71,7 +73,7 @@ impl UnownedDatabase {
         (0..record_names::STORED_DATABASE_COUNT).map(sum_of).filter(|sum| sum.keys > 0).collect()
     }
 
-    /// Returns a sentence that says how to take the database back.
+    /// Returns a sentence that tells the operator how to adopt the database.
     #[must_use]
     pub fn warning(&self) -> String {
         let Self { database, keys } = self;
@@ -82,13 +84,13 @@ impl UnownedDatabase {
 }
 
 impl DatabaseStatus {
-    /// Returns the name of its form.
+    /// Returns the name of the database's placement.
     #[must_use]
     pub fn form(&self) -> &'static str {
         if self.is_pinned { "pinned" } else { "spread" }
     }
 
-    /// Returns whether it has keys that no client can reach.
+    /// Returns whether the database has keys that no client can reach.
     #[must_use]
     pub fn has_unowned_keys(&self) -> bool {
         self.is_unowned && self.keys > 0
@@ -99,7 +101,7 @@ impl DatabaseStatus {
         if self.is_unowned {
             return (keys > 0).then(|| UnownedDatabase { database, keys }.warning());
         }
-        // `cluster pin` is for plain databases.
+        // `cluster pin` is only for shared databases.
         if self.application.is_some() {
             return None;
         }
@@ -114,7 +116,8 @@ impl DatabaseStatus {
 }
 
 impl Status {
-    /// Adds up the shares of all servers, and names the databases that should be pinned.
+    /// Adds up the parts that all servers report, and adds hints about databases that should be
+    /// pinned.
     pub fn add_databases<'s>(&mut self, shares: impl Iterator<Item = &'s DatabaseStatus> + Clone) {
         for database in 0..record_names::STORED_DATABASE_COUNT {
             let is_pinned = self.pinned.iter().any(|pinned| pinned.database == database);

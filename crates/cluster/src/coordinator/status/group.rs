@@ -1,4 +1,4 @@
-//! What operators are shown of the ECS's nodes. A node fills it in, and clients parse it.
+//! The status of the ECS's nodes, for operators. A node fills it in, and clients parse it.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,13 +17,14 @@ pub struct GroupStatus {
     pub commit_index: u64,
     /// The changes of leader that the node has seen since it started.
     pub election_count: u64,
-    /// The node's slowest sync of the last ten seconds, in microseconds.
+    /// The node's slowest sync in the last ten seconds, in microseconds.
     pub sync_us: u64,
     /// All nodes, in the order of their addresses. Empty until the node has joined.
     pub nodes: Vec<NodeStatus>,
     /// How many more voters can be lost before decisions stop.
     pub spare_count: usize,
-    /// The flags whose values differ between nodes, such as `--min-copies`. The leader's count.
+    /// The flags whose values differ between nodes, such as `--min-copies`. The leader's values
+    /// apply.
     pub differing_flags: Vec<String>,
     /// Sentences that tell an operator what to know or do. Empty when all is well.
     pub hints: Vec<String>,
@@ -32,33 +33,35 @@ pub struct GroupStatus {
 /// One node of the ECS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// Its id, 16 hexadecimal digits.
+    /// The node's id, 16 hexadecimal digits.
     pub id: String,
-    /// Where it is reached.
+    /// The node's address.
     pub address: String,
-    /// Its `--zone`, if it was heard. The cluster's status has the default where there is none.
+    /// The node's `--zone`, if the node was heard from. The cluster's status fills in the default
+    /// if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// Its part in the group.
+    /// The node's role in Raft.
     pub role: NodeRole,
-    /// Whether it was heard lately.
+    /// Whether the node was heard from recently.
     pub is_seen: bool,
-    /// The milliseconds since it was last heard. `None`: not since the answering node started.
+    /// The milliseconds since the node was last heard from. `None`: not since the answering node
+    /// started.
     pub silent_ms: Option<u64>,
-    /// How many committed entries it lacks. Only the leader knows that.
+    /// How many committed entries the node lacks. Only the leader knows this.
     pub lag: Option<u64>,
-    /// The version of its program, if it was heard.
+    /// The version of the node's program, if the node was heard from.
     pub program: Option<String>,
 }
 
-/// A node's part in the group.
+/// A node's role in Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeRole {
-    /// It decides.
+    /// Makes the decisions.
     Leader,
-    /// It votes, and stores the leader's decisions.
+    /// Votes, and stores the leader's decisions.
     Follower,
-    /// It stores the leader's decisions, and has no vote.
+    /// Stores the leader's decisions, but does not vote.
     Learner,
 }

@@ -1,15 +1,16 @@
-//! Whether a cluster is healthy, by its status. `kvclient cluster health` makes its exit code of this.
+//! Derives a cluster's health from its status. The result is the exit code of
+//! `kvclient cluster health`.
 
 use super::group::{NodeRole, NodeStatus};
 use super::{ServerStatus, Status};
 
-/// The fewest voters of which one may fail.
+/// The smallest number of voters that tolerates the failure of one.
 const VOTER_COUNT_MIN: usize = 3;
 
 /// How healthy a cluster is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Health {
-    /// Every slot is served and has all its copies, and every voter of the ECS is there.
+    /// Every slot is served and has all its copies, and every voter of the ECS is up.
     Good,
     /// Every slot is served, but another failure may do more harm, or copies differ.
     Degraded,
@@ -47,8 +48,8 @@ impl Status {
         }
     }
 
-    /// Returns whether the ECS knows no server while servers run that could belong to it. Then its
-    /// status means nothing.
+    /// Returns whether the ECS sees none of its servers, while other servers run that could belong
+    /// to it. The ECS's status is then meaningless.
     #[must_use]
     pub fn is_disowned(&self) -> bool {
         self.strangers > 0 && !self.servers.iter().any(|server| server.is_seen)
@@ -60,7 +61,8 @@ impl Status {
         nodes.filter(|node| node.role != NodeRole::Learner)
     }
 
-    /// Returns whether the ECS has enough nodes to lose one, but not all of them vote yet.
+    /// Returns whether the ECS has enough nodes to survive the loss of one, but not all of them
+    /// vote yet.
     #[must_use]
     pub fn is_ecs_growing(&self) -> bool {
         let nodes = self.group.iter().flat_map(|group| &group.nodes);
@@ -68,7 +70,7 @@ impl Status {
         self.voters().count() < VOTER_COUNT_MIN && seen_count >= VOTER_COUNT_MIN
     }
 
-    /// Returns whether slots still depend on a zone that the layout allows to go.
+    /// Returns whether some slots still depend on a zone whose loss the layout should tolerate.
     fn has_unready_zone(&self) -> bool {
         let zones: Vec<_> = self.zones.iter().filter(|zone| zone.server_count > 0).collect();
         zones.len() > 1 && zones.iter().any(|zone| zone.slots_not_ready > Some(0))

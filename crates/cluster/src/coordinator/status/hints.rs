@@ -1,4 +1,5 @@
-//! Tells an operator in sentences what is wrong with the slots and the servers, and what to do.
+//! Writes the status's hints: sentences that tell an operator what is wrong with the slots and the
+//! servers, and what to do.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +10,8 @@ use crate::map::listed::Standing;
 use crate::types::{ServerId, Time, Version, millis};
 
 impl Status {
-    /// Notes that a server has said that its memory is full. The coordinator knows only that it is
-    /// full, and has blamed its disk.
+    /// Records that a server has reported full memory. The coordinator knows only that the server
+    /// is full, and has blamed its disk, so this removes that hint unless the disk is full too.
     pub fn note_full_memory(&mut self, id: ServerId, has_full_disk: bool) {
         let Some(server) = self.servers.iter_mut().find(|server| server.id == id) else { return };
         server.is_memory_full = server.is_full;
@@ -20,8 +21,8 @@ impl Status {
         }
     }
 
-    /// Takes back the blame of the disk for the full servers that have named no cause yet. A server
-    /// reports at once that it is full, but the host asks for its figures only now and then.
+    /// Makes the hints of full servers blame "the memory or the disk" while the cause is unknown. A
+    /// server reports at once that it is full, but the host polls its metrics only at intervals.
     pub fn note_unknown_causes(&mut self, has_full_disk: impl Fn(ServerId) -> bool) {
         for server in self.servers.iter_mut().filter(|it| it.is_full && !it.is_memory_full) {
             server.is_cause_unknown = !has_full_disk(server.id);
@@ -111,7 +112,7 @@ impl Coordinator {
         slots.filter(|(_, slot)| slot.primary.is_some() && slot.members().all(is_gone)).count()
     }
 
-    /// Returns why `count` slots refuse writes, and the ways out.
+    /// Returns a hint that says why `count` slots refuse writes, and lists the remedies.
     fn hint_of_few_copies(&self, now: Time, count: usize) -> String {
         if let Some(min_copies) = self.settings.min_copies {
             return format!(
@@ -203,9 +204,12 @@ impl Coordinator {
         }
     }
 
-    /// Returns a hint for each server that is seen and was given up as a learner since its last promotion. Others may not reach its
-    /// `--advertise` address, although the ECS hears it. The ECS cannot know the cause, but it knows which servers should send the
-    /// copies, and to which address.
+    /// Returns a hint for each server that is seen, but has timed out as a learner since its last
+    /// promotion.
+    ///
+    /// Other servers may be unable to reach its `--advertise` address, although the ECS hears from
+    /// it. The ECS cannot know the cause, but it knows which servers should send the copies, and to
+    /// which address.
     pub(super) fn hints_of_unreached(
         &self,
         servers: &[ServerStatus],
@@ -235,7 +239,7 @@ impl Coordinator {
     }
 }
 
-/// Returns advice about a failed disk. It must hold even if several disks fail.
+/// Returns advice about a failed disk. The advice must be safe even if several disks fail.
 fn hint_of_failed(server: &ServerStatus) -> String {
     let ServerStatus { id, address, primary, backup, .. } = server;
     let then = match primary + backup {

@@ -1,33 +1,35 @@
-//! Whether a history works, by what its recorder has last told the servers.
+//! The health of a history (a continuous backup), according to its recorder's last report to the
+//! servers.
 //!
-//! A recorder that is gone tells nothing, so the age of its newest moment grows. `docs/alerts.yml`
-//! has the same two limits as this file.
+//! A recorder that has died reports nothing, so its newest restore point grows older.
+//! `docs/alerts.yml` has the same two limits as this file.
 
 use serde::{Deserialize, Serialize};
 
 use super::Status;
 
-/// A history does not work if its newest moment is older.
+/// A history counts as broken if its newest restore point is older than this.
 const AGE_MAX_S: u64 = 5 * 60;
 
-/// For so long the end of a chain is reported.
+/// How long the end of a chain stays in the status.
 const CHAIN_END_SHOWN_S: u64 = 60 * 60;
 
 /// The state of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct HistoryStatus {
-    /// The age of the newest moment that can be restored, or else of the recorder's first request.
+    /// The age of the newest restore point, or of the recorder's first request if there is no
+    /// restore point.
     pub age_s: u64,
-    /// The time of that moment, in milliseconds since 1970. `None` before the first.
+    /// The time of the newest restore point, in milliseconds since 1970. `None` before the first.
     pub restorable_at_ms: Option<u64>,
-    /// The seconds since a chain has ended last.
+    /// The seconds since a chain last ended.
     pub chain_ended_ago_s: Option<u64>,
 }
 
 impl HistoryStatus {
-    /// Reads the fields of a server's `info`, which `number` returns by name. `None` if the server
-    /// knows of no history.
+    /// Reads the state from the fields of a server's `info`, which `number` looks up by name.
+    /// Returns `None` if the server knows of no history.
     #[must_use]
     pub fn from_info(number: impl Fn(&str) -> Option<u64>) -> Option<Self> {
         Some(Self {
@@ -37,7 +39,7 @@ impl HistoryStatus {
         })
     }
 
-    /// Returns the state after so many seconds without news.
+    /// Returns the state as it will be after `seconds` without a new report.
     #[must_use]
     pub fn after(self, seconds: u64) -> Self {
         Self {
@@ -47,13 +49,13 @@ impl HistoryStatus {
         }
     }
 
-    /// Returns whether no moment has come for too long.
+    /// Returns whether the newest restore point is too old.
     #[must_use]
     pub fn is_old(self) -> bool {
         self.age_s > AGE_MAX_S
     }
 
-    /// Returns a clause with the age of the newest moment.
+    /// Returns a clause that gives the age of the newest restore point.
     #[must_use]
     pub fn summary(self) -> String {
         let age = rounded(self.age_s);
@@ -63,7 +65,7 @@ impl HistoryStatus {
         }
     }
 
-    /// Returns a clause about the end of a chain, if that is recent.
+    /// Returns a clause about the end of a chain, if a chain ended recently.
     #[must_use]
     pub fn recent_chain_end(self) -> Option<String> {
         let ago_s = self.chain_ended_ago_s.filter(|ago_s| *ago_s < CHAIN_END_SHOWN_S)?;
@@ -72,8 +74,8 @@ impl HistoryStatus {
 }
 
 impl Status {
-    /// Adds the state of the history, with its hints. The server with the newest moment counts,
-    /// because the recorder may not reach all.
+    /// Adds the state of the history, with its hints. Uses the report with the newest restore
+    /// point, because the recorder may not reach all servers.
     pub fn add_history(&mut self, reports: impl IntoIterator<Item = HistoryStatus>) {
         self.history = reports.into_iter().min_by_key(|report| report.age_s);
         let Some(history) = self.history else { return };
@@ -91,7 +93,7 @@ impl Status {
     }
 }
 
-/// Returns a time in the largest unit of which it has at least two.
+/// Formats a duration in the largest unit that fits into it at least twice.
 fn rounded(seconds: u64) -> String {
     let units = [(24 * 60 * 60, "days"), (60 * 60, "hours"), (60, "minutes")];
     let (unit_s, name) =

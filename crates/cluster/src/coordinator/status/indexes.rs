@@ -1,31 +1,32 @@
-//! What the status says of the search indexes of an application or a plain database (R124).
+//! The status of the search indexes of an application or a shared database (R124).
 
 use serde::{Deserialize, Serialize};
 
-/// An index, or one server's part of it.
+/// The status of an index, or one server's part of that status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct IndexStatus {
-    /// Its database, by its owner's number.
+    /// The index's database, as its owner numbers it.
     pub database: u8,
-    /// The beginning of its name, which a client has chosen. A byte that is not UTF-8 is `\xff`.
+    /// The beginning of the index's name, which a client has chosen. A byte that is not UTF-8 is
+    /// escaped like `\xff`.
     pub name: String,
-    /// The id of its definition, in hexadecimal digits.
+    /// The id of the index's definition, in hexadecimal digits.
     pub id: String,
-    /// The documents in it.
+    /// The number of indexed documents.
     pub documents: u64,
-    /// Its memory at all servers together.
+    /// The index's memory on all servers together.
     pub memory_bytes: u64,
-    /// The documents that it leaves out, because a value does not fit its field.
+    /// The documents that are not indexed, because a value does not fit its field.
     pub left_out: u64,
-    /// What is wrong with one of those. That names a field, so the ECS does not get it.
+    /// Why one of the documents was left out. The text names a field, so it is not sent to the ECS.
     pub cause: Option<String>,
-    /// Whether a server lacks the memory for it, or cannot read its definition.
+    /// Whether a server lacks the memory for the index, or cannot read its definition.
     pub is_unloaded: bool,
 }
 
 impl IndexStatus {
-    /// Adds a server's parts to the sums, which are in the order of databases and names.
+    /// Adds a server's `parts` to `sums`, and keeps `sums` sorted by database and name.
     pub(super) fn add_all(sums: &mut Vec<Self>, parts: &[Self]) {
         for part in parts {
             let Some(sum) = sums.iter_mut().find(|sum| sum.id == part.id) else {

@@ -1,5 +1,8 @@
-//! What operators are shown: the state of the cluster, the effect of a planned command, and the whole map. Pure functions return
-//! these as types that the ECS writes as one line of JSON and that clients parse with the same code.
+//! Reports for operators: the state of the cluster, the effect of a planned command, and the whole
+//! map.
+//!
+//! Pure functions build the reports. The ECS writes each as one line of JSON, and clients parse it
+//! with the same types.
 //!
 //! | type | content |
 //! |---|---|
@@ -7,9 +10,12 @@
 //! | [`Plan`] | for a [`PlannedCommand`]: how many slots and bytes each server would copy from which others, and the shares before and after |
 //! | [`WholeMap`] | the whole map, with the cluster's number and shape: a coordinator can start from it |
 //!
-//! Bytes are as the primaries last reported them. After a restart of the ECS they are zero until reported again. A *move* is a
-//! server that lacks slots which the ring gives it. No start of the move is recorded. *Done* counts the slots of its share that the
-//! server already holds, so progress is also right after a restart.
+//! Byte counts are what the primaries last reported. After a restart of the ECS they are zero until
+//! reported again.
+//!
+//! A *move* describes a server that lacks some of the slots which the ring assigns to it. The start
+//! of a move is not recorded. *Done* counts the assigned slots that the server already holds, so
+//! progress is correct after a restart too.
 //!
 //! Ids are 32 hexadecimal digits. Readers ignore unknown names, so fields can be added.
 //!
@@ -69,7 +75,7 @@ pub struct Status {
     pub cluster: String,
     /// The version of the map.
     pub version: Version,
-    /// How many slots the ring is cut into.
+    /// How many slots the ring is divided into.
     pub slot_count: u16,
     /// How many members each slot should have.
     pub replica_count: usize,
@@ -89,7 +95,7 @@ pub struct Status {
     pub strangers: usize,
     /// Sentences that tell an operator what to know or do. Empty when all is well.
     pub hints: Vec<String>,
-    /// The next automatic decision. `None` if these are off.
+    /// The next automatic decision. `None` if automatic decisions are off.
     #[serde(default)]
     pub next: Option<Next>,
     /// The last automatic decision since the start of the ECS.
@@ -113,16 +119,16 @@ pub struct Status {
     /// The zones, by name.
     #[serde(default)]
     pub zones: Vec<ZoneStatus>,
-    /// How many slots get other members when an operator has the copies spread over the zones.
+    /// How many slots would get other members if an operator spread the copies over the zones.
     #[serde(default)]
     pub slots_to_spread: usize,
     /// The servers whose copies differ from their primaries'.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<Difference>,
-    /// The servers that report that they wait.
+    /// The servers that report waiting for other copies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits: Vec<WaitStatus>,
-    /// The copies that wait for room, by server.
+    /// The copies that wait for free space, by server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shortages: Vec<Shortage>,
     /// The pinned databases. All others are spread.
@@ -137,7 +143,7 @@ pub struct Status {
     /// The history, if a recorder keeps one or has kept one. The host fills this in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<HistoryStatus>,
-    /// Whether `cluster close` keeps all clients out. The host fills this in.
+    /// Whether `cluster close` has locked out all clients. The host fills this in.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_site_closed: bool,
 }
@@ -156,7 +162,7 @@ impl Status {
         self.level < Some(Level::OLDEST) && self.slots.waiting > 0
     }
 
-    /// Returns how many slots have a primary that the ECS does not hear.
+    /// Returns how many slots have a primary that the ECS does not hear from.
     #[must_use]
     pub fn waiting_slot_count(&self) -> usize {
         self.servers.iter().filter(|server| !server.is_seen).map(|server| server.primary).sum()
@@ -166,62 +172,63 @@ impl Status {
 /// The state of a server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerStatus {
-    /// Its id.
+    /// The server's id.
     #[serde(with = "json_ids::id")]
     pub id: ServerId,
-    /// Where it listens.
+    /// The server's address.
     pub address: String,
-    /// Its `--advertise`, if that has a host name.
+    /// The server's `--advertise`, if that has a host name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Its zone.
+    /// The server's zone.
     #[serde(default)]
     pub zone: String,
-    /// Its state in the cluster.
+    /// The server's standing in the cluster.
     pub standing: Standing,
-    /// Whether it is connected and was heard lately.
+    /// Whether the server is connected and was heard from recently.
     pub is_seen: bool,
-    /// Whether it is stopping, or has stopped in good order.
+    /// Whether the server is stopping, or has stopped cleanly.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_stopping: bool,
-    /// The milliseconds since it was last heard. `None`: not since the start of the ECS.
+    /// The milliseconds since the server was last heard from. `None`: not since the start of the
+    /// ECS.
     pub silent_ms: Option<u64>,
     /// Whether this incarnation reported a failed disk.
     pub has_failed: bool,
-    /// Whether its disk or its memory is full.
+    /// Whether the server's disk or memory is full.
     #[serde(default)]
     pub is_full: bool,
-    /// Whether damage has taken records from its copies. The host fills this in.
+    /// Whether the server's copies have lost records through damage. The host fills this in.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_records: bool,
-    /// Whether its memory is full. The host fills this in.
+    /// Whether the server's memory is full. The host fills this in.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_memory_full: bool,
-    /// Whether it is full, and has not yet been asked why. The host fills this in.
+    /// Whether the server is full, and has not yet been asked why. The host fills this in.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cause_unknown: bool,
-    /// Its newest incarnation.
+    /// The server's newest incarnation.
     pub incarnation: Incarnation,
-    /// The slots that the ring gives it: its share.
+    /// The slots that the server owns on the ring: its share.
     pub owned: usize,
-    /// Slots of which it is primary.
+    /// Slots of which the server is primary.
     pub primary: usize,
-    /// Slots of which it is backup.
+    /// Slots of which the server is a replica.
     pub backup: usize,
-    /// Slots of which it is learner.
+    /// Slots of which the server is the learner.
     pub learner: usize,
-    /// Stored bytes of the slots that it is a member of.
+    /// Stored bytes of the slots of which the server is a member.
     pub bytes: u64,
-    /// Operations a second that it answers as primary.
+    /// Operations per second that the server answers as primary.
     #[serde(default)]
     pub operations_a_second: u64,
-    /// The version of its program, if it answers. The host fills this in.
+    /// The version of the server's program, if the server answers. The host fills this in.
     #[serde(default)]
     pub program: Option<String>,
-    /// The folders in which it has set files aside. The host fills this in.
+    /// The folders in which the server has set files aside. The host fills this in.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aside: Vec<AsideFolder>,
-    /// Its memory and its connections, if it answers. The host fills this in.
+    /// The server's memory and connections, if the server answers. The host fills this in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<ServerUse>,
 }
@@ -229,16 +236,16 @@ pub struct ServerStatus {
 /// A folder with the files of copies that a server has replaced (R103).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AsideFolder {
-    /// Its name in the server's data folder.
+    /// The folder's name inside the server's data folder.
     pub name: String,
-    /// The bytes of its files.
+    /// The total size of the folder's files.
     pub bytes: u64,
 }
 
 /// How many slots are in which state. Each slot counts in one of the first five fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotsStatus {
-    /// All ideal members, the ideal primary, and no other member.
+    /// The slot has exactly the members and the primary that the ring assigns to it.
     pub complete: usize,
     /// No primary: no member is provably complete, or no server has joined yet. No reads or writes.
     pub without_primary: usize,
@@ -248,9 +255,10 @@ pub struct SlotsStatus {
     pub short: usize,
     /// Enough members, but some must be replaced or removed, or the slot must be handed to another primary.
     pub moving: usize,
-    /// Only a primary. If it is lost too, the slot is refused.
+    /// The primary is the only member. If it is lost too, the slot is refused.
     pub without_backup: usize,
-    /// Slots with fewer members than `--replicas`, also if the ring has too few servers for that.
+    /// Slots with fewer members than `--replicas`, even if the ring has too few servers to provide
+    /// that many.
     pub short_of_copies: usize,
     /// Slots that can be read but not written, because they have fewer members than a write needs.
     #[serde(default)]
@@ -262,7 +270,7 @@ pub struct SlotsStatus {
 }
 
 impl Coordinator {
-    /// Returns the state of the cluster with this number.
+    /// Returns the state of the cluster. `cluster` is the cluster's number.
     #[must_use]
     pub fn status(&self, now: Time, cluster: u128) -> Status {
         let servers = without_replaced(self.servers_status(now));
@@ -348,7 +356,7 @@ impl Coordinator {
         servers.collect()
     }
 
-    /// Returns what each server holds, in one pass: there may be a thousand servers.
+    /// Returns what each server holds. Uses a single pass, because there may be a thousand servers.
     fn held(&self) -> BTreeMap<ServerId, Held> {
         let mut held: BTreeMap<ServerId, Held> = BTreeMap::new();
         let loads = self.ring_planner.loads().iter().zip(self.ring_planner.rates());
@@ -391,7 +399,8 @@ impl Coordinator {
             *list += 1;
             counts.without_backup += usize::from(member_count == 1 && self.map.replica_count() > 1);
             counts.short_of_copies += usize::from(member_count < self.map.replica_count());
-            // A slot without a member that is seen is not served at all, which has other remedies.
+            // A slot with no member that is seen is not served at all, which calls for other
+            // remedies.
             let is_refusing =
                 member_count < min_copies && slot.members().any(|member| self.is_seen(now, member));
             counts.refusing_writes += usize::from(is_refusing);
@@ -412,14 +421,14 @@ impl Coordinator {
     }
 }
 
-/// What a server holds. Used while counting.
+/// Accumulates what one server holds.
 #[derive(Default)]
 struct Held {
     primary: usize,
     backup: usize,
     learner: usize,
     bytes: u64,
-    /// Operations a minute, as primary.
+    /// Operations per minute, as primary.
     rate: u64,
 }
 

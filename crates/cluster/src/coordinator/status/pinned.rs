@@ -1,4 +1,4 @@
-//! What the status says of the pinned databases (R105).
+//! The status of the pinned databases (R105).
 
 use serde::{Deserialize, Serialize};
 
@@ -10,9 +10,9 @@ use crate::types::ServerId;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PinnedStatus {
-    /// Its number.
+    /// The database's number.
     pub database: u8,
-    /// The slot that has all its keys.
+    /// The slot that holds all the database's keys.
     pub slot: u16,
     /// That slot's members, the primary first.
     #[serde(with = "json_ids::list")]

@@ -1,4 +1,4 @@
-//! Shows an operator what a command would do, before it is given.
+//! Previews a command: shows an operator what the command would do, without executing it.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::coordinator::spawn::Spawned;
 use crate::map::json_ids;
 use crate::types::{ServerId, Time};
 
-/// What a plan is for.
+/// The command that a plan previews.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlannedCommand {
     /// No command. Shows what happens if absent servers stay away and are taken off the ring.
@@ -33,26 +33,28 @@ pub enum PlannedCommand {
 /// The effect of a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Why the command would be refused now. The other fields show its effect if it were not.
+    /// Why the command would be refused now. The other fields show its effect as if it were
+    /// accepted.
     pub refusal: Option<String>,
     /// Copies that would be made, by the server that gets them.
     pub moves: Vec<Move>,
     /// All slots that would be copied.
     pub slots: usize,
-    /// Their stored bytes.
+    /// The stored bytes of those slots.
     pub bytes: u64,
     /// How many slots each server would own.
     pub shares: Vec<Share>,
-    /// The next automatic decision. `None` if these are off, or if the plan is for a command.
+    /// The next automatic decision. `None` if automatic decisions are off, or if the plan is for a
+    /// command.
     #[serde(default)]
     pub next: Option<Next>,
     /// Processes that the ECS started. The host fills this in.
     #[serde(default)]
     pub spawned: Option<Spawned>,
-    /// Hints about slots that cannot be levelled, and about copies without room.
+    /// Hints about slots that cannot be rebalanced, and about copies that lack free space.
     #[serde(default)]
     pub hints: Vec<String>,
-    /// The copies that would wait for room, by server.
+    /// The copies that would wait for free space, by server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shortages: Vec<Shortage>,
     /// What a `leave` would lose.
@@ -66,9 +68,9 @@ pub struct Share {
     /// The server.
     #[serde(with = "json_ids::id")]
     pub server: ServerId,
-    /// Slots that it owns.
+    /// Slots that the server owns now.
     pub before: usize,
-    /// Slots that it would own.
+    /// Slots that the server would own afterwards.
     pub after: usize,
 }
 
@@ -79,7 +81,8 @@ impl Coordinator {
         self.plan_with_spaces(now, wish, &BTreeMap::new())
     }
 
-    /// Returns the effect of a command, with the copies that would not fit into these `spaces`.
+    /// Returns the effect of a command, including the copies that would not fit into the servers'
+    /// reported `spaces`.
     #[must_use]
     pub fn plan_with_spaces(
         &self,

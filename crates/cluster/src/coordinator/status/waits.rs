@@ -1,11 +1,11 @@
-//! The slots in which servers wait for other copies, as they report it (R114).
+//! The status of slots in which servers wait for other copies before they serve (R114).
 //!
 //! A restarted member may refuse to serve a slot although the map lists it (R100, R101). Only that
-//! server knows, so it reports its waits with its requests. A report ends with the server's
-//! connection, with its incarnation, and with the slot's term.
+//! server knows this, so it reports its waits with its requests. A report expires when the server's
+//! connection, its incarnation or the slot's term ends.
 //!
 //! A server whose copy lacks writes waits until the absent servers return or are told to leave. So
-//! the `leave` of the last of them loses data, and needs the operator's consent.
+//! telling the last absent server to `leave` loses data, and needs the operator's consent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,8 +20,9 @@ use crate::map::marks::{CopyState, Mark};
 use crate::message::Wait;
 use crate::types::{ServerId, SlotId, Time, millis};
 
-/// How long a restarted server may take to report a wait, besides the failure timeout after which
-/// it misses the others. It sends a request every second.
+/// How long a restarted server may take to report a wait. This comes on top of the failure timeout,
+/// after which the server notices that the others are missing. A server sends a request every
+/// second.
 const REPORT_MAX: Duration = Duration::from_secs(2);
 
 /// The slots in which one server waits for one reason.
@@ -30,13 +31,13 @@ pub struct WaitStatus {
     /// The server.
     #[serde(with = "json_ids::id")]
     pub server: ServerId,
-    /// Where it listens.
+    /// The server's address.
     pub address: String,
     /// `rejoin_grace`, `whole_copy`, `better_copy` or `set_aside`.
     pub reason: String,
-    /// How many slots.
+    /// In how many slots the server waits.
     pub slot_count: usize,
-    /// The servers that it waits for.
+    /// The servers that this server waits for.
     #[serde(with = "json_ids::list")]
     pub awaited: Vec<ServerId>,
 }
@@ -44,20 +45,20 @@ pub struct WaitStatus {
 /// What is lost if a server is told to leave.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
-    /// The server, with the number of slots whose last whole copy it may have.
+    /// The leaving server, with the number of slots whose last complete copy it may have.
     pub lost: Holder,
-    /// The servers whose copies of these slots are served instead, and lack writes.
+    /// The servers whose copies of these slots would be served instead. These copies lack writes.
     pub found: Vec<Holder>,
-    /// The slots, as runs (first, last).
+    /// The slots, as ranges (first, last).
     pub partial: Vec<(u16, u16)>,
 }
 
 impl Loss {
-    /// The words by which a client knows that a `leave` was refused for its loss.
+    /// The text by which a client recognises that a `leave` was refused because it would lose data.
     pub const CAUSE: &str = "it has the last whole copy of slots that wait for it";
 }
 
-/// The slots of one [`WaitStatus`]. Used while counting.
+/// Accumulates the slots of one [`WaitStatus`].
 #[derive(Default)]
 struct Waiting {
     slot_count: usize,
@@ -65,7 +66,7 @@ struct Waiting {
 }
 
 impl Coordinator {
-    /// Returns why a server that is seen waits in a slot, if it does.
+    /// Returns why a server waits in a slot, if the server is seen and has reported a wait.
     fn wait_of(&self, now: Time, server: ServerId, id: SlotId) -> Option<Wait> {
         let report = self.peers.get(server)?.waits.get(&id)?;
         let slot = self.map.slot(id);
@@ -80,8 +81,8 @@ impl Coordinator {
         primary.is_some_and(|primary| self.wait_of(now, primary, id).is_some())
     }
 
-    /// Returns whether a slot is not served because its primary waits, or because a replica that
-    /// would take over from an absent primary does.
+    /// Returns whether a slot is not served because its primary waits, or because its primary is
+    /// absent and the replica that would take over waits.
     pub(in crate::coordinator) fn is_waiting(&self, now: Time, id: SlotId) -> bool {
         let slot = self.map.slot(id);
         let has_primary = slot.primary_id().is_some_and(|primary| self.is_seen(now, primary));
@@ -91,8 +92,8 @@ impl Coordinator {
         slot.members().any(|member| self.wait_of(now, member, id).is_some())
     }
 
-    /// Returns the servers that a restarted member waits for, until they are told to leave: absent
-    /// members, and servers whose copies are ahead or not checked yet.
+    /// Returns the servers that a restarted member waits for: absent members, and servers whose
+    /// copies are ahead or not checked yet. Servers that were told to leave are not included.
     pub(in crate::coordinator) fn awaited(&self, now: Time, slot: &Slot) -> Vec<ServerId> {
         let may_be_better = |mark: &&Mark| match mark.state {
             CopyState::Absent => mark.checked_in != slot.term,
@@ -189,14 +190,15 @@ impl Coordinator {
     }
 
     /// Returns whether [`loss_by_leave`](Self::loss_by_leave) may overlook a loss, because servers
-    /// have not had time to report their waits. That ends within seconds.
+    /// have not had time to report their waits. This lasts only seconds.
     #[must_use]
     pub fn awaits_wait_reports(&self, now: Time, server: ServerId) -> bool {
         let is_starting = self.is_starting(now);
         let may_report_soon = |member: ServerId, id: SlotId| {
             let Some(peer) = self.peers.get(member) else { return false };
             let is_recent = |at| now.since(at) < self.settings.grace + REPORT_MAX;
-            // A report of an earlier term is followed by one of this term, or by none.
+            // A report from an earlier term will soon be replaced by a report for this term, or
+            // withdrawn.
             self.wait_of(now, member, id).is_none()
                 && (peer.waits.contains_key(&id) || peer.waits_changed_at.is_some_and(is_recent))
         };
@@ -209,8 +211,8 @@ impl Coordinator {
         })
     }
 
-    /// Returns the slots in which a restarted member would wait for this server, and for no other
-    /// whole copy.
+    /// Returns the slots in which a restarted member would wait for `server`, and for no other
+    /// complete copy.
     fn slots_that_depend_on(
         &self,
         now: Time,

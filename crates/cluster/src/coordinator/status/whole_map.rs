@@ -15,8 +15,8 @@ pub struct WholeMap {
     /// The map, as a change from the empty map.
     #[serde(flatten)]
     pub delta: Delta,
-    /// Whether the server that sends this is connected to the coordinator. If so, the coordinator may have sent
-    /// it a newer map that it has not read yet.
+    /// Whether the server that sends this map is connected to the coordinator. If so, the
+    /// coordinator may have sent the server a newer map that it has not read yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_ecs: bool,
     /// The newest generation of the ECS that the server knows.
@@ -25,7 +25,7 @@ pub struct WholeMap {
 }
 
 impl WholeMap {
-    /// Returns the map in this form.
+    /// Captures `map` as a `WholeMap`.
     #[must_use]
     pub fn new(cluster: u128, map: &Map) -> Self {
         Self {

@@ -1,11 +1,12 @@
-//! What operators are shown of zones: what the loss of each would cost.
+//! The status of the zones: what the loss of each zone would cost.
 //!
-//! Slots count by their present members, so a copy that is still being made does not. Nothing is at
-//! risk in a cluster of one zone, whose operator knows what its loss means.
+//! Only a slot's current members count, not a copy that is still being made. A cluster with one
+//! zone reports nothing at risk, because its operator knows what losing that zone means.
 //!
-//! The *layout* is the zones of the servers that are on the ring or away. It allows a zone to go if
-//! copies that are spread over it (R59) leave each slot the members that a write needs in other zones.
-//! Without `--min-copies`, a zone that leaves only one may go too: reads go on, and nothing is lost.
+//! The *layout* is the zones of the servers that are on the ring or away. The layout *tolerates*
+//! the loss of a zone if, with copies spread over the layout (R59), each slot has enough members
+//! for a write in other zones. Without `--min-copies`, one remaining member is enough too: reads
+//! continue, and nothing is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,19 +21,19 @@ use crate::map::zone::host_of;
 /// A zone of servers or of the ECS's nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneStatus {
-    /// Its name.
+    /// The zone's name.
     pub name: String,
-    /// Its servers that have not left.
+    /// The servers in the zone that have not left.
     pub server_count: usize,
-    /// Its nodes of the ECS that vote.
+    /// The voting nodes of the ECS in the zone.
     pub voter_count: usize,
     /// Slots whose members are all in this zone, although other zones have servers.
     pub slots_at_risk: usize,
-    /// Slots that would take no writes without this zone, although the layout allows it to go. `None`
-    /// in a cluster of one zone.
+    /// Slots that would refuse writes without this zone, although the layout tolerates its loss.
+    /// `None` in a cluster with one zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots_not_ready: Option<usize>,
-    /// Whether it is one of several zones, and the voters of the others are no majority.
+    /// Whether this is one of several zones, and the voters in the other zones are not a majority.
     pub is_ecs_at_risk: bool,
 }
 
@@ -60,7 +61,7 @@ impl Coordinator {
         zones.into_iter().map(|(name, zone)| ZoneStatus { name: name.to_owned(), ..zone }).collect()
     }
 
-    /// Returns how many slots still depend on each zone that the layout allows to go.
+    /// Returns how many slots still depend on each zone whose loss the layout tolerates.
     fn slots_not_ready(&self) -> BTreeMap<&str, usize> {
         let dispensable = self.dispensable_zones();
         let mut counts = BTreeMap::new();
@@ -77,15 +78,15 @@ impl Coordinator {
         counts
     }
 
-    /// Returns the zones that the layout allows to go, each with the members that a slot needs
-    /// elsewhere.
+    /// Returns the zones whose loss the layout tolerates, each with the number of members that a
+    /// slot needs in other zones.
     fn dispensable_zones(&self) -> BTreeMap<&str, usize> {
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
         for (id, _) in self.map.known_servers().iter().filter(|(_, it)| it.is_on_ring_or_away()) {
             *sizes.entry(self.zone_of(*id)).or_default() += 1;
         }
         let copy_count = self.map.replica_count().min(sizes.values().sum());
-        // An even spread gives no zone more copies of a slot than it must.
+        // An even spread puts no more copies of a slot into one zone than necessary.
         let fits =
             |share: &usize| sizes.values().map(|size| size.min(share)).sum::<usize>() >= copy_count;
         let share_max = (1..=copy_count).find(fits).unwrap_or(copy_count);
