@@ -10,8 +10,9 @@ use crate::types::ServerId;
 /// An event for the gossip state machine.
 #[derive(Clone, Debug)]
 pub enum Event<'a> {
-    /// Time has passed. The host sends this at [`wake_at`](super::Gossip::wake_at), or simply every 50 ms. If it comes late by more
-    /// than [`Settings::late_max`](super::Settings::late_max), the machine assumes that its process was paused.
+    /// Time has passed. The host sends this at [`wake_at`](super::Gossip::wake_at), or simply every
+    /// 50 ms. If it comes late by more than [`Settings::late_max`](super::Settings::late_max), the
+    /// state machine assumes that its process was paused.
     Tick,
     /// A message arrived.
     Received {
@@ -24,34 +25,37 @@ pub enum Event<'a> {
     Map(&'a Map),
     /// The current load of this server.
     Load(Load),
-    /// The host could not connect to a server, so its probe does not need to wait longer.
+    /// The host could not connect to a server, so the probe of that server need not wait for its
+    /// timeout.
     Unreachable(ServerId),
-    /// This server is about to stop on purpose.
+    /// This server is about to shut down on purpose.
     Leave,
 }
 
-/// An action for the host to carry out. It may be lost or repeated without harm.
+/// An action for the host to execute. It may be lost or repeated without harm.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Send a message.
     Send {
         /// The receiver.
         to: ServerId,
-        /// Its address. It is empty if the server can be reached only on the connection on which it was heard.
+        /// The receiver's address. Empty if the receiver can be reached only on the connection on
+        /// which it was heard.
         address: Arc<str>,
         /// The message.
         message: Message,
     },
-    /// Fetch the changes of the map from a server that has a newer one.
+    /// Fetch the map's changes from a server that has a newer map.
     Pull {
         /// The server.
         from: ServerId,
-        /// Its address, which may be empty as above.
+        /// The server's address. Empty if the server can be reached only on the connection on which
+        /// it was heard.
         address: Arc<str>,
     },
-    /// Report the servers that every peer suspects to the ECS, in place of the last report (R15).
+    /// Tell the ECS which servers every peer suspects. This replaces the previous report (R15).
     UnanimousSuspects(BTreeSet<ServerId>),
-    /// This server sees a member in another state. This is for logs and for hints.
+    /// This server's view of a member's state has changed. Used for logs and hints.
     Changed {
         /// The member.
         server: ServerId,
@@ -65,12 +69,12 @@ pub enum Action {
 /// The state in which this server sees a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Seen {
-    /// No server suspects it.
+    /// No server suspects the member.
     Alive,
-    /// A server got no answer from it.
+    /// Some server got no answer from the member.
     Suspect,
-    /// It has been suspected for too long.
+    /// The member has been suspected for too long.
     Dead,
-    /// It has announced that it leaves.
+    /// The member has announced that it is leaving.
     Left,
 }

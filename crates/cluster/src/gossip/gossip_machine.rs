@@ -1,4 +1,4 @@
-//! The state of a server's gossip, and how it handles an event.
+//! The gossip state machine of one server: its state, and the dispatch of events.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -18,9 +18,9 @@ use crate::types::{Incarnation, ServerId, Time, Version};
 pub struct Identity {
     /// The server.
     pub server: ServerId,
-    /// Its incarnation, which the ECS numbers.
+    /// The server's incarnation, which the ECS assigns.
     pub incarnation: Incarnation,
-    /// Where it listens.
+    /// The server's address.
     pub address: Arc<str>,
 }
 
@@ -54,53 +54,53 @@ pub struct Gossip {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct MapExchangeState {
-    /// The server from which a newer map was requested, and how long to wait for it.
+    /// The server from which a newer map was requested, and the deadline for its answer.
     pub(super) pull: Option<(ServerId, Time)>,
-    /// When this server's map is announced to others.
+    /// When this server next announces its map to others.
     pub(super) announce_at: Option<Time>,
     pub(super) announced_at: Option<Time>,
 }
 
-/// The probes under way.
+/// The probes in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Probing {
     /// When the current probe ends and the next one begins.
     pub(super) next_at: Time,
     pub(super) probe: Option<Probe>,
-    /// The last number given to a ping or an ask.
+    /// The last number given to a `Ping` or an `Ask`.
     pub(super) number: u64,
-    /// Suspects that are probed before it is their turn.
+    /// Suspects that are probed out of turn.
     pub(super) urgent: VecDeque<ServerId>,
-    /// Pings for other servers, by the number of the ping.
+    /// Pings sent on behalf of other servers, by the number of the ping.
     pub(super) relays: BTreeMap<u64, Relay>,
 }
 
-/// A probe without an answer yet.
+/// A probe that has not been answered yet.
 #[derive(Clone, Debug)]
 pub(super) struct Probe {
     pub(super) target: ServerId,
     pub(super) number: u64,
-    /// When helpers are asked; `None` if they have been asked.
+    /// When to ask helpers for an indirect ping; `None` once they have been asked.
     pub(super) help_at: Option<Time>,
     /// Helpers that have not reported yet.
     pub(super) helpers: BTreeSet<ServerId>,
     pub(super) helper_count: usize,
 }
 
-/// A ping for another server.
+/// A ping sent on behalf of another server, the *asker*.
 #[derive(Clone, Debug)]
 pub(super) struct Relay {
     pub(super) asker: ServerId,
-    /// The asker's number.
+    /// The number of the asker's request.
     pub(super) number: u64,
     pub(super) target: ServerId,
-    /// When silence is reported to the asker; `None` if it has been reported.
+    /// When to report silence to the asker; `None` once it has been reported.
     pub(super) silent_at: Option<Time>,
     pub(super) ends_at: Time,
 }
 
 impl MapExchangeState {
-    /// Returns the times at which something is due.
+    /// Returns the deadlines of the pending pull and announcement.
     pub(super) fn due(&self) -> impl Iterator<Item = Time> + '_ {
         self.pull.iter().map(|(_, until)| *until).chain(self.announce_at)
     }
@@ -112,7 +112,7 @@ impl MapExchangeState {
 }
 
 impl Probing {
-    /// Returns the times at which something is due.
+    /// Returns the deadlines of the probes and the relayed pings.
     pub(super) fn due(&self) -> impl Iterator<Item = Time> + '_ {
         let help = self.probe.iter().filter_map(|probe| probe.help_at);
         let relays = self.relays.values().map(|relay| relay.silent_at.unwrap_or(relay.ends_at));
@@ -171,7 +171,7 @@ impl Gossip {
         }
     }
 
-    /// Handles an event and appends the actions that follow from it. `now` must never go back.
+    /// Handles an event and appends the resulting actions. `now` must never decrease.
     pub fn step(&mut self, now: Time, event: Event<'_>, actions: &mut Vec<Action>) {
         if self.has_begun {
             self.notice_lateness(now);
@@ -234,7 +234,7 @@ impl Gossip {
         if swim::is_on_time(late, self.settings.late_max) {
             return;
         }
-        // It also needs time to read them.
+        // Add time to read those messages.
         let late = late + self.settings.probe_timeout;
         self.probing.postpone(late);
         self.map_exchange.postpone(late);

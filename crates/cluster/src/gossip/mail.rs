@@ -1,4 +1,4 @@
-//! Sends and receives gossip messages, with the rumours and reports that they carry.
+//! Sends and receives gossip messages, and piggybacks rumours and load reports on them.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::rules::swim;
 use crate::types::{ServerId, Time};
 
 impl Gossip {
-    /// Sends a message with as much news as fits.
+    /// Sends a message with as many rumours and reports as fit.
     pub(super) fn send(&mut self, to: ServerId, kind: Kind, actions: &mut Vec<Action>) {
         let (life, version) = (self.life, self.version());
         let rumors = Vec::new();
@@ -25,7 +25,8 @@ impl Gossip {
         actions.push(Action::Send { to, address, message });
     }
 
-    /// Returns the rumours for a message. If the receiver itself is suspected, that rumour comes first, so that it can refute it.
+    /// Returns the rumours for a message. If the receiver itself is suspected, that rumour comes
+    /// first, so that the receiver can refute it.
     fn take_rumors(&mut self, to: ServerId, room_len: &mut usize) -> Vec<Rumor> {
         let mut rumors = Vec::new();
         let is_suspected = self.members.get(to).is_some_and(|member| member.seen != Seen::Alive);
@@ -126,7 +127,8 @@ impl Gossip {
         }
     }
 
-    /// Updates the sender's state from a message. Returns whether it is from the sender's newest life.
+    /// Updates the sender's state from a message. Returns `false` if the message is from an earlier
+    /// incarnation of the sender.
     fn update_sender(
         &mut self,
         from: ServerId,

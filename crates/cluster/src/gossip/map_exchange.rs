@@ -1,12 +1,13 @@
-//! How new maps spread between servers.
+//! Spreads new maps between servers.
 //!
 //! ```text
 //!  this server's map is new   ──▶ tell three others at once, at most every 50 ms; the rest learn from messages that are sent anyway
 //!  a peer has a newer map     ──▶ fetch it there; if that takes too long, from another server that has it
 //! ```
 //!
-//! One map is fetched at a time, and each message carries the sender's version. So a change that the ECS sends to a few servers
-//! usually reaches all of them within a few round trips, and within O(log N) periods however many messages are lost.
+//! A server fetches one map at a time, and each message carries the version of the sender's map. So
+//! a change that the ECS sends to a few servers usually reaches all servers within a few round
+//! trips, and within O(log N) periods however many messages are lost.
 
 use std::sync::Arc;
 
@@ -99,7 +100,7 @@ impl Gossip {
         actions.push(Action::Pull { from, address });
     }
 
-    /// Returns a server with a newer map. Returns `last` only if there is no other.
+    /// Returns a random live server with a newer map. Returns `last` only if there is no other.
     fn server_with_newer_map(&mut self, last: Option<ServerId>) -> Option<ServerId> {
         let version = self.version();
         let is_ahead = |member: &Member| {

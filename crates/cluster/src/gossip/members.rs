@@ -1,8 +1,8 @@
 //! The members as this server sees them, in the order in which they are probed.
 //!
-//! Each member is probed once in a round, and each round has a new random order. A new member gets a random place in the rest of
-//! the round. So a dead member is always found within two rounds, and usually within two periods by one of the servers (SWIM,
-//! section 4.3).
+//! Each member is probed once per round, and each round has a new random order. A new member gets a
+//! random position in the rest of the round. So each server finds a dead member within two rounds,
+//! and some server usually finds it within two periods (SWIM, section 4.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,23 +15,24 @@ use crate::types::{ServerId, Time, Version};
 /// What this server knows of a member.
 #[derive(Clone, Debug)]
 pub(super) struct Member {
-    /// Where it listens.
+    /// The member's address.
     pub(super) address: Arc<str>,
-    /// Its newest known life.
+    /// The member's newest known incarnation and refutation count.
     pub(super) life: Life,
-    /// Its state in that life.
+    /// The member's state as of `life`.
     pub(super) seen: Seen,
-    /// Whether this server's map lists it.
+    /// Whether this server's map lists the member.
     pub(super) is_listed: bool,
-    /// A version of the map that lists it. It is forgotten when a map as new does not.
+    /// A version of the map that lists the member. The member is forgotten when a map at least this
+    /// new does not list it.
     pub(super) listed_by: Version,
-    /// The version of its map, as last reported.
+    /// The version of the member's map, as last reported.
     pub(super) version: Version,
-    /// The number of its newest report.
+    /// The sequence number of the member's newest report.
     pub(super) beat: u64,
-    /// Its last reported load, and when that arrived.
+    /// The member's last reported load, and when the report arrived.
     pub(super) load: Option<(Load, Time)>,
-    /// The suspicion, while it is a suspect.
+    /// The suspicion against the member, while it is a suspect.
     pub(super) suspicion: Option<Suspicion>,
 }
 
@@ -42,7 +43,7 @@ pub(super) struct Suspicion {
     pub(super) by: BTreeSet<ServerId>,
     pub(super) since: Time,
     pub(super) ends_at: Time,
-    /// Whether the last ping before it is declared dead was sent.
+    /// Whether the final ping was sent, which precedes declaring the member dead.
     pub(super) is_asked: bool,
 }
 
@@ -86,7 +87,7 @@ impl Members {
         self.all.get(&server)
     }
 
-    /// Returns a member for changes, except of its state.
+    /// Returns a member for modification. Its state must not be changed this way.
     pub(super) fn get_mut(&mut self, server: ServerId) -> Option<&mut Member> {
         self.all.get_mut(&server)
     }
@@ -108,7 +109,8 @@ impl Members {
         &self.suspects
     }
 
-    /// Returns the next dead member after `last`, by id. After the highest id it starts again with the lowest.
+    /// Returns the next dead member after `last`, by id. Wraps around from the highest id to the
+    /// lowest.
     pub(super) fn next_dead(&self, last: ServerId) -> Option<ServerId> {
         let after = self.dead.range(ServerId(last.0.saturating_add(1))..).next();
         after.or_else(|| self.dead.first()).copied()
@@ -131,7 +133,7 @@ impl Members {
         Some(member)
     }
 
-    /// Changes the life and state of a member. Returns the previous state.
+    /// Changes the `Life` and the state of a member. Returns the previous state.
     pub(super) fn see(
         &mut self,
         server: ServerId,
@@ -188,14 +190,15 @@ impl Members {
         None
     }
 
-    /// Returns up to `count` random members that are not suspected, without `except`.
+    /// Returns up to `count` random members that are not suspected, other than `except`.
     pub(super) fn some_alive(
         &self,
         count: usize,
         except: Option<ServerId>,
         random: &mut Random,
     ) -> Vec<ServerId> {
-        /// Random draws for each requested member. This is enough to find three of four when half of all members are dead.
+        /// Random draws for each requested member. With half of all members dead, this is enough to
+        /// find three out of four.
         const DRAW_COUNT: usize = 8;
         let mut drawn = Vec::with_capacity(count);
         for _ in 0..count * DRAW_COUNT {

@@ -25,7 +25,7 @@ use crate::types::{Incarnation, ServerId, Version};
 pub struct Message {
     /// The kind of message.
     pub kind: Kind,
-    /// The sender's life.
+    /// The sender's incarnation and refutation count.
     pub life: Life,
     /// The version of the sender's map.
     pub version: Version,
@@ -35,41 +35,44 @@ pub struct Message {
     pub reports: Vec<Report>,
 }
 
-/// The kind of a message. The asker chooses the number, which rises while its process runs.
+/// The kind of a message. The sender of a request chooses its number, which increases for as long
+/// as the sender's process runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Asks whether the receiver is alive. It answers with a pong.
+    /// Asks whether the receiver is alive. The receiver answers with a `Pong`.
     Ping {
-        /// The asker's number.
+        /// The number that the sender gave the request.
         number: u64,
     },
-    /// Answers a ping, or an ask when the target answered the helper.
+    /// Answers a `Ping`, or an `Ask` whose target has answered the helper.
     Pong {
-        /// The number of the ping or the ask.
+        /// The number of the `Ping` or the `Ask`.
         number: u64,
     },
-    /// Asks a helper to ping a server for the sender.
+    /// Asks a helper to ping a server on the sender's behalf: SWIM's indirect probe.
     Ask {
-        /// The asker's number.
+        /// The number that the sender gave the request.
         number: u64,
         /// The server to ping.
         target: ServerId,
     },
-    /// Answers an ask: the helper got no answer either. The asker learns that its own messages arrive.
+    /// Answers an `Ask`: the helper got no answer either. This tells the asker that its own
+    /// messages arrive.
     Silent {
-        /// The number of the ask.
+        /// The number of the `Ask`.
         number: u64,
     },
     /// Only spreads news. It needs no answer.
     News,
 }
 
-/// A server's life in gossip. Rumours about a later one override those about an earlier one.
+/// The logical clock of the rumours about one server. A rumour about a later `Life` overrides
+/// rumours about earlier ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Life {
-    /// Its incarnation, which the ECS numbers.
+    /// The server's incarnation, which the ECS assigns.
     pub incarnation: Incarnation,
-    /// How often it has refuted suspicions in this incarnation.
+    /// How often the server has refuted suspicions in this incarnation.
     pub refutation: u32,
 }
 
@@ -77,13 +80,13 @@ impl Life {
     /// The highest number of refutations that is accepted: one a second for three decades.
     pub const REFUTATION_MAX: u32 = 1 << 30;
 
-    /// Returns the first life of an incarnation.
+    /// Returns the first `Life` of an incarnation, with no refutations.
     #[must_use]
     pub fn new(incarnation: Incarnation) -> Self {
         Self { incarnation, refutation: 0 }
     }
 
-    /// Returns this life after one more refutation.
+    /// Returns the next `Life`, with one more refutation.
     #[must_use]
     pub(crate) fn refuted(self) -> Self {
         let refutation = self.refutation.saturating_add(1).min(Self::REFUTATION_MAX);
@@ -102,43 +105,45 @@ impl fmt::Display for Life {
 pub struct Rumor {
     /// The server.
     pub server: ServerId,
-    /// The life that the news is about.
+    /// The server's incarnation and refutation count to which the news applies.
     pub life: Life,
     /// The news.
     pub status: Status,
 }
 
-/// The reported state of a server. For the same life, a status further down this list overrides one further up.
+/// The reported state of a server. For the same `Life`, a status further down this list overrides
+/// one further up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// It is alive.
+    /// The server is alive.
     Alive {
-        /// The version of a map that lists it. This tells a new server from one that has left.
+        /// The version of a map that lists the server. This distinguishes a new server from one
+        /// that has left.
         version: Version,
-        /// Where it listens.
+        /// The server's address.
         address: Arc<str>,
     },
-    /// It may be dead, because it did not answer these servers.
+    /// The server may be dead, because it did not answer probes.
     Suspect {
         /// The servers whose own probes failed: at least one, at most `ACCUSER_COUNT_MAX`.
         by: BTreeSet<ServerId>,
     },
-    /// It has been suspected for too long.
+    /// The server has been suspected for too long.
     Dead,
-    /// It has announced that it leaves.
+    /// The server has announced that it is leaving.
     Left,
 }
 
-/// A server's report of its load. For the same incarnation, the report with the higher beat counts.
+/// A server's report of its load. Within one incarnation, the report with the higher `beat` wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Report {
     /// The server.
     pub server: ServerId,
-    /// Its incarnation.
+    /// The server's incarnation.
     pub incarnation: Incarnation,
-    /// The number of the report, which rises.
+    /// The report's sequence number.
     pub beat: u64,
-    /// The version of its map.
+    /// The version of the server's map.
     pub version: Version,
     /// The load.
     pub load: Load,
@@ -147,10 +152,10 @@ pub struct Report {
 /// The load of a server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Load {
-    /// Keys it stores.
+    /// The keys that the server stores.
     pub key_count: u64,
-    /// Bytes it stores.
+    /// The bytes that the server stores.
     pub stored_len: u64,
-    /// Operations it answers a second.
+    /// The operations that the server answers per second.
     pub op_rate: u64,
 }

@@ -1,7 +1,8 @@
 //! Gossip: servers tell each other which members are alive, which map is newest, and how much load each server has.
 //!
-//! **Gossip gives hints and decides nothing.** Leases and the coordinator decide which server serves what. Gossip spreads the
-//! coordinator's decisions, helps it to judge accusations, and lets every server know the loads of all.
+//! **Gossip gives hints and decides nothing.** Leases and the coordinator decide which server
+//! serves what. Gossip spreads the coordinator's decisions, helps the coordinator to judge
+//! accusations, and tells every server the loads of all others.
 //!
 //! ```text
 //!            Tick, Received, Map, Load, Unreachable, Leave
@@ -42,11 +43,11 @@
 //! others, a suspicion ends sooner the more servers confirm it independently, and a suspect is the first to be told. Ringcask adds
 //! three things:
 //!
-//! * After a pause of its process, a server postpones all deadlines by as long, because the answers that it missed are waiting to
-//!   be read.
-//! * On average four servers that hear of a suspicion probe the suspect out of turn. So it is confirmed or refuted within two
-//!   periods.
-//! * Before a server declares a suspect dead, it pings it one last time.
+//! * After its process was paused, a server postpones all deadlines by the length of the pause,
+//!   because the answers that it missed are waiting to be read.
+//! * On average four of the servers that hear of a suspicion probe the suspect out of turn. So the
+//!   suspicion is confirmed or refuted within two periods.
+//! * Before a server declares a suspect dead, it pings the suspect one last time.
 //!
 //! Times and limits are in [`Settings`], and measurements in `docs/reference/simulated-clusters.md`. Not supported: SWIM's regular exchange of the
 //! full state (the map replaces it), and encryption (left to the connections).

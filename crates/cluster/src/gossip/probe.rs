@@ -8,9 +8,10 @@
 //!   │                     period × (1 + health)                │
 //! ```
 //!
-//! A helper pings the member for the server that asked, and passes the pong on. If no pong comes, it reports silence. A helper that
-//! sends neither could not be reached, which suggests that the fault is this server's own. So each missing report makes this
-//! server's health worse, and each pong makes it better (Lifeguard, section IV.A).
+//! A helper pings the member on behalf of the server that asked, and forwards the pong. If no pong
+//! comes, the helper reports silence. A helper that sends neither could not be reached, which
+//! suggests that this server is at fault. So each missing report makes this server's health worse,
+//! and each pong makes it better (Lifeguard, section IV.A).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -85,7 +86,8 @@ impl Gossip {
         }
     }
 
-    /// Handles a pong, to this server's own probe or to one for another server.
+    /// Handles a pong, which answers either this server's own probe or a ping relayed for another
+    /// server.
     pub(super) fn handle_pong(
         &mut self,
         now: Time,
@@ -119,7 +121,8 @@ impl Gossip {
         if !is_known || self.probing.relays.len() >= RELAY_COUNT_MAX {
             return self.send(asker, Kind::Silent { number }, actions);
         }
-        // Half of the asker's remaining time, because the answer must get back.
+        // Wait for half of the asker's remaining time, because the answer must still get back to
+        // the asker.
         let wait = self.settings.period.saturating_sub(self.settings.probe_timeout) / 2;
         let (silent_at, ends_at) = (Some(now + wait), now + self.settings.period);
         let relay = Relay { asker, number, target, silent_at, ends_at };
@@ -128,7 +131,7 @@ impl Gossip {
         self.send(target, Kind::Ping { number }, actions);
     }
 
-    /// Reports silence to the servers that asked, and forgets old pings.
+    /// Reports silence to the askers of unanswered relayed pings, and forgets expired pings.
     pub(super) fn expire_relayed_pings(&mut self, now: Time, actions: &mut Vec<Action>) {
         if self.probing.relays.is_empty() {
             return;
@@ -159,7 +162,7 @@ impl Gossip {
         }
     }
 
-    /// Pings a member that is considered dead. If it is alive, it refutes that.
+    /// Pings a member that is considered dead. If the member is alive, it refutes its death.
     pub(super) fn revive(&mut self, actions: &mut Vec<Action>) {
         if let Some(server) = self.members.next_dead(self.revived)
             && !self.is_leaving

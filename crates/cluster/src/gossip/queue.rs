@@ -1,7 +1,8 @@
-//! The members about whom there is news to spread. Members whose news was sent least often come first.
+//! A priority queue of the members about whom there is news to spread. Members whose news was sent
+//! least often come first.
 //!
-//! The queue holds only ids. The news itself is taken from the member when a message is made, so it is never out of date, and there is at most one
-//! rumour about a member.
+//! The queue holds only ids. The news itself is read from the member's state when a message is
+//! built. So the news is never out of date, and there is at most one rumour about a member.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +12,8 @@ use crate::types::ServerId;
 /// A queue of members.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Queue {
-    /// How often news of each member was sent, and a rising number: of two that were sent equally often, the one that has waited
-    /// longer comes first.
+    /// The members, ordered by how often their news was sent, and then by a sequence number. So in
+    /// a tie the member that has waited longer comes first.
     order: BTreeSet<(u32, u64, ServerId)>,
     places: BTreeMap<ServerId, (u32, u64)>,
     next: u64,
@@ -44,7 +45,8 @@ impl Queue {
         }
     }
 
-    /// Counts that news of a member was sent once more. At `count_max` the member is removed.
+    /// Records that a member's news was sent once more. After `count_max` sends the member is
+    /// removed.
     pub(super) fn count_sent(&mut self, server: ServerId, count_max: u32) {
         let Some((count, _)) = self.places.get(&server) else { return };
         let count = count + 1;

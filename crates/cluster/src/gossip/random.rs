@@ -1,7 +1,8 @@
 //! A small random number generator with a seed. The same seed gives the same numbers.
 //!
-//! It is SplitMix64 (Steele, Lea and Flood, OOPSLA 2014), which is good enough to choose the next member to probe. The seed comes from outside,
-//! because a machine must not draw it itself.
+//! The algorithm is SplitMix64 (Steele, Lea and Flood, OOPSLA 2014), which is good enough to choose
+//! the next member to probe. The seed comes from outside, because a state machine must not draw it
+//! itself.
 
 #[derive(Clone, Debug)]
 pub(super) struct Random(u64);
@@ -18,7 +19,8 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// Returns a number below `end`, or zero if `end` is zero. The bias of the remainder is below one in 2^50 for any count here.
+    /// Returns a number below `end`, or zero if `end` is zero. The modulo bias is below one in 2^50
+    /// for any count used here.
     pub(super) fn below(&mut self, end: usize) -> usize {
         let end = u64::try_from(end).unwrap_or(u64::MAX);
         if end == 0 {

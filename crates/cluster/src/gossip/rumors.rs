@@ -1,4 +1,5 @@
-//! How a rumour changes a member's state on this server.
+//! Applies rumours to this server's view of the members. The effect depends on the rumour's `Life`:
+//! the incarnation and refutation count that it is about.
 //!
 //! | rumour | about a later life | about the known life | about an earlier one |
 //! |---|---|---|---|
@@ -7,7 +8,8 @@
 //! | dead | dead | alive or suspect becomes dead | no change |
 //! | left | left | left | no change |
 //!
-//! Anything new is passed on. If the rumour is about this server itself, the server refutes it by beginning a later life, unless it is leaving.
+//! A rumour that brings news is forwarded. If the rumour is about this server itself, the server
+//! refutes it by moving to a later `Life`, unless it is leaving.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +24,7 @@ use crate::gossip::settings::{
 use crate::rules::swim;
 use crate::types::{ServerId, Time, Version};
 
-/// How many members, on average, probe a suspect out of turn when they hear of it.
+/// How many members, on average, probe a suspect out of turn when they hear of the suspicion.
 const CONFIRMER_COUNT: usize = CONFIRMATION_COUNT_MAX + 1;
 
 impl Gossip {
@@ -120,7 +122,8 @@ impl Gossip {
         if before != Some(seen) || seen != Seen::Suspect {
             self.rumors.add(server);
         } else {
-            // Another accuser is not urgent news, so that many suspicions do not delay refutations.
+            // One more accuser is not urgent news. Otherwise many suspicions would delay
+            // refutations.
             self.rumors.add_if_absent(server);
         }
         if before.is_some() && before != Some(seen) {
@@ -165,14 +168,15 @@ impl Gossip {
     }
 
     fn suspicion_len(&self, confirmations: usize) -> std::time::Duration {
-        // All other servers except the suspect and its first accuser, up to the number that shortens a suspicion.
+        // Any server may confirm, except the suspect and its first accuser. Only a limited number
+        // of confirmations shorten a suspicion.
         let expected = self.members.live_count().saturating_sub(1).min(CONFIRMATION_COUNT_MAX);
         let confirmations = swim::confirmation_count(confirmations, expected);
         self.settings.suspicion(self.count(), confirmations, expected)
     }
 
-    /// Declares members dead that were suspected for too long. Each is pinged one last time before that, because its refutation may
-    /// have been lost or delayed.
+    /// Declares the members dead that were suspected for too long. Each is first pinged one last
+    /// time, because its refutation may have been lost or delayed.
     pub(super) fn end_suspicions(&mut self, now: Time, actions: &mut Vec<Action>) {
         if self.members.suspects().is_empty() {
             return;
@@ -193,7 +197,7 @@ impl Gossip {
         }
     }
 
-    /// Announces that this server leaves.
+    /// Announces that this server is leaving.
     pub(super) fn leave(&mut self, actions: &mut Vec<Action>) {
         self.is_leaving = true;
         self.rumors.add(self.me);

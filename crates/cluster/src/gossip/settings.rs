@@ -12,8 +12,9 @@
 //! | transmissions of a rumour | 3 × log2 of the members | SWIM's λ log N: each rumour reaches all members with a probability of 1 − 1/N³ |
 //! | message | 1,400 bytes | what one Ethernet frame carries |
 //!
-//! The bounds and the shortening of suspicions, and the health with its scores, are Lifeguard's (Dadgar, Phillips and Currey, 2018,
-//! sections IV.A to IV.C). The rest is SWIM's (Das, Gupta and Motivala, 2002, sections 3 and 4).
+//! The bounds on suspicions, their shortening and the health score come from Lifeguard (Dadgar,
+//! Phillips and Currey, 2018, sections IV.A to IV.C). The rest comes from SWIM (Das, Gupta and
+//! Motivala, 2002, sections 3 and 4).
 
 use std::time::Duration;
 
@@ -23,25 +24,28 @@ pub const ACCUSER_COUNT_MAX: usize = 4;
 /// The number of confirmations at which a suspicion is shortest.
 pub const CONFIRMATION_COUNT_MAX: usize = 3;
 
-/// The most members: as many servers as the coordinator registers. Each takes about 300 bytes.
+/// The most members: as many servers as the coordinator can register. Each takes about 300 bytes.
 pub const MEMBER_COUNT_MAX: usize = 4096;
 
 /// The most rumours in one message: as many of the shortest kind as fit into [`MESSAGE_LEN_MAX`].
 pub const RUMOR_COUNT_MAX: usize = 32;
 
-/// The most reports in one message, for the same reason.
+/// The most reports in one message: as many as fit into [`MESSAGE_LEN_MAX`].
 pub const REPORT_COUNT_MAX: usize = 32;
 
-/// The longest message, in bytes as a line: an Ethernet frame without headers, with some room.
+/// The maximum length of a message's line, in bytes: an Ethernet frame without headers, minus a
+/// margin.
 pub const MESSAGE_LEN_MAX: usize = 1400;
 
-/// The most pings for other servers at the same time. For more, silence is reported at once.
+/// The most pings that are relayed for other servers at the same time. Further requests are
+/// answered with silence at once.
 pub const RELAY_COUNT_MAX: usize = 64;
 
 /// The most members that wait to be probed out of turn.
 pub const URGENT_COUNT_MAX: usize = 8;
 
-/// The most servers that a server reports as suspected by every peer. If there are more, the fault is its own.
+/// The most servers that a server reports as suspected by every peer. If there are more, the
+/// reporting server itself is at fault.
 pub const UNANIMOUS_SUSPECT_COUNT_MAX: usize = 64;
 
 /// The worst health.
@@ -50,7 +54,7 @@ pub const HEALTH_MAX: u32 = 8;
 /// Times and limits that can be configured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// The time between two probes of a healthy server.
+    /// The time between two probes that a healthy server sends.
     pub period: Duration,
     /// How long a probe waits for its answer before others are asked to help.
     pub probe_timeout: Duration,
@@ -62,23 +66,26 @@ pub struct Settings {
     pub suspicion_stretch: u32,
     /// How long a suspect has to answer the last ping, at the end of its suspicion.
     pub last_word: Duration,
-    /// Transmissions of a rumour, times log2 of the members.
+    /// How often a rumour is sent, as a multiple of log2 of the member count.
     pub rumor_factor: u32,
-    /// How many servers are told of a newer map at once.
+    /// How many servers are told of a newer map immediately.
     pub news_count: usize,
-    /// The time between two such announcements by one server, however many changes a second there are.
+    /// The minimum time between two announcements of a newer map by one server, however often the
+    /// map changes.
     pub news_every: Duration,
     /// How long fetching a map may take before another server is asked.
     pub pull_timeout: Duration,
     /// The time between two reports of a server in a small cluster.
     pub report_every: Duration,
-    /// In a larger cluster servers report less often, so that all of them together send at most this many reports a second.
+    /// The most reports per second of all servers together. In a larger cluster each server reports
+    /// less often to keep within this rate.
     pub report_rate: u32,
-    /// Transmissions of a report by each server, in addition to log2 of the members.
+    /// How often each server sends a report, in addition to log2 of the member count.
     pub report_factor: u32,
     /// The most bytes of reports in one message.
     pub report_len_max: usize,
-    /// The time between two pings of members that are considered dead. They find out when a partition has healed.
+    /// The time between two pings of members that are considered dead. These pings detect that a
+    /// partition has healed.
     pub revive_every: Duration,
     /// If a tick is later than this, the process was paused.
     pub late_max: Duration,
@@ -129,7 +136,8 @@ impl Settings {
         self.report_every.max(second.saturating_mul(count) / self.report_rate.max(1))
     }
 
-    /// Returns how long a suspicion lasts that `confirmations` of at most `expected` other servers have confirmed.
+    /// Returns how long a suspicion lasts once `confirmations` out of at most `expected` other
+    /// servers have confirmed it.
     #[must_use]
     pub fn suspicion(&self, count: usize, confirmations: usize, expected: usize) -> Duration {
         let shortest = self.period * self.suspicion_periods * log10_percent(count) / 100;

@@ -5,8 +5,9 @@
 //!     └──▶ unanimous suspect ──dead──▶ still one ──heard──▶ no longer one
 //! ```
 //!
-//! Only servers whose own probes failed report this, usually four in a large cluster. A server that can hear no other suspects
-//! every server, both accused and accuser, so its report decides nothing.
+//! A server reports a suspect only if its own probes failed, so in a large cluster usually four
+//! servers report it. A server that hears no other server suspects both the accused and the
+//! accuser, so its report decides nothing.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,7 @@ use crate::gossip::settings::{CONFIRMATION_COUNT_MAX, UNANIMOUS_SUSPECT_COUNT_MA
 use crate::types::ServerId;
 
 impl Gossip {
-    /// Returns the servers that every peer suspects, if the set has changed.
+    /// Reports the servers that every peer suspects, if the set has changed.
     pub(super) fn report_unanimous_suspects(&mut self, actions: &mut Vec<Action>) {
         if self.unanimous_suspects.is_empty() && self.members.suspects().is_empty() {
             return;
@@ -36,8 +37,8 @@ impl Gossip {
         }
     }
 
-    /// Returns whether a suspect is suspected by this server's own probes and by those of all other live servers. In large
-    /// clusters three accusers count as all.
+    /// Returns whether the probes of this server and of all other live servers have failed for
+    /// `server`. In large clusters three accusers count as all.
     #[must_use]
     pub fn is_suspected_by_all(&self, server: ServerId) -> bool {
         let member = self.members.get(server);

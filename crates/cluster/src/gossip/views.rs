@@ -1,4 +1,4 @@
-//! How this server sees the others, for queries.
+//! Answers queries about how this server sees the others.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,24 +10,25 @@ use super::members::Member;
 use crate::gossip::message::{Life, Load};
 use crate::types::{ServerId, Time, Version};
 
-/// A server as another one sees it.
+/// One server's view of another server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
     /// The server.
     pub server: ServerId,
-    /// Where it listens.
+    /// The server's address.
     pub address: Arc<str>,
-    /// Its newest life.
+    /// The server's newest known incarnation and refutation count.
     pub life: Life,
-    /// Its state.
+    /// The server's state.
     pub seen: Seen,
-    /// The servers whose own probes of it failed, up to the number that shortens a suspicion.
+    /// The servers whose own probes of this server failed, up to the number that shortens a
+    /// suspicion.
     pub accusers: BTreeSet<ServerId>,
-    /// The version of its map, if known.
+    /// The version of the server's map, if known.
     pub version: Version,
-    /// Its load; `None` before its first report.
+    /// The server's load; `None` before its first report.
     pub load: Option<Load>,
-    /// The age of that report.
+    /// The age of the load report.
     pub load_age: Duration,
 }
 
@@ -57,7 +58,8 @@ impl Gossip {
         self.members.get(server).map(|member| member.seen)
     }
 
-    /// Returns what this server knows of another one; `None` if it is not known, or is this server itself.
+    /// Returns this server's view of `server`; `None` if `server` is unknown, or is this server
+    /// itself.
     #[must_use]
     pub fn view(&self, now: Time, server: ServerId) -> Option<View> {
         self.members.get(server).map(|member| View::of(now, server, member))
@@ -98,7 +100,8 @@ impl Gossip {
         self.health
     }
 
-    /// Returns this server's life. Others know that it is alive if they have heard of this life.
+    /// Returns this server's incarnation and refutation count. Other servers know that this server
+    /// is alive if they have heard of this `Life`.
     #[must_use]
     pub fn life(&self) -> Life {
         self.life

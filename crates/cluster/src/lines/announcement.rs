@@ -1,4 +1,5 @@
-//! What a node of the ECS tells a server after the welcome, and again whenever it changes.
+//! The announcement of the ECS's nodes and leader. A node sends it to a server after the welcome,
+//! and again whenever it changes.
 //!
 //! ```text
 //! group {"leadership":{"generation":0,"term":7},"is_leader":true,"addresses":["10.0.0.1:5152",…],"level":1}
@@ -15,10 +16,10 @@ use crate::map::level::Level;
 use crate::map::names::Names;
 use crate::map::zone::Zone;
 
-/// The most nodes of an ECS: five voters, and two learners that are to replace some.
+/// The most nodes of an ECS: five voters, and two learners that will replace voters.
 pub const NODE_COUNT_MAX: usize = 7;
 
-/// Orders the leaders of all times. The generation counts before the term.
+/// A total order of all leaders, past and present: by generation first, then by term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Leadership {
     /// How often the ECS was rebuilt from the servers' maps.
@@ -27,22 +28,22 @@ pub struct Leadership {
     pub term: u64,
 }
 
-/// A node's word on its group.
+/// What a node announces about its Raft group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     /// The node's generation and term.
     pub leadership: Leadership,
-    /// Whether the node leads. It closes the connection when that ends (R35).
+    /// Whether the node is the leader. A node closes the connection when it stops leading (R35).
     pub is_leader: bool,
     /// The addresses of all nodes. Empty if there is only this one.
     pub addresses: Vec<String>,
-    /// The highest format level that the node knows.
+    /// The highest format level that the node supports.
     #[serde(default)]
     pub level: Level,
 }
 
 impl Announcement {
-    /// Appends it as a line with its end (LF).
+    /// Appends the announcement as a line, including the LF.
     pub fn write(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(b"group ");
         // Our own types can always be written as JSON.
@@ -50,7 +51,7 @@ impl Announcement {
         out.push(b'\n');
     }
 
-    /// Parses a line without its end. Returns `None` if it is no valid announcement.
+    /// Parses a line without its LF. Returns `None` if the line is not a valid announcement.
     #[must_use]
     pub fn read(line: &[u8]) -> Option<Self> {
         let read: Self = serde_json::from_slice(line.strip_prefix(b"group ")?).ok()?;
@@ -59,12 +60,12 @@ impl Announcement {
     }
 }
 
-/// Appends the line by which a server states the highest format level that it knows.
+/// Appends the line in which a server states the highest format level that it supports.
 pub fn write_level(out: &mut Vec<u8>, level: Level) {
     out.extend_from_slice(format!("level {}\n", level.0).as_bytes());
 }
 
-/// Parses such a line without its end. Returns `None` if it is none.
+/// Parses a `level` line without its LF. Returns `None` for any other line.
 #[must_use]
 pub fn read_level(line: &[u8]) -> Option<Level> {
     serde_json::from_slice(line.strip_prefix(b"level ")?).ok()
@@ -75,7 +76,7 @@ pub fn write_zone(out: &mut Vec<u8>, zone: &Zone) {
     out.extend_from_slice(format!("zone {}\n", zone.as_str()).as_bytes());
 }
 
-/// Parses such a line without its end. Returns `None` if it is none.
+/// Parses a `zone` line without its LF. Returns `None` for any other line.
 #[must_use]
 pub fn read_zone(line: &[u8]) -> Option<Zone> {
     str::from_utf8(line.strip_prefix(b"zone ")?).ok()?.parse().ok()
@@ -89,13 +90,13 @@ pub fn write_names(out: &mut Vec<u8>, names: &Names) {
     out.push(b'\n');
 }
 
-/// Parses such a line without its end. Returns `None` if it is none.
+/// Parses a `names` line without its LF. Returns `None` for any other line.
 #[must_use]
 pub fn read_names(line: &[u8]) -> Option<Names> {
     serde_json::from_slice(line.strip_prefix(b"names ")?).ok()
 }
 
-/// Returns whether a text can stand for a node's address in a list and in a line of a log.
+/// Returns whether `text` is safe to use as a node's address in a list and in a log line.
 #[must_use]
 pub fn is_address(text: &str) -> bool {
     (1..=ADDRESS_LEN_MAX).contains(&text.len())

@@ -1,4 +1,4 @@
-//! A beacon as a line of text.
+//! The wire format of a lease renewal, which is called `beacon` on the wire.
 //!
 //! ```text
 //! beacon <sent_at> <echo> <marks> <version> <leases> [drain:<bytes>]
@@ -19,7 +19,7 @@ use super::words::Words;
 use crate::message::Beacon;
 use crate::types::{Incarnation, ServerId, Time, Version};
 
-/// Appends a beacon, with a space before it.
+/// Appends a space and a lease renewal.
 pub(super) fn write(out: &mut Vec<u8>, beacon: &Beacon) {
     text::number(out, beacon.sent_at.0);
     match beacon.echo {
@@ -44,7 +44,7 @@ pub(super) fn write(out: &mut Vec<u8>, beacon: &Beacon) {
     }
 }
 
-/// Parses a beacon, which is the rest of the line.
+/// Parses the rest of the line as a lease renewal.
 pub(super) fn read(words: &mut Words<'_>) -> Result<Beacon, LineError> {
     let sent_at = words.time("time")?;
     words.close("time")?;

@@ -1,8 +1,9 @@
-//! A change of the map at the end of a line: the JSON of a [`Delta`], as in the coordinator's log.
+//! The wire format of a map change: the JSON of a [`Delta`] at the end of a line, as in the
+//! coordinator's log.
 //!
-//! Changes are rare and have many parts, and other tools should be able to read them, so they are JSON. The JSON contains no line
-//! end, because strings escape it. Unknown names are ignored. So the coordinator can add fields to its answers that older servers
-//! do not know.
+//! Changes are JSON because they are rare, have many parts, and should be readable by other tools.
+//! The JSON contains no newline, because strings escape it. Unknown fields are ignored, so the
+//! coordinator can add fields to its answers without breaking older servers.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +16,7 @@ use crate::types::Lsn;
 
 const PART: &str = "change of the map";
 
-/// Appends a change, with a space before it.
+/// Appends a space and a change.
 pub(super) fn write(out: &mut Vec<u8>, delta: &Delta) {
     write_json(out, &Guarded(delta));
 }
@@ -26,7 +27,8 @@ fn write_json(out: &mut Vec<u8>, delta: &impl Serialize) {
     assert!(is_written, "writing to memory cannot fail, and a change always has a JSON form");
 }
 
-/// A change, and how many complete copies a write must be on, if an operator has chosen that.
+/// A change together with the operator's `--min-copies`: how many complete copies must store a
+/// write.
 #[derive(Serialize)]
 struct Wanting<'a> {
     #[serde(flatten)]
@@ -34,13 +36,13 @@ struct Wanting<'a> {
     min_copies: usize,
 }
 
-/// The field that is parsed in addition to the change.
+/// The `min_copies` field, which is parsed separately from the change.
 #[derive(Deserialize)]
 struct Wanted {
     min_copies: Option<usize>,
 }
 
-/// Appends a change with the ECS's `--min-copies`, and a space before it.
+/// Appends a space and a change, with the ECS's `--min-copies` if that is set.
 pub(super) fn write_wanted(out: &mut Vec<u8>, delta: &Delta, min_copies: Option<usize>) {
     match min_copies {
         Some(min_copies) => write_json(out, &Wanting { delta, min_copies }),
@@ -48,7 +50,8 @@ pub(super) fn write_wanted(out: &mut Vec<u8>, delta: &Delta, min_copies: Option<
     }
 }
 
-/// Returns the ECS's `--min-copies`, if it has one. [`read`] checks the rest of the line.
+/// Returns the ECS's `--min-copies`, if the line has that field. [`read`] checks the rest of the
+/// line.
 pub(super) fn read_wanted(mut words: Words<'_>) -> Option<usize> {
     let (text, _) = words.rest_as_spelled(PART, DELTA_LEN_MAX).ok()?;
     let wanted = serde_json::from_slice::<Wanted>(text).ok()?;

@@ -17,7 +17,8 @@ use crate::map::marks::LogEnd;
 use crate::message::{Change, CopyReport, FromEcs, ToEcs, Wait, WaitReport};
 use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, Version, millis};
 
-/// The word of each finding about a copy, except for a tail, which has an epoch too.
+/// The wire name of each report about a copy. `Tail` is missing here, because it also carries an
+/// epoch.
 const REPORTS: [(CopyReport, &[u8]); 7] = [
     (CopyReport::Behind, b"behind"),
     (CopyReport::Ahead, b"ahead"),
@@ -28,7 +29,7 @@ const REPORTS: [(CopyReport, &[u8]); 7] = [
     (CopyReport::Dropped, b"dropped"),
 ];
 
-/// The word of each wait.
+/// The wire name of each wait.
 const WAITS: [(Wait, &str); 4] = [
     (Wait::RejoinGrace, "rejoin_grace"),
     (Wait::WholeCopy, "whole_copy"),
@@ -37,13 +38,13 @@ const WAITS: [(Wait, &str); 4] = [
 ];
 
 impl Wait {
-    /// Returns the word for the wait, in lines and in the status.
+    /// Returns the wait's name, as used in lines and in the status.
     pub(crate) fn name(self) -> &'static str {
         WAITS.iter().find(|(wait, _)| *wait == self).map_or("", |(_, word)| word)
     }
 }
 
-/// Appends a server's message to the coordinator, as a line with its end (LF).
+/// Appends a server's message to the coordinator, as a line including the LF.
 pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
     match message {
         ToEcs::Register {
@@ -115,7 +116,7 @@ pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
     out.push(b'\n');
 }
 
-/// Appends what a registration says of the data that its server brings, if that is anything.
+/// Appends the fields of a registration that describe the existing data its server brings, if any.
 fn write_brought(out: &mut Vec<u8>, brings: Epoch, pinned: Pinned) {
     if brings > Epoch(0) || pinned != Pinned::NONE {
         text::number(out, u64::from(brings.0));
@@ -211,7 +212,7 @@ fn read_register(words: &mut Words<'_>) -> Result<ToEcs, LineError> {
     Ok(ToEcs::Register { server, address, life, is_complete, is_standby, version, brings, pinned })
 }
 
-/// Parses a server's message to the coordinator, from a line without its end.
+/// Parses a server's message to the coordinator, from a line without its LF.
 ///
 /// # Errors
 /// [`LineError`] if the line is invalid.
@@ -375,7 +376,7 @@ fn read_write_count(words: &mut Words<'_>) -> Result<(SlotId, u32), LineError> {
     Ok((slot, u32::try_from(count).unwrap_or(u32::MAX)))
 }
 
-/// Appends the coordinator's message to a server, as a line with its end (LF).
+/// Appends the coordinator's message to a server, as a line including the LF.
 pub fn write_from_ecs(out: &mut Vec<u8>, message: &FromEcs) {
     match message {
         FromEcs::Registered { life, incarnation, delta, min_copies } => {
@@ -406,7 +407,7 @@ pub fn write_from_ecs(out: &mut Vec<u8>, message: &FromEcs) {
     out.push(b'\n');
 }
 
-/// Parses the coordinator's message to a server, from a line without its end.
+/// Parses the coordinator's message to a server, from a line without its LF.
 ///
 /// # Errors
 /// [`LineError`] if the line is invalid.

@@ -1,8 +1,9 @@
 //! Errors in lines from a server or the coordinator.
 //!
-//! The receiver of a bad line reports the error and closes the connection. It cannot skip the line, because both sides count
-//! messages. The next session begins with the messages that are not acknowledged. Columns count bytes from 1. The text of an error
-//! never contains a key, a value or a secret.
+//! The receiver of a bad line reports the error and closes the connection. It cannot skip the line,
+//! because both sides count messages. The next session begins with the unacknowledged messages.
+//!
+//! Columns count bytes from 1. The text of an error never contains a key, a value or a secret.
 
 use std::fmt;
 
@@ -11,9 +12,9 @@ use std::fmt;
 pub struct LineError {
     /// What is wrong.
     pub fault: Fault,
-    /// The part of the line.
+    /// The part of the line that is wrong.
     pub part: &'static str,
-    /// Its position, in bytes from 1. For a missing part, one past the end.
+    /// The part's position, in bytes from 1. For a missing part, one past the end.
     pub column: usize,
 }
 
@@ -26,36 +27,36 @@ pub enum Fault {
     Unexpected,
     /// The word is not one of those allowed here.
     Unknown,
-    /// It is not a decimal number, or it has leading zeros.
+    /// The part is not a decimal number, or has leading zeros.
     NotANumber,
     /// The number is too large.
     TooLarge {
         /// The largest number that is allowed.
         max: u64,
     },
-    /// It is not 32 lower-case hexadecimal digits.
+    /// The part is not 32 lower-case hexadecimal digits.
     NotAnId,
     /// A backslash does not begin a valid escape.
     BadEscape,
-    /// It is not UTF-8.
+    /// The part is not UTF-8.
     NotText,
-    /// It is not the expected JSON.
+    /// The part is not the expected JSON.
     NotJson,
     /// The list is not sorted.
     OutOfOrder,
-    /// It is too long.
+    /// The part is too long.
     TooLong {
-        /// Its length in bytes.
+        /// The part's length in bytes.
         len: usize,
         /// The greatest length that is allowed.
         len_max: usize,
     },
-    /// There are too many.
+    /// The list has too many items.
     TooMany {
         /// The greatest number that is allowed.
         count_max: usize,
     },
-    /// The line is of another version of the protocol.
+    /// The line belongs to another version of the protocol.
     Version {
         /// The other version.
         found: u64,
