@@ -10,9 +10,10 @@
 //!   │── news ────────▶ any member: only what every message carries
 //! ```
 //!
-//! A [`Life`] puts the news about a server in order: first by incarnation, which the ECS numbers, then by how often the server has
-//! refuted suspicions in it. For the same life the worse status counts, see [`Status`]. So rumours may arrive late, twice and in
-//! any order, and all servers that heard the same rumours agree.
+//! A `Life` orders the news about a server: first by incarnation, which the ECS assigns, then by
+//! how often the server has refuted suspicions in that incarnation. For the same `Life` the worse
+//! status wins; see [`Status`]. So rumours may arrive late, twice and in any order, and all servers
+//! that heard the same rumours agree.
 
 use std::collections::BTreeSet;
 use std::fmt;

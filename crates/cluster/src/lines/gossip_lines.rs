@@ -1,4 +1,5 @@
-//! Gossip messages as lines of text, and the two lines about the map on the same connection.
+//! The wire format of gossip messages, and of the two lines that transfer the map on the same
+//! connection.
 //!
 //! ```text
 //! ping <number> <life> <version> <rumours> <reports>              pong and silent have the same form
@@ -30,7 +31,8 @@ use crate::gossip::settings::{ACCUSER_COUNT_MAX, REPORT_COUNT_MAX, RUMOR_COUNT_M
 use crate::map::Delta;
 use crate::types::{ServerId, Version};
 
-/// The most bytes of a message's line without rumours and reports: verb, number, target, life, version, two dashes, spaces, LF.
+/// The maximum length of a message's line without rumours and reports: message name, number,
+/// target, `Life`, version, two dashes, spaces and LF.
 pub(crate) const GOSSIP_HEAD_LEN_MAX: usize = 128;
 
 /// A line on a gossip connection.
@@ -47,7 +49,7 @@ pub enum GossipLine {
     Push(Delta),
 }
 
-/// Appends a gossip line with its end (LF).
+/// Appends a gossip line, including the LF.
 pub fn write_gossip(out: &mut Vec<u8>, line: &GossipLine) {
     match line {
         GossipLine::Message(message) => write_message(out, message),
@@ -124,21 +126,21 @@ fn write_report(out: &mut Vec<u8>, report: Report) {
     }
 }
 
-/// Returns the length of a rumour in a line, in bytes, with its comma.
+/// Returns the length of a rumour in a line, in bytes, including its comma.
 pub(crate) fn rumor_len(rumor: &Rumor) -> usize {
     let mut out = Vec::with_capacity(GOSSIP_HEAD_LEN_MAX);
     write_rumor(&mut out, rumor);
     out.len() + 1
 }
 
-/// Returns the length of a report in a line, in bytes, with its comma.
+/// Returns the length of a report in a line, in bytes, including its comma.
 pub(crate) fn report_len(report: &Report) -> usize {
     let mut out = Vec::with_capacity(GOSSIP_HEAD_LEN_MAX);
     write_report(&mut out, *report);
     out.len() + 1
 }
 
-/// Parses a gossip line without its end.
+/// Parses a gossip line without its LF.
 ///
 /// # Errors
 /// [`LineError`] if the line is invalid.

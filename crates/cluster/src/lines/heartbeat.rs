@@ -1,4 +1,5 @@
-//! Terms and heartbeats as lines of text.
+//! The wire format of heartbeats, and of the handshake (`terms`) that precedes them on a
+//! connection.
 //!
 //! ```text
 //! terms <life> <lease> <read_lease> <capability> …
@@ -9,7 +10,7 @@
 //! <running>, <slowest>    nanoseconds of the sync that runs, and of the slowest in the last minute
 //! ```
 //!
-//! Capabilities are ignored, and this version states none.
+//! This version ignores the capabilities that it receives, and sends none.
 
 use std::time::Duration;
 
@@ -19,14 +20,14 @@ use super::words::Words;
 use crate::message::{Heartbeat, SyncTimes, Terms};
 use crate::types::Time;
 
-/// Appends terms, with a space before them.
+/// Appends a space and the fields of a handshake.
 pub(super) fn write_terms(out: &mut Vec<u8>, terms: &Terms) {
     text::number(out, terms.life);
     write_duration(out, terms.lease);
     write_duration(out, terms.read_lease);
 }
 
-/// Parses the terms that this version knows.
+/// Parses the fields of a handshake that this version knows, and skips the rest.
 pub(super) fn read_terms(words: &mut Words<'_>) -> Result<Terms, LineError> {
     let life = words.number("life")?;
     let lease = read_duration(words, "lease")?;
@@ -35,7 +36,7 @@ pub(super) fn read_terms(words: &mut Words<'_>) -> Result<Terms, LineError> {
     Ok(Terms { life, lease, read_lease })
 }
 
-/// Appends a heartbeat, with a space before it.
+/// Appends a space and a heartbeat.
 pub(super) fn write(out: &mut Vec<u8>, heartbeat: &Heartbeat) {
     text::number(out, heartbeat.sent_at.0);
     match heartbeat.echo {

@@ -1,26 +1,28 @@
-//! The limits of lines and their parts.
+//! Size limits for the lines between servers, and for their parts.
 //!
-//! Each limit is checked before memory is allocated. The caller sets the lengths of keys and values in [`Limits`]. They must be
-//! **at least as long as those that any server accepts from clients**, because a record that one server accepts and another refuses
-//! can never be committed.
+//! Each limit is checked before memory is allocated. The caller sets the maximum lengths of keys
+//! and values in [`Limits`]. These must be **at least as large as what any server accepts from
+//! clients**, because a record that one server accepts and another refuses can never be committed.
 
 use protocol::Limits;
 
-/// The longest secret in an opening, in bytes. No one types a longer one.
+/// The longest secret in a handshake, in bytes. No one types a longer one.
 pub const SECRET_LEN_MAX: usize = 256;
 
 /// The longest address in a registration, in bytes: the longest possible host name, with room for a port.
 pub const ADDRESS_LEN_MAX: usize = 272;
 
-/// The most servers in a beacon's list of leases. A ring cannot have more servers than slots.
+/// The most servers in a lease renewal's list of leases. A ring cannot have more servers than
+/// slots.
 pub const LEASE_COUNT_MAX: usize = 4096;
 
-/// The most records in one chunk or one part of a report. This many records with only a request id take three quarters of
-/// [`RECORDS_LEN_MAX`].
+/// The most records in one chunk or one part of a report. If each has only a request id, this many
+/// records take three quarters of [`RECORDS_LEN_MAX`].
 pub const RECORD_COUNT_MAX: usize = 262_144;
 
-/// The most bytes, counted by [`Record::byte_len`](crate::Record::byte_len), of all records except the last and the largest in a chunk or one part
-/// of a report. This is many times what senders use: they end one at about 64 KiB.
+/// The most bytes of records in a chunk or in one part of a report, as
+/// [`Record::byte_len`](crate::Record::byte_len) counts them. The last and the largest record do
+/// not count. This is many times what senders use: they end a chunk or a part at about 64 KiB.
 pub const RECORDS_LEN_MAX: usize = 16 << 20;
 
 /// The most commit points in one message: one for each slot.
@@ -32,8 +34,8 @@ pub const CHANGE_COUNT_MAX: usize = 8192;
 /// The most loads in one request to the coordinator: one for each slot.
 pub const LOAD_COUNT_MAX: usize = 4096;
 
-/// The most waits in one request to the coordinator, and the most copies that it has dropped at
-/// once: one for each slot.
+/// The most waits in one request to the coordinator, and the most unfinished copies that the
+/// coordinator tells a server to drop at once: one for each slot.
 pub const WAIT_COUNT_MAX: usize = 4096;
 
 /// The most slots in a report of writes: one for each database.
@@ -43,27 +45,32 @@ pub(super) const PINNED_SLOT_COUNT_MAX: usize = record_names::STORED_DATABASE_CO
 /// about a quarter of this.
 pub const DELTA_LEN_MAX: usize = 8 << 20;
 
-/// The longest gossip line except `push`, in bytes without its end. (For `push` see [`DELTA_LEN_MAX`].) The state machine sends at
-/// most [`MESSAGE_LEN_MAX`](crate::gossip::settings::MESSAGE_LEN_MAX), and later versions may send more.
+/// The longest gossip line except `push`, in bytes without the LF. (For `push` see
+/// `DELTA_LEN_MAX`.) The state machine sends at most
+/// [`MESSAGE_LEN_MAX`](crate::gossip::settings::MESSAGE_LEN_MAX), but later versions may send more.
 pub const GOSSIP_LEN_MAX: usize = 4096;
 
 /// How many bytes of the other side's refusal are kept for an error's text.
 pub const TOLD_LEN_MAX: usize = 256;
 
-/// The longest opening line, in bytes without its end: two ids, and a secret with each byte escaped as `\xHH`.
+/// The longest handshake line, in bytes without the LF: two ids, and a secret with each byte
+/// escaped as `\xHH`.
 pub const OPENING_LEN_MAX: usize = 2048;
 
-/// The longest line to the coordinator, in bytes without its end. It has room for the most changes, loads and waits.
+/// The longest line to the coordinator, in bytes without the LF. It fits the maximum numbers of
+/// changes, loads and waits.
 pub const TO_ECS_LEN_MAX: usize = 1 << 20;
 
-/// The bytes of a line that have no limit of their own: verb, numbers, ids and spaces, rounded up.
+/// An allowance for the parts of a line that have no limit of their own: message name, numbers, ids
+/// and spaces, rounded up.
 const ROOM_LEN: usize = 512;
 
-/// The longest line from the coordinator, in bytes without its end.
+/// The longest line from the coordinator, in bytes without the LF.
 pub const FROM_ECS_LEN_MAX: usize = DELTA_LEN_MAX + ROOM_LEN;
 
-/// Returns the longest line between servers, in bytes without its end: a record with the longest key and value and each byte
-/// escaped as `\xHH`, or the longest change of the map.
+/// Returns the maximum length of a line between servers, in bytes without the LF. The longest line
+/// is either a record with the longest key and value and each byte escaped as `\xHH`, or the
+/// longest change of the map.
 #[must_use]
 pub const fn message_len_max(limits: &Limits) -> usize {
     let record_len = limits.line_len_max();

@@ -1,4 +1,5 @@
-//! Converts messages of servers and the coordinator to lines of text and back, without I/O.
+//! The wire format between servers and with the coordinator: converts messages to lines of text and
+//! back, without I/O.
 //!
 //! ```text
 //!   Message ──write_message──▶ bytes ─ ─ ▶ lines (protocol::Framer) ──Reader::read──▶ Message
@@ -11,7 +12,7 @@
 //! sender's clock. `-` means no value or an empty list. Items of lists are separated by commas. *Marks* is a list of the words that
 //! apply, in the order given here.
 //!
-//! The first line of a connection is an [`Opening`].
+//! The first line of a connection is the handshake, an [`Opening`].
 //!
 //! | between servers | marks | [`Message`](crate::Message) |
 //! |---|---|---|
@@ -88,9 +89,8 @@
 //! | `drop_unfinished <slot>:<epoch>,…` | `DropUnfinished` |
 //! | `superseded` | `Superseded` |
 //!
-//! `<json>` is a [`Delta`](crate::Delta), in `push` a [`Guarded`](crate::Guarded) one.
-//! Instead of any line, `error <why>` may come: the other side refuses, and closes the
-//! connection.
+//! `<json>` is a `Delta`; in `push` it is a [`Guarded`](crate::Guarded) delta. `error <why>` may
+//! come in place of any line: the other side refuses, and closes the connection.
 //!
 //! Writing and reading `prepare` and `ack` allocates memory only for the buffer, key and value. The limits of lines and their parts
 //! are constants in `limits`. Each is checked before memory is allocated. An invalid line leads to a [`LineError`], never to a

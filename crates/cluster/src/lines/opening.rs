@@ -1,4 +1,5 @@
-//! The first line of a connection from a server: the sender, the receiver, and the shared secret.
+//! The handshake: the first line of a connection from a server, with the sender, the receiver and
+//! the shared secret.
 //!
 //! ```text
 //! peer 1 <server> <to> [<secret>]      from a server to another: messages follow, beginning with Hello
@@ -10,15 +11,18 @@
 //! node 1 [<secret>]                    from a node of the ECS to another
 //! ```
 //!
-//! `1` is the version of the protocol. No client request begins with `peer`, `gossip`, `heartbeats`, `redis` or `steps`, so clients and servers can use
-//! the same port: [`read_opening`] returns `None` for a client's line. `<to>` is the id of the server that the sender wants to
-//! reach. A listener with another id must refuse, because its acknowledgements would count as copies that do not exist.
+//! `1` is the version of the protocol. No client request begins with `peer`, `gossip`,
+//! `heartbeats`, `redis` or `steps`, so clients and servers can use the same port: [`read_opening`]
+//! returns `None` for a client's line. `<to>` is the id of the server that the sender wants to
+//! reach. A listener with another id must refuse, because its acknowledgements would count as
+//! copies that do not exist.
 //!
-//! To refuse, a listener answers `error <why>` ([`write_refusal`]) and closes the connection. There is no other answer to an
-//! opening.
+//! To refuse, a listener answers `error <why>` ([`write_refusal`]) and closes the connection. There
+//! is no other answer to a handshake.
 //!
-//! Without TLS the secret is sent as plain text. It does not protect against people who can read the traffic. A challenge would not either,
-//! because without encryption they could still read the data.
+//! Without TLS the secret is sent as plain text, so it does not protect against people who can read
+//! the traffic. A challenge-response scheme would not help, because without encryption they could
+//! still read the data.
 
 use std::fmt;
 
@@ -31,7 +35,7 @@ use crate::types::ServerId;
 /// The version of the protocol between servers and with the coordinator.
 pub const PROTOCOL_VERSION: u64 = 1;
 
-/// The first line of a connection between servers.
+/// The handshake: the first line of a connection between servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Opening {
     /// From a server to another server.
@@ -52,7 +56,7 @@ pub enum Opening {
         /// The shared secret, if any.
         secret: Option<Secret>,
     },
-    /// From a server to another server, for heartbeats and beacons.
+    /// From a server to another server, for heartbeats and lease renewals.
     Heartbeats {
         /// The sender.
         from: ServerId,
@@ -81,7 +85,7 @@ pub enum Opening {
     },
 }
 
-/// The first line of a connection to the ECS.
+/// The handshake: the first line of a connection to the ECS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupOpening {
     /// From a server that follows the leader.
@@ -99,7 +103,7 @@ pub enum GroupOpening {
 }
 
 impl GroupOpening {
-    /// Appends it as a line with its end (LF).
+    /// Appends the handshake as a line, including the LF.
     pub fn write(&self, out: &mut Vec<u8>) {
         let (verb, from, secret): (&[u8], _, _) = match self {
             Self::Follow { from, secret } => (b"follow", Some(*from), secret),
@@ -108,7 +112,8 @@ impl GroupOpening {
         write_words(out, verb, from, secret.as_ref());
     }
 
-    /// Parses the first line of a connection, without its end. Returns `None` if it is of another kind.
+    /// Parses the first line of a connection, without its LF. Returns `None` if the line is not a
+    /// handshake for the ECS.
     ///
     /// # Errors
     /// As [`read_opening`].
@@ -116,7 +121,8 @@ impl GroupOpening {
     pub fn read(line: &[u8]) -> Option<Result<Self, LineError>> {
         let mut words = Words::new(line);
         let verb = words.word("opening").ok()?;
-        // Servers before 0.1.4 say `server`. They state no format level, so they are told to upgrade.
+        // Servers before 0.1.4 send `server`. They state no format level, so they are told to
+        // upgrade.
         matches!(verb, b"follow" | b"server" | b"node").then(|| {
             check_version(&mut words)?;
             Ok(match verb {
@@ -127,19 +133,19 @@ impl GroupOpening {
     }
 }
 
-/// The secret that servers and coordinator share, 1 to [`SECRET_LEN_MAX`] bytes. It is never printed, and comparing takes the same
-/// time wherever the first difference is.
+/// The secret that the servers and the coordinator share, 1 to [`SECRET_LEN_MAX`] bytes. It is
+/// never printed, and it is compared in constant time.
 #[derive(Clone)]
 pub struct Secret(Vec<u8>);
 
 impl Secret {
-    /// Returns these bytes as a secret, or `None` if there are none or too many.
+    /// Returns `bytes` as a secret, or `None` if `bytes` is empty or too long.
     #[must_use]
     pub fn new(bytes: &[u8]) -> Option<Self> {
         (1..=SECRET_LEN_MAX).contains(&bytes.len()).then(|| Self(bytes.to_vec()))
     }
 
-    /// Returns its bytes, with which the ECS logs in at servers.
+    /// Returns the secret's bytes, with which the ECS logs in to servers.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
@@ -161,7 +167,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Appends an opening, as a line with its end (LF).
+/// Appends a handshake as a line, including the LF.
 pub fn write_opening(out: &mut Vec<u8>, opening: &Opening) {
     let (verb, from, to, secret): (&[u8], _, _, _) = match opening {
         Opening::Peer { from, to, secret } => (b"peer", from, to, secret),
@@ -188,10 +194,11 @@ fn write_words(
     out.push(b'\n');
 }
 
-/// Parses the first line of a connection, without its end. Returns `None` if it is a client's request.
+/// Parses the first line of a connection, without its LF. Returns `None` if the line is a client's
+/// request.
 ///
 /// # Errors
-/// [`LineError`] if the opening is invalid, or has another version of the protocol.
+/// [`LineError`] if the handshake is invalid, or has another version of the protocol.
 #[must_use]
 pub fn read_opening(line: &[u8]) -> Option<Result<Opening, LineError>> {
     let mut words = Words::new(line);
@@ -233,7 +240,8 @@ fn read_secret(mut words: Words<'_>) -> Result<Option<Secret>, LineError> {
     Ok(Some(Secret(secret)))
 }
 
-/// Appends the refusal of an opening or a line: `error <why>`, with its end (LF). Line ends in the text become spaces.
+/// Appends `error <why>` and an LF, to refuse a handshake or a line. Line breaks in `why` become
+/// spaces.
 pub fn write_refusal(out: &mut Vec<u8>, why: &str) {
     out.extend_from_slice(b"error ");
     out.extend(why.bytes().map(|byte| if matches!(byte, b'\n' | b'\r' | 0) { b' ' } else { byte }));

@@ -1,4 +1,5 @@
-//! Messages between servers, as lines of text. Writes whole messages, and parses the first line of each.
+//! The wire format of messages between servers. This file writes whole messages, and parses the
+//! first line of each.
 //!
 //! [`super`] has the table of the lines.
 
@@ -11,7 +12,8 @@ use super::{beacon, delta, heartbeat, record, repair_lines, text};
 use crate::message::{CommitPoint, Message, RepairMessage, SlotMessage, State};
 use crate::types::{Bytes, Epoch, Incarnation, Lsn, Record, Session, SlotId};
 
-/// Appends a message: one line, and one more for each record of a chunk or a report, each with its end (LF).
+/// Appends a message: one line, plus one line for each record of a chunk or a report. Each line
+/// ends in LF.
 pub fn write_message(out: &mut Vec<u8>, message: &Message) {
     match message {
         Message::Slot { slot, epoch, body } => {
@@ -154,7 +156,7 @@ fn verb(body: &SlotMessage) -> &'static [u8] {
 #[derive(Debug)]
 pub(super) enum Begun {
     Whole(Message),
-    /// A message without its records. This many follow.
+    /// A message that still lacks its records, and how many records follow.
     Owing(Message, usize),
 }
 
@@ -286,7 +288,7 @@ fn read_refused(words: &mut Words<'_>) -> Result<(SlotMessage, usize), LineError
     Ok((SlotMessage::Refused { known }, 0))
 }
 
-/// Returns the error for an `error` line, with its text, safe to log.
+/// Converts an `error` line into an error whose text is safe to log.
 pub(super) fn refusal(line: &[u8]) -> LineError {
     let text = line.strip_prefix(b"error ").unwrap_or(line);
     let text = text.get(..TOLD_LEN_MAX).unwrap_or(text);

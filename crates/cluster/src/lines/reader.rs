@@ -6,11 +6,13 @@
 //!  record 2.9 - - delete town       0: the chunk is complete
 //! ```
 //!
-//! Each record has its own line. So no line is longer than one record, the connection's buffer needs to hold only one, and people
-//! can read a trace. The records kept between lines are limited by [`RECORD_COUNT_MAX`], and by [`RECORDS_LEN_MAX`] plus two
-//! record. No memory is allocated for records before they arrive.
+//! Each record has its own line. So no line is longer than one record, the connection's buffer
+//! needs to hold only one record, and people can read a trace. The records kept between lines are
+//! limited in number by `RECORD_COUNT_MAX`, and in size by [`RECORDS_LEN_MAX`] plus two records. No
+//! memory is allocated for records before they arrive.
 //!
-//! A value may come unescaped before its record's line. [`Reader::read_bytes`] takes it piece by piece, as it arrives.
+//! A value may be sent unescaped before its record's line. [`Reader::read_bytes`] consumes such a
+//! value piece by piece, as it arrives.
 
 use protocol::Limits;
 
@@ -22,7 +24,8 @@ use super::words::Words;
 use crate::message::{Message, SlotMessage, State};
 use crate::types::{Bytes, Record};
 
-/// From this length on, the bytes of a value that is arriving count as progress (R16).
+/// If a value is at least this long, its bytes count as progress while they are still arriving
+/// (R16).
 const LARGE_VALUE_LEN_MIN: usize = 16 << 10;
 
 /// Assembles the messages of one connection from its lines.
@@ -30,20 +33,21 @@ const LARGE_VALUE_LEN_MIN: usize = 16 << 10;
 pub struct Reader {
     limits: Limits,
     partial: Option<Partial>,
-    /// The unescaped value that is arriving, and its whole length.
+    /// The unescaped value that is arriving, and its total length.
     arriving: Option<(Vec<u8>, usize)>,
     /// The unescaped value for the next line.
     value: Option<Bytes>,
-    /// Bytes of a begun line that are known to have no line end.
+    /// How many bytes of an incomplete line have been searched for an LF already.
     searched_len: usize,
 }
 
-/// How much of its input [`Reader::read_bytes`] has used.
+/// How much of its input [`Reader::read_bytes`] has consumed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Consumed {
-    /// The bytes used. The others begin a line, and must be passed again with what follows them.
+    /// The bytes consumed. The remaining bytes are an incomplete line, and must be passed in again
+    /// with the bytes that follow.
     pub len: usize,
-    /// How many of the used bytes belong to large unescaped values.
+    /// How many of the consumed bytes belong to large unescaped values.
     pub value_len: usize,
 }
 
@@ -53,9 +57,10 @@ struct Partial {
     message: Message,
     owed_count: usize,
     records: Vec<Record>,
-    /// The bytes of its records so far.
+    /// The bytes of the records received so far.
     len: usize,
-    /// Those of the largest, which counts for no limit: a vote's part may have a whole value (R110).
+    /// The bytes of the largest record, which does not count against the limit: a part of a vote
+    /// may contain a whole value (R110).
     largest_len: usize,
 }
 
@@ -66,7 +71,7 @@ impl Reader {
         Self { limits, partial: None, arriving: None, value: None, searched_len: 0 }
     }
 
-    /// Parses bytes as they have arrived, and appends the messages that they complete.
+    /// Parses bytes as they arrive, and appends the messages that they complete.
     ///
     /// # Errors
     /// As [`read`](Self::read). The messages before the error are appended.
@@ -85,7 +90,7 @@ impl Reader {
                 if taken.len() == *len
                     && let [b'\n', after @ ..] = after
                 {
-                    // The value has come in one piece, and needs only one copy.
+                    // The value arrived in one piece, so it needs to be copied only once.
                     self.value = Some(taken.into());
                     self.arriving = None;
                     rest = after;
@@ -106,7 +111,7 @@ impl Reader {
         }
     }
 
-    /// Parses a line without its end. Returns a message if this line completes one.
+    /// Parses a line without its LF. Returns a message if this line completes one.
     ///
     /// # Errors
     /// [`LineError`] if the line is invalid here. The unfinished message is dropped, and the caller must close the connection.
@@ -122,7 +127,8 @@ impl Reader {
         }
     }
 
-    /// Parses the line that announces an unescaped value, or the empty rest of the line that ends it.
+    /// Parses the line that announces an unescaped value, or the empty line that follows the
+    /// value's bytes.
     fn read_value_line(&mut self, line: &[u8]) -> Result<(), LineError> {
         const PART: &str = "value";
         let mut words = Words::new(line);

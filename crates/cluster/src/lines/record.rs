@@ -1,4 +1,5 @@
-//! A record as a line of text: first its lsn, expiry and request id, then the operation on its key.
+//! The wire format of a record: first its lsn, expiry and request id, then the operation on its
+//! key.
 //!
 //! ```text
 //! <lsn> <expires> <request> put <key> <value>        a value, which is the rest of the line
@@ -21,8 +22,8 @@ use crate::types::{Bytes, Record, Request};
 /// The shortest value that is sent unescaped. Votes and pages are full of bytes that need escapes.
 const UNESCAPED_LEN_MIN: usize = 32;
 
-/// Appends a record's value as `value <len>`, a line end, its bytes and a line end, unless it is
-/// short. Returns whether it did. The line with the record must follow.
+/// Appends a record's value as `value <len>`, an LF, the unescaped bytes and an LF, unless the
+/// value is short. Returns whether the value was written. The record's line must follow.
 #[inline]
 pub(super) fn write_value(out: &mut Vec<u8>, record: &Record) -> bool {
     let Some(value) = record.value.as_ref().filter(|value| value.len() >= UNESCAPED_LEN_MIN) else {
@@ -36,7 +37,8 @@ pub(super) fn write_value(out: &mut Vec<u8>, record: &Record) -> bool {
     true
 }
 
-/// Appends a record, with a space before it, and without its value if that `was_written`.
+/// Appends a space and a record. Leaves out the value if `was_written` says that it was sent before
+/// the line.
 #[inline]
 pub(super) fn write(out: &mut Vec<u8>, record: &Record, was_written: bool) {
     text::lsn(out, record.lsn);
@@ -78,7 +80,8 @@ fn write_request(out: &mut Vec<u8>, request: Request) {
     text::digits(out, u64::from(request.outcome));
 }
 
-/// Parses a record, which is the rest of the line. It takes the `value` that came before the line, if it has that kind.
+/// Parses the rest of the line as a record. A `put_value` record takes `value`, which arrived
+/// before the line.
 #[inline]
 pub(super) fn read(
     words: &mut Words<'_>,

@@ -1,4 +1,5 @@
-//! The lines of [`RepairMessage`]s, behind their verb, slot and epoch. [`super`] has their table.
+//! The wire format of each [`RepairMessage`]: the fields after its name, slot and epoch. The table
+//! of all lines is in the parent module.
 
 use super::error::LineError;
 use super::limits::RECORD_COUNT_MAX;
@@ -7,7 +8,7 @@ use super::words::Words;
 use crate::message::{ListRequest, Listing, RecordName, RepairMessage, SlotMessage};
 use crate::types::Bytes;
 
-/// A message without its records, and how many of them follow.
+/// A message without its records, and how many records follow.
 type Parsed = Result<(SlotMessage, usize), LineError>;
 
 pub(super) fn verb(message: &RepairMessage) -> &'static [u8] {

@@ -9,7 +9,7 @@ use crate::types::{Lsn, ServerId};
 /// Means an empty list, or no value.
 pub(super) const NONE: u8 = b'-';
 
-/// Digits of the largest number, as an even count.
+/// The digits of the largest `u64`. The count must be even.
 const DIGIT_COUNT_MAX: usize = 20;
 
 /// Appends the decimal digits of a number.
@@ -21,7 +21,7 @@ pub(super) fn digits(out: &mut Vec<u8>, mut value: u64) {
     }
     let mut digits = [b'0'; DIGIT_COUNT_MAX];
     let mut start = DIGIT_COUNT_MAX;
-    // Two at a time, which halves the number of dependent divisions.
+    // Convert two digits at a time, which halves the number of dependent divisions.
     for pair in digits.rchunks_exact_mut(2) {
         // A number below a hundred always fits.
         let low = u8::try_from(value % 100).unwrap_or(0);

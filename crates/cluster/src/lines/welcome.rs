@@ -1,12 +1,15 @@
-//! The coordinator's first answer to a server's opening: the cluster's number and shape.
+//! The welcome: the coordinator's first answer to a server's handshake, with the cluster's number,
+//! slot count and replica count.
 //!
 //! ```text
 //! welcome <cluster> <slots> <replicas>
 //! ```
 //!
-//! `<cluster>` is a random number, 32 hexadecimal digits, drawn when the coordinator's folder was created. A server stores it with
-//! its map, and refuses the coordinator of another cluster: maps of different clusters have the same version numbers but nothing
-//! else in common. Slots and replicas never change in a cluster. A server without a map begins with an empty one of this shape.
+//! `<cluster>` is a random number, 32 hexadecimal digits, drawn when the coordinator's folder was
+//! created. A server stores the number with its map, and refuses the coordinator of another
+//! cluster: maps of different clusters have the same version numbers but nothing else in common. A
+//! cluster's slot count and replica count never change. A server without a map begins with an empty
+//! map that has these counts.
 //!
 //! A node without a cluster refuses with [`NO_CLUSTER`] instead. A server that has a map answers
 //! `belongs <cluster>`, so that the node founds no second cluster (R83).
@@ -20,21 +23,21 @@ use crate::types::ServerId;
 /// The most copies of a slot. Each write waits for all of them.
 pub const REPLICA_COUNT_MAX: u64 = 16;
 
-/// The refusal of a node that has no cluster, and waits for the server's answer.
+/// The refusal that a node without a cluster sends. The node then waits for the server's answer.
 pub const NO_CLUSTER: &str = "this node has not joined the ECS yet, nor founded a cluster";
 
-/// The cluster's number and shape.
+/// The cluster's number, slot count and replica count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Welcome {
     /// The cluster's number.
     pub cluster: u128,
-    /// How many slots the ring is cut into: a power of two up to 4,096.
+    /// How many slots the ring is divided into: a power of two up to 4,096.
     pub slot_count: u16,
     /// How many members each slot should have, 1 to [`REPLICA_COUNT_MAX`].
     pub replica_count: usize,
 }
 
-/// Appends a welcome, as a line with its end (LF).
+/// Appends a welcome as a line, including the LF.
 pub fn write_welcome(out: &mut Vec<u8>, welcome: &Welcome) {
     out.extend_from_slice(b"welcome");
     text::server(out, ServerId(welcome.cluster));
@@ -43,7 +46,7 @@ pub fn write_welcome(out: &mut Vec<u8>, welcome: &Welcome) {
     out.push(b'\n');
 }
 
-/// Parses a welcome, without its end.
+/// Parses a welcome, without its LF.
 ///
 /// # Errors
 /// [`LineError`] if the line is not a welcome. If the coordinator refuses, [`Fault::Refused`] has its reason.
@@ -70,14 +73,15 @@ pub fn read_welcome(line: &[u8]) -> Result<Welcome, LineError> {
     })
 }
 
-/// Appends a server's answer to [`NO_CLUSTER`], as a line with its end (LF).
+/// Appends a server's answer to [`NO_CLUSTER`] as a line, including the LF.
 pub fn write_belongs(out: &mut Vec<u8>, cluster: u128) {
     out.extend_from_slice(b"belongs");
     text::server(out, ServerId(cluster));
     out.push(b'\n');
 }
 
-/// Parses such a line without its end, and returns the cluster. `None` if it is no such line.
+/// Parses a `belongs` line without its LF, and returns the cluster's number. Returns `None` for any
+/// other line.
 #[must_use]
 pub fn read_belongs(line: &[u8]) -> Option<u128> {
     let mut words = Words::new(line.strip_prefix(b"belongs ")?);

@@ -10,10 +10,11 @@
 //!  └─ slots     epoch, term, primary, backups, learner: which members it *has*; its preferred primary (R196)
 //! ```
 //!
-//! Only the ECS changes the map. Each decision is one [`Delta`] and makes one new version, which is durable before any server
-//! learns of it. Every part of the map carries the version that last changed it. So the changes since any older version can be
-//! computed from the map itself, without a history. A server applies a delta only if it continues the server's own map, and never
-//! goes back to an older one.
+//! Only the ECS changes the map. Each decision is one [`Delta`] and makes one new version, which is
+//! durable before any server learns of it. Every part of the map carries the version that last
+//! changed it. So the changes since any older version can be computed from the map itself, without
+//! a log of changes. A server applies a delta only if the delta continues the server's own map, and
+//! never goes back to an older map.
 //!
 //! A slot's *epoch* rises when its members change or its primary restarts. Its *term* is the epoch in which the present primary
 //! began. Within a term the primary does not have to reconcile again (R18, R19).
@@ -33,8 +34,9 @@ use crate::map::replica_sets::{ReplicaSet, ReplicaSets};
 use crate::map::slot_set::SlotSet;
 use crate::types::{Epoch, ServerId, SlotId, Version};
 
-/// How many servers the map keeps. Above that, it forgets absent and left servers that hold nothing, the longest gone first. A
-/// container that starts with an empty folder is a new server each time.
+/// How many servers the map keeps. Beyond that, it forgets servers that hold nothing and are away
+/// or have left, starting with those gone the longest. The limit matters because a container that
+/// starts with an empty folder is a new server each time.
 pub(crate) const SERVER_COUNT_KEPT: usize = 2048;
 
 /// The servers, the ring, and the members of each slot.
@@ -50,7 +52,7 @@ pub struct Map {
     forms: Forms,
     forms_changed: Version,
     slots: Vec<Slot>,
-    /// The members that the ring asks for, for each slot. A preferred primary comes first.
+    /// The members that the ring assigns to each slot. A preferred primary comes first.
     ideal: Vec<Vec<ServerId>>,
     pub(super) replica_sets: ReplicaSets,
 }
@@ -58,7 +60,7 @@ pub struct Map {
 /// The changes from one version of the map to another.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delta {
-    /// The oldest version that it fits.
+    /// The oldest version to which the delta applies.
     pub from: Version,
     /// The resulting version.
     pub to: Version,
@@ -71,7 +73,7 @@ pub struct Delta {
     /// Slots that changed.
     #[serde(with = "json_map::slots", default, skip_serializing_if = "Vec::is_empty")]
     pub slots: Vec<(SlotId, Slot)>,
-    /// The forms of the databases, if they changed, and the version that changed them last.
+    /// The placements of the databases, if they changed, and the version that changed them last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forms: Option<(Version, Forms)>,
     /// The format level of the resulting version.
@@ -85,25 +87,26 @@ pub struct Delta {
 /// Why a change of the map is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeltaError {
-    /// It begins after the current version.
+    /// The delta begins after the map's current version.
     Gap {
         /// The current version.
         at: Version,
     },
-    /// It names a slot that this cluster does not have, or a ring with another number of slots.
+    /// The delta names a slot that this cluster does not have, or has a ring with a different
+    /// number of slots.
     Shape,
-    /// Its versions and epochs are impossible.
+    /// The delta's versions and epochs are impossible.
     Nonsense,
 }
 
-/// The highest version that is accepted: one decision in each microsecond for eight years.
+/// The highest version that is accepted: enough for one decision per microsecond for eight years.
 pub(crate) const VERSION_MAX: Version = Version(1 << 48);
 
 /// The highest epoch that is accepted, because a higher one does not fit into an lsn.
 const EPOCH_MAX: Epoch = Epoch(crate::types::Lsn::EPOCH_MAX);
 
 impl Delta {
-    /// Returns the versions of all changes in it.
+    /// Returns the versions of all changes in the delta.
     fn changes(&self) -> impl Iterator<Item = Version> + '_ {
         let servers = self.servers.iter().map(|(_, server)| server.changed);
         let slots = self.slots.iter().map(|(_, slot)| slot.changed);
@@ -111,7 +114,8 @@ impl Delta {
         servers.chain(slots).chain(ring).chain(self.forms.map(|(changed, _)| changed))
     }
 
-    /// Returns whether its versions are possible: everything in it was changed after `from`, and something at `to`.
+    /// Returns whether the delta's versions are consistent: every part was changed after `from`,
+    /// and some part at `to`.
     fn is_possible(&self) -> bool {
         let is_epoch = |(_, slot): &(SlotId, Slot)| {
             slot.term.max(slot.marks.replaced_in).max(slot.marks.lost_in) <= slot.epoch
@@ -126,12 +130,12 @@ impl Delta {
             && self.slots.iter().all(is_epoch)
     }
 
-    /// Adds a later change that continues this one. Any other is ignored.
+    /// Merges `next` into this delta if `next` continues it. Otherwise does nothing.
     pub(crate) fn join(&mut self, next: Self) {
         if next.from > self.to || next.to <= self.to {
             return;
         }
-        // If a part is in both, the later one is newer.
+        // If a part is in both deltas, the one in `next` is newer.
         let mut servers: BTreeMap<_, _> = std::mem::take(&mut self.servers).into_iter().collect();
         servers.extend(next.servers);
         let mut slots: BTreeMap<_, _> = std::mem::take(&mut self.slots).into_iter().collect();
@@ -150,7 +154,8 @@ impl Delta {
 }
 
 impl Map {
-    /// Returns the other servers at a server's host name or address that have not left (R85).
+    /// Returns the other servers that have the host name or address of server `id` and have not
+    /// left (R85).
     #[must_use]
     pub fn predecessors_of(&self, id: ServerId) -> Vec<ServerId> {
         let Some(place) = self.known_servers().get(&id).map(|server| server.place()) else {
@@ -180,19 +185,20 @@ impl Map {
         }
     }
 
-    /// Returns its version.
+    /// Returns the map's version.
     #[must_use]
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// Returns its format level, which never falls.
+    /// Returns the map's format level, which never decreases.
     #[must_use]
     pub fn level(&self) -> Level {
         self.level
     }
 
-    /// Returns whether all servers know a feature, and no older server is admitted (R48).
+    /// Returns whether a feature may be used: all servers support it, and no older server is
+    /// admitted (R48).
     #[must_use]
     #[inline]
     pub fn allows(&self, feature: Feature) -> bool {
@@ -230,14 +236,14 @@ impl Map {
         chosen.unwrap_or(if needs_two { 2 } else { 1 })
     }
 
-    /// Returns the servers of the cluster, in the order of their ids. A server that is only down is
-    /// among them, and one that [has left](Self::has_left) is not.
+    /// Returns the servers of the cluster, in the order of their ids. This includes a server that
+    /// is only down, but not one that [has left](Self::has_left).
     pub fn servers(&self) -> impl Iterator<Item = (ServerId, &Server)> {
         let known = self.servers.iter().map(|(id, server)| (*id, server));
         known.filter(|(id, _)| !self.has_left(*id))
     }
 
-    /// Returns the servers besides `leaver` that are on the ring and are not stopping.
+    /// Returns the servers other than `leaver` that are on the ring and are not stopping.
     pub(crate) fn servers_that_stay(&self, leaver: ServerId) -> impl Iterator<Item = ServerId> {
         let stays = |server: &Server| server.standing == Standing::Serving && !server.is_stopping;
         let staying = self.servers.iter().filter(move |(_, server)| stays(server));
@@ -265,19 +271,19 @@ impl Map {
         &self.ring
     }
 
-    /// Returns the forms of the databases.
+    /// Returns the placements of the databases.
     #[must_use]
     #[inline]
     pub fn forms(&self) -> Forms {
         self.forms
     }
 
-    /// Returns the version that changed the forms last.
+    /// Returns the version that last changed the placements.
     pub(crate) fn forms_changed(&self) -> Version {
         self.forms_changed
     }
 
-    /// Returns the slot that has all keys of a database while it is pinned.
+    /// Returns the slot that holds all keys of a database while the database is pinned.
     #[must_use]
     pub fn pinned_slot(&self, database: u8) -> SlotId {
         self.ring.slot_of(record_names::pinned_slot(database).first_token())
@@ -289,7 +295,7 @@ impl Map {
         self.forms.pinned.iter().map(|database| self.pinned_slot(database)).collect()
     }
 
-    /// Returns a slot. One beyond the end of the map has no members.
+    /// Returns a slot. An id beyond the end of the map gives a slot without members.
     #[must_use]
     pub fn slot(&self, slot: SlotId) -> &Slot {
         static NONE: Slot = Slot {
@@ -317,14 +323,15 @@ impl Map {
         self.ring.slot_count()
     }
 
-    /// Returns the members that the ring asks for, with the intended primary first: the preferred one
-    /// if it is among them (R196), and otherwise the slot's owner.
+    /// Returns the members that the ring assigns to a slot, with the intended primary first. That
+    /// is the preferred primary if it is among them (R196), and otherwise the slot's owner.
     #[must_use]
     pub fn ideal(&self, slot: SlotId) -> &[ServerId] {
         self.ideal.get(usize::from(slot.index())).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns whether the slot has its intended primary, and the members that the ring asks for.
+    /// Returns whether the slot has its intended primary, and exactly the members that the ring
+    /// assigns to it.
     #[must_use]
     pub fn is_ideal(&self, slot: SlotId) -> bool {
         let (actual, ideal) = (self.slot(slot), self.ideal(slot));
@@ -353,7 +360,7 @@ impl Map {
         }
     }
 
-    /// Applies a change. One that leads to the current version or an older one has no effect.
+    /// Applies a delta. A delta that leads to the current version or an older one has no effect.
     ///
     /// # Errors
     /// `Gap` if the delta begins after this map's version; `Shape` and `Nonsense` as for [`check`](Self::check). Nothing is changed
@@ -372,7 +379,8 @@ impl Map {
         }
         for (id, slot) in &delta.slots {
             if let Some(held) = self.slots.get_mut(usize::from(id.index())) {
-                // A delta that begins earlier may contain slots that have not changed since. None is older than this map's.
+                // A delta that begins before this map's version may contain slots that have not
+                // changed since. But none of them is older than the slot in this map.
                 let before = std::mem::replace(held, slot.clone());
                 if before.preferred != slot.preferred {
                     self.find_ideal(*id);
@@ -395,8 +403,8 @@ impl Map {
         Ok(())
     }
 
-    /// Forgets servers that are not needed, if there are too many. Servers that this version changed stay, because the changes to
-    /// this version must contain them.
+    /// Forgets servers that are not needed, if the map has too many. Servers that changed in this
+    /// version stay, because a delta to this version must contain them.
     fn forget_gone(&mut self) {
         let surplus = self.servers.len().saturating_sub(SERVER_COUNT_KEPT);
         if surplus == 0 {
@@ -420,10 +428,11 @@ impl Map {
         }
     }
 
-    /// Checks whether a change can belong to this cluster, whatever version it begins with.
+    /// Checks whether a delta can belong to this cluster, whatever version it begins with.
     ///
     /// # Errors
-    /// `Shape` if it does not fit this cluster; `Nonsense` if no map can contain it, or if it would lower a slot's epoch.
+    /// `Shape` if the delta does not fit this cluster; `Nonsense` if no map can contain the delta,
+    /// or if it would lower a slot's epoch.
     pub fn check(&self, delta: &Delta) -> Result<(), DeltaError> {
         let is_known = |slot: SlotId| usize::from(slot.index()) < self.slots.len();
         let is_cut_alike = |ring: &Ring| ring.slot_count() == self.slot_count();
@@ -442,7 +451,7 @@ impl Map {
         Ok(())
     }
 
-    /// Applies a ring, and with it the members that it asks for.
+    /// Replaces the ring, and recomputes each slot's ideal members.
     fn set_ring(&mut self, changed: Version, ring: &Ring) {
         self.ring = ring.clone();
         self.ring_changed = changed;
@@ -461,7 +470,7 @@ impl Map {
         members
     }
 
-    /// Computes a slot's ideal members anew.
+    /// Recomputes a slot's ideal members.
     fn find_ideal(&mut self, slot: SlotId) {
         let members = self.ideal_on(&self.ring, slot);
         if let Some(ideal) = self.ideal.get_mut(usize::from(slot.index())) {

@@ -25,7 +25,7 @@ use crate::lines::text::NONE;
 /// This many decimal digits always fit into 64 bits.
 const FITTING_DIGIT_COUNT: usize = 19;
 
-/// A line, and the position in it.
+/// A cursor over a line: the line, and the current position in it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Words<'a> {
     line: &'a [u8],
@@ -54,7 +54,7 @@ impl<'a> Words<'a> {
         self.line.get(self.at).copied()
     }
 
-    /// Skips `byte`, if it is next.
+    /// Skips `byte` if it comes next, and returns whether it did.
     #[inline]
     pub(super) fn is_next(&mut self, byte: u8) -> bool {
         let is_next = self.next() == Some(byte);
@@ -91,7 +91,7 @@ impl<'a> Words<'a> {
         if self.is_at_end() { Ok(()) } else { Err(self.error(Fault::Unexpected, part)) }
     }
 
-    /// Returns the next word as spelled. It must not be empty.
+    /// Returns the next word without unescaping it. The word must not be empty.
     #[inline]
     pub(super) fn word(&mut self, part: &'static str) -> Result<&'a [u8], LineError> {
         let left = self.left();
@@ -163,7 +163,7 @@ impl<'a> Words<'a> {
         count.ok_or_else(|| before.error(Fault::TooMany { count_max }, part))
     }
 
-    /// Skips the word `-`, if it is next.
+    /// Skips the word `-` if it comes next, and returns whether it did.
     #[inline]
     pub(super) fn is_none(&mut self, part: &'static str) -> Result<bool, LineError> {
         let is_none = self.is_next(NONE);
@@ -205,7 +205,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Parses a list of the `names` that apply, in their order.
+    /// Parses a list of flags, which must be in the order of `names`. Returns which flags are set.
     pub(super) fn flags<const N: usize>(
         &mut self,
         part: &'static str,
@@ -224,7 +224,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Returns lower-case letters and underscores: the name of an item, before its arguments.
+    /// Consumes lower-case letters and underscores: the name of an item, before its arguments.
     pub(super) fn name(&mut self) -> &'a [u8] {
         let left = self.left();
         let is_letter = |byte: &u8| byte.is_ascii_lowercase() || *byte == b'_';
@@ -290,7 +290,8 @@ impl<'a> Words<'a> {
         })
     }
 
-    /// Returns the rest of the line without unescaping it, at most `len_max` bytes, and the position where it begins.
+    /// Returns the rest of the line without unescaping it, and the position where it begins. The
+    /// rest may have at most `len_max` bytes.
     pub(super) fn rest_as_spelled(
         &mut self,
         part: &'static str,
@@ -304,7 +305,7 @@ impl<'a> Words<'a> {
         Ok((rest, before))
     }
 
-    /// Returns these words, `len` bytes further on.
+    /// Returns this cursor, advanced by `len` bytes.
     pub(super) fn ahead(self, len: usize) -> Self {
         Self { at: self.at.saturating_add(len), ..self }
     }
