@@ -1,25 +1,26 @@
-//! What waits for the newest format level (R48). Other code asks for a feature, and never compares
-//! levels.
+//! The features that are gated on the newest format level (R48). Other code asks whether a feature
+//! is allowed, and never compares levels.
 //!
-//! A feature holds back new bytes while servers of the last release may be running. It keeps no
-//! older algorithm alive, and the next release deletes it.
+//! A feature gate holds back a new wire or storage format while servers of the previous release may
+//! be running. A gate never keeps an older algorithm alive, and the next release deletes it.
 //!
-//! Readers of stored formats stay. So do the checks that go by the level in a server's own folder,
-//! such as `Identity::can_verify_copies`: an old folder must not be judged by facts that its
-//! release never stored.
+//! Readers of stored formats are not deleted. Nor are the checks that depend on the level in a
+//! server's own folder, such as `Identity::can_verify_copies`: an old folder must not be judged by
+//! facts that its release never stored.
 
 use super::level::Level;
 
-/// Something that servers may use only when all of them know it.
+/// A feature that servers may use only when all of them support it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
     /// Links between servers carry their sender's revision of the settings (R177).
     Fence,
-    /// A request that lists keys and may write locks its pattern (R193).
+    /// A request that lists keys and may write takes a lock on its pattern (R193).
     ListingLocks,
     /// A returning copy offers its last pending records to a restarted primary (R181).
     TailsSetAside,
-    /// A sibling may have fewer databases than its application, which keeps the others in a swap.
+    /// A sibling may have fewer databases than its application. In a swap the application keeps its
+    /// other databases.
     SpareDatabases,
     /// Servers compact their files on request (R187).
     Compaction,
@@ -27,8 +28,8 @@ pub enum Feature {
     StatedVersions,
     /// An atomic batch may carry the request ids of several clients (R197).
     SharedBatches,
-    /// What searches have gained since 0.1.16: JSON's `null` in a hit, a share of memory, new kinds
-    /// of fields and queries, cursors, tallies, `FT.ALTER` and aliases (R174, R176, R195).
+    /// The search features added since 0.1.16: JSON's `null` in a hit, a memory quota, new kinds of
+    /// fields and queries, cursors, tallies, `FT.ALTER` and aliases (R174, R176, R195).
     SearchAnswers,
     /// Servers report their clients' writes, and the map names preferred primaries (R196).
     PreferredPrimaries,

@@ -1,13 +1,15 @@
-//! Which databases are pinned, and which one is closed because its form is about to change (R106).
+//! The placements (`Form` in the code) of the databases: which are pinned to one slot, and which
+//! one is closed because its placement is about to change (R106).
 //!
-//! A server refuses every read, write, lock, vote and commit of a name whose database is closed or
-//! has the other form (R106). Sweeps, expiry, eviction, replication and repairs ignore forms, or
-//! the pages of flushed collections would stay for ever.
+//! A server refuses every read, write, lock, vote and commit of a record name whose database is
+//! closed or has the other placement (R106). Sweeps, expiry, eviction, replication and repairs
+//! ignore placements, or the pages of flushed collections would stay forever.
 //!
-//! A router whose request is refused makes the names anew, and then executes its open requests one
-//! by one. A write that may have been executed in another slot is *unknown* (R24). A change of a
-//! key also invalidates its name of the other form in clients' caches. Backups, restores and `scan`
-//! leave out the names of another form, except in a closed database.
+//! When a request is refused for this reason, its router recomputes the record names, and then
+//! executes its open requests one by one. The outcome of a write that may have been executed in
+//! another slot is *unknown* (R24). A change of a key also invalidates the key's name under the
+//! other placement in clients' caches. Backups, restores and `scan` leave out the names of the
+//! other placement, except in a closed database.
 
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
@@ -15,21 +17,21 @@ use bitcask::reserved::is_reserved;
 use record_names::{Form, Pinned, STORED_DATABASE_COUNT, database_and_form};
 use serde::{Deserialize, Serialize};
 
-/// The forms of all databases.
+/// The placements of all databases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Listed", into = "Listed")]
 pub struct Forms {
     /// The pinned databases. All others are spread.
     pub pinned: Pinned,
-    /// The database whose keys nobody may use, while the primaries count them.
+    /// The database that is closed to all clients while the primaries count its keys.
     pub closed: Option<u8>,
-    /// How often a database has got another form.
+    /// How many times any database has changed its placement.
     pub change_count: u32,
 }
 
 impl Forms {
-    /// Returns whether a client may use the record of this name: its database must be open, and
-    /// have the name's form.
+    /// Returns whether a client may use the record with this name: its database must be open, and
+    /// have the placement that the name encodes.
     #[must_use]
     #[inline]
     pub fn admits(self, name: &[u8]) -> bool {
@@ -39,7 +41,7 @@ impl Forms {
         is_admitted(name, |form| self.open_in(form))
     }
 
-    /// Returns a bit for each database that is open, and has this form.
+    /// Returns a bitmask of the databases that are open and have the placement `form`.
     #[inline]
     fn open_in(self, form: Form) -> u64 {
         let of_form = match form {
@@ -55,8 +57,9 @@ impl Forms {
         }
     }
 
-    /// Returns whether a name is left over from an earlier form of its database, so that no request
-    /// will ever read it. A closed database may have its next form at other servers already.
+    /// Returns whether a name is left over from an earlier placement of its database, so that no
+    /// request will ever read it. A closed database never counts, because it may already have its
+    /// next placement on other servers.
     #[must_use]
     pub fn is_left_over(self, name: &[u8]) -> bool {
         database_and_form(name).is_some_and(|(database, form)| {
@@ -65,7 +68,8 @@ impl Forms {
     }
 }
 
-/// Returns whether a name is that of no user's key, or has its database's bit in the word of its form.
+/// Returns whether a name is not a user's key, or its database's bit is set in the mask that
+/// `open_in` returns for the name's placement.
 #[inline]
 fn is_admitted(name: &[u8], open_in: impl FnOnce(Form) -> u64) -> bool {
     match database_and_form(name) {
@@ -74,9 +78,10 @@ fn is_admitted(name: &[u8], open_in: impl FnOnce(Form) -> u64) -> bool {
     }
 }
 
-/// [`Forms`] that one thread sets, and all threads read.
+/// An atomic copy of [`Forms`] that one thread sets, and all threads read.
 ///
-/// They do not fit into one word. So each question that a request asks has a word of its own (R120).
+/// The placements do not fit into one atomic word. So each question that a request asks is answered
+/// by a separate word (R120).
 #[derive(Debug)]
 pub struct SharedForms {
     /// A bit for each database that is open and spread.
@@ -84,12 +89,13 @@ pub struct SharedForms {
     /// A bit for each database that is open and pinned.
     open_pinned: AtomicU64,
     pinned: AtomicU64,
-    /// The count of changes in the upper half. The lowest byte is one above the closed database.
+    /// The upper half holds the count of changes. The lowest byte holds the number of the closed
+    /// database plus one, or zero.
     changes: AtomicU64,
 }
 
 impl Default for SharedForms {
-    /// Returns the forms of a new cluster: all databases are open and spread.
+    /// Returns the placements of a new cluster: all databases are open and spread.
     fn default() -> Self {
         Self {
             open_spread: u64::MAX.into(),
@@ -101,7 +107,7 @@ impl Default for SharedForms {
 }
 
 impl SharedForms {
-    /// Returns what [`Forms::admits`] says of a name. It reads one word.
+    /// Like [`Forms::admits`], with a single atomic load.
     #[must_use]
     #[inline]
     pub fn admits(&self, name: &[u8]) -> bool {
@@ -118,7 +124,8 @@ impl SharedForms {
         Pinned(self.pinned.load(SeqCst))
     }
 
-    /// Returns all forms. During a change, the pinned databases may be newer than the rest.
+    /// Returns all placements. During a change, the set of pinned databases may be newer than the
+    /// other fields.
     #[must_use]
     #[inline]
     pub fn get(&self) -> Forms {
@@ -131,7 +138,7 @@ impl SharedForms {
         let closed = forms.closed.map_or(0, |database| u64::from(database) + 1);
         let spread = forms.open_in(Form::Spread);
         let pinned = forms.open_in(Form::Pinned);
-        // What closes does so first, so that no database is ever open in both forms.
+        // Clear bits before setting any, so that no database is ever open in both placements.
         self.open_spread.fetch_and(spread, SeqCst);
         self.open_pinned.fetch_and(pinned, SeqCst);
         self.pinned.store(forms.pinned.0, SeqCst);

@@ -22,7 +22,7 @@ impl<'de> Deserialize<'de> for Id {
     }
 }
 
-/// Returns the slot with a number.
+/// Returns the slot with the number `index`.
 pub(crate) fn slot<E: serde::de::Error>(index: u16) -> Result<SlotId, E> {
     SlotId::new(index).ok_or_else(|| E::custom(format_args!("no slot has the number {index}")))
 }

@@ -1,5 +1,5 @@
-//! Which servers a client of the line protocol asks for which keys: the replies to `keyrange` and
-//! `keyrange_read`.
+//! Tells clients of the line protocol which servers to ask for which keys: the replies to
+//! `keyrange` and `keyrange_read`.
 
 use std::collections::BTreeSet;
 
@@ -18,8 +18,9 @@ impl Map {
 
     /// Returns the arcs with the servers that answer reads, the primary first.
     ///
-    /// A pinned database 0 is one arc. It lists every server that holds any slot, because backups
-    /// find the servers by this list. Those without a copy forward its reads (R105).
+    /// If database 0 is pinned, there is a single arc. It lists every server that holds any slot,
+    /// because backups find the servers through this list. Servers without a copy of the database
+    /// forward its reads (R105).
     #[must_use]
     pub fn arcs_for_reads(&self) -> Vec<(Arc, Vec<ServerId>)> {
         if !self.forms().pinned.has(0) {
@@ -34,7 +35,7 @@ impl Map {
         vec![(Arc::WHOLE, pinned.members().chain(others).collect())]
     }
 
-    /// Returns the slot that has the keys of database 0 whose MD5 lies in `slot`.
+    /// Returns the slot that holds the keys of database 0 whose MD5 lies in `slot`.
     fn slot_for_lines(&self, slot: SlotId) -> SlotId {
         if self.forms().pinned.has(0) { self.pinned_slot(0) } else { slot }
     }

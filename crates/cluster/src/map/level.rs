@@ -1,11 +1,12 @@
 //! The format level of a cluster: which messages and records its servers may use (R48).
 //!
-//! A cluster serves at the level of the last release or at that of this one. A stored map may have
-//! any lower level. The ECS then raises it before any server gets a role. The manual's page on file
-//! formats lists what each level has added.
+//! A cluster serves at the level of the previous release or at the level of this release. A stored
+//! map may have any lower level. The ECS then raises the level before any server gets a role. The
+//! manual's page on file formats lists what each level has added.
 //!
-//! Older programs ignore unknown names in JSON, so they would drop a map's level. Wherever a change
-//! with a level is stored or pushed, it has a [`Guarded`] form, on which they fail and show why:
+//! Older programs ignore unknown JSON fields, so they would silently drop a map's level. So a delta
+//! with a level is always stored or pushed in a [`Guarded`] form, which older programs fail to
+//! parse, with an error that shows why:
 //!
 //! ```text
 //! ["format level 9, which needs Ringcask 0.1.16 or later",{"from":41,"to":42,…,"level":9}]
@@ -20,7 +21,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::map::Delta;
 
-/// A format level. Each includes those below it.
+/// A format level. Each level includes the levels below it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Level(pub u8);
 
@@ -31,16 +32,17 @@ impl Level {
     pub const REPAIRS: Self = Self(6);
     /// From this level on, a folder shows whether a copy was finished or replaced (R101, R103).
     pub const VERDICTS: Self = Self(8);
-    /// Two copies for every write, short cursors, shared masters, and copies at moments.
+    /// Adds two copies for every write, short cursors, shared masters, and copies at restore
+    /// points.
     pub const SAFE_DEFAULTS: Self = Self(9);
-    /// Requests that carry their revision of the settings, and locks on listings.
+    /// Adds requests that carry their revision of the settings, and locks on listings.
     pub const FENCES: Self = Self(10);
-    /// The lowest at which a cluster serves: that of the last release.
+    /// The lowest level at which a cluster serves: the level of the previous release.
     pub const OLDEST: Self = Self::SAFE_DEFAULTS;
-    /// The highest that this version knows.
+    /// The highest level that this version supports.
     pub const OWN: Self = Self::FENCES;
 
-    /// The ways to upgrade a cluster whose level is below [`OLDEST`](Self::OLDEST).
+    /// Instructions for upgrading a cluster whose level is below [`OLDEST`](Self::OLDEST).
     pub const UPGRADE_STEPS: &str = "upgrade the cluster to 0.1.16 and run `kvclient cluster raise-level` first, or stop all its servers and \
                                      nodes and then start the new programs. If the cluster has reached level 9 while this process was down, start it once \
                                      with 0.1.16";
@@ -62,7 +64,7 @@ impl fmt::Display for Level {
     }
 }
 
-/// A change of the map, in a JSON form that only programs which know its level can parse.
+/// A delta, in a JSON form that only programs which support its level can parse.
 #[derive(Clone, Debug)]
 pub struct Guarded<D = Delta>(pub D);
 

@@ -1,4 +1,4 @@
-//! Servers and slots, as the map lists them.
+//! The map's entries for servers and slots.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,32 +12,35 @@ use crate::types::{Epoch, Incarnation, ServerId, Version};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Standing {
-    /// Not on the ring, and available. After it was drained it may still hold slots that other servers must take over first.
+    /// Off the ring, and available to join. A drained server may still hold slots that other
+    /// servers must take over first.
     Standby,
     /// On the ring.
     Serving,
-    /// Leaving the ring on request. It still holds slots that other servers must take over first.
+    /// Leaving the ring on request. The server still holds slots that other servers must take over
+    /// first.
     Leaving,
-    /// Off the ring because it was absent for too long. It joins again when it comes back.
+    /// Off the ring because it was absent for too long. The server joins again when it comes back.
     Away,
 }
 
 /// A server, as the map knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Server {
-    /// Where it listens: `ip:port`.
+    /// The server's address: `ip:port`.
     pub address: String,
-    /// Its `--zone`.
+    /// The server's `--zone`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<Zone>,
-    /// Its other addresses.
+    /// The server's other addresses.
     #[serde(default, skip_serializing_if = "Names::is_empty")]
     pub names: Names,
-    /// Its newest incarnation.
+    /// The server's newest incarnation.
     pub incarnation: Incarnation,
-    /// The random number that its process drew at its start. It shows that a repeated registration comes from the same process.
+    /// The run id: a random number that the server's process drew at its start. It shows that a
+    /// repeated registration comes from the same process.
     pub life: u64,
-    /// Its state in the cluster.
+    /// The server's state in the cluster.
     pub standing: Standing,
     /// Whether this incarnation is stopping or has stopped, so that it takes no roles (R58).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -47,14 +50,14 @@ pub struct Server {
 }
 
 impl Server {
-    /// Returns its zone: the one that it names, or else the host of its address.
+    /// Returns the server's zone: its `--zone`, or else the host of its address.
     #[must_use]
     pub fn zone_name(&self) -> &str {
         self.zone.as_ref().map_or_else(|| host_of(&self.address), Zone::as_str)
     }
 
-    /// Returns what a server that replaces it would have too: its host name with its port, or else
-    /// its address.
+    /// Returns the location by which a replacement of this server is recognised: its host name with
+    /// its port, or else its address.
     pub(crate) fn place(&self) -> String {
         self.names.own.as_ref().map_or_else(|| self.address.clone(), ToString::to_string)
     }
@@ -77,20 +80,22 @@ pub struct Slot {
     /// The primary, with its incarnation. `None` if no member is known to be complete; then the slot is refused.
     #[serde(with = "json_ids::pair")]
     pub primary: Option<(ServerId, Incarnation)>,
-    /// The backups. They hold full copies and must acknowledge every write.
+    /// The replicas. They hold full copies and must acknowledge every write.
     #[serde(with = "json_ids::list")]
     pub backups: Vec<ServerId>,
     /// The learner, with its incarnation.
     #[serde(with = "json_ids::pair")]
     pub learner: Option<(ServerId, Incarnation)>,
-    /// Without a primary: the last holders. With one: the servers that were given up in a recovery.
+    /// If the slot has no primary: its last holders. Otherwise: the servers that were abandoned in
+    /// a recovery.
     #[serde(with = "json_ids::list", default, skip_serializing_if = "Vec::is_empty")]
     pub former: Vec<ServerId>,
     /// The copies that are absent, ahead or different.
     #[serde(default, skip_serializing_if = "Marks::is_none")]
     pub marks: Marks,
-    /// The server that is to be the primary in place of the ring's first, because the slot's clients
-    /// are there (R196). It has no effect unless the ring asks for it as a member.
+    /// The server that should be primary instead of the ring's first choice, because the slot's
+    /// clients connect to it (R196). This has no effect unless the ring assigns the slot to that
+    /// server.
     #[serde(with = "json_ids::optional_id", default, skip_serializing_if = "Option::is_none")]
     pub preferred: Option<ServerId>,
 }
@@ -108,31 +113,31 @@ impl Slot {
         self.learner.map(|(id, _)| id)
     }
 
-    /// Returns the primary and the backups.
+    /// Returns the primary and the replicas.
     pub fn members(&self) -> impl Iterator<Item = ServerId> + '_ {
         self.primary_id().into_iter().chain(self.backups.iter().copied())
     }
 
-    /// Returns whether `server` is primary or backup.
+    /// Returns whether `server` is the primary or a replica.
     #[must_use]
     pub fn is_member(&self, server: ServerId) -> bool {
         self.members().any(|member| member == server)
     }
 
-    /// Returns members and learner.
+    /// Returns the members and the learner.
     pub fn holders(&self) -> impl Iterator<Item = ServerId> + '_ {
         self.members().chain(self.learner_id())
     }
 
-    /// Returns whether `server` must not leave for good: it is a holder, a former holder, or has a
-    /// copy that differs from the primary's.
+    /// Returns whether the slot keeps `server` from leaving for good: the server is a holder or a
+    /// former holder, or has a copy that differs from the primary's.
     pub(crate) fn needs(&self, server: ServerId) -> bool {
         self.is_holder(server)
             || self.former.contains(&server)
             || self.marks.of(server).is_some_and(Mark::is_dispute)
     }
 
-    /// Returns whether `server` is primary, backup or learner.
+    /// Returns whether `server` is the primary, a replica or the learner.
     #[must_use]
     pub fn is_holder(&self, server: ServerId) -> bool {
         self.holders().any(|holder| holder == server)

@@ -1,4 +1,5 @@
-//! What the map knows of a slot's copies besides its members (R101 to R103).
+//! Marks record what the map knows about a slot's absent or divergent copies, so that a copy with
+//! newer writes is never dropped by mistake (R101 to R103).
 //!
 //! ```text
 //!  member ──is removed──▶ Absent ◀──has nothing more── Unchecked ──has more──▶ Ahead ──takes over──▶ primary
@@ -8,7 +9,8 @@
 //! ```
 //!
 //! A slot is *disputed* while a copy is ahead or differs. An unchecked copy may also *offer its
-//! tail* (R181). It stays unchecked until it takes over, or until the primary declines.
+//! tail*: its pending records beyond the end of a restarted primary's log (R181). The copy then
+//! stays unchecked until it takes over, or until the primary declines.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,16 +24,16 @@ pub struct Marks {
     /// At most one mark for each server, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<Mark>,
-    /// The epoch in which one history of the slot last replaced another. Any copy from
-    /// before it may belong to the replaced history, and is not continued.
+    /// The epoch in which one history of the slot last replaced another. Any copy from before this
+    /// epoch may belong to the replaced history, so a learner does not build on such a copy.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub replaced_in: Epoch,
-    /// Whether a copy took over then only because of its tail (R181), so that no disk is known to
-    /// be old.
+    /// Whether that replacement happened only because of a copy's tail (R181). If so, no disk is
+    /// known to be an old image.
     #[serde(rename = "by_tail", default, skip_serializing_if = "is_zero")]
     pub was_replaced_by_tail: bool,
     /// The last epoch at whose beginning the slot may have lost committed records, from format
-    /// level 8 on. A recorder cannot go on from an older position (R133).
+    /// level 8 on. A recorder cannot resume from an older position (R133).
     #[serde(rename = "lost", default, skip_serializing_if = "is_zero")]
     pub lost_in: Epoch,
 }
@@ -42,23 +44,24 @@ pub struct Mark {
     /// The server.
     #[serde(with = "json_ids::id")]
     pub server: ServerId,
-    /// The state of its copy.
+    /// The state of the server's copy.
     pub state: CopyState,
-    /// The last term whose primary has had this copy checked.
+    /// The last term whose primary asked for a check of this copy.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub checked_in: Epoch,
-    /// Where that primary's log ended. Until the check is done, the lowest end of any primary that
-    /// has asked for one.
+    /// Where that primary's log ended. Until the check is done, this is the lowest log end of any
+    /// primary that has asked for a check.
     #[serde(with = "json_ids::lsn", default, skip_serializing_if = "is_zero")]
     pub log_end: Lsn,
-    /// The term of the primary whose log ended there. Zero in a mark from before format level 8.
+    /// The term of the primary whose log ended at `log_end`. Zero in a mark from before format
+    /// level 8.
     #[serde(rename = "of", default, skip_serializing_if = "is_zero")]
     pub log_term: Epoch,
-    /// Whether that log may lack records before its end.
+    /// Whether that primary's log may lack records before `log_end`.
     #[serde(rename = "cut", default, skip_serializing_if = "is_zero")]
     pub is_log_unproven: bool,
-    /// Whether the server has restarted since it said that its copy is ahead. Its disk may be an old
-    /// image by now.
+    /// Whether the server has restarted since it reported that its copy is ahead. Its disk may have
+    /// been replaced by an old image since.
     #[serde(rename = "old", default, skip_serializing_if = "is_zero")]
     pub is_report_old: bool,
     /// The first term in which the server was a learner since its removal, if there was one. A
@@ -75,7 +78,7 @@ pub struct Mark {
 pub struct LogEnd {
     /// A copy with a committed record above this lsn is ahead.
     pub lsn: Lsn,
-    /// Whether all members' files were cut, so that the log may lack earlier records too.
+    /// Whether all members' files were truncated, so that the log may lack earlier records too.
     pub is_unproven: bool,
 }
 
@@ -86,13 +89,14 @@ pub struct LogEnd {
 pub enum CopyState {
     /// The server was removed, and the slot has not had all its copies since.
     Absent,
-    /// The server has yet to say whether it has more than a restarted primary's log.
+    /// The server has not yet reported whether it has records beyond a restarted primary's log.
     Unchecked,
-    /// The copy has committed records beyond that log, which the primary's history lacks.
+    /// The copy has committed records beyond a restarted primary's log. The primary's history lacks
+    /// them.
     Ahead,
-    /// A comparison has found other records than the primary's.
+    /// A comparison has found that the copy's records differ from the primary's.
     Differs,
-    /// An operator has said that the copy is wrong, and the server has yet to drop it.
+    /// An operator has marked the copy as wrong, and the server has not yet dropped it.
     Wrong,
 }
 
@@ -101,7 +105,7 @@ fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
 }
 
 impl Mark {
-    /// Returns the mark of a copy that nothing else is known of.
+    /// Returns a mark that records only a copy's server and state.
     #[must_use]
     pub fn new(server: ServerId, state: CopyState) -> Self {
         Self {
@@ -122,13 +126,13 @@ impl Mark {
         self.learned_in == Epoch(0) || mutant!("a copy with holes takes over")
     }
 
-    /// Returns whether the server was named as a learner after its copy was checked. Its committed
-    /// records beyond the checked log then come from the primary.
+    /// Returns whether the server became a learner after its copy was checked. If so, its committed
+    /// records beyond the checked log come from the primary.
     pub(crate) fn has_learned_since_check(&self) -> bool {
         self.learned_in >= self.checked_in
     }
 
-    /// Returns whether the server has to say what its copy has beyond the primary's log.
+    /// Returns whether the server must still report what its copy has beyond the primary's log.
     pub(crate) fn awaits_report(&self) -> bool {
         self.state == CopyState::Unchecked && !self.offers_tail()
             || self.state == CopyState::Ahead && self.is_report_old
@@ -141,7 +145,7 @@ impl Mark {
         self.tail_in > Epoch(0)
     }
 
-    /// Returns whether the copy may become the primary's although its server is no member (R17).
+    /// Returns whether the copy's server may become primary although it is not a member (R17).
     #[must_use]
     pub fn may_take_over(&self) -> bool {
         self.is_dispute() || self.offers_tail()
@@ -211,9 +215,9 @@ impl Marks {
 
     /// Returns whether a server may be the slot's learner.
     ///
-    /// Learning changes a copy, so one that may be ahead stays as it is (R101). A disputed slot gets
-    /// no new copy (R102). Only the copies that it had may catch up with its writes, and not even
-    /// those while it has two histories.
+    /// Learning changes a copy, so a copy that may be ahead is left untouched (R101). A disputed
+    /// slot gets no new copy (R102). Only its former copies may catch up with its writes, and even
+    /// they may not while the slot has two histories.
     pub(crate) fn allows_learner(&self, server: ServerId) -> bool {
         match self.state_of(server) {
             Some(CopyState::Unchecked) => mutant!("an unchecked copy learns"),
@@ -223,10 +227,12 @@ impl Marks {
         }
     }
 
-    /// Returns whether a learner's old copy with this commit point may belong to another history than
-    /// the primary's: one that was replaced, or one that a restarted primary's log had lost.
+    /// Returns whether a learner's old copy with this commit point may belong to a different
+    /// history than the primary's: a history that was replaced, or one that a restarted primary's
+    /// log had lost.
     pub(crate) fn is_of_other_history(&self, server: ServerId, commit: Lsn) -> bool {
-        // A mark says nothing here: its server may have been a learner in the replaced history.
+        // Having a mark does not exempt a copy here: its server may have been a learner in the
+        // replaced history.
         let is_replaced = commit < self.replaced_in.lsn(0);
         let is_unmarked = self.of(server).is_none();
         (is_replaced || is_unmarked && self.is_beyond_checked_log(commit))
@@ -238,15 +244,17 @@ impl Marks {
         self.copies.iter().any(|mark| lsn > mark.log_end && lsn < mark.checked_in.lsn(0))
     }
 
-    /// Returns whether a copy with the commit point `commit` has a record, at `lsn`, that a
-    /// restarted primary lacked. What came from that primary's term or a later one is not lost. That
-    /// includes all records up to such a commit point, because an unfinished primary also commits
+    /// Returns whether the record at `lsn`, in a copy with the commit point `commit`, is one that a
+    /// restarted primary lacked.
+    ///
+    /// Records from that primary's term or a later term are not lost. If the commit point is from
+    /// such a term, no record up to it is lost either, because an unfinished primary also commits
     /// pending records that lie beyond the end of its log.
     pub(crate) fn is_lost(&self, lsn: Lsn, commit: Lsn) -> bool {
         self.copies.iter().any(|mark| lsn > mark.log_end && lsn.max(commit) < mark.log_term.lsn(0))
     }
 
-    /// Gives a server's copy a state, and keeps what else its mark says.
+    /// Sets the state of a server's copy, and keeps the other fields of its mark.
     pub(crate) fn set(&mut self, server: ServerId, state: CopyState) {
         match self.copies.iter_mut().find(|mark| mark.server == server) {
             Some(mark) => mark.state = state,
@@ -279,7 +287,8 @@ impl Map {
             && (listed.members().count() >= self.replica_count() || is_replaced)
     }
 
-    /// Returns whether a slot's primary should have absent copies forgotten, once it serves.
+    /// Returns whether a slot's primary, once it serves, should ask the ECS to forget absent
+    /// copies.
     pub(crate) fn has_needless_marks(&self, slot: SlotId) -> bool {
         let listed = self.slot(slot);
         listed.marks.copies.iter().any(|mark| self.is_needless(slot, listed, mark))

@@ -11,7 +11,7 @@
 //! | `stated_level` | how `kvclient` states its format level, and when it is too old |
 //! | `json_map`, `json_ids` | the form in which it is stored and sent |
 //!
-//! **Owns** the form of a map, and the checks that a change of it must pass.
+//! **Owns** the data model of the map, and the checks that a delta must pass.
 //!
 //! **May call** no other folder.
 

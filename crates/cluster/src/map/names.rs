@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 /// The longest host name in bytes, as in DNS.
 const HOST_LEN_MAX: usize = 253;
 
-/// A host name or an IP address, with a port. It is one word in lines, tables and logs.
+/// A host name or an IP address, with a port. It is written as a single word in lines, tables and
+/// logs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Endpoint {
@@ -19,24 +20,24 @@ pub struct Endpoint {
     pub port: u16,
 }
 
-/// A text is no [`Endpoint`].
+/// The error for text that is not a valid [`Endpoint`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndpointError;
 
-/// What a server says of itself besides its IP address.
+/// The names that a server states for itself, besides its IP address.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Names {
-    /// Its `--advertise`, if that has a host name.
+    /// The server's `--advertise`, if that has a host name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub own: Option<Endpoint>,
-    /// Its `--redis-advertise`, which servers of 0.1.15 show to cluster clients.
+    /// The server's `--redis-advertise`, which servers of 0.1.15 show to cluster clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub for_redis: Option<Endpoint>,
 }
 
 impl Names {
-    /// Returns whether the server has none.
+    /// Returns whether the server has no names.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -44,7 +45,7 @@ impl Names {
 }
 
 impl Endpoint {
-    /// Returns it as an address, unless its host is a name.
+    /// Returns the endpoint as a socket address, unless its host is a name.
     #[must_use]
     pub fn as_address(&self) -> Option<SocketAddr> {
         self.to_string().parse().ok()

@@ -1,8 +1,8 @@
 //! Groups a map's slots by the servers that hold them.
 //!
-//! Three servers have a few replica sets for their 4,096 slots. So a question about the whole ring looks at
-//! one slot of each replica set. The replica sets are found once for a version of the map, when they are
-//! first needed.
+//! With three servers, the 4,096 slots fall into only a few replica sets. So a query about the
+//! whole ring needs to look at only one slot of each replica set. The replica sets are computed
+//! lazily, once for each version of the map.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -11,7 +11,8 @@ use super::Map;
 use crate::map::slot_set::SlotSet;
 use crate::types::{Epoch, ServerId, SlotId};
 
-/// Slots that have the same primary, replicas and learner. Either all have had an epoch, or none.
+/// Slots that have the same primary, replicas and learner. Either all of them have had an epoch, or
+/// none has.
 #[derive(Debug)]
 pub struct ReplicaSet {
     /// The slots.
@@ -24,7 +25,7 @@ pub struct ReplicaSet {
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReplicaSets(OnceLock<Arc<[ReplicaSet]>>);
 
-/// Replica sets follow from the slots, so they make no two maps different.
+/// Replica sets are derived from the slots, so they are ignored when maps are compared.
 impl PartialEq for ReplicaSets {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -51,13 +52,14 @@ impl Map {
         })
     }
 
-    /// Returns the slots whose primary a server is.
+    /// Returns the slots of which `server` is the primary.
     #[must_use]
     pub fn slots_led_by(&self, server: ServerId) -> SlotSet {
         self.slots_like(|newest| self.slot(newest).primary_id() == Some(server))
     }
 
-    /// Returns the slots of the replica sets whose [newest](ReplicaSet::newest) slot is wanted.
+    /// Returns the slots of all replica sets whose [newest](ReplicaSet::newest) slot satisfies
+    /// `is_wanted`.
     pub fn slots_like(&self, is_wanted: impl Fn(SlotId) -> bool) -> SlotSet {
         let mut slots = SlotSet::default();
         for set in self.replica_sets().iter().filter(|it| is_wanted(it.newest)) {

@@ -1,4 +1,4 @@
-//! A set of slots, in order, with one bit for each slot. Adding a slot is very cheap.
+//! An ordered set of slots, stored as a bitmap. Adding a slot is very cheap.
 //!
 //! ```text
 //! words:  [ …0010 ][ …0000 ][ …1001 ] …        64 slots each
@@ -7,7 +7,7 @@
 
 use crate::types::SlotId;
 
-/// The words of a set, with a bit for each possible slot.
+/// How many words a set needs for one bit per possible slot.
 const WORD_COUNT: usize = hashring::SLOT_COUNT as usize / WORD_LEN;
 
 /// The slots in one word.
@@ -41,7 +41,7 @@ impl SlotSet {
         out.extend_from_slice(self.words.map(u64::to_le_bytes).as_flattened());
     }
 
-    /// Takes those bits from the front of `input`.
+    /// Reads a set, as `put_bits` wrote it, from the front of `input`.
     pub(crate) fn take_bits(input: &mut &[u8]) -> Option<Self> {
         let (words, _) = input.split_off(..WORD_COUNT * size_of::<u64>())?.as_chunks();
         let words: [_; WORD_COUNT] = words.try_into().ok()?;
@@ -70,7 +70,7 @@ impl SlotSet {
         }
     }
 
-    /// Returns whether the set has a slot.
+    /// Returns whether the set contains `slot`.
     #[must_use]
     #[inline]
     pub fn contains(&self, slot: SlotId) -> bool {
@@ -92,7 +92,7 @@ impl SlotSet {
         self.iter_from_index(self.first * WORD_LEN)
     }
 
-    /// Returns the slots from one on, in order.
+    /// Returns the slots in order, starting at `from`.
     pub(crate) fn iter_from(&self, from: SlotId) -> impl Iterator<Item = SlotId> {
         self.iter_from_index(from.index().into())
     }
@@ -115,8 +115,8 @@ impl SlotSet {
         SlotId::new(u16::try_from(position * WORD_LEN + word.trailing_zeros() as usize).ok()?)
     }
 
-    /// Returns the index of the first slot from `from` on that the set lacks. If there is none, that
-    /// is the number of all slots.
+    /// Returns the index of the first slot at or after `from` that is not in the set, or the total
+    /// number of slots if there is none.
     #[must_use]
     pub fn next_gap(&self, from: SlotId) -> usize {
         let index = usize::from(from.index());

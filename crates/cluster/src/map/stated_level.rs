@@ -1,6 +1,7 @@
-//! How `kvclient` states the highest format level that it knows, and when a server refuses it (R191).
+//! How `kvclient` states the highest format level that it supports, and when a server refuses it as
+//! too old (R191).
 //!
-//! The *statement* is `level <number>`. It stands before a line request, or is the argument of the
+//! The *statement* is `level <number>`. It precedes a line request, or is the argument of the
 //! `PING` that opens a connection in Redis's protocol:
 //!
 //! ```text
@@ -16,7 +17,7 @@ use super::level::Level;
 const STATEMENT_PREFIX: &str = "level ";
 
 impl Level {
-    /// Returns the words by which a client says that it knows this level.
+    /// Returns the statement with which a client says that it supports this level.
     #[must_use]
     pub fn statement(self) -> String {
         format!("{STATEMENT_PREFIX}{}", self.0)
@@ -35,10 +36,10 @@ impl Level {
         }
     }
 
-    /// Checks that a `kvclient` which has `stated` its level may work on a store of this level.
+    /// Checks that a `kvclient` which has `stated` its level may work on a store at this level.
     ///
     /// # Errors
-    /// The words that tell its user which version is needed.
+    /// A message that tells the user which version is needed.
     pub fn admit_client(self, stated: Option<Self>) -> Result<(), String> {
         let is_too_old = match stated {
             Some(stated) => stated < self,

@@ -5,15 +5,16 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest name in bytes: that of a host.
+/// The maximum length of a zone's name in bytes, the same as for a host name.
 const NAME_LEN_MAX: usize = 255;
 
-/// The name that an operator has given to a zone. It is one word in lines, tables and logs.
+/// The name that an operator has given to a zone. It is written as a single word in lines, tables
+/// and logs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Zone(String);
 
-/// A text is not the name of a zone.
+/// The error for text that is not a valid zone name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ZoneError;
 
@@ -54,7 +55,7 @@ impl fmt::Display for ZoneError {
 
 impl std::error::Error for ZoneError {}
 
-/// Returns the host of `host:port`, which is the zone of a process that names none.
+/// Returns the host of `host:port`. The host is the default zone of a process.
 pub(crate) fn host_of(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_matches(['[', ']'])

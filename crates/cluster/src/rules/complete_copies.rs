@@ -1,14 +1,15 @@
 //! Copies: which records a learner is sent, and when its copy is complete (R4, R5, R20, R22, R24).
 //!
-//! A tombstone that is gone may have replaced any older record (R5). So a server takes no record
-//! below its commit point that it does not have already, and a new primary does not continue a copy
-//! that another one began.
+//! A purged tombstone may have deleted any older record (R5). So a server accepts no record below
+//! its commit point that it does not already have, and a new primary does not continue a copy that
+//! another primary began.
 
 use crate::message::RequestEntry;
 use crate::types::{Lsn, Record};
 
-/// Returns the lsn from which a learner's old copy is continued, or `None` if it must begin anew. Tombstones below the floor may be
-/// gone, so an older copy may contain keys that were deleted (R5). The copy is complete up to `held`.
+/// Returns the lsn from which a learner's old copy is continued, or `None` if the copy must start
+/// over. The copy is complete up to `held`. Tombstones below the floor may be purged, so a copy
+/// that ends below the floor may contain deleted keys (R5).
 pub(crate) fn continued_from(held: Lsn, floor: Lsn, is_empty: bool) -> Option<Lsn> {
     if mutant!("tombstone floor ignored") {
         return Some(held.max(floor));
@@ -16,12 +17,14 @@ pub(crate) fn continued_from(held: Lsn, floor: Lsn, is_empty: bool) -> Option<Ls
     (held >= floor || is_empty).then_some(held)
 }
 
-/// Returns the pending records that a learner is sent first: all of them. Those that are committed later are not copied again.
+/// Returns the pending records that a learner is sent first: all of them, because they are not
+/// copied again when they are committed later.
 pub(crate) fn sent_first(pending: Vec<Record>) -> Vec<Record> {
     if mutant!("a learner's stream of committed records only") { Vec::new() } else { pending }
 }
 
-/// Returns the remembered requests that a learner is sent: all. Otherwise it would repeat a request as a later primary (R24).
+/// Returns the remembered requests that a learner is sent: all of them. Otherwise the learner could
+/// execute a request twice if it later became primary (R24).
 pub(crate) fn sent_requests(requests: Vec<RequestEntry>) -> Vec<RequestEntry> {
     if mutant!("request table not moved") { Vec::new() } else { requests }
 }
@@ -31,8 +34,9 @@ pub(crate) fn must_stop_at(has_unreadable: bool) -> bool {
     has_unreadable && !mutant!("an unreadable record left out")
 }
 
-/// Returns whether a learner's copy is complete (R20, R22). It must have all committed records and the records that replace its
-/// leftovers. It is not enough that the learner has acknowledged the highest lsn.
+/// Returns whether a learner's copy is complete (R20, R22). The copy must have all committed
+/// records, and the records that replace its leftovers. It is not enough that the learner has
+/// acknowledged the highest lsn.
 pub(crate) fn is_complete(
     is_copied: bool,
     acked: Lsn,

@@ -2,26 +2,26 @@
 
 use std::time::Duration;
 
-/// Returns whether a write may begin. It may if all its secondaries have credit, so that no backlog
-/// grows behind a slow peer (R26).
+/// Returns whether a write may begin. It may if all the slot's secondaries have credit, so that no
+/// backlog grows behind a slow peer (R26).
 pub(crate) fn may_begin(has_credit: bool) -> bool {
     has_credit || mutant!("a write begun without credit")
 }
 
-/// Returns whether a small write may pass large ones that fill the window. It may while small
-/// writes have credit of their own (R26).
+/// Returns whether a small write may overtake large writes that fill the window. It may while the
+/// separate credit for small writes lasts (R26).
 pub(crate) fn lets_small_pass(has_small_credit: bool) -> bool {
     has_small_credit && !mutant!("no credit kept for small writes")
 }
 
-/// Returns whether a write must stay behind a waiting one. It must if they share a key or a client,
-/// whose writes keep their order (R26).
+/// Returns whether a write must stay behind a waiting write. It must if both have the same key or
+/// the same client, because such writes keep their order (R26).
 pub(crate) fn must_stay_behind(is_related: bool) -> bool {
     is_related && !mutant!("a write that overtakes one of its key")
 }
 
-/// Returns the round trip that a window must cover. Without it a window would shrink to nothing on
-/// a slow disk (R26).
+/// Returns the round-trip time that a window must cover. Without this allowance, a window would
+/// shrink to nothing on a slow disk (R26).
 pub(crate) fn counted_round_trip(round_trip: Duration) -> Duration {
     if mutant!("a window without the round trip") { Duration::ZERO } else { round_trip }
 }
@@ -32,8 +32,8 @@ pub(crate) fn waits_for(is_counted: bool, is_well: bool) -> bool {
     is_counted || is_well || mutant!("writes that wait for a silent learner")
 }
 
-/// Returns whether a step may run a script or a transaction. It runs one at most, because each may
-/// take a tenth of a second (R26).
+/// Returns whether a step may run a script or a transaction. A step runs at most one, because each
+/// may take a tenth of a second (R26).
 pub(crate) fn may_run_script(has_turn: bool) -> bool {
     has_turn || mutant!("all waiting scripts run in one step")
 }

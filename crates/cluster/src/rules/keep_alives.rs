@@ -1,13 +1,14 @@
 //! How often a server contacts the ECS when it has nothing to report.
 //!
-//! It does so once a second. In clusters of more than 100 servers it does so less often, so that the ECS gets at most a hundred
-//! such messages a second. The ECS then also waits longer before it regards a server as absent.
+//! A server sends such a keep-alive once a second. In clusters of more than 100 servers it sends
+//! them less often, so that the ECS gets at most a hundred per second. The ECS then also waits
+//! longer before it regards a server as absent.
 
 use std::time::Duration;
 
 /// The shortest time between two keep-alives of a server.
 const EVERY_MIN: Duration = Duration::from_secs(1);
-/// In large clusters, the time between any two keep-alives that the ECS receives.
+/// In large clusters, the interval at which the ECS receives keep-alives from all servers together.
 const STEP: Duration = Duration::from_millis(10);
 /// How many keep-alives in a row may be lost or late before a server counts as absent.
 const LOST_COUNT_MAX: u32 = 3;
@@ -18,8 +19,8 @@ pub(crate) fn keep_alive_every(server_count: usize) -> Duration {
     STEP.saturating_mul(count).max(EVERY_MIN)
 }
 
-/// Returns how much longer one of `server_count` servers may be silent than a server of a small cluster, before it counts as
-/// absent.
+/// Returns the extra time that a server in a cluster of `server_count` may be silent before it
+/// counts as absent, compared with a small cluster.
 pub(crate) fn patience(server_count: usize) -> Duration {
     (keep_alive_every(server_count) - EVERY_MIN) * LOST_COUNT_MAX
 }

@@ -11,7 +11,8 @@ pub(crate) fn began_at(sent_at: Time, now: Time) -> Time {
     if mutant!("lease counted from receipt") { now } else { sent_at }
 }
 
-/// Returns how long a primary's lease lasts. This is shorter than the grace after which a backup requests its replacement (R13).
+/// Returns how long a primary's lease lasts. This is shorter than the failure timeout, after which
+/// a replica asks to replace the primary (R13).
 pub(crate) fn primary_lease(config: &Config) -> Duration {
     if mutant!("lease longer than the grace") { config.grace * 4 } else { config.lease }
 }
@@ -30,26 +31,27 @@ pub(crate) fn counts_for_slot(granted: Version, changed: Version, at: Version) -
     granted >= changed && (granted <= at || mutant!("a grant of a newer map used"))
 }
 
-/// Returns the backups from which a primary must hold leases before its own read leases count: all of them (R14). Otherwise
-/// a backup could read on a lease from a primary that has been replaced.
+/// Returns the replicas from which a primary must hold leases before the read leases that it grants
+/// count: all of them (R14). Otherwise a replica could read under a lease from a primary that has
+/// been replaced.
 pub(crate) fn primary_needs(backups: &[ServerId]) -> &[ServerId] {
     if mutant!("read lease granted without own lease") { &[] } else { backups }
 }
 
-/// Returns whether grants to a peer stop because it is stalled. Otherwise its leases would never end, and it could not be replaced
-/// (R27).
+/// Returns whether this server stops granting leases to a peer because the peer is stalled.
+/// Otherwise the peer's leases would never end, and it could not be replaced (R27).
 pub(crate) fn is_withheld(is_stalled: bool) -> bool {
     is_stalled && !mutant!("grants to a stalled server")
 }
 
-/// Returns by how much this server's clock must fall behind to count as stopped: half the margin, so that no pause that goes unnoticed
-/// outlasts it (R27).
+/// Returns how far this server's clock must fall behind to count as stopped: half the lease margin,
+/// so that no unnoticed pause exceeds the margin (R27).
 pub(crate) fn clock_pause_min() -> Duration {
     Config::MARGIN_MIN * if mutant!("a pause as long as the margin unnoticed") { 4 } else { 1 } / 2
 }
 
-/// Returns whether a peer may be granted leases. After this server has requested its removal, it may not until the outcome is known
-/// (R15).
+/// Returns whether a peer may be granted leases. Once this server has requested the peer's removal,
+/// it grants none until the outcome is known (R15).
 pub(crate) fn may_grant(is_accused: bool) -> bool {
     !is_accused || mutant!("grants while its removal is asked")
 }

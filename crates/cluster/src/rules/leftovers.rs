@@ -5,8 +5,8 @@ pub(crate) fn is_settled(is_here: bool) -> bool {
     is_here || mutant!("orphans not repaired")
 }
 
-/// Returns a key's newest pending record, for the search for its newest value. Pending records count, because writing an older,
-/// committed value again would replace them (R20).
+/// Returns a key's newest pending record, for use in finding the key's newest value. Pending
+/// records count, because rewriting an older, committed value would replace them (R20).
 pub(crate) fn newest_pending<T>(pending: Option<T>) -> Option<T> {
     pending.filter(|_| !mutant!("the committed instead of the newest value proposed again"))
 }

@@ -1,8 +1,10 @@
 //! The rules of `docs/internals/promises.md`, each as a small function that the state machines call.
 //!
-//! A function is named after its decision, and its comment states the rule in words. Rules that need no decision in the code have
-//! no function here. A `mutant!` inside a function breaks its rule on purpose, so that the tests can prove that they would notice
-//! (see `mutants.rs`). It is false in every ordinary build.
+//! A function is named after its decision, and its comment states the rule in words. Rules that
+//! need no decision in the code have no function here.
+//!
+//! A `mutant!` inside a function breaks the rule on purpose, so that the tests can prove that they
+//! would notice (see `mutants.rs`). `mutant!` is false in every ordinary build.
 //!
 //! | file | decides | rules |
 //! |---|---|---|

@@ -3,8 +3,8 @@
 use crate::message::{RequestEntry, SlotMessage};
 use crate::types::{Incarnation, Number, Session, Version};
 
-/// Returns whether a backup or learner accepts a message about a slot. `is_current` means that the message has the current epoch
-/// and comes from the slot's primary (R9).
+/// Returns whether a replica or learner accepts a message about a slot. `is_current` means that the
+/// message has the current epoch and comes from the slot's primary (R9).
 pub(crate) fn is_taken(message: &SlotMessage, is_current: bool, is_holder: bool) -> bool {
     let is_prepare = matches!(message, SlotMessage::Prepare { .. });
     is_current || is_holder && is_prepare && mutant!("epoch unchecked in prepares")
@@ -22,19 +22,20 @@ pub(crate) fn is_of_newest(newest: Option<Session>, session: Session) -> bool {
     newest == Some(session) || mutant!("two sessions alive")
 }
 
-/// Returns whether the map shows the outcome of a request to the ECS. It does when the map that came with the answer has been
-/// applied (R9).
+/// Returns whether this server's map shows the outcome of a request to the ECS. It does once the
+/// map that came with the answer has been applied (R9).
 pub(crate) fn is_settled(answered_at: Version, in_force: Version) -> bool {
     answered_at <= in_force || mutant!("settled before the map is in force")
 }
 
-/// Returns the last request that an answer of the ECS settles. This is the one that it names, and not the newest that was sent
-/// (R9).
+/// Returns the last request that an answer of the ECS settles: the request that the answer names,
+/// not the newest that was sent (R9).
 pub(crate) fn settled_upto(answered: Number, newest: Number) -> Number {
     if mutant!("requests to the ECS unnumbered") { newest } else { answered }
 }
 
-/// Returns whether the ECS handles a request. Its number must be higher than that of every request handled before (R9).
+/// Returns whether the ECS handles a request. The request's number must be higher than that of
+/// every request handled before (R9).
 pub(crate) fn is_newest_request(
     number: (Incarnation, Number),
     handled: (Incarnation, Number),
@@ -42,13 +43,15 @@ pub(crate) fn is_newest_request(
     number > handled || mutant!("requests to the ECS unnumbered")
 }
 
-/// Returns the remembered last request of a client. It is used to answer a repeated request, which is not carried out again (R24).
+/// Returns a client's remembered last request. It is used to answer a repeated request, which is
+/// not executed again (R24).
 pub(crate) fn remembered(last: Option<RequestEntry>) -> Option<RequestEntry> {
     last.filter(|_| !mutant!("request ids ignored"))
 }
 
-/// Returns whether a write that changes nothing must still record its request. A retry must, or the
-/// lost try could arrive later and take effect after the client was told that nothing changed (R24).
+/// Returns whether a write that changes nothing must still record its request id. A retry must.
+/// Otherwise the lost attempt could arrive later, and take effect after the client was told that
+/// nothing changed (R24).
 pub(crate) fn must_fence(is_retry: bool) -> bool {
     is_retry && !mutant!("a retry without a change leaves no record")
 }

@@ -1,9 +1,10 @@
-//! The pages of collections are records that only a change of their head changes (R52, R53).
+//! Pages: a collection's pages change only together with its head record, so the head stands for
+//! all of them (R52, R53).
 
 use record_names::{is_page, key_in};
 
-/// Returns whether a transaction must lock a record, or check its version. A page is read only through
-/// its head, whose lock or version stands for it (R53).
+/// Returns whether a transaction must lock a record or check its version. A page needs neither: it
+/// is read only through its head, whose lock or version covers it (R53).
 pub(crate) fn stands_for_itself(name: &[u8]) -> bool {
     !is_page(name)
 }

@@ -1,28 +1,29 @@
-//! Progress: when a server that is heard counts as stalled, and when it is only slow (R16, R28).
+//! Progress: when a server that still sends heartbeats counts as stalled, and when it is only slow
+//! (R16, R28).
 
 use std::time::Duration;
 
 use crate::config::Config;
 use crate::message::SyncTimes;
 
-/// A peer's sync may take this many times as long as this server's slowest.
+/// A peer's sync may take this many times as long as this server's slowest sync.
 const OWN_SYNC_COUNT: u32 = 4;
 
-/// Syncs that an answer may have to wait for: the one that runs, its own, those of a new data file
-/// and those of a new map.
+/// How many syncs an answer may have to wait for: the running sync, the answer's own, and the syncs
+/// of a new data file and of a new map.
 const ANSWER_SYNC_COUNT: u32 = 8;
 
-/// Syncs that a join or a hand-over may have to wait for.
+/// How many syncs a join or a hand-over may have to wait for.
 const MOVE_SYNC_COUNT: u32 = 3;
 
-/// Returns whether a heartbeat counts as a sign of life. Lease renewals alone would not do, because they
-/// need a turn of the state machine at both ends (R16).
+/// Returns whether a heartbeat counts as a sign of life. Lease renewals alone are not enough,
+/// because they need a step of the state machine at both ends (R16).
 pub(crate) fn are_heartbeats_heard() -> bool {
     !mutant!("heartbeats not counted as signs of life")
 }
 
-/// Returns how long one sync of a peer may take. That is longer if this server's disk is slow too,
-/// because they may share their storage (R28).
+/// Returns how long one sync of a peer may take. The limit is higher if this server's disk is slow
+/// too, because the two may share their storage (R28).
 pub(crate) fn sync_max(config: &Config, own: SyncTimes) -> Duration {
     if mutant!("a slow sync taken for a stall") {
         return Duration::from_millis(300);
@@ -31,7 +32,7 @@ pub(crate) fn sync_max(config: &Config, own: SyncTimes) -> Duration {
     if mutant!("the accuser's own disk ignored") { config.stall } else { config.stall.max(shared) }
 }
 
-/// Returns how long a server with these syncs may make no progress (R28).
+/// Returns how long a server with the sync times `its` may make no progress (R28).
 pub(crate) fn answer_max(sync_max: Duration, its: SyncTimes) -> Duration {
     sync_max.saturating_add(its.longest().saturating_mul(ANSWER_SYNC_COUNT))
 }
@@ -52,13 +53,13 @@ pub(crate) fn is_unanswered(is_answer_overdue: bool) -> bool {
 }
 
 /// Returns whether a peer that cannot answer yet has made progress. It has if more of a large value
-/// has arrived, or if its state machine waits for syncs that return (R16).
+/// has arrived, or if its state machine waits for syncs and those keep completing (R16).
 pub(crate) fn has_advanced(has_count_changed: bool) -> bool {
     has_count_changed && !mutant!("a value on its way taken for a stall")
 }
 
-/// Returns whether a learner may not become a member yet. A server that stalled must wait, unless
-/// the slot lacks the copies that writes need (R28).
+/// Returns whether a learner is barred from becoming a member for now. A server that has stalled
+/// must wait, unless the slot lacks the copies that writes need (R28).
 pub(crate) fn is_barred(is_quarantined: bool, lacks_copies: bool) -> bool {
     is_quarantined && !lacks_copies && !mutant!("a stalled server promoted at once")
 }

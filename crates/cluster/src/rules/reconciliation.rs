@@ -2,7 +2,8 @@
 
 use crate::types::{Epoch, Lsn, Record};
 
-/// Returns whether a new primary refuses reads and writes until all members hold the same records. It does (R18).
+/// Returns whether a new primary refuses reads and writes until all members hold the same records.
+/// It always does (R18).
 pub(crate) fn comes_before_serving() -> bool {
     !mutant!("serves before it is reconciled")
 }
@@ -24,14 +25,16 @@ pub(crate) fn is_done(is_durable_here: bool, is_durable_at_members: bool) -> boo
     is_durable_here && is_durable_at_members || mutant!("adopted records not awaited")
 }
 
-/// Calls `send`, which sends a member the records that it did not report. It may have missed messages when a session broke (R12,
-/// R18). Returns the result of `send`: whether all records could be read.
+/// Calls `send`, which sends a member the records that the member did not report. The member may
+/// have missed messages when a session broke (R12, R18). Returns the result of `send`: whether all
+/// records could be read.
 pub(crate) fn send_missing(send: impl FnOnce() -> bool) -> bool {
     mutant!("what is unacknowledged is not sent again") || send()
 }
 
-/// Returns the counter of a new primary's first record. Each life of a primary has its own epoch, so the counter begins at 1 and no
-/// lsn is used twice (R19). `term` is the epoch in which the life began, and `last` the newest record here.
+/// Returns the counter of a new primary's first record. Each incarnation of a primary has its own
+/// epoch, so the counter begins at 1 and no lsn is used twice (R19). `term` is the epoch in which
+/// the incarnation began, and `last` is the newest record on this server.
 pub(crate) fn first_counter(term: Epoch, last: Lsn) -> u64 {
     match mutant!("lsn reused after a restart") && term.0 > 0 {
         true => last.counter().saturating_sub(1),

@@ -2,13 +2,14 @@
 
 use crate::types::Time;
 
-/// Returns when a primary must stop reading: when the first of its backups' leases ends (R13).
+/// Returns when a primary must stop serving reads: when the first of the leases from its replicas
+/// ends (R13).
 pub(crate) fn primary_until(leases_until: Option<Time>) -> Option<Time> {
     if mutant!("reads without a lease") { Some(Time::FOR_EVER) } else { leases_until }
 }
 
-/// Returns whether a backup must refuse to read a key. It must while the key has a pending record, because the write may be
-/// committed and acknowledged already (R14).
+/// Returns whether a replica must refuse to read a key. It must while the key has a pending record,
+/// because that write may already be committed and acknowledged (R14).
 pub(crate) fn must_backup_refuse(is_pending: bool) -> bool {
     is_pending && !mutant!("dirty read at a backup")
 }
@@ -24,8 +25,9 @@ pub(crate) fn may_return_by_permit(is_confirmed: bool) -> bool {
     is_confirmed || mutant!("a read by a permit not confirmed")
 }
 
-/// Returns whether the reply to a write needs the leases of a read. It does if it reports what is stored, such as a failed
-/// condition. The acknowledgements of the write prove nothing about that (R13).
+/// Returns whether the reply to a write needs the same leases as a read. It does if the reply
+/// reveals stored state, as a failed condition does. The write's acknowledgements prove nothing
+/// about that state (R13).
 pub(crate) fn needs_leases(reports_state: bool) -> bool {
     reports_state && !mutant!("a pending state told without a lease")
 }
@@ -36,9 +38,9 @@ pub(crate) fn must_await_commit(is_pending: bool) -> bool {
     is_pending && !mutant!("a condition answered from pending state")
 }
 
-/// Returns whether a permit must leave out the keys with pending records. It must where a client
+/// Returns whether a permit must exclude the keys with pending records. It must wherever a client
 /// may have been told that such a record is done: at a replica (R14), and at a primary that has
-/// answered relaxed writes before their commit (R141).
+/// acknowledged relaxed writes before their commit (R141).
 pub(crate) fn excludes_pending_keys(is_replica: bool, has_early_replies: bool) -> bool {
     is_replica && !mutant!("a permit that reads a pending key")
         || has_early_replies && !mutant!("a permit that reads an answered key")
