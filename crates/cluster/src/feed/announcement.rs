@@ -1,7 +1,9 @@
-//! Takes the events of an update to the primaries of the slots that it changes.
+//! Announcements carry an update's keyspace events to the primaries of the slots that the update
+//! changes.
 //!
-//! In a transaction an announcement travels as the change of a reserved key. So it is part of its
-//! slot's vote, and whichever primary resolves that has it. It never becomes a record of its own.
+//! In a transaction, an announcement travels as a change of a reserved key. So it is part of its
+//! slot's vote, and reaches whichever primary resolves that vote. An announcement never becomes a
+//! record of its own.
 
 use std::collections::BTreeSet;
 
@@ -13,10 +15,10 @@ use records::{Announcement, Classes, Events, Gap};
 use crate::txn::codec::{Wire, wire};
 use crate::txn::steps::Edit;
 
-/// What follows the reserved prefix in the key of an announcement.
+/// The suffix that follows the reserved prefix in the key of an announcement.
 const KIND: &[u8] = b"e";
 
-/// Stands in place of `has_gap` if a list of gaps follows. Only frames have such a list.
+/// Written in place of `has_gap` if a list of gaps follows. Only frames have such a list.
 const GAPS_FOLLOW: u8 = 2;
 
 impl Wire for Classes {
@@ -73,7 +75,7 @@ pub(crate) fn is_announcement(key: &[u8]) -> bool {
     key.strip_prefix(&PREFIX) == Some(KIND)
 }
 
-/// Returns what an announcement says about the keys of some changes.
+/// Returns the part of an announcement that concerns the keys in `edits`.
 pub(crate) fn part_about(announcement: &Announcement, edits: &[Edit]) -> Announcement {
     if announcement.events.has_gap() {
         return announcement.clone();
@@ -86,7 +88,7 @@ pub(crate) fn part_about(announcement: &Announcement, edits: &[Edit]) -> Announc
     Announcement { events, ..*announcement }
 }
 
-/// Returns an announcement as the change of its reserved key.
+/// Encodes an announcement as a change of its reserved key.
 pub(crate) fn edit_of(announcement: &Announcement) -> Edit {
     let key = [&PREFIX, KIND].concat().into();
     Edit { key, value: Some(announcement.to_bytes().into()), expires_at_ms: None }

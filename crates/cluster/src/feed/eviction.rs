@@ -1,4 +1,4 @@
-//! Deletes the keys that a primary has chosen for eviction, and announces that (R93).
+//! Deletes the keys that a primary has chosen for eviction, and announces the evictions (R93).
 
 use super::Announcer;
 use super::{Classes, Event};
@@ -6,8 +6,9 @@ use crate::event::Reply;
 use crate::types::{Lsn, SlotId};
 use crate::update::{Compute, NewState, Records};
 
-/// The update that evicts some keys of one slot. It leaves out those that are locked, or have been
-/// written since they were chosen. A collection goes with its head, and the sweep deletes its pages.
+/// The update that evicts some keys of one slot. It skips keys that are locked, or were written
+/// since they were chosen. A collection is evicted by deleting its head; the sweep deletes its
+/// pages later.
 #[derive(Clone, Debug)]
 pub struct Eviction {
     /// The keys' [names](record_names), each with the lsn of the record that was chosen.
@@ -41,7 +42,8 @@ impl Compute for Eviction {
             if !records.may_evict(slot, name, *version, self.until_ms) {
                 continue;
             }
-            // The primary announces an expired value as such.
+            // A value that has already expired is announced by the primary as expired, not as
+            // evicted.
             if !records.may_expire(slot, name, self.now_ms) {
                 announcer.push(slot, Event { class: Classes::EVICTED, what: b"evicted", name });
                 announcer.push(slot, Event::changed(name, b""));

@@ -1,10 +1,10 @@
-//! Deletes expired values, so that their primary announces them (R71).
+//! Deletes expired values, so that their primary announces the expiry (R71).
 
 use super::Announcement;
 use crate::types::SlotId;
 use crate::update::{Compute, NewState, Records};
 
-/// The update that writes tombstones for those of some keys whose values have expired.
+/// The update that checks some keys, and writes a tombstone for each whose value has expired.
 #[derive(Clone, Debug)]
 pub struct Expiry {
     /// The keys' [names](record_names), all of one slot.

@@ -1,37 +1,41 @@
-//! What a server sends to all servers, itself included, while notifications are on.
+//! Frames: the batches of keyspace events that a server sends to all servers, itself included,
+//! while notifications are on.
 
 use super::Events;
 use super::setting::Setting;
 use crate::txn::codec::{Wire, wire};
 use crate::types::{Incarnation, ServerId, Version};
 
-/// One run of a server.
+/// The sender of frames: one incarnation of a server.
 pub type Source = (ServerId, Incarnation);
 
 /// What a server has collected since its last frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Collected {
     pub(crate) source: Source,
-    /// The map whose roles it has taken. Its terms that have ended by then get no more events.
+    /// The version of the map whose roles the server has taken on. Its terms that ended by this
+    /// version produce no more events.
     pub(crate) map_version: Version,
-    /// The primaries of the maps that it has had meanwhile, each with the last of these maps.
+    /// The primaries in the maps that the server has had since its last frame, each with the last
+    /// version in which it was a primary.
     pub(crate) primaries: Vec<(Source, Version)>,
-    /// The events that it has committed.
+    /// The events that the server has committed.
     pub events: Events,
 }
 
 wire!(struct Collected { source, map_version, primaries, events });
 
-/// A piece of a server's feed.
+/// One message of a server's feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     /// The sender's setting.
     pub setting: Setting,
-    /// How many frames with news the sender has made before it, and with it. The others only show
-    /// life, so their loss leaves no gap.
+    /// How many frames with news the sender has made before this frame (`count_before`), and
+    /// including it (`count_after`). Frames without news are only heartbeats, so their loss leaves
+    /// no gap.
     pub(super) count_before: u64,
     pub(super) count_after: u64,
-    /// Its content.
+    /// The frame's content.
     pub collected: Collected,
 }
 

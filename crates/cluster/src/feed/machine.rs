@@ -1,7 +1,9 @@
-//! One server's end of the feed: its setting, the frames that it sends, and those that it hears.
+//! One server's end of the feed: its setting, the frames that it sends, and the frames that it
+//! receives.
 //!
 //! In each round the host takes what the server has [collected](crate::Server::take_events), and
-//! sends the [frame](Feed::frame_of) to all servers. Nothing is sent twice: a lost frame is a gap.
+//! sends the [frame](Feed::frame_of) to all servers. Nothing is retransmitted: a lost frame is a
+//! gap.
 
 use std::time::Duration;
 
@@ -10,14 +12,15 @@ use super::setting::Setting;
 use super::sources::{Sources, Verdict};
 use crate::types::{Time, Version};
 
-/// How often a server without news shows that it lives.
+/// How often a server without news sends a frame as a heartbeat.
 const HEARTBEAT_EVERY: Duration = Duration::from_millis(250);
 
 /// One server's end of the feed.
 #[derive(Debug)]
 pub struct Feed {
     setting: Setting,
-    /// How many frames with news it has made, and the time and the map of its last frame.
+    /// How many frames with news this server has made. The next two fields are the time and the map
+    /// version of its last frame.
     news_count: u64,
     sent_at: Option<Time>,
     sent_version: Version,
@@ -25,10 +28,10 @@ pub struct Feed {
 }
 
 impl Feed {
-    /// The time between two rounds. The events of all writes in it share a frame.
+    /// The time between two rounds. The events of all writes in one round share a frame.
     pub const ROUND: Duration = Duration::from_millis(10);
 
-    /// Returns that of a server which has just started with this setting.
+    /// Returns the feed of a server that has just started with `setting`.
     #[must_use]
     pub fn new(setting: Setting) -> Self {
         let mut sources = Sources::default();
@@ -38,14 +41,15 @@ impl Feed {
         Self { setting, news_count: 0, sent_at: None, sent_version: Version(0), sources }
     }
 
-    /// Returns the newest setting that it knows.
+    /// Returns the newest setting that this server knows.
     #[must_use]
     pub fn setting(&self) -> Setting {
         self.setting
     }
 
-    /// Takes a setting if it is newer, and returns whether it is. The host must then store it, and
-    /// give it to the server, which has the map of this version.
+    /// Adopts `setting` if it is newer, and returns whether it was adopted. The host must then
+    /// store the setting, and pass it to the server. `map_version` is the version of the server's
+    /// map.
     pub fn adopt(&mut self, setting: Setting, map_version: Version) -> bool {
         if setting <= self.setting {
             return false;
@@ -60,9 +64,10 @@ impl Feed {
         true
     }
 
-    /// Returns the frame of a round, unless none is due.
+    /// Returns this round's frame, or `None` if no frame is due.
     pub fn frame_of(&mut self, now: Time, collected: Collected) -> Option<Frame> {
-        // A primary that has come and gone since the last frame is named in no later one.
+        // A primary that has come and gone since the last frame counts as news, because no later
+        // frame would name it.
         let has_news = !collected.events.is_empty()
             || collected.primaries.iter().any(|(_, version)| *version < collected.map_version);
         let is_due = self.sent_at.is_none_or(|at| now.since(at) >= HEARTBEAT_EVERY);
@@ -76,12 +81,13 @@ impl Feed {
         Some(Frame { setting: self.setting, count_before, count_after: self.news_count, collected })
     }
 
-    /// Takes a frame of any server, after its setting was [offered](Self::adopt).
+    /// Handles a frame from any server. The frame's setting must have been [offered](Self::adopt)
+    /// first.
     pub fn hear(&mut self, frame: &Frame) -> Verdict {
         self.sources.hear(frame)
     }
 
-    /// Returns whether a silent server has left a gap. The host asks in each round.
+    /// Returns whether a silent server has left a gap. The host calls this in each round.
     pub fn find_silence(&mut self, now: Time) -> bool {
         self.sources.find_silence(now)
     }

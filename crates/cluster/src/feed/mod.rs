@@ -1,4 +1,5 @@
-//! The feed of changes behind keyspace notifications and clients' caches (R70, R71, R95).
+//! The change feed that drives keyspace notifications and the invalidation of clients' caches (R70,
+//! R71, R95).
 //!
 //! ```text
 //! an update ─ Announcement ─▶ its slot's primary ─ after the commit: Frame ─▶ every server's Feed
@@ -7,11 +8,11 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `announcement` | takes an update's events to the primary |
-//! | `setting` | which classes the cluster announces |
+//! | `announcement` | carries an update's events to the primary |
+//! | `setting` | which classes of events the cluster announces |
 //! | `frame` | what a server sends to all |
-//! | `machine`, `sources` | numbers this server's frames; finds the gaps in those of all servers |
-//! | `expiry`, `eviction` | the updates that delete expired values, and evicted ones |
+//! | `machine`, `sources` | numbers this server's frames; finds the gaps in the frames of all servers |
+//! | `expiry`, `eviction` | the updates that delete expired and evicted values |
 //!
 //! The primary's side is in `server/events.rs`.
 //!

@@ -1,37 +1,41 @@
 //! Which classes of events a cluster announces.
 //!
-//! Each server stores the setting, and the newer of two wins wherever they meet. So a change needs
-//! no ECS, and a standalone server keeps it the same way.
+//! Each server stores the setting. Whenever two settings are compared, the newer one wins. So a
+//! change needs no ECS, and a standalone server keeps the setting in the same way.
 //!
 //! A change is acknowledged when all primaries of a map have it. The setting is not in the map,
-//! because a standalone server stores none.
+//! because a standalone server stores no map.
 
 use super::Classes;
 use crate::map::Map;
 use crate::txn::codec::wire;
 use crate::types::{ServerId, Version};
 
-/// Each class of events, and the letter that stands for it in a setting if an application wants it
-/// (R122). Redis has none of those letters, so the setting's formats have room for them.
+/// Pairs each class of events with the letter that marks it in a setting as wanted by an
+/// application (R122). Redis uses none of those letters, so the setting's formats have room for
+/// them.
 const APPLICATION_LETTERS: [[u8; 2]; 11] =
     [*b"gG", *b"$O", *b"lL", *b"sS", *b"hH", *b"zZ", *b"xX", *b"eV", *b"tU", *b"dD", *b"nN"];
 
-/// A value of `notify-keyspace-events`. A newer one compares as greater.
+/// A value of `notify-keyspace-events`. A newer setting compares as greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Setting {
-    /// When it was made, in milliseconds since 1970, or just after the one before it.
+    /// When the setting was made, in milliseconds since 1970. Always later than the previous
+    /// setting's time.
     pub made_at_ms: u64,
-    /// The map at that time. A primary of a later map may have written without it.
+    /// The version of the map when the setting was made. A primary of a later map may have written
+    /// without knowing the setting.
     pub map_version: Version,
-    /// Its letters, with `K` and `E` for the two kinds of channels, one for clients' caches, and
-    /// those for the classes that applications want.
+    /// The setting's letters, including `K` and `E` for the two kinds of channels, one letter for
+    /// clients' caches, and the letters of the classes that applications want.
     pub letters: Classes,
 }
 
 wire!(struct Setting { made_at_ms, map_version, letters });
 
 impl Setting {
-    /// Returns the classes that are announced. Those for subscribers need a kind of channel.
+    /// Returns the classes that are announced. Classes for subscribers count only if `K` or `E` is
+    /// set.
     #[must_use]
     pub fn classes(self) -> Classes {
         let channels = Classes::of(*b"KE").0;
@@ -49,7 +53,7 @@ impl Setting {
         Classes::of(wanted.map(|[class, _]| *class))
     }
 
-    /// Returns the letters of a setting that announces exactly these classes for applications.
+    /// Returns `letters`, changed to announce exactly `classes` for applications.
     #[must_use]
     pub fn with_application_classes(letters: Classes, classes: Classes) -> Classes {
         let with_class =
@@ -57,7 +61,7 @@ impl Setting {
         APPLICATION_LETTERS.iter().fold(letters, with_class)
     }
 
-    /// Returns a setting with these letters that is no older.
+    /// Returns a newer setting with these letters, or this setting if its letters are the same.
     #[must_use]
     pub fn changed_to(self, letters: Classes, map: &Map, now_ms: u64) -> Self {
         if letters == self.letters {
@@ -67,7 +71,8 @@ impl Setting {
         Self { made_at_ms, map_version: map.version(), letters }
     }
 
-    /// Returns whether its change may be acknowledged, because these servers have it.
+    /// Returns whether the change to this setting may be acknowledged, given that the servers in
+    /// `holders` have it.
     #[must_use]
     pub fn is_in_force(self, map: &Map, holders: &[ServerId]) -> bool {
         let mut primaries = map.slots().filter_map(|(_, slot)| slot.primary_id());

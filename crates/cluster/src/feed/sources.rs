@@ -1,7 +1,7 @@
 //! Finds the gaps in the feeds of all servers (R70).
 //!
-//! A server *owes* frames from when any frame names it as a primary, until one of its own shows a
-//! later map. All its events came before that one.
+//! A server *owes* frames from the time that any frame names it as a primary, until one of its own
+//! frames shows a later map. All its events as primary came before that frame.
 //!
 //! | gap | found by |
 //! |---|---|
@@ -16,27 +16,30 @@ use std::time::Duration;
 use super::frame::{Frame, Source};
 use crate::types::{Time, Version};
 
-/// How long a former primary may be silent. It may wait a second for another server's answer.
+/// How long a replaced primary may be silent before that counts as a gap. The primary may spend a
+/// second waiting for another server's answer.
 const REPLACED_SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// The same for one that has not been replaced, and so probably is only slow.
+/// How long a primary that has not been replaced may be silent. Such a primary is probably only
+/// slow.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// A longer time between two rounds counts as this much, because this server was not listening.
+/// The most silence that one interval between two rounds adds. In a longer interval this server was
+/// not listening.
 const COUNTED_PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// When a silent server that owes nothing is forgotten.
+/// How long a server that owes no frames may be silent before it is forgotten.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(3600);
 
 /// What to do with a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Disconnect the subscribers that its [gaps](super::Gaps) concern, and give its events to the
-    /// others.
+    /// Disconnect the subscribers that the frame's [gaps](super::Gaps) affect, and deliver its
+    /// events to the others.
     Deliver,
     /// Disconnect all subscribers of events.
     Gap,
-    /// Nothing: it comes from a link that was given up, and has already counted as a gap.
+    /// Ignore the frame: it comes from an abandoned link, and has already counted as a gap.
     Late,
 }
 
@@ -44,9 +47,10 @@ pub enum Verdict {
 #[derive(Debug, Default)]
 pub(super) struct Sources {
     all: BTreeMap<Source, Heard>,
-    /// The newest map that any of them has had.
+    /// The newest version of the map that any server has reported.
     newest_version: Version,
-    /// How long this server has waited to learn the primaries, if events may have passed it by.
+    /// How long this server has waited to learn who the primaries are. `None` unless it may have
+    /// missed events.
     blind_for: Option<Duration>,
     checked_at: Time,
 }
@@ -54,15 +58,16 @@ pub(super) struct Sources {
 #[derive(Debug, Default)]
 struct Heard {
     news_count: u64,
-    /// It has sent the events of all its terms that ended by this map, or they count as lost.
+    /// The server has sent the events of all its terms that ended by this version of the map, or
+    /// those events count as lost.
     settled_version: Version,
-    /// The newest map in which it is known as a primary.
+    /// The newest version of the map in which the server is known to be a primary.
     led_version: Option<Version>,
     silence: Duration,
 }
 
 impl Heard {
-    /// Returns the last map for which it owes frames.
+    /// Returns the last version of the map for which the server owes frames.
     fn owed_version(&self) -> Option<Version> {
         self.led_version.filter(|led| *led >= self.settled_version)
     }
@@ -74,7 +79,7 @@ impl Sources {
         self.blind_for = Some(Duration::ZERO);
     }
 
-    /// Forgets who owes frames. Nobody sends any while notifications are off.
+    /// Forgets which servers owe frames, because no server sends any while notifications are off.
     pub(super) fn forget_primaries(&mut self) {
         self.blind_for = None;
         for heard in self.all.values_mut() {
@@ -89,7 +94,8 @@ impl Sources {
             return Verdict::Late;
         }
         let has_lost = frame.count_before > sender.news_count && !mutant!("a lost frame unnoticed");
-        // Its events were given up. They would come behind those of its successor.
+        // The sender's events were already given up as lost. Delivered now, they would come after
+        // its successor's events.
         let is_overtaken =
             collected.map_version < sender.settled_version && !collected.events.is_empty();
         sender.news_count = frame.count_after;

@@ -1,13 +1,15 @@
-//! The file `backup.json` in a server's backup: whose it is, and which slots are complete in it.
+//! The file `backup.json` in a server's backup. It says which server made the backup, and which
+//! slots are complete in it.
 //!
-//! With it a cluster can be restored from the servers' backups alone. Later versions may add fields.
+//! With these labels, a cluster can be restored from the servers' backups alone. Later versions may
+//! add fields.
 
 use serde::{Deserialize, Serialize};
 
 use crate::map::forms::Forms;
 use crate::txn::steps::Name;
 
-/// What a server says about its backup.
+/// A server's description of its backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupLabel {
     /// The cluster's number, 32 hexadecimal digits. Empty for a standalone server.
@@ -18,16 +20,19 @@ pub struct BackupLabel {
     pub began_at_ms: u64,
     /// How many keys the server had.
     pub keys: u64,
-    /// The slots, of 4,096, for which it has every write that was acknowledged before it began.
+    /// The slots, out of 4,096, for which the backup has every write that was acknowledged before
+    /// it began.
     pub slots: Vec<u16>,
-    /// Whether it was made without a pause of votes in a cluster that has transactions (R49).
+    /// Whether the backup was made without pausing votes, in a cluster that has transactions (R49).
     #[serde(default)]
     pub may_split_transactions: bool,
-    /// The forms of the databases, if they are known. Keys of another form are not restored (R106).
+    /// The placements of the databases, if they are known. Keys of another placement are not
+    /// restored (R106).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forms: Option<Forms>,
-    /// Set if the copy's commit points are those of a moment at `began_at_ms` (R154). It has the
-    /// number and the run of each attempt that had committed then, and may have open votes.
+    /// Set if the backup's commit points are those of a snapshot taken at `began_at_ms` (R154).
+    /// Lists the number and the run of each attempt that had committed by then and may have open
+    /// votes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed_at_moment: Option<Vec<(u64, u64)>>,
 }
@@ -36,7 +41,7 @@ impl BackupLabel {
     /// The name of the file.
     pub const NAME: &str = "backup.json";
 
-    /// Returns the attempts that had committed at the copy's moment, if it has one.
+    /// Returns the attempts that had committed at the backup's snapshot, if the backup has one.
     #[must_use]
     pub fn committed(&self) -> Option<Vec<Name>> {
         let pairs = self.committed_at_moment.as_ref()?;

@@ -1,5 +1,5 @@
-//! What a server's state machine leaves to its host, because it takes slots' locks or reads the
-//! disk, and the rules that the host follows there.
+//! The work on a recorder's requests that a server's state machine leaves to its host, because it
+//! takes slots' locks or reads the disk. Also the rules that the host follows in that work.
 
 use std::time::Duration;
 
@@ -16,9 +16,9 @@ use crate::types::{Lsn, SlotId};
 /// How a server's state machine answers a request.
 #[derive(Clone, Debug)]
 pub enum Answer {
-    /// With this reply.
+    /// The reply is ready now.
     Now(Reply),
-    /// The host does a job outside the state machine's lock, which gives the reply.
+    /// The host must run a job outside the state machine's lock. The job produces the reply.
     Later(Job),
 }
 
@@ -29,42 +29,46 @@ pub enum Job {
     Read {
         /// The request.
         read: Read,
-        /// The slots that the server's copies cannot answer for.
+        /// The slots that cannot be read from this server's copies.
         unreadable: Box<SlotSet>,
         /// The bytes per second at which a base is read.
         base_rate: u64,
     },
     /// Reads votes.
     Settle(Settle),
-    /// Lists the changes above these positions from now on, one for each slot by its number.
+    /// From now on, track the changes above these positions. There is one position for each slot,
+    /// indexed by slot number.
     Follow(Vec<Lsn>),
 }
 
-/// What the storage keeps of a slot for a moment (R130).
+/// The range of a slot's records that the storage preserves for a snapshot (R130).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kept {
     /// The slot.
     pub slot: SlotId,
     /// The recorder has the records up to this lsn.
     pub above: Lsn,
-    /// The slot's commit point at the moment.
+    /// The slot's commit point at the snapshot.
     pub upto: Lsn,
-    /// Whether its votes are kept too.
+    /// Whether the slot's votes are preserved too.
     pub has_votes: bool,
 }
 
-/// The most that a server does for a recorder (R130, R132).
+/// Limits on the resources that a server spends on a recorder (R130, R132).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The memory of a moment's kept entries, in bytes.
+    /// The most memory for the entries that are preserved for a snapshot, in bytes.
     pub kept_len_max: usize,
-    /// How long they are kept. After the same silence, another recorder may begin.
+    /// How long those entries are preserved. Also how long a recorder must be silent before another
+    /// may begin.
     pub silence_max: Duration,
-    /// How long a position that does not advance holds its slot's floor.
+    /// How long a recorder's position that does not advance holds back its slot's tombstone floor.
     pub hold_max: Duration,
-    /// The same while a server lacks space. A recorder that is on time advances well within that.
+    /// Replaces `hold_max` while a server lacks space. A recorder that is on time advances well
+    /// within this time.
     pub full_hold_max: Duration,
-    /// A server lacks space too while tombstones take more bytes of memory.
+    /// A server also counts as lacking space while its tombstones take more than this many bytes of
+    /// memory.
     pub tombstones_len_max: u64,
 }
 
@@ -81,19 +85,19 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns the limits of a server that has so many bytes of memory for keys.
+    /// Returns the limits of a server that has `keys_len_max` bytes of memory for keys.
     #[must_use]
     pub fn for_memory(keys_len_max: u64) -> Self {
         Self { tombstones_len_max: keys_len_max / 16, ..Self::default() }
     }
 }
 
-/// What a recorder has last told a server, in milliseconds since 1970-01-01 UTC.
+/// A recorder's last report to a server. Times are in milliseconds since 1970-01-01 UTC.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Status {
-    /// The time of the newest moment that can be restored.
+    /// The time of the newest restore point.
     pub restorable_at_ms: Option<u64>,
-    /// When a chain has ended last.
+    /// When a chain last ended.
     pub chain_ended_at_ms: Option<u64>,
 }
 
@@ -104,8 +108,8 @@ pub fn is_below_floor(position: Lsn, floor: Lsn) -> bool {
     floor.0 > position.0.saturating_add(1) && !mutant!("a page below the floor")
 }
 
-/// Returns whether a history has the records of this name. `left_out` has a bit for each database
-/// whose keys it lacks.
+/// Returns whether a history includes the records with this name. `left_out` is a bitmask of the
+/// databases whose keys the history leaves out.
 #[must_use]
 pub fn is_recorded(name: &[u8], left_out: u64) -> bool {
     if name.is_empty() || matches!(name.strip_prefix(&PREFIX), Some([VOTE | COMMIT | REPLY, ..])) {
@@ -114,7 +118,8 @@ pub fn is_recorded(name: &[u8], left_out: u64) -> bool {
     !is_left_out(name, left_out)
 }
 
-/// Returns whether a name is that of a key or a marked page of one of these databases.
+/// Returns whether `name` belongs to a key or a marked page of a database in the bitmask
+/// `left_out`.
 #[must_use]
 pub fn is_left_out(name: &[u8], left_out: u64) -> bool {
     let of_key = record_names::users_key_in(name).map(|(database, _)| database);
@@ -122,11 +127,11 @@ pub fn is_left_out(name: &[u8], left_out: u64) -> bool {
     database.and_then(|it| left_out.checked_shr(it.into())).is_some_and(|bits| bits & 1 == 1)
 }
 
-/// Returns the changes of a slot's open votes whose attempts are among the sorted `committed` ones
-/// (R129). `read` returns the value that a key had at the moment.
+/// Returns the changes of a slot's open votes whose attempts are in the sorted list `committed`
+/// (R129). `read` returns the value that a key had at the snapshot.
 ///
 /// # Errors
-/// Those of `read`.
+/// Any error of `read`.
 pub fn settled_edits<E>(
     committed: &[Name],
     mut read: impl FnMut(&[u8]) -> Result<Option<Vec<u8>>, E>,

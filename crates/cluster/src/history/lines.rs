@@ -1,6 +1,7 @@
-//! Requests and replies as lines: a prefix, and then their [bytes](Wire) in Base64.
+//! The wire format of a recorder's requests and replies: a line with a prefix, and then the
+//! message's [bytes](Wire) in Base64.
 //!
-//! A server answers `error …` if the user lacks a permission, or if it is too old.
+//! A server answers `error …` if the user lacks a permission, or if the server is too old.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -15,13 +16,14 @@ use crate::map::level::Level;
 use crate::txn::codec::{Wire, wire};
 use crate::types::{Bytes, Epoch, Record};
 
-/// How a request's line begins.
+/// The prefix of a request's line.
 pub const REQUEST_PREFIX: &str = "history ";
 
-/// The line with which an operator has a server stop watching the history. Only the host sees it.
+/// The line with which an operator tells a server to stop monitoring the history. The host handles
+/// it, not the state machine.
 pub const END_REQUEST: &str = "history end";
 
-/// How a reply's line begins.
+/// The prefix of a reply's line.
 pub const REPLY_PREFIX: &str = "history_success ";
 
 impl Request {
@@ -31,7 +33,7 @@ impl Request {
         to_line(REQUEST_PREFIX, self)
     }
 
-    /// Returns the request in a line, if it is one.
+    /// Parses a line as a request. Returns `None` if the line is not one.
     #[must_use]
     pub fn from_line(line: &[u8]) -> Option<Self> {
         from_line(REQUEST_PREFIX, line)
@@ -45,7 +47,7 @@ impl Reply {
         to_line(REPLY_PREFIX, self)
     }
 
-    /// Returns the reply in a line, if it is one.
+    /// Parses a line as a reply. Returns `None` if the line is not one.
     #[must_use]
     pub fn from_line(line: &[u8]) -> Option<Self> {
         from_line(REPLY_PREFIX, line)
@@ -176,7 +178,7 @@ impl Wire for Forms {
     }
 }
 
-/// A record travels without its request id.
+/// A record is sent without its request id.
 impl Wire for Record {
     fn put(&self, out: &mut Vec<u8>) {
         self.lsn.put(out);

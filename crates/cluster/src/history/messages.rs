@@ -1,4 +1,5 @@
-//! The requests of a recorder or a backup, those between servers, and their replies.
+//! The requests that a recorder or a backup sends to servers, the requests between servers that
+//! take a snapshot, and the replies to both.
 //!
 //! All requests may be repeated, except that each `Take` needs a new id.
 
@@ -8,29 +9,30 @@ use super::moment::{ChainEnd, Moment, MomentId, Position, RecorderId, Report, So
 use crate::txn::steps::{Edit, Name};
 use crate::types::{Epoch, Lsn, Record, SlotId};
 
-/// What a server is asked.
+/// A request to a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Takes a moment. Any server answers [`Reply::Moment`].
+    /// Takes a snapshot. Any server can answer, with [`Reply::Moment`].
     Take(Take),
     /// Reads records. The answer is [`Reply::Page`].
     Read(Read),
     /// Reads the changes of committed votes. The answer is [`Reply::Settled`].
     Settle(Settle),
-    /// Tells a server what the recorder has on disk. The answer is [`Reply::Done`].
-    /// The number names the recorder's store, because another store may have taken an address.
+    /// Tells a server what the recorder has on disk. The answer is [`Reply::Done`]. The number
+    /// identifies the store that is being recorded, because another store may have taken over an
+    /// address.
     Stored(u128, Stored),
-    /// From the server that takes a moment: stop committing. The answer is [`Reply::Done`].
+    /// From the server that takes a snapshot: stop committing. The answer is [`Reply::Done`].
     Pause(Take),
-    /// From the same server: go on. The answer is [`Reply::Released`].
+    /// From the server that takes a snapshot: resume committing. The answer is [`Reply::Released`].
     Release(MomentId),
-    /// From the same server, before the pause: answer no relaxed write before its commit (R146). The
-    /// answer is [`Reply::Committed`] or [`Reply::Uncommitted`].
+    /// From the server that takes a snapshot, before the pause: acknowledge no relaxed write before
+    /// its commit (R146). The answer is [`Reply::Committed`] or [`Reply::Uncommitted`].
     HoldReplies(MomentId),
 }
 
 impl Request {
-    /// Returns the recorder's report, if the request is one.
+    /// Returns the recorder's report, if this is a `Stored` request.
     #[must_use]
     pub fn report(&self) -> Option<&Stored> {
         match self {
@@ -40,14 +42,15 @@ impl Request {
     }
 }
 
-/// A request for a moment (R128).
+/// A request for a snapshot (R128).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Take {
-    /// The moment's name.
+    /// The snapshot's id.
     pub id: MomentId,
-    /// The recorder for which the primaries keep records (R130). `None` for a backup in one file.
+    /// The recorder for which the primaries preserve records (R130). `None` for a backup in one
+    /// file.
     pub recorder: Option<RecorderId>,
-    /// After so many milliseconds a primary goes on by itself.
+    /// A primary resumes committing by itself after this many milliseconds.
     pub pause_max_ms: u64,
 }
 
@@ -69,11 +72,11 @@ pub struct Range {
 pub struct Read {
     /// The source that the chain belongs to.
     pub source: SourceId,
-    /// The moment of an increment. `None` for a base.
+    /// The snapshot that an increment is read from. `None` for a base.
     pub moment: Option<MomentId>,
-    /// A bit for each database whose keys are left out.
+    /// A bitmask of the databases whose keys are left out.
     pub left_out: u64,
-    /// The page ends after about so many bytes of records.
+    /// The page ends after about this many bytes of records.
     pub len_max: u64,
     /// What to read, in this order.
     pub ranges: Vec<Range>,
@@ -82,8 +85,8 @@ pub struct Read {
 /// The answer to a [`Read`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
-    /// One for each of the first ranges, and at least one. Only the last can be unfinished,
-    /// unless it is unreadable.
+    /// The records of the first ranges of the request: one entry for each range, and at least one
+    /// entry. Apart from unreadable ranges, only the last entry can be unfinished.
     pub slots: Vec<SlotPage>,
     /// How long the reader of a base waits before it asks this server for more.
     pub rest_ms: u64,
@@ -96,72 +99,77 @@ pub struct SlotPage {
     pub slot: SlotId,
     /// Values, tombstones, clearings, pages, anchors and system keys, by lsn, without request ids.
     pub records: Vec<Record>,
-    /// The reader now has all records up to this lsn. The range is finished if that is its end.
+    /// The reader now has all records up to this lsn. The range is finished if this is the range's
+    /// end.
     pub upto: Lsn,
-    /// Whether the server can read the range now. If not, it lacks the slot or a record is damaged.
+    /// Whether the server can read the range now. If not, the server lacks the slot or a record is
+    /// damaged.
     pub is_readable: bool,
-    /// Whether these are the records of the moment. Otherwise some that were replaced since may be
-    /// missing, and the moment is void (R130). Never set for a base.
+    /// Whether these are exactly the records of the snapshot. Otherwise some records that were
+    /// replaced since may be missing, and the snapshot is incomplete (R130). Never set for a base.
     pub is_exact: bool,
 }
 
-/// A request for the changes of the votes that were open and committed at a moment (R129).
+/// A request for the changes of the votes that were still open at a snapshot, but whose
+/// transactions had committed (R129).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settle {
-    /// The moment.
+    /// The snapshot.
     pub moment: MomentId,
-    /// A bit for each database whose keys are left out.
+    /// A bitmask of the databases whose keys are left out.
     pub left_out: u64,
     /// The slots that had votes at this server.
     pub slots: Vec<SlotId>,
-    /// The moment's committed attempts, sorted.
+    /// The attempts that had committed at the snapshot, sorted.
     pub committed: Vec<Name>,
 }
 
-/// What a recorder has on disk. It ends the recorder's moment (R130), and moves the floors (R132).
+/// A recorder's report of what it has on disk. The report ends the recorder's snapshot (R130), and
+/// lets the tombstone floors advance (R132).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
     /// The recorder.
     pub recorder: RecorderId,
-    /// The positions of all slots, by their numbers.
+    /// The positions of all slots, indexed by slot number.
     pub positions: Vec<Position>,
-    /// The time of the newest moment that can be restored, in milliseconds since 1970-01-01 UTC.
+    /// The time of the newest restore point, in milliseconds since 1970-01-01 UTC.
     pub restorable_at_ms: Option<u64>,
-    /// When a chain of this history has ended last, in the same unit.
+    /// When a chain of this history last ended, in milliseconds since 1970-01-01 UTC.
     pub chain_ended_at_ms: Option<u64>,
 }
 
-/// What a server answers.
+/// A server's reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// The request was executed.
     Done,
-    /// The moment, which may be void.
+    /// The snapshot, which may be incomplete.
     Moment(Moment),
     /// Records.
     Page(Page),
-    /// The changes of the committed votes. They follow all records of the moment.
+    /// The changes of the committed votes. They come after all records of the snapshot.
     Settled(Vec<(SlotId, Edit)>),
-    /// The server's part of a moment.
+    /// The server's part of a snapshot.
     Released(Report),
     /// Nothing was done.
     Refused(Refusal),
-    /// The server has committed all writes that it has answered.
+    /// The server has committed all writes that it has acknowledged.
     Committed,
-    /// The server has not yet, and must be asked again.
+    /// The server has acknowledged writes that it has not committed yet, and must be asked again.
     Uncommitted,
 }
 
 /// Why a request was not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// Another recorder has been heard in the last minute.
+    /// Another recorder was heard from in the last minute.
     OtherRecorder,
-    /// The server is starting, stopping or busy with other moments. Another may answer.
+    /// The server is starting, stopping or busy with other snapshots. Another server may be able to
+    /// answer.
     Unavailable,
-    /// The server no longer has the moment, which is void therefore.
+    /// The server no longer has the snapshot, so the snapshot is incomplete.
     Void,
-    /// The chain cannot go on.
+    /// The chain cannot be continued.
     ChainEnded(ChainEnd),
 }
 

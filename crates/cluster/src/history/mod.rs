@@ -1,5 +1,6 @@
-//! What a recorder and the servers say to each other, and how one server takes a *moment*: the
-//! commit points of all slots at one instant (R128 to R133).
+//! The protocol between a recorder, which writes a continuous backup, and the servers. Also how one
+//! server takes a *snapshot* (`Moment` in the code): the commit points of all slots at one instant
+//! (R128 to R133).
 //!
 //! ```text
 //! recorder ──Take──▶ one server ──Pause──▶ all primaries     they stop committing
@@ -10,14 +11,14 @@
 //!
 //! | file | what it has |
 //! |---|---|
-//! | `moment` | moments, positions, and what ends a chain |
+//! | `moment` | snapshots, positions, and what ends a chain |
 //! | `messages` | the requests and replies |
-//! | `lines` | their bytes |
+//! | `lines` | the wire format of the requests and replies |
 //! | `jobs` | what a server's state machine leaves to its host, and the rules of that work |
 //! | `backup_label` | the label of a backup in a folder |
-//! | `taker` | the state machine of the server that is asked for a moment |
+//! | `taker` | the state machine of the server that is asked for a snapshot |
 //!
-//! `server/history/` has each server's own part.
+//! `server/history/` implements each server's own part.
 //!
 //! **Owns** nothing that outlasts a request.
 //!

@@ -1,4 +1,4 @@
-//! Moments, a recorder's positions, and the causes that end a chain of increments.
+//! Snapshots (`Moment`), a recorder's positions, and the causes that end a chain of increments.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,31 +9,33 @@ use crate::map::level::Level;
 use crate::txn::steps::Name;
 use crate::types::{Epoch, Lsn, ServerId, SlotId, Version};
 
-/// The longest pause of commits for the first try of a moment. Servers that answer later get more.
+/// The longest pause of commits in the first attempt at a snapshot. If servers answer more slowly,
+/// the pause gets longer.
 pub const PAUSE_USUAL: Duration = Duration::from_millis(50);
 
-/// How long a moment waits for the commit of the writes that were answered early (R146). That takes
-/// two syncs, and early replies stop by themselves when those take 0.2 s.
+/// How long a snapshot waits for the commit of the writes that were acknowledged early (R146). The
+/// commit takes two syncs, and early replies stop by themselves when those take 0.2 s.
 pub(crate) const HOLD_MAX: Duration = Duration::from_millis(500);
 
-/// The longest pause of commits for any moment. Clients' requests wait several times as long.
+/// The longest pause of commits for any snapshot. Clients' requests wait several times as long
+/// before they time out.
 pub const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// A random number that names one process of a recorder.
+/// A random number that identifies one process of a recorder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecorderId(pub u64);
 
-/// A random number that names one moment.
+/// A random number that identifies one snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MomentId(pub u64);
 
-/// Names the store whose lsns a chain counts. A chain ends when that changes (R133).
+/// Identifies the store that a chain's lsns refer to. A chain ends when this id changes (R133).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SourceId {
-    /// The id of the cluster, or of a standalone server's folder. Both last over restarts. A
+    /// The id of the cluster, or of a standalone server's folder. Both survive restarts. A
     /// standalone server of version 0.1.15 has zero.
     pub store: u128,
-    /// The random number of a standalone server's process, or zero for a cluster.
+    /// The run id of a standalone server's process, or zero for a cluster.
     pub life: u64,
 }
 
@@ -45,31 +47,32 @@ impl SourceId {
     }
 }
 
-/// How far a recorder has a slot's records.
+/// The point up to which a recorder has saved a slot's records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// The slot's epoch at the moment that gave `lsn`.
+    /// The slot's epoch at the snapshot from which `lsn` comes.
     pub epoch: Epoch,
     /// The recorder has all records up to this lsn.
     pub lsn: Lsn,
 }
 
-/// A slot at a moment.
+/// A slot's state at a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotPoint {
     /// The slot.
     pub slot: SlotId,
-    /// Its primary, which keeps its records as they were.
+    /// The slot's primary, which preserves the records as they were at the snapshot.
     pub primary: ServerId,
-    /// Its epoch.
+    /// The slot's epoch.
     pub epoch: Epoch,
-    /// Its commit point.
+    /// The slot's commit point.
     pub commit: Lsn,
-    /// The last epoch at whose beginning it may have lost committed records (R133).
+    /// The last epoch at whose beginning the slot may have lost committed records (R133).
     pub lost_in: Epoch,
-    /// Whether it had an open vote, which may need to be settled (R129).
+    /// Whether the slot had an open vote, which may need to be settled (R129).
     pub has_votes: bool,
-    /// Whether `commit` is that of the moment's instant. Otherwise it is only some commit point.
+    /// Whether `commit` is the commit point at the snapshot's instant. Otherwise it is from some
+    /// other time.
     pub is_exact: bool,
 }
 
@@ -99,24 +102,25 @@ pub(crate) fn is_lost(epoch: Epoch, lost_in: Epoch) -> bool {
     epoch < lost_in && !mutant!("a chain that goes on after a loss")
 }
 
-/// The commit points of all slots at one instant (R128).
+/// A snapshot: the commit points of all slots at one instant (R128).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moment {
-    /// Its name.
+    /// The snapshot's id.
     pub id: MomentId,
     /// The cluster or standalone server.
     pub source: SourceId,
     /// The format level.
     pub level: Level,
-    /// The instant by the asked server's clock, in milliseconds since 1970-01-01 UTC.
+    /// The instant, by the clock of the server that took the snapshot, in milliseconds since
+    /// 1970-01-01 UTC.
     pub at_ms: u64,
     /// The microseconds from the first request to pause until the last answer to a release.
     pub pause_us: u64,
-    /// The forms of the databases.
+    /// The placements of the databases.
     pub forms: Forms,
     /// How many slots the map has.
     pub slot_count: u16,
-    /// The slots in their order. Those whose primaries have not answered are missing.
+    /// The slots, in order. Slots whose primaries have not answered are missing.
     pub slots: Vec<SlotPoint>,
     /// The committed attempts that may have open votes, sorted (R129).
     pub committed: Vec<Name>,
@@ -125,22 +129,22 @@ pub struct Moment {
 }
 
 impl Moment {
-    /// Returns whether all slots have their commit points of one instant. Otherwise the moment is
-    /// *void*.
+    /// Returns whether all slots have their commit points from the same instant. Otherwise the
+    /// snapshot is *incomplete*.
     #[must_use]
     pub fn is_exact(&self) -> bool {
         self.slots.len() == usize::from(self.slot_count) && self.slots.iter().all(|it| it.is_exact)
     }
 }
 
-/// One server's part of a moment.
+/// One server's part of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// The version of its map.
+    /// The version of the server's map.
     pub version: Version,
-    /// The forms in that map.
+    /// The placements in that map.
     pub forms: Forms,
-    /// The slots that it has led.
+    /// The slots of which the server was the primary.
     pub slots: Vec<SlotPoint>,
     /// The committed attempts that these slots remember.
     pub committed: Vec<Name>,

@@ -1,14 +1,16 @@
-//! The state machine of the server that is asked for a moment (R128).
+//! The state machine that coordinates a snapshot. It runs on the server that was asked for the
+//! snapshot (R128).
 //!
 //! ```text
 //! pausing ──all have answered, or the pause is over──▶ releasing ──all have answered──▶ finished
 //! ```
 //!
-//! While a database is relaxed, a round of *holding* comes first: the primaries stop their early
-//! replies, and commit the writes that they have answered (R146).
+//! If any database is relaxed, a round of *holding* comes first: the primaries stop their early
+//! replies, and commit the writes that they have already acknowledged (R146).
 //!
-//! The moment's instant lies between the two rounds. A primary's slots count only if its answer to
-//! the pause came before that, and it reports afterwards that they have stood still.
+//! The snapshot's instant lies between the pausing and the releasing round. A primary's slots count
+//! only if the primary confirmed the pause before that instant, and reports afterwards that the
+//! slots have not changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,13 +20,13 @@ use super::moment::{HOLD_MAX, Moment, PAUSE_MAX, Report, SlotPoint, SourceId};
 use crate::map::Map;
 use crate::types::{ServerId, SlotId, Time, Version};
 
-/// How long the answers to the releases may take. Nobody else waits meanwhile.
+/// How long the answers to the releases may take. Only the snapshot waits for them.
 const RELEASE_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// How often a primary is asked whether it has committed the writes that it has answered.
+/// How often a primary is asked whether it has committed the writes that it has acknowledged.
 const ASK_EVERY: Duration = Duration::from_millis(1);
 
-/// What happens to a [`Taker`].
+/// An event for a [`Taker`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TakerEvent {
     /// A server has answered.
@@ -40,20 +42,20 @@ pub enum TakerEvent {
 pub enum TakerAction {
     /// Sends a request to a server, which may be this one. Requests to one server keep their order.
     Send(ServerId, Request),
-    /// Answers the request for the moment. This is the last action.
+    /// Answers the request for the snapshot. This is the last action.
     Finish(Reply),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// The primaries commit what they have answered, until this time at most.
+    /// The primaries commit the writes that they have acknowledged, until this time at the latest.
     Holding(Time),
     Pausing,
     Releasing,
     Finished,
 }
 
-/// Takes one moment.
+/// Takes one snapshot.
 #[derive(Debug)]
 pub struct Taker {
     take: Take,
@@ -62,27 +64,27 @@ pub struct Taker {
     deadline: Time,
     /// The primaries whose connections work.
     asked: BTreeSet<ServerId>,
-    /// Those whose answer to the present round is missing.
+    /// The primaries that have not answered in the current round.
     awaited: BTreeSet<ServerId>,
-    /// Those of them that must be asked again at the deadline.
+    /// The awaited primaries that answered `Uncommitted`, and must be asked again at the deadline.
     uncommitted: BTreeSet<ServerId>,
-    /// Those that were known to pause at the moment's instant.
+    /// The primaries that were known to be paused at the snapshot's instant.
     paused: BTreeSet<ServerId>,
     has_other_recorder: bool,
     points: BTreeMap<SlotId, SlotPoint>,
-    /// The version of the map that the moment's forms are from.
+    /// The version of the map from which the snapshot's placements come.
     forms_version: Option<Version>,
     moment: Moment,
 }
 
 impl Taker {
-    /// Returns the servers that a moment must ask.
+    /// Returns the servers that must take part in a snapshot.
     #[must_use]
     pub fn primaries(map: &Map) -> BTreeSet<ServerId> {
         map.slots().filter_map(|(_, slot)| slot.primary_id()).collect()
     }
 
-    /// Begins a moment, and asks all primaries to pause.
+    /// Begins a snapshot, and asks all primaries to pause.
     pub fn new(
         now: Time,
         take: Take,
@@ -120,8 +122,8 @@ impl Taker {
         }
     }
 
-    /// Begins a moment of a cluster with relaxed databases. Without its first round, a slot with
-    /// early replies would not count.
+    /// Begins a snapshot of a cluster with relaxed databases, starting with the holding round.
+    /// Without that round, a slot with early replies would not count.
     pub fn with_relaxed_databases(
         now: Time,
         take: Take,
@@ -138,7 +140,7 @@ impl Taker {
         taker
     }
 
-    /// Asks again the primaries that had uncommitted replies, or begins the pause.
+    /// Polls the primaries that still have uncommitted early replies, or begins the pause.
     fn continue_holding(&mut self, now: Time, until: Time, actions: &mut Vec<TakerAction>) {
         let take = self.take;
         if self.awaited.is_empty() || now >= until {
@@ -157,7 +159,7 @@ impl Taker {
         }
     }
 
-    /// Returns when the present round ends without the missing answers.
+    /// Returns when the current round ends, even if answers are missing.
     #[must_use]
     pub fn deadline(&self) -> Time {
         self.deadline
@@ -230,7 +232,8 @@ impl Taker {
         self.moment.committed.extend(report.committed);
         for mut point in report.slots {
             point.is_exact &= self.paused.contains(&server);
-            // A replaced primary may not know that yet.
+            // The higher epoch wins, because a replaced primary may not know yet that it was
+            // replaced.
             let known = self.points.entry(point.slot).or_insert(point);
             if point.epoch > known.epoch {
                 *known = point;

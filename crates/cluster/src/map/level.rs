@@ -105,7 +105,7 @@ impl<'de> Visitor<'de> for EitherForm {
     }
 }
 
-/// [`Guarded`] for a field.
+/// Serializes a field as [`Guarded`].
 pub(crate) mod guarded {
     use super::*;
 

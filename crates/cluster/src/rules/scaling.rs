@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use crate::types::Time;
 
-/// Returns whether a decision waits because fewer than half of the servers are seen. They will probably come back.
+/// Returns whether a decision waits because fewer than half of the servers are seen. The missing
+/// servers will probably come back.
 pub(crate) fn must_await_half(is_half_seen: bool) -> bool {
     !is_half_seen && !mutant!("decides while servers are unseen")
 }
 
-/// Returns the silent server that a decision waits for. It will come back, or leave the ring.
+/// Returns the silent server that a decision waits for. That server will either come back or leave
+/// the ring.
 pub(crate) fn awaited<T>(silent: Option<T>) -> Option<T> {
     silent.filter(|_| !mutant!("decides while servers are unseen"))
 }
@@ -29,7 +31,7 @@ pub(crate) fn counts_as_fullest(is_full: bool) -> bool {
     is_full && !mutant!("a full disk weighs nothing")
 }
 
-/// Returns how often each slot is stored: once for each copy.
+/// Returns how many times each slot's bytes count: once for each copy.
 pub(crate) fn copy_count(replica_count: usize) -> usize {
     if mutant!("copies not counted") { 1 } else { replica_count }
 }
@@ -39,38 +41,43 @@ pub(crate) fn needs_every_server(server_count: usize, replica_count: usize) -> b
     server_count <= replica_count.max(1) && !mutant!("drains below the copies")
 }
 
-/// Returns whether moving slots is worth the copying. It is not if the busiest server stays as busy, as with one hot slot.
+/// Returns whether moving slots is worth the copying. It is not if the busiest server stays just as
+/// busy, as with a single hot slot.
 pub(crate) fn is_worth_moving(is_better: bool) -> bool {
     is_better || mutant!("chases a slot that alone is too much")
 }
 
-/// Returns whether levelling must also look at stored bytes. It must when it levels operations, which could make a server too
-/// full.
+/// Returns whether rebalancing must also check stored bytes. It must when it balances operations,
+/// because that could make a server too full.
 pub(crate) fn must_check_bytes(levels_operations: bool) -> bool {
     levels_operations && !mutant!("levels operations whatever is stored")
 }
 
-/// Returns how long draining must have been right: a whole cool-down, because one quiet night is not a trend.
+/// Returns how long draining must have been needed: a whole cool-down, because one quiet night is
+/// not a trend.
 pub(crate) fn drains_after(cool_down: Duration) -> Duration {
     if mutant!("drains at the first dip") { Duration::ZERO } else { cool_down }
 }
 
-/// Returns when the cool-down begins after a change of the ring: with the change.
+/// Returns when the cool-down after a change of the ring begins: at the time of the change.
 pub(crate) fn cools_down_from(before: Time, changed_at: Time) -> Time {
     if mutant!("no cool-down") { before } else { changed_at }
 }
 
-/// Returns when the first cool-down begins: with the start of the ECS, which does not know earlier decisions.
+/// Returns when the first cool-down begins: at the start of the ECS, which does not know of earlier
+/// decisions.
 pub(crate) fn first_cools_down_from(started_at: Time) -> Time {
     if mutant!("no cool-down after a start") { Time::default() } else { started_at }
 }
 
-/// Returns whether a process that is starting is enough for now. Only one is started at a time.
+/// Returns whether a process that is already starting is enough for now. Only one process is
+/// started at a time.
 pub(crate) fn is_one_enough(is_under_way: bool) -> bool {
     is_under_way && !mutant!("starts several for one that is wanted")
 }
 
-/// Returns when a process may be started again after a failure. It must wait, because it would probably fail again.
+/// Returns when a process may be started again after a failure. The start is delayed, because it
+/// would probably fail again.
 pub(crate) fn next_start(before: Option<Time>, after_pause: Time) -> Option<Time> {
     if mutant!("starts again without a pause") { before } else { Some(after_pause) }
 }

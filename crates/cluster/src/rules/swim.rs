@@ -4,46 +4,50 @@
 
 use std::time::Duration;
 
-/// Returns whether a server refutes a rumour about itself. SWIM: a suspect that is alive says so. `is_mine` means that the rumour
-/// is about its current life.
+/// Returns whether a server refutes a rumour about itself. In SWIM, a suspect that is alive says
+/// so. `is_mine` means that the rumour is about the server's current incarnation, and has not been
+/// refuted yet.
 pub(crate) fn must_refute(is_mine: bool) -> bool {
     is_mine && !mutant!("no refutation")
 }
 
-/// Returns whether a message to a member begins with the rumour that it is a suspect. Lifeguard: the suspect hears of it
-/// first, so that it can refute.
+/// Returns whether a message to a suspect begins with the rumour about that suspect. In Lifeguard,
+/// the suspect is told first, so that it can refute the rumour.
 pub(crate) fn tells_suspect(is_suspect: bool) -> bool {
     is_suspect && !mutant!("a suspect not told so")
 }
 
-/// Returns whether the rumour that a member is alive ends a suspicion. SWIM: only a refutation does, because it has a later life.
+/// Returns whether the rumour that a member is alive ends a suspicion. In SWIM only a refutation
+/// does, which carries a later `Life`.
 pub(crate) fn ends_suspicion(is_later_life: bool) -> bool {
     is_later_life || mutant!("alive of the same life ends a suspicion")
 }
 
-/// Returns how long a suspicion lasts. SWIM: a suspect that stays silent until then is dead.
+/// Returns how long a suspicion lasts. In SWIM, a suspect that stays silent for this long is dead.
 pub(crate) fn suspicion_len(len: Duration) -> Duration {
     if mutant!("a suspicion without an end") { Duration::MAX } else { len }
 }
 
-/// Returns how many other servers confirm a suspicion. Lifeguard: the fewer there are, the longer it lasts. `expected` is the
-/// number that makes it shortest.
+/// Returns how many other servers confirm a suspicion. In Lifeguard, a suspicion with fewer
+/// confirmations lasts longer. `expected` is the number of confirmations that makes it shortest.
 pub(crate) fn confirmation_count(confirmed: usize, expected: usize) -> usize {
     if mutant!("a suspicion as short as if all shared it") { expected } else { confirmed }
 }
 
-/// Returns whether a suspect may be declared dead. It must have been pinged one last time before.
+/// Returns whether a suspect may be declared dead. The suspect must first have been pinged one last
+/// time.
 pub(crate) fn had_last_word(was_asked: bool) -> bool {
     was_asked || mutant!("no last word")
 }
 
-/// Returns the health that lengthens a server's time-outs. Lifeguard: a server in bad health waits longer for others.
+/// Returns the health score that lengthens a server's timeouts. In Lifeguard, a server in bad
+/// health waits longer for others.
 pub(crate) fn counted_health(health: u32) -> u32 {
     if mutant!("own health ignored") { 0 } else { health }
 }
 
-/// Returns whether a server was on time. If not, it was paused, and postpones its deadlines, because the answers that it missed are
-/// waiting to be read.
+/// Returns whether a server's step came on time. If not, the server was paused, and postpones its
+/// deadlines, because the answers that it missed are waiting to be read.
 pub(crate) fn is_on_time(late: Duration, late_max: Duration) -> bool {
     late <= late_max || mutant!("own lateness held against others")
 }
@@ -53,12 +57,13 @@ pub(crate) fn is_sent_again(count: u32, count_max: u32) -> bool {
     count < count_max || mutant!("rumours told for ever")
 }
 
-/// Returns whether a report is newer than the last one: each has a higher beat than the one before.
+/// Returns whether a report is newer than the last known report. Each report has a higher `beat`
+/// than the one before.
 pub(crate) fn is_newer_report(beat: u64, known: u64) -> bool {
     beat > known || mutant!("an older report taken for a newer")
 }
 
-/// Returns whether a member is forgotten. It is when the map no longer lists it.
+/// Returns whether a member is forgotten. That happens when the map no longer lists it.
 pub(crate) fn is_forgotten(has_gone: bool) -> bool {
     has_gone && !mutant!("gone for good and remembered")
 }
@@ -68,7 +73,8 @@ pub(crate) fn pull_timeout(timeout: Duration) -> Duration {
     if mutant!("a pull that fails not tried elsewhere") { Duration::MAX } else { timeout }
 }
 
-/// Returns whether a new map is announced to others at once. It is, unless it is this server's first.
+/// Returns whether a new map is announced to others at once. Every map is, except this server's
+/// first.
 pub(crate) fn announces_map(had_map: bool) -> bool {
     had_map && !mutant!("a newer map kept to oneself")
 }

@@ -1,14 +1,16 @@
-//! Lets a recorder or a backup copy all slots as they were at one *moment*, although each primary
-//! commits by itself. A moment is the commit points of all slots at one instant (R128). A
-//! *recorder* takes one every few seconds, and saves the records since the last. This module is a
-//! server's part. [`crate::history`] has the requests.
+//! Lets a recorder or a backup copy a consistent *snapshot* of all slots, although each primary
+//! commits independently. A snapshot (`Moment` in the code) is the commit points of all slots at
+//! one instant (R128). A *recorder* takes a snapshot every few seconds, and saves the records
+//! written since the previous one.
+//!
+//! This module is each server's part of that work. [`crate::history`] defines the requests.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | this one | dispatches the requests, and checks whether a read can be served |
-//! | `pauses` | stops commits for a moment, and reports which slots have not changed meanwhile |
-//! | `moves` | lets moves wait until the next try of a moment |
-//! | `recorder` | remembers the recorder's positions, and holds the tombstone floors there |
+//! | `pauses` | stops commits for a snapshot, and reports which slots have not changed meanwhile |
+//! | `moves` | delays moves until the next attempt at a snapshot |
+//! | `recorder` | remembers the recorder's positions, and keeps the tombstone floors from passing them |
 //!
 //! **Owns** `History`, which is only in memory.
 //!
@@ -33,25 +35,25 @@ use crate::map::slot_set::SlotSet;
 use crate::storage::Storage;
 use crate::types::Time;
 
-/// The state that a server keeps for moments and for a recorder.
+/// The state that a server keeps for snapshots and for a recorder.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     limits: Limits,
-    /// The moments that wait for their release.
+    /// The snapshots that wait for their release.
     pauses: Vec<Pause>,
     /// Whether one of `pauses` stops commits now.
     is_paused: bool,
-    /// The last moment that has stopped early replies (R146), and when they resume if the moment is
-    /// not released.
+    /// The last snapshot that has stopped early replies (R146), and when early replies resume if
+    /// that snapshot is not released.
     hold: Option<(MomentId, Time)>,
     /// The slots that may have something to commit when the pause ends.
     waiting: SlotSet,
-    /// How long this server's moves wait for the next try of a moment.
+    /// How long this server's moves wait for the next attempt at a snapshot.
     moves_wait: MovesWait,
-    /// Since when the storage keeps the records of a moment.
+    /// Since when the storage has been preserving the records of a snapshot.
     kept_since: Option<Time>,
     recorder: Option<Recorder>,
-    /// What a recorder has last told this server.
+    /// A recorder's last report to this server.
     status: Status,
 }
 
@@ -61,20 +63,20 @@ impl Server {
         self.history.limits = limits;
     }
 
-    /// Returns what a recorder has last told this server.
+    /// Returns a recorder's last report to this server.
     #[must_use]
     pub fn history_status(&self) -> Status {
         self.history.status
     }
 
-    /// Returns whether a moment keeps this server from committing.
+    /// Returns whether a snapshot keeps this server from committing.
     #[must_use]
     pub fn is_paused(&self) -> bool {
         self.history.is_paused()
     }
 
     /// Returns the id by which a recorder recognises this cluster or standalone server, if this
-    /// server can take a moment or take part in one. `cluster` is the cluster's id.
+    /// server can take a snapshot or take part in one. `cluster` is the cluster's id.
     ///
     /// # Errors
     /// The server is starting or has stopped.
@@ -90,8 +92,8 @@ impl Server {
         }
     }
 
-    /// Executes a request, and appends the actions that follow from it. `Take` is refused here,
-    /// because the host gives it to a [`Taker`](crate::history::Taker).
+    /// Executes a request, and appends the resulting actions. `Take` is refused here, because the
+    /// host passes it to a [`Taker`](crate::history::Taker).
     pub fn answer_history(
         &mut self,
         now: Time,
@@ -107,14 +109,14 @@ impl Server {
             }
             Request::HoldReplies(id) => {
                 let reply = self.hold_early_replies(now, id);
-                // The moment now waits for the commit of the writes that were answered early.
+                // The snapshot now waits for the commit of the writes that were acknowledged early.
                 self.hurry_syncs();
                 self.step_all(now, [], storage, actions);
                 Ok(Answer::Now(reply))
             }
             Request::Release(id) => {
                 let report = self.release(now, id).ok_or(Refusal::Void)?;
-                // An empty step makes the commits that the pause has held back.
+                // An empty step performs the commits that the pause has held back.
                 self.step_all(now, [], storage, actions);
                 Ok(Answer::Now(Reply::Released(report)))
             }
@@ -138,9 +140,9 @@ impl Server {
         self.forget_silent_recorder(now, storage);
     }
 
-    /// Finds the ranges of a read that this server cannot serve. Refuses the read if it is for
-    /// another source, or if a slot may have lost committed records since the reader's position:
-    /// the reader's chain of files cannot be continued then (R133).
+    /// Checks a read, and finds the ranges that this server cannot serve. Refuses the whole read if
+    /// it is for another source, or if a slot may have lost committed records since the reader's
+    /// position. The reader's chain of files cannot be continued in those cases (R133).
     fn admit_read(&self, now: Time, source: SourceId, read: Read) -> Result<Job, Refusal> {
         if read.source != source {
             return Err(Refusal::ChainEnded(ChainEnd::OtherSource));
@@ -150,8 +152,8 @@ impl Server {
             if is_lost(epoch, self.map.slot(slot).marks.lost_in) || self.has_skipped(slot, above) {
                 return Err(Refusal::ChainEnded(ChainEnd::LostRecords(slot)));
             }
-            // A former primary still has the records that it has kept for a moment. But a base,
-            // which is read without a moment, needs a member that may serve reads.
+            // A former primary still has the records that it has preserved for a snapshot. But a
+            // base is read without a snapshot, so it needs a member that may serve reads.
             let has_range = self.local_slot(slot).is_some_and(|it| it.commit_point() >= upto);
             // After a restart with damage, a copy may lack records below its commit point (R81).
             let has_range = has_range

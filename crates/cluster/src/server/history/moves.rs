@@ -1,9 +1,10 @@
-//! Lets moves wait between the tries of a moment (R128).
+//! Delays slot moves between two attempts at a snapshot, so that the second attempt succeeds
+//! (R128).
 //!
-//! A moment is void if any slot is changing its members or its primary, and in a rebalance some
-//! slot nearly always is. So a primary that is asked for a moment requests no hand-over or
-//! promotion for a while, and the next try finds all slots at rest. Transfers go on meanwhile, and
-//! so do failovers and stops.
+//! A snapshot is incomplete if any slot is changing its members or its primary, and during a
+//! rebalance some slot nearly always is. So a primary that is asked for a snapshot requests no
+//! hand-over or promotion for a while, and the next attempt finds all slots at rest. Transfers
+//! continue meanwhile, and so do failovers and stops.
 
 use std::time::Duration;
 
@@ -12,11 +13,11 @@ use crate::types::Time;
 /// How long moves wait at most. A recorder tries again after half a second.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// The shortest time between the beginnings of two waits. Moments that stay void for another reason
-/// must not keep a cluster from making its missing copies.
+/// The shortest time between the beginnings of two waits. Snapshots that stay incomplete for
+/// another reason must not keep a cluster from making its missing copies.
 const WAIT_EVERY_MIN: Duration = Duration::from_secs(4);
 
-/// The time for which a primary's moves wait.
+/// The period during which a primary delays its moves.
 #[derive(Debug, Default)]
 pub(super) struct MovesWait {
     until: Time,
@@ -33,7 +34,7 @@ impl MovesWait {
         }
     }
 
-    /// Ends the wait, because the recorder has stored a valid moment.
+    /// Ends the wait, because the recorder has stored a complete snapshot.
     pub(super) fn end(&mut self) {
         self.until = Time::default();
     }

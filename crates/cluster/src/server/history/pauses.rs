@@ -1,10 +1,10 @@
-//! Makes the commit points of all primaries belong to one instant. Each primary notes its commit
-//! points, and stops committing until the moment's release (R128). Appends, replication and syncs
-//! go on.
+//! Pauses commits, so that the commit points of all primaries belong to one instant. Each primary
+//! records its commit points, and stops committing until the snapshot is released (R128). Appends,
+//! replication and syncs continue.
 //!
-//! Correctness does not depend on the pause, which only lets a moment succeed under load. A slot's
-//! point is valid if it passes the check at the release: its epoch and commit point are unchanged,
-//! no later write was answered early, and its leases hold.
+//! Correctness does not depend on the pause, which only lets a snapshot succeed under load. A
+//! slot's commit point is valid if it passes the check at the release: the slot's epoch and commit
+//! point are unchanged, no later write was acknowledged early, and the slot's leases hold.
 
 use std::time::Duration;
 
@@ -19,14 +19,14 @@ use crate::types::{SlotId, Time};
 /// The interval of ticks. A pause ends at the last tick before its limit.
 const TICK: Duration = Duration::from_millis(10);
 
-/// How long a moment waits for its release after the pause. The server that takes the moment has
-/// stopped waiting by then.
+/// How long a snapshot waits for its release after the pause. By then the server that takes the
+/// snapshot has stopped waiting.
 const RELEASE_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// The most moments that wait for their release. A further one pushes out the oldest.
+/// The most snapshots that wait for their release. One more evicts the oldest.
 const PAUSE_COUNT_MAX: usize = 4;
 
-/// A moment that waits for its release.
+/// A snapshot that waits for its release.
 #[derive(Debug)]
 pub(super) struct Pause {
     id: MomentId,
@@ -36,7 +36,7 @@ pub(super) struct Pause {
 }
 
 impl History {
-    /// Returns whether primaries commit nothing now.
+    /// Returns whether commits are paused now.
     #[inline]
     pub(crate) fn is_paused(&self) -> bool {
         self.is_paused
@@ -47,7 +47,8 @@ impl History {
         self.is_paused || self.hold.is_some_and(|(_, until)| now < until)
     }
 
-    /// Returns whether primaries request no move now, so that the next try of a moment succeeds.
+    /// Returns whether primaries delay their moves now, so that the next attempt at a snapshot
+    /// succeeds.
     pub(crate) fn delays_moves(&self, now: Time) -> bool {
         self.moves_wait.lasts_at(now)
     }
@@ -59,8 +60,9 @@ impl History {
 }
 
 impl Server {
-    /// Stops answering relaxed writes before their commit, until a moment's release or a timeout
-    /// (R146). The reply says whether all writes that were answered early are committed.
+    /// Stops acknowledging relaxed writes before their commit, until the snapshot's release or a
+    /// timeout (R146). The reply says whether all writes that were acknowledged early are
+    /// committed.
     pub(super) fn hold_early_replies(&mut self, now: Time, id: MomentId) -> Reply {
         if self.history.hold.is_none_or(|(held, _)| held != id) {
             // The pause begins within `HOLD_MAX`. The second `HOLD_MAX` allows for the delay of the
@@ -73,7 +75,7 @@ impl Server {
         }
     }
 
-    /// Notes the commit points of the slots that this server leads, and stops committing.
+    /// Records the commit points of the slots that this server leads, and stops committing.
     pub(super) fn pause(
         &mut self,
         now: Time,
@@ -100,13 +102,13 @@ impl Server {
             self.history.kept_since = Some(now);
         }
 
-        // The committed transactions are noted now, not at the release. By then a primary that was
+        // Record the committed transactions now, not at the release. By then a primary that was
         // released earlier may have resolved its vote, and the home slot may have forgotten the
         // commit (R129).
         let committed = self.committed_attempts();
         let report = Report { version: self.version(), forms: self.map.forms(), slots, committed };
 
-        // A standalone server has all commit points in this one step.
+        // A standalone server records all commit points in this one step, so it needs no pause.
         let pause_max = Duration::from_millis(take.pause_max_ms).min(PAUSE_MAX);
         let until = if self.config.is_standalone { now } else { now + pause_max };
         if self.history.pauses.len() == PAUSE_COUNT_MAX {
@@ -118,7 +120,7 @@ impl Server {
         Ok(())
     }
 
-    /// Returns a slot's point, if this server is its primary and has reconciled it.
+    /// Returns a slot's state for a snapshot, if this server is its primary and has reconciled it.
     fn point_of(&self, local: &LocalSlot) -> Option<SlotPoint> {
         local.primary().filter(|primary| primary.phase() != Phase::Reconciling)?;
         Some(SlotPoint {
@@ -132,8 +134,8 @@ impl Server {
         })
     }
 
-    /// Ends a moment's pause, and returns this server's part of the moment. Returns `None` if the
-    /// moment is unknown or has expired.
+    /// Ends a snapshot's pause, and returns this server's part of the snapshot. Returns `None` if
+    /// the snapshot is unknown or has expired.
     pub(super) fn release(&mut self, now: Time, id: MomentId) -> Option<Report> {
         self.history.hold.take_if(|(held, _)| *held == id);
         let index = self.history.pauses.iter().position(|pause| pause.id == id)?;
@@ -147,9 +149,9 @@ impl Server {
         Some(report)
     }
 
-    /// Returns whether nobody has committed in a slot since its point was noted, and no later write
-    /// was answered early (R146). Leases in the same epoch prove that no other server has become its
-    /// primary (R13).
+    /// Returns whether no server has committed in a slot since `point` was recorded, and no later
+    /// write was acknowledged early (R146). Valid leases in the same epoch prove that no other
+    /// server has become the slot's primary (R13).
     fn has_stood_still(&self, point: &SlotPoint, now: Time) -> bool {
         let Some(local) = self.local_slot(point.slot) else { return false };
         local.epoch() == point.epoch
@@ -160,8 +162,8 @@ impl Server {
                 || mutant!("a slot that counts without leases"))
     }
 
-    /// Forgets the moments whose release is overdue, and resumes commits unless a pause lasts until
-    /// the next tick.
+    /// Forgets the snapshots whose release is overdue, and resumes commits unless a pause lasts
+    /// until the next tick.
     pub(super) fn end_overdue_pauses(&mut self, now: Time) {
         let history = &mut self.history;
         history.pauses.retain(|pause| now < pause.until + RELEASE_WAIT_MAX);

@@ -1,7 +1,7 @@
-//! Keeps a recorder from missing deletes. For that a server remembers the recorder's *position* in
-//! each slot: the lsn up to which the recorder has the slot on its disk.
+//! Keeps a recorder from missing deletes. To do so, a server remembers the recorder's *position* in
+//! each slot: the lsn up to which the recorder has saved the slot to its disk.
 //!
-//! A primary keeps the tombstones above that position, within limits (R132). Replicas hear of the
+//! A primary keeps the tombstones above that position, within limits (R132). Replicas learn the
 //! positions too, so a failover changes nothing.
 
 use std::time::Duration;
@@ -17,9 +17,10 @@ pub(super) struct Recorder {
     id: RecorderId,
     /// When the recorder last reported its positions.
     heard_at: Time,
-    /// Whether the storage lists changes for the recorder.
+    /// Whether the storage tracks changes for the recorder.
     is_followed: bool,
-    /// Whether the connection of its last report has ended. Its successor need not wait then.
+    /// Whether the connection of the recorder's last report has ended. If so, another recorder may
+    /// begin without waiting.
     has_hung_up: bool,
     /// The recorder's position in each slot, by the slot's number.
     holds: Vec<Hold>,
@@ -29,12 +30,12 @@ pub(super) struct Recorder {
 #[derive(Clone, Copy, Debug)]
 struct Hold {
     position: Lsn,
-    /// When the position has last advanced, or was at the commit point.
+    /// When the position last advanced, or last was at the commit point.
     advanced_at: Time,
 }
 
 impl History {
-    /// Refuses a recorder while another one is at work.
+    /// Refuses a recorder while another recorder is active.
     pub(super) fn admit_recorder(&self, now: Time, id: RecorderId) -> Result<(), Refusal> {
         let is_at_work =
             |it: &Recorder| !it.has_hung_up && now.since(it.heard_at) < self.limits.silence_max;
@@ -54,8 +55,8 @@ impl History {
         self.hold(slot).filter(|_| is_known).map_or(Lsn(0), |hold| hold.position)
     }
 
-    /// Returns how far the recorder lets each slot's tombstone floor rise now. `is_full` says that
-    /// a server lacks space.
+    /// Returns a function that gives the highest tombstone floor that the recorder allows for a
+    /// slot now. `is_full` means that a server lacks space.
     pub(crate) fn floor_limits(
         &self,
         now: Time,
@@ -85,7 +86,8 @@ impl History {
 }
 
 impl Server {
-    /// Notes the positions that a recorder has stored, and frees the records kept for its moment.
+    /// Records the positions that a recorder has stored, and frees the records that were preserved
+    /// for its snapshot.
     pub(super) fn note_stored(
         &mut self,
         now: Time,
@@ -113,21 +115,24 @@ impl Server {
         Ok(Job::Follow(positions))
     }
 
-    /// Notes that a connection on which a recorder has reported has ended. Its positions stay.
+    /// Records that a connection on which a recorder has reported has ended. The recorder's
+    /// positions are kept.
     pub fn note_recorder_hung_up(&mut self, id: RecorderId) {
         if let Some(recorder) = self.history.recorder.as_mut().filter(|it| it.id == id) {
             recorder.has_hung_up = true;
         }
     }
 
-    /// Forgets the positions of a recorder that was stopped for good, so that no floor waits for it.
+    /// Forgets the positions of a recorder that was stopped for good, so that no tombstone floor
+    /// waits for it.
     pub fn forget_recorder_positions(&mut self) {
         if let Some(recorder) = &mut self.history.recorder {
             recorder.holds.clear();
         }
     }
 
-    /// Frees the kept records of a slow recorder, and the lists of changes of an absent one.
+    /// Frees the records that are preserved for a slow recorder, and stops tracking changes for an
+    /// absent recorder.
     pub(super) fn forget_silent_recorder(&mut self, now: Time, storage: &mut dyn Storage) {
         let history = &mut self.history;
         let silence_max = history.limits.silence_max;
@@ -138,7 +143,7 @@ impl Server {
         }
         let silent = history.recorder.as_mut().filter(|it| is_over(it.heard_at));
         let was_followed = silent.is_some_and(|it| std::mem::take(&mut it.is_followed));
-        // Reading an increment also starts lists of changes, even if the recorder has never
+        // Reading an increment also starts the tracking of changes, even if the recorder has never
         // reported a position.
         if is_moment_over || was_followed {
             storage.stop_following();

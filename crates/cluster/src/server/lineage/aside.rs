@@ -1,6 +1,6 @@
-//! Saves a copy before it is dropped because its writes conflict with those that the slot keeps.
-//! The copy may have acknowledged writes, so the host first *sets it aside*: it links all of the
-//! server's files into a new folder, which only an operator deletes (R103).
+//! Saves a copy of a slot that is about to be dropped because it conflicts with the history that
+//! the slot keeps. The copy may hold acknowledged writes, so the host first *sets it aside*: the
+//! host links all of the server's files into a new folder, which only an operator deletes (R103).
 //!
 //! ```text
 //! marked wrong by an operator ─▶ leaves the slot ─▶ set aside ─▶ dropped ─▶ the ECS is told
@@ -8,15 +8,18 @@
 //! unchecked, with a tail of pending records (R180) ─▶ set aside ─▶ the ECS is told
 //! ```
 //!
-//! The map shows each cause until the last step, so a crash only repeats steps.
+//! The reason for setting a copy aside stays visible in the map until the last step, so a crash
+//! only repeats steps.
 //!
-//! One failure can cost a server many copies in a row. A folder has all of the server's files, so
-//! it is reused for slots that have taken no write since, for ten minutes or until a restart. A
-//! copy that is marked wrong always gets a new folder.
+//! One failure can cost a server many copies in a row. A folder contains all of the server's files,
+//! so it is reused for other slots that have not been written since, for ten minutes or until a
+//! restart. A copy that is marked wrong always gets a new folder.
 //!
-//! Failovers, catch-ups and moves set nothing aside. A crash does only if the slot then goes on with
-//! restarted members alone. A wrong copy other than the primary's no longer counts as a dispute, so
-//! its server may be absent, and drops the copy when it returns.
+//! Failovers, catch-ups and moves set nothing aside. A crash does so only if the slot then
+//! continues with none but restarted members.
+//!
+//! A copy that is marked wrong no longer counts as a dispute, unless it is the primary's. So its
+//! server may be absent, and drops the copy when it returns.
 
 use std::time::Duration;
 
@@ -29,34 +32,36 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Lsn, SlotId, Time};
 
-/// How long to wait after the host has failed to set the files aside. Each failure is logged.
+/// How long to wait before retrying after the host has failed to set the files aside. Each failure
+/// is logged.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
 
-/// How long a folder is reused for further slots. The servers of an incident return within minutes.
-/// Later the operator may have deleted the folder.
+/// How long a folder is reused for further slots. The servers affected by one incident return
+/// within minutes. Later the operator may have deleted the folder.
 const INCIDENT_MAX: Duration = Duration::from_secs(600);
 
 /// One server's requests to set its files aside.
 #[derive(Debug, Default)]
 pub(super) struct Aside {
-    /// The folder that the host is making, and the slots that wait for it.
+    /// The folder that the host is creating, and the slots that wait for it.
     requested: Option<(Folder, Vec<SlotId>)>,
     /// The newest folder that is complete.
     newest: Option<Folder>,
-    /// The host is not asked before this time, because it has failed.
+    /// After a failure, the host is not asked again before this time.
     retry_at: Time,
 }
 
-/// What a folder of files that were set aside holds of each slot.
+/// Records how much of each slot a folder of set-aside files contains.
 #[derive(Debug)]
 struct Folder {
     requested_at: Time,
-    /// The lsn of each slot's newest record at that time, by the slot's number.
+    /// The lsn of each slot's newest record when the folder was requested, indexed by slot number.
     last_records: Vec<Lsn>,
 }
 
 impl Folder {
-    /// Returns whether the folder is up to date for this copy: its newest record is unchanged.
+    /// Returns whether the folder is up to date for this copy: the copy's newest record is
+    /// unchanged.
     fn has(&self, local: &LocalSlot, storage: &dyn Storage) -> bool {
         let kept = self.last_records.get(usize::from(local.slot().index()));
         kept == Some(&newest_record(local, storage))
@@ -71,7 +76,7 @@ fn newest_record(local: &LocalSlot, storage: &dyn Storage) -> Lsn {
 }
 
 impl Server {
-    /// Sets these copies aside, in the folder of their incident or in a new one.
+    /// Sets the copies of `slots` aside, in the current incident's folder or in a new one.
     pub(super) fn set_aside(&mut self, mut slots: Vec<SlotId>, cx: &mut Context<'_>) {
         self.lineage.aside.newest.take_if(|it| cx.now.since(it.requested_at) >= INCIDENT_MAX);
         // A copy marked wrong gets a new folder: the operator may just have deleted the last one.
@@ -92,7 +97,7 @@ impl Server {
         }
     }
 
-    /// Handles the host's answer, and goes on with the copies that have waited for it.
+    /// Handles the host's answer to `SetAside`, and continues with the copies that waited for it.
     pub(crate) fn handle_set_aside(&mut self, is_done: bool, cx: &mut Context<'_>) {
         let Some((folder, slots)) = self.lineage.aside.requested.take() else { return };
         if !is_done {
@@ -107,7 +112,7 @@ impl Server {
     }
 
     /// Marks a copy as set aside if the newest folder is up to date for it. Returns whether the
-    /// folder is.
+    /// folder is up to date.
     fn use_newest_folder(&mut self, slot: SlotId, storage: &dyn Storage) -> bool {
         let Some(local) = self.local_slots.get_mut(usize::from(slot.index())) else { return false };
         let is_kept = self.lineage.aside.newest.as_ref().is_some_and(|it| it.has(local, storage));
@@ -128,8 +133,8 @@ impl Server {
         if slots.is_empty() {
             return;
         }
-        // `drop_slots` is durable only later, but `create` syncs it. So the ECS never hears of a
-        // drop that a crash can undo (R6).
+        // `drop_slots` becomes durable only later, but `create` syncs it. So the ECS never hears of
+        // a drop that a crash can undo (R6).
         cx.storage.drop_slots(slots);
         cx.storage.create(slots);
         cx.actions.push(Action::Notice(Notice::Discarded(slots.len())));
