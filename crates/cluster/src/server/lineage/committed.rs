@@ -6,7 +6,8 @@
 //! checked against the end of the primary's log, to find any that is ahead (R101).
 //!
 //! The log of an unfinished copy ends at its commit point. An unverified primary asks for checks
-//! again after its comparison, and leaves out its last record if all members' files were cut.
+//! again after its comparison. If all members' files were truncated, it then leaves its last record
+//! out of its log.
 
 use super::standing::{CopyStanding, Extent};
 use crate::map::marks::LogEnd;
@@ -17,23 +18,23 @@ use crate::storage::Storage;
 use crate::types::{Lsn, ServerId, SlotId};
 
 impl Server {
-    /// Returns the lsn of the newest record that this server knows as committed, by its own copy or
-    /// from another member. It is zero at a standalone server.
+    /// Returns the lsn of the newest record that this server knows to be committed, from its own
+    /// copy or from another member. Returns zero on a standalone server.
     pub(crate) fn known_committed(&self, slot: SlotId, storage: &dyn Storage) -> Lsn {
         let Some(local) = self.local_slot(slot).filter(|_| self.has_copy_marks()) else {
             return Lsn(0);
         };
         let known = local.last_committed(storage).max(local.named_committed);
         // Pending records up to the tombstone floor are committed too. The floor never passes the
-        // commit point, but a crash can take the commit point back and leave the floor.
+        // commit point, but a crash can roll back the commit point and leave the floor in place.
         if mutant!("a floor above the commit point proves nothing") {
             return known;
         }
         self.with_pending_upto(slot, known, storage.tombstone_floor(slot))
     }
 
-    /// Returns [`known_committed`](Self::known_committed), given the commit point of this member's
-    /// primary. A member's pending records up to that point are committed too (R18).
+    /// Like [`known_committed`](Self::known_committed), but also uses `commit`, the commit point of
+    /// this member's primary. A member's pending records up to that point are committed too (R18).
     pub(crate) fn known_committed_upto(
         &self,
         slot: SlotId,
@@ -76,10 +77,11 @@ impl Server {
         if local.standing.is_confirmed() {
             return;
         }
-        // An unverified copy does not resign, because its comparison brings what it lacks (R81).
-        // But it must not store the other member's newest records as pending. After a restart they
-        // would look like a complete log, although overwritten records and old tombstones are
-        // missing between them. So its commit point skips past them (R100).
+        // An unverified copy does not resign, because its comparison fetches the records that it
+        // lacks (R81). But it must not store the other member's newest records as pending. After a
+        // restart they would look like a complete log, although overwritten records and old
+        // tombstones are missing between them. So the copy's commit point skips past those records
+        // (R100).
         if is_unverified
             && lsn > local.whole_upto(storage)
             && !mutant!("an unverified copy takes committed records for a log")
@@ -101,16 +103,19 @@ impl Server {
             local.log_end(storage)
         };
         if self.is_unverified(slot) && self.other_members(slot).next().is_some() {
-            // The comparison will bring what the other members have.
+            // The comparison will fetch the records that the other members have.
             return log_end.max(self.known_committed(slot, storage));
         }
         log_end
     }
 
-    /// Returns whether a primary may trust its unverified copy, which it has compared with the
-    /// other members'. All members may have lost their last records, whatever their commit points
-    /// say. So the copies of removed members must be checked again, against the last record that
-    /// the primary really has. If the map lacks that check, this requests it and returns `false`.
+    /// Returns whether a primary may trust its unverified copy, after comparing it with the other
+    /// members' copies.
+    ///
+    /// All members may have lost their last records, whatever their commit points say. So the
+    /// copies of removed members must be checked again, against the last record that the primary
+    /// really has. If the map does not show that check yet, this function requests it and returns
+    /// `false`.
     pub(crate) fn may_trust_unverified(
         &mut self,
         slot: SlotId,
@@ -121,10 +126,10 @@ impl Server {
         self.lineage.due.insert(slot);
         let Some(local) = self.local_slot(slot) else { return false };
         let mut lsn = local.last_record(cx.storage);
-        // If all members' logs may have lost their ends, the last record proves nothing about
-        // earlier ones: a tombstone floor outlasts them, and a member accepts new records before it
-        // is compared. So the last record is left out of the log. An absent copy that has this
-        // record is then ahead, and any other may be.
+        // If all members' logs may have lost their ends, the last record does not prove that the
+        // earlier records exist: a tombstone floor can outlast them, and a member accepts new
+        // records before it is compared. So leave the last record out of the log. An absent copy
+        // that has this record is then ahead, and any other absent copy may be ahead.
         let is_unproven = source.is_unverified
             && cx.storage.has_damaged_end()
             && lsn > Lsn(0)
@@ -143,8 +148,8 @@ impl Server {
     }
 
     /// Returns whether this learner has copied records that a restarted primary's log had lost. A
-    /// primary overwrites only the stray records that a learner reports (R20). The report omits
-    /// copied records, so these would stay for good.
+    /// primary overwrites only the leftovers that a learner reports (R20). The report omits copied
+    /// records, so those records would stay for good.
     pub(crate) fn has_copied_lost_records(&self, slot: SlotId, storage: &dyn Storage) -> bool {
         let marks = &self.map.slot(slot).marks;
         let Some(local) = self.local_slot(slot) else { return false };

@@ -1,6 +1,6 @@
-//! Gets a replica that differs from its primary marked in the map, and unmarked when it is equal
-//! again (R102). The result of a comparison is remembered until the map shows it, and differing
-//! replicas are compared again.
+//! Reports the results of comparing a replica with its primary, so that the map marks a replica
+//! that differs, and unmarks it when it is equal again (R102). Each result is remembered until the
+//! map shows it, and differing replicas are compared again.
 //!
 //! If a replica that differs becomes the primary, the other members are marked instead.
 
@@ -13,10 +13,11 @@ use crate::map::slot_set::SlotSet;
 use crate::server::server_machine::Server;
 use crate::types::{Epoch, SlotId, Time};
 
-/// How often differing replicas are compared again. Clients may have overwritten what differed.
+/// How often differing replicas are compared again. Clients may have overwritten the records that
+/// differed.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
 
-/// The comparisons of one server.
+/// One server's state for comparisons.
 #[derive(Debug, Default)]
 pub(super) struct Comparisons {
     /// The results that the map may not show yet.

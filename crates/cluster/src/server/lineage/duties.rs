@@ -1,6 +1,6 @@
-//! Acts on what `verdict` decides about this server's copies: it sends requests to the ECS, sets
-//! copies aside, and drops them. Other modules call this one to find out whether a verdict makes
-//! them wait.
+//! Executes the verdicts on this server's copies, which `verdict` decides: sends requests to the
+//! ECS, sets copies aside, and drops them. Other modules call this one to find out whether a
+//! verdict makes them wait.
 //!
 //! A slot is *due* when something has happened that may change its verdict. It stays due, and its
 //! request is repeated, until the map shows the result.
@@ -26,7 +26,7 @@ struct Findings {
 }
 
 impl Server {
-    /// Takes the next step in all slots that are due.
+    /// Executes the verdict of each slot that is due.
     pub(crate) fn execute_verdicts(&mut self, cx: &mut Context<'_>) {
         if !self.has_copy_marks() || self.disk.has_failed() {
             return;
@@ -34,7 +34,8 @@ impl Server {
         self.compare_differing_copies(cx.now);
 
         // If one slot shows that a primary's disk is an old image, pending records in the other
-        // slots may be acknowledged writes that it has lost (R101). So find that out first.
+        // slots may be acknowledged writes that this primary has lost (R101). So check for that
+        // first.
         let due: Vec<SlotId> = self.lineage.due.iter().collect();
         let other_slots = if due.iter().any(|slot| self.shows_old_disk(*slot, cx)) {
             OtherSlots::ShowOldDisk
@@ -96,14 +97,15 @@ impl Server {
     }
 
     /// Returns whether this server's unchecked copy has a committed record that the primary lacks.
-    /// A copy that was ahead before a restart says nothing about the disks of today's primaries.
+    /// A copy that was ahead before a restart does not count: it says nothing about the disks of
+    /// the current primaries.
     fn shows_old_disk(&self, slot: SlotId, cx: &Context<'_>) -> bool {
         let Some(local) = self.local_slot(slot) else { return false };
         self.map.slot(slot).marks.state_of(self.me()) == Some(CopyState::Unchecked)
             && self.position_outside(local, cx.storage) == Position::Beyond
     }
 
-    /// Returns the verdict on one copy, whatever the other slots show.
+    /// Returns the verdict on one copy, ignoring what the other slots show.
     fn verdict_of_copy(&self, slot: SlotId, cx: &Context<'_>) -> Verdict {
         let Some(local) = self.local_slot(slot) else { return Verdict::Keep };
         verdict(self.facts(local, OtherSlots::ShowNothing, cx))
@@ -112,7 +114,8 @@ impl Server {
     /// Returns whether this member lacks a committed record, and must leave the slot to the others.
     #[inline]
     pub(crate) fn is_outdated(&self, slot: SlotId, cx: &Context<'_>) -> bool {
-        // Every record of a replica passes here, and a confirmed one is never outdated.
+        // Check the standing first: this runs for every record of a replica, and a confirmed
+        // replica is never outdated.
         self.local_slot(slot).is_some_and(|it| matches!(it.standing, CopyStanding::Unconfirmed(_)))
             && self.verdict_of_copy(slot, cx) == Verdict::Outdated
     }
@@ -130,7 +133,8 @@ impl Server {
     }
 
     /// Returns whether this server must not ask for a member's removal yet, because this server
-    /// would be left alone with an unconfirmed copy. The wait ends with the rejoin grace.
+    /// would be left alone with an unconfirmed copy. The wait ends when the rejoin grace period
+    /// does.
     pub(crate) fn awaits_return_of(
         &self,
         slot: SlotId,
@@ -145,9 +149,9 @@ impl Server {
         self.member_facts(local, others, cx).wait_for_members().is_some()
     }
 
-    /// Returns the request with which this primary has a failed replica removed. After `Remove` the
-    /// ECS forgets the replica's copy if the slot can do without it. `Exclude` tells the ECS that
-    /// the remaining copies may all be old, so that it remembers the removed one.
+    /// Returns the request by which this primary asks to remove a failed replica. After `Remove`,
+    /// the ECS forgets the replica's copy if the slot can do without it. `Exclude` tells the ECS
+    /// that the remaining copies may all be old, so the ECS remembers the removed copy.
     pub(crate) fn removal_of(&self, slot: SlotId, member: ServerId) -> Change {
         let epoch = self.map.slot(slot).epoch;
         let is_confirmed = self.local_slot(slot).is_some_and(|it| it.standing.is_confirmed());
@@ -182,7 +186,7 @@ impl Server {
         false
     }
 
-    /// Asks the ECS to have the copies of removed members checked against this primary's log.
+    /// Asks the ECS to mark the copies of removed members for a check against this primary's log.
     pub(super) fn ask_for_checks(&mut self, slot: SlotId, log_end: LogEnd, now: Time) {
         let epoch = self.map.slot(slot).epoch;
         self.ask_once(slot, Change::AskForChecks { slot, epoch, log_end }, now);

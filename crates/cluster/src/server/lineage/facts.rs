@@ -1,5 +1,5 @@
-//! Reduces a copy, its standing and its slot in the map to a few facts. `verdict` decides on these
-//! alone, so tests can try all their combinations.
+//! Gathers the inputs of `verdict`: reduces a copy, its standing and its slot in the map to a few
+//! facts. `verdict` decides on these facts alone, so tests can try all their combinations.
 
 use std::cmp::Ordering;
 
@@ -49,7 +49,7 @@ impl Server {
         }
     }
 
-    /// Returns the facts about a member's copy, with these facts about the other members.
+    /// Returns the facts about a member's copy. `others` describes the other members.
     pub(super) fn member_facts(
         &self,
         local: &LocalSlot,
@@ -89,8 +89,8 @@ impl Server {
         }
     }
 
-    /// Returns whether a server is worth waiting for. One that is told to leave may never come
-    /// back.
+    /// Returns whether a server is worth waiting for. A server that was told to leave may never
+    /// come back.
     fn may_return(&self, id: ServerId) -> bool {
         self.map.known_servers().get(&id).is_some_and(|server| server.standing != Standing::Leaving)
     }
@@ -157,8 +157,8 @@ impl Server {
         } else {
             Contents::Committed
         };
-        // A primary that has taken the slot over as a rival was itself removed once, so its log may
-        // lack later writes too. One that had only a tail does not show that any disk is old.
+        // A primary that took the slot over as a rival was itself removed once, so its log may lack
+        // later writes too. But a takeover by a tail alone does not show that any disk is old.
         let is_successors_log = mark.is_some_and(|mark| mark.log_end < marks.replaced_in.lsn(0))
             && !marks.was_replaced_by_tail
             && !mutant!("a successor's log makes pending records leftovers");
@@ -186,7 +186,7 @@ impl Server {
     }
 
     /// Compares the end of a non-member's committed records with the end of a restarted primary's
-    /// log. Records that were copied to a learner are included, because only committed ones are
+    /// log. Records that were copied to a learner are included, because only committed records are
     /// copied.
     pub(super) fn position_outside(&self, local: &LocalSlot, storage: &dyn Storage) -> Position {
         let listed = self.map.slot(local.slot());
@@ -237,7 +237,8 @@ impl LocalSlot {
             // A new write belongs to the term whose primary reported `log_end`, or to a later one.
             rival.log_term.lsn(0).max(rival.log_end)
         } else if self.standing.extent() == Extent::Unfinished {
-            // A mark from before level 8 lacks that term. These records came from another primary.
+            // A mark from before level 8 does not record that term. An unfinished copy's records
+            // all came from another primary, so none is new.
             Lsn(u64::MAX)
         } else {
             // `log_end` may be one too low: see `may_trust_unverified`.

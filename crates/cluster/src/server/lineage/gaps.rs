@@ -1,17 +1,18 @@
-//! Lets a recorder's position show that all members of a slot are old images (R133).
+//! Uses a recorder's position to detect that all members of a slot were restored from old disk
+//! images (R133).
 //!
 //! A term begins above all earlier lsns, so a *gap* lies between the end of a restarted primary's
-//! log and its term. No member has a record there. A recorder whose position is in the gap has read
-//! committed records that the slot has lost.
+//! log and the start of its term. No member has a record in the gap. A recorder whose position is
+//! in the gap has read committed records that the slot has lost.
 //!
-//! The ECS notes a possible loss itself when a slot goes on without one of its copies. So a gap is
-//! remembered only where all members are back. It is kept in memory, until the next start.
+//! When a slot continues without one of its copies, the ECS itself records a possible loss. So a
+//! gap is remembered only if all members are back. The gap is kept in memory, until the next start.
 
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::types::{Lsn, SlotId};
 
-/// The lsns that a restarted primary has skipped, without both ends.
+/// The lsns that a restarted primary has skipped. Both ends are exclusive.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Gap {
     log_end: Lsn,
@@ -19,20 +20,20 @@ pub(super) struct Gap {
 }
 
 impl Server {
-    /// Remembers the gap of a restarted primary that has reconciled, and begins its term.
+    /// Remembers the gap of a restarted primary that has reconciled and is beginning its term.
     pub(super) fn note_gap(&mut self, slot: SlotId, storage: &dyn Storage) {
         let listed = self.map.slot(slot);
         let Some(local) = self.local_slot(slot) else { return };
         if !listed.marks.copies.is_empty() || !listed.former.is_empty() {
             return;
         }
-        // An unverified copy gets what the other members have committed by its comparison (R81).
+        // An unverified copy's comparison will fetch what the other members have committed (R81).
         let log_end = local.log_end(storage).max(local.named_committed);
         let gap = Gap { log_end, term_start: listed.term.lsn(0) };
         self.lineage.gaps.insert(slot, gap);
     }
 
-    /// Returns whether a slot has gone on without the committed records up to `position`.
+    /// Returns whether a slot has continued without the committed records up to `position`.
     pub(crate) fn has_skipped(&self, slot: SlotId, position: Lsn) -> bool {
         let gap = self.lineage.gaps.get(&slot);
         gap.is_some_and(|gap| gap.log_end < position && position < gap.term_start)

@@ -17,7 +17,7 @@
 //! | `committed` | finds the newest committed record, and the end of a primary's log |
 //! | `tails` | finds out whether a copy's last pending records may still take effect |
 //! | `gaps` | remembers which lsns a restarted primary has skipped, for recorders |
-//! | `aside` | has the files set aside before a copy is dropped |
+//! | `aside` | asks the host to set the files aside before a copy is dropped |
 //! | `comparisons` | remembers which replicas differ from their primaries |
 //! | `waits` | lists the copies that wait, for the status and the log |
 //! | `notice` | what the host logs |
@@ -26,7 +26,7 @@
 //! **Owns** `Lineage`, and each copy's `CopyStanding`.
 //!
 //! **May call** `replication/` for a copy's log, and to send messages; `membership/` to request
-//! changes; `repair/` to have a copy compared; `liveness/` for who is heard.
+//! changes; `repair/` to start a comparison; `liveness/` to find out which peers are heard.
 
 mod aside;
 mod committed;

@@ -24,7 +24,7 @@ use crate::types::{Lsn, SlotId, Time};
 /// The standing of one copy, in this incarnation of its server.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CopyStanding {
-    /// The server has not registered yet, so only its folder says anything.
+    /// The server has not registered yet, so its data folder is the only source of information.
     Started(Extent),
     /// The server is not a member. It may be the learner.
     Outside {
@@ -42,8 +42,8 @@ pub(crate) enum CopyStanding {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unconfirmed {
     pub(super) extent: Extent,
-    /// When the server became a member. The rejoin grace, the time for which it waits for absent
-    /// members, begins then.
+    /// When the server became a member. This starts the rejoin grace period, during which the
+    /// server waits for absent members.
     pub(super) since: Time,
     /// Whether a reconciliation with another member has begun.
     pub(super) has_met_member: bool,
@@ -51,8 +51,8 @@ pub(crate) struct Unconfirmed {
     pub(super) is_reconciled: bool,
 }
 
-/// Whether a copy may have holes. A learner gets new records before old ones, so a disk image that
-/// was taken in the middle of a transfer has a log that seems to end where the primary's does.
+/// Whether a copy may have holes. A learner gets new records before old ones. So in a disk image
+/// from the middle of a transfer, the log seems to end where the primary's log does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Extent {
     /// The copy has no holes. At a start, this means that the map in the data folder lists the
@@ -61,8 +61,8 @@ pub(crate) enum Extent {
     /// The map in the data folder does not list the server, but the server may have become a member
     /// without hearing of it. Its pending records do not prove that it has the ones before them.
     Unlisted,
-    /// The copy is a learner's that cannot have been promoted yet. If the ECS lists the server as a
-    /// member all the same, the data folder is an old image.
+    /// The copy belongs to a learner that cannot have been promoted yet. If the ECS nevertheless
+    /// lists the server as a member, the data folder is an old image.
     Unfinished,
 }
 
@@ -130,7 +130,8 @@ impl CopyStanding {
 
     /// Returns the standing of a non-member's copy in a new epoch, in which it has `mark`.
     fn as_outsider(self, mark: Option<CopyState>) -> Self {
-        // The map takes a former member's copy for whole, so only this server knows of its holes.
+        // The map assumes that a former member's copy has no holes, so only this server knows of
+        // them.
         let is_forgotten = matches!(self, Self::Started(_))
             && mutant!("an unfinished image that is no member counts as whole")
             || matches!(self, Self::Unconfirmed(_))
@@ -145,7 +146,8 @@ impl CopyStanding {
 }
 
 impl Server {
-    /// Gives each copy its first standing, from the map in the folder and the recovered storage.
+    /// Gives each copy its initial standing, from the map in the data folder and the recovered
+    /// storage.
     pub(crate) fn note_folder(&mut self, storage: &dyn Storage) {
         self.note_terms_in_folder();
         for slot in self.all_slots() {
@@ -162,9 +164,9 @@ impl Server {
         if listed.is_member(self.me()) {
             return Extent::Whole;
         }
-        // From level 8 on, a finished copy's commit point shows that its pending records follow
-        // without a gap: see `keep_proof_of_log`. That proof is not required after unnamed damage,
-        // which may have destroyed the commit point.
+        // From level 8 on, a finished copy's commit point proves that its pending records follow
+        // without a gap: see `keep_proof_of_log`. That proof is not required after damage to
+        // unknown records, which may have destroyed the commit point.
         let needs_proof = self.map.level() >= Level::VERDICTS
             && !local.pending.is_empty()
             && !storage.has_unnamed_damage();
@@ -202,8 +204,9 @@ impl Server {
     /// Stores the proof that a finished learner's pending records follow without a gap.
     ///
     /// No record lies between the learner's commit point and its first pending record. So the
-    /// commit point may rise to the start of that record's epoch, which an unfinished copy's never
-    /// does. The commit point is synced with the records, before they are acknowledged.
+    /// commit point may rise to the start of that record's epoch. An unfinished copy's commit point
+    /// never rises that far. The commit point is synced with the records, before they are
+    /// acknowledged.
     pub(crate) fn keep_proof_of_log(&mut self, slot: SlotId, storage: &mut dyn Storage) {
         if mutant!("a finished copy looks unfinished") {
             return;
@@ -249,15 +252,15 @@ impl Server {
             return;
         }
         if storage.is_empty(slot) {
-            // An empty log has no holes. The first members of a new slot begin so.
+            // An empty log has no holes. The first members of a new slot begin with empty logs.
             member.extent = Extent::Unlisted;
         } else {
             self.lineage.due.insert(slot);
         }
     }
 
-    /// Notes that a copy belongs to the slot's present history: its primary has accepted it, or it
-    /// is the primary's and may serve.
+    /// Notes that a copy belongs to the slot's current history: either the primary has accepted the
+    /// copy, or it is the primary's own copy and may serve.
     pub(crate) fn confirm_copy(&mut self, slot: SlotId) {
         let Some(local) = self.local_slot_mut(slot) else { return };
         let was_confirmed = local.standing.is_confirmed();

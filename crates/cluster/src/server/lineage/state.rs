@@ -1,5 +1,5 @@
-//! Keeps the slots whose verdicts are due, and keeps a server from repeating its requests about
-//! them too often.
+//! The shared state of `lineage/`. It tracks the slots whose verdicts are due, and rate-limits a
+//! server's requests about them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use crate::types::{Epoch, SlotId, Time};
 /// How long to wait before a change that the ECS has not made is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
-/// The rejoin grace to use until the ECS has sent its own, which it does at each registration. This
-/// is the ECS's default.
+/// The rejoin grace period to use until the ECS has sent its value, which it does at each
+/// registration. This is the ECS's default.
 const DEFAULT_REJOIN_GRACE: Duration = Duration::from_secs(10);
 
 /// The state of lineage that belongs to no single copy.
@@ -32,7 +32,7 @@ pub(crate) struct Lineage {
     pub(super) comparisons: Comparisons,
     pub(super) unwritten: Unwritten,
     pub(super) gaps: BTreeMap<SlotId, Gap>,
-    /// The copies that wait, and when that list is rebuilt.
+    /// The copies that wait. `list_waits_at` says when this list is next rebuilt.
     pub(super) waits: BTreeMap<SlotId, Wait>,
     pub(super) list_waits_at: Option<Time>,
     /// When to log whether this server waits for others. That is logged once.
@@ -62,7 +62,7 @@ impl Server {
     }
 
     /// Requests a change of a slot from the ECS, unless one was requested in this epoch within
-    /// `ASK_AGAIN`. Returns whether it has made a request, and that is the epoch's first.
+    /// `ASK_AGAIN`. Returns `true` only if this call made the first request of the epoch.
     pub(super) fn ask_once(&mut self, slot: SlotId, change: Change, now: Time) -> bool {
         let epoch = self.map.slot(slot).epoch;
         let last = self.lineage.asked.get(&slot).filter(|(asked_in, _)| *asked_in == epoch);

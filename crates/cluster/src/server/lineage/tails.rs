@@ -8,12 +8,13 @@
 //!
 //! If the primary's disk is an old image, clients were told that `d` and `e` are done. After an
 //! ordinary crash they were told nothing, and the disks look the same. So a tail may take effect
-//! only if that is right in both cases: its writes must still be *unknown* (P3).
+//! only if that is correct in both cases: the outcome of its writes must still be *unknown* (P3).
 //!
-//! A slot that takes writes can settle one without a record. It may answer a repeated `put` with a
-//! failed condition, or a repeated commit with *no*. A flush or a change of form may find no key in
-//! it. So it is not enough that the primary has no later record. The slot must have refused all
-//! writes since the tail, as it does while its only member lacks a second copy (R150).
+//! A slot that accepts writes can settle such an outcome without writing a record. It may answer a
+//! repeated `put` with a failed condition, or a repeated commit with *no*. A flush or a placement
+//! change may find no key in the slot. So it is not enough that the primary has no later record.
+//! The slot must have refused all writes since the tail, as it does while its only member lacks a
+//! second copy (R150).
 
 use std::collections::BTreeMap;
 
@@ -29,12 +30,12 @@ use crate::storage::Storage;
 use crate::txn::ledger::{COMMIT, VOTE};
 use crate::types::{Epoch, SlotId};
 
-/// The slots that have taken no write from this server's start until now.
+/// The slots that have accepted no write since this server started.
 #[derive(Debug, Default)]
 pub(super) struct Unwritten {
     /// The term of each such slot in the data folder's map.
     terms: BTreeMap<SlotId, Epoch>,
-    /// The forms of the databases in that map.
+    /// The placements of the databases in the data folder's map.
     forms: Forms,
 }
 
@@ -46,8 +47,8 @@ impl Server {
         self.lineage.unwritten = Unwritten { terms, forms: self.map.forms() };
     }
 
-    /// Notes that a slot may take writes, unless this server has not served it yet, or is alone and
-    /// refuses them.
+    /// Notes that a slot may accept writes. Does nothing if this server has not served the slot
+    /// yet, or is its only member and refuses writes.
     pub(super) fn note_if_writable(&mut self, slot: SlotId) {
         if self.local_slot(slot).is_some_and(|local| self.may_take_writes(local)) {
             self.lineage.unwritten.terms.remove(&slot);
@@ -70,7 +71,8 @@ impl Server {
         let log_end = marks.of(self.me())?.log_end;
         let pending = self.local_slot(slot)?.pending.iter();
         let mut tail = pending.map(|item| &item.info).filter(|info| info.lsn > log_end);
-        // The transaction's other slots may have ended it without this vote or decision (R41).
+        // The transaction's other slots may have finished the transaction without this vote or
+        // decision (R41).
         if tail.clone().any(|info| is_vote_or_commit(&info.key))
             && !mutant!("a tail with a vote takes over")
         {
@@ -79,7 +81,7 @@ impl Server {
         tail.next().map(|first| Epoch(first.lsn.epoch()))
     }
 
-    /// Returns what has happened in a primary's slot since the tails that other copies offer.
+    /// Returns whether a primary's slot has moved on since the tails that other copies offer.
     pub(super) fn offered_tails(&self, local: &LocalSlot, storage: &dyn Storage) -> Tails {
         let marks = &self.map.slot(local.slot()).marks.copies;
         let mut offers = marks.iter().filter(|mark| mark.offers_tail()).peekable();
@@ -95,11 +97,12 @@ impl Server {
         if offers.all(is_last) { Tails::Last } else { Tails::Overtaken }
     }
 
-    /// Returns whether no later primary than that of `epoch` can have settled a write of a slot.
+    /// Returns whether it is certain that no primary after the one of `epoch` has settled a write
+    /// in this slot.
     fn has_refused_writes_since(&self, local: &LocalSlot, epoch: Epoch) -> bool {
         let Unwritten { terms, forms } = &self.lineage.unwritten;
         // A member stores the map before it serves in a term (R9). So a later term in the folder
-        // may have served, even if the crash has taken its commit point.
+        // may have served, even if the crash has lost that term's commit point.
         terms.get(&local.slot()).is_some_and(|term| *term <= epoch)
             && !self.may_take_writes(local)
             && *forms == self.map.forms()

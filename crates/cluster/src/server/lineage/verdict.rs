@@ -4,22 +4,24 @@
 //! All facts are booleans and small enums, so `verdict_tests` can go through every combination.
 //! `docs/internals/lineage.md` has the rules as a table, in the order of this file.
 //!
-//! A copy has *holes* if it is unfinished or unverified, was a learner's since its removal, or has
-//! left a history that was replaced. Expiry, a repair and the end of a transaction count as a
-//! primary's new writes. Nobody waits for a server that was told to leave.
+//! A copy has *holes* if it is unfinished or unverified, has belonged to a learner since its
+//! server's removal, or has left a history that was replaced. An expiry, a repair and the end of a
+//! transaction all count as new writes of a primary. Nobody waits for a server that was told to
+//! leave.
 //!
 //! Limits:
 //!
-//! * An image may have an unacknowledged write that all members have lost since. Only a comparison
-//!   shows that (R102).
-//! * An unfinished image can pass for whole if its server had finished the copy in the same epoch
-//!   and was catching up again, or if a full disk kept its first start from storing the fact.
+//! * A disk image may have an unacknowledged write that all members have lost since. Only a
+//!   comparison reveals that (R102).
+//! * An unfinished image can be mistaken for a copy without holes. That happens if its server had
+//!   finished the copy in the same epoch and was catching up again, or if a full disk kept its
+//!   first start from recording that it is unfinished.
 //! * A learner looks unfinished if it is killed before it hears of its promotion, and before it has
-//!   synced the first write of that epoch. Its records are kept, but as an only member it waits for
-//!   an operator.
-//! * An only member with an unverified or incomplete copy waits for `cluster recover`, also where
+//!   synced the first write of that epoch. Its records are kept, but if it is the only member it
+//!   waits for an operator.
+//! * A sole member with an unverified or incomplete copy waits for `cluster recover`, even if
 //!   another copy is ahead.
-//! * An unfinished and unverified primary may raise an alarm without need.
+//! * An unfinished and unverified primary may raise a false alarm.
 
 use crate::message::{CopyReport, Wait};
 
@@ -49,11 +51,11 @@ pub(super) enum Marked {
 pub(super) enum Others {
     /// The slot has no other member.
     None,
-    /// At least one of them is heard.
+    /// At least one other member is heard.
     Heard,
-    /// None is heard, and at least one may return.
+    /// No other member is heard, and at least one may return.
     Missed,
-    /// None is heard, and an operator has told all of them to leave.
+    /// No other member is heard, and an operator has told all of them to leave.
     Leaving,
 }
 
@@ -69,9 +71,10 @@ pub(super) enum Compared {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tails {
     None,
-    /// The slot has refused all writes since each of them.
+    /// The slot has refused all writes since each of the tails.
     Last,
-    /// The slot has a later write, or may have told a client that one of their writes has failed.
+    /// The slot has a later write, or may have told a client that a write in one of the tails has
+    /// failed.
     Overtaken,
 }
 
@@ -80,7 +83,7 @@ pub(super) enum Tails {
 pub(super) enum Facts {
     Primary(Member, Primary),
     Replica(Member, Compared),
-    /// A learner's copy, or one without a role.
+    /// The copy of a learner, or of a server without a role in the slot.
     Outsider(Outsider),
 }
 
@@ -91,17 +94,18 @@ pub(super) struct Member {
     pub(super) is_confirmed: bool,
     /// Whether the copy is known to be an image from the middle of a transfer.
     pub(super) is_unfinished: bool,
-    /// Whether damage may have taken records, so that the copy awaits a comparison (R81).
+    /// Whether damage may have destroyed records, so that the copy awaits a comparison (R81).
     pub(super) is_unverified: bool,
-    /// Where the part of the log without holes ends, compared with the newest record that any
-    /// member is known to have committed.
+    /// Where the hole-free part of the log ends, compared with the newest record that any member is
+    /// known to have committed.
     pub(super) position: Position,
     pub(super) others: Others,
     pub(super) has_met_member: bool,
     pub(super) is_in_rejoin_grace: bool,
 }
 
-/// The facts about a primary, and about its slot's *lost* copies: those of removed members.
+/// The facts about a primary, and about its slot's *lost* copies, which are the copies of removed
+/// members.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Primary {
     /// Whether the primary has the records of all members.
@@ -131,7 +135,8 @@ pub(super) struct Outsider {
     pub(super) is_unverified: bool,
     /// The end of the copy's committed records, compared with the end of a restarted primary's log.
     pub(super) position: Position,
-    /// Whether the copy has a *tail*: pending records beyond that log.
+    /// Whether the copy has a *tail*: pending records beyond the end of the restarted primary's
+    /// log.
     pub(super) has_pending_beyond: bool,
     /// Whether the tail has no vote or decision, and the slot is not disputed.
     pub(super) may_offer_tail: bool,
@@ -141,7 +146,8 @@ pub(super) struct Outsider {
     /// Whether the primary's log may lack records before its end, because all members' files have
     /// lost their ends (R99).
     pub(super) is_log_unproven: bool,
-    /// Whether the copy's commit point is from before another history has replaced the slot's.
+    /// Whether the copy's commit point dates from before the slot's history was replaced by
+    /// another.
     pub(super) is_replaced: bool,
     pub(super) is_set_aside: bool,
 }
@@ -150,7 +156,7 @@ pub(super) struct Outsider {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Contents {
     Nothing,
-    /// No record of it is known as committed.
+    /// No record in the copy is known to be committed.
     Uncommitted,
     Committed,
 }
@@ -158,13 +164,14 @@ pub(super) enum Contents {
 /// What a server does with a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// The primary begins its term, or goes on serving. An unverified copy is compared first (R81).
+    /// The primary begins its term, or continues to serve. An unverified copy is compared first
+    /// (R81).
     Serve,
-    /// The copy stays as it is, and a member goes on with the others.
+    /// The copy stays as it is, and a member continues to work with the other members.
     Keep,
     /// The member does not serve, and does not ask for the removal of the last other member.
     Wait(Wait),
-    /// The primary has the ECS store where its log ends, because serving moves that point.
+    /// The primary asks the ECS to record where its log ends, because serving would move that end.
     AskForChecks,
     /// The member lacks committed records. It accepts and adopts no records, and resigns.
     Outdated,
@@ -197,7 +204,7 @@ pub(super) fn verdict(facts: Facts) -> Verdict {
 }
 
 impl Facts {
-    /// Returns what this copy waits for, if anything. The status shows that.
+    /// Returns what this copy waits for, if anything, for the cluster's status.
     pub(super) fn wait(self) -> Option<Wait> {
         match (verdict(self), self) {
             (Verdict::Wait(wait), _) => Some(wait),
@@ -214,12 +221,12 @@ impl Facts {
 }
 
 impl Member {
-    /// Returns whether this member must leave the slot to the others.
+    /// Returns whether this member must resign, and leave the slot to the other members.
     ///
-    /// Every committed record is on all members (R10), so a log that ends before one has lost
-    /// acknowledged writes. An unfinished copy has the newest records without the older ones, so
-    /// after a reconciliation both logs would seem complete. An unverified copy gets what it lacks
-    /// by its comparison.
+    /// Every committed record is on all members (R10), so a log that ends before a committed record
+    /// has lost acknowledged writes. An unfinished copy has the newest records without the older
+    /// ones, so after a reconciliation both logs would seem complete. An unverified copy is exempt,
+    /// because its comparison fetches what it lacks.
     fn is_outdated(self) -> bool {
         let would_spread_holes = self.is_unfinished
             && self.has_met_member
@@ -231,7 +238,8 @@ impl Member {
             && !mutant!("an outdated member stays")
     }
 
-    /// Returns whether this copy gets what it lacks from another member, before it serves (R81).
+    /// Returns whether this copy will fetch its missing records from another member before it
+    /// serves (R81).
     fn awaits_comparison(self) -> bool {
         self.is_unverified && self.others != Others::None
     }
@@ -301,8 +309,8 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
 
 /// Returns a primary's answer to the copies that offer their tails, if any do.
 ///
-/// The successor begins as the only member. Most tails are from ordinary crashes, so a slot that
-/// has other members does not give them up for one.
+/// A successor begins as the slot's only member. Most tails come from ordinary crashes, so a slot
+/// that has other members does not give them up for a tail.
 fn on_tails(member: Member, tails: Tails) -> Option<Verdict> {
     let knows_its_log = !member.is_unfinished && !member.is_unverified;
     match tails {
@@ -312,8 +320,8 @@ fn on_tails(member: Member, tails: Tails) -> Option<Verdict> {
     }
 }
 
-/// Returns whether an operator has marked a primary wrong, or a copy without holes has all its
-/// writes and more.
+/// Returns whether an operator has marked a primary wrong, or a copy without holes has all the
+/// primary's writes and more.
 fn must_give_way(member: Member, primary: Primary) -> bool {
     let is_covered = primary.against_rival.is_some_and(|position| {
         position != Position::Beyond || mutant!("a copy with new writes gives way")
@@ -346,8 +354,9 @@ fn of_outsider(copy: Outsider) -> Verdict {
     }
 }
 
-/// Returns what becomes of a copy that has only pending records beyond the primary's log. They
-/// were acknowledged if the primary's disk is an old image, and no disk shows whether it is.
+/// Returns the verdict on a copy that has only pending records beyond the primary's log. Those
+/// records were acknowledged if the primary's disk is an old image, and nothing on any disk shows
+/// whether it is one.
 fn of_copy_with_tail(copy: Outsider) -> Verdict {
     if !copy.is_set_aside && !mutant!("a tail overwritten before it is set aside") {
         return Verdict::SetAside;

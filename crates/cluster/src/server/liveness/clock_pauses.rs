@@ -1,4 +1,4 @@
-//! Detects that this computer was paused without its clock noticing.
+//! Detects that this machine was paused while its clock stood still.
 //!
 //! When a virtual machine is paused, copied or moved, its clock may continue from where it stopped.
 //! Then the server's leases look younger than they are, and it could return old values (R13). The
@@ -23,8 +23,8 @@ use std::time::Duration;
 
 use crate::types::{Incarnation, ServerId, Time};
 
-/// The time over which the smallest difference is taken. In twice that time clocks drift apart by
-/// two milliseconds at most.
+/// The period over which the smallest difference is taken. In two periods, clocks drift apart by at
+/// most two milliseconds.
 const PERIOD: Duration = Duration::from_secs(2);
 
 /// What lease renewals have shown about this server's clock.
@@ -88,7 +88,7 @@ impl ClockPauses {
         let was_paused =
             u128::try_from(clock.note(now, ahead)).is_ok_and(|by| by >= limit.as_nanos());
         if was_paused {
-            // The clocks of all other servers would show the same pause again.
+            // Forget all clocks, or the other servers' clocks would reveal the same pause again.
             self.clocks.clear();
             self.noticed_at = Some(now);
             self.count += 1;
@@ -96,8 +96,8 @@ impl ClockPauses {
         was_paused
     }
 
-    /// Returns whether a lease is valid that answers the renewal which this server sent at
-    /// `sent_at`: no pause may have been detected since.
+    /// Returns whether a lease that answers the renewal sent at `sent_at` can be trusted. It can if
+    /// no pause was detected since then.
     pub(super) fn is_trusted(&self, sent_at: Time) -> bool {
         self.noticed_at.is_none_or(|at| sent_at > at)
     }

@@ -14,9 +14,9 @@
 //!
 //! Silence counts only while this server was running. After its start, and as a new member, a
 //! server waits a full failure timeout before it accuses anybody. Neither a refused connection nor
-//! a stall shortens that wait, because a lease from its previous incarnation may still run (R27). A
-//! server that hears none of several others waits 0.6 s longer, so where two of three die at once,
-//! the third needs 1.6 s.
+//! a stall shortens that wait, because a lease from the server's previous incarnation may still be
+//! valid (R27). A server that hears none of several others waits 0.6 s longer. So if two of three
+//! servers die at once, the third needs 1.6 s.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -47,11 +47,11 @@ impl Server {
         let slots = self.slots_to_check(cx.now);
         self.mark_suspects(&slots, cx.now);
 
-        // A server that cannot work itself accuses nobody.
+        // A server that is itself unable to work accuses nobody.
         if !self.membership.can_request_changes() || !self.can_work(cx.now) || self.is_disk_hung() {
             return;
         }
-        // A stopping server that had the others removed would exit with the only complete copy
+        // If a stopping server got the others removed, it would exit with the only complete copy
         // (R58).
         let may_accuse = !self.is_stopping() || mutant!("a stopping server accuses");
         if may_accuse && let Some(extra_wait) = self.extra_wait(cx.now) {
@@ -76,8 +76,8 @@ impl Server {
         })
     }
 
-    /// Returns the slots to check: all while a peer is not well, otherwise those with missing
-    /// answers.
+    /// Returns the slots to check: all slots while any peer is unhealthy, otherwise those with
+    /// missing answers.
     fn slots_to_check(&mut self, now: Time) -> Vec<SlotId> {
         let is_broken = |at: Time| now.since(at) >= self.config.stall;
         let is_well =
@@ -106,7 +106,7 @@ impl Server {
         }
     }
 
-    /// Returns why a replica is of no use to this primary even if it is heard.
+    /// Returns why a replica is of no use to this primary, even though the primary may hear it.
     fn why_useless(
         &self,
         id: ServerId,
@@ -128,7 +128,8 @@ impl Server {
         before.max(self.config.silence_max)
     }
 
-    /// As a replica, requests that failed primaries are replaced. Returns which, and why (R15).
+    /// As a replica, requests the replacement of failed primaries. Returns the accused primaries,
+    /// each with the cause (R15).
     fn accuse_primaries(
         &mut self,
         slots: &[SlotId],
@@ -152,9 +153,9 @@ impl Server {
         accused
     }
 
-    /// Returns whether this server may go on without a member. This server must not be left alone
-    /// with a copy that may have lost records and has yet to be compared with another (R81), or
-    /// that may have been restored from an old disk image (R100).
+    /// Returns whether this server may continue without `member`. This server must not be left
+    /// alone with a copy that may have lost records and has yet to be compared with another (R81),
+    /// or that may have been restored from an old disk image (R100).
     fn can_do_without(&self, slot: SlotId, member: ServerId, cx: &Context<'_>) -> bool {
         !self.needs_to_compare_with(slot, member, cx.now)
             && !self.awaits_return_of(slot, member, cx)
@@ -181,7 +182,7 @@ impl Server {
             return is_lease_over.then_some(Cause::Silent(silence));
         }
 
-        // A primary that refuses connections or is stalled need not be silent for so long.
+        // A primary that refuses connections or is stalled can be replaced sooner.
         let health = &peer?.health;
         let lease = accusations::awaited_lease(health.terms?.lease, self.config.lease);
         let is_gone = health.is_refusing && accusations::is_gone(silence, lease, extra_wait);
@@ -190,7 +191,8 @@ impl Server {
         (accusations::are_grants_over(is_lease_over) && !is_new).then_some(cause)
     }
 
-    /// As a primary, requests the removal of failed replicas. Returns which, and why (R15).
+    /// As a primary, requests the removal of failed replicas. Returns the accused replicas, each
+    /// with the cause (R15).
     fn accuse_replicas(
         &mut self,
         slots: &[SlotId],
@@ -243,7 +245,7 @@ impl Server {
         (is_read_over && is_old_grant_over && self.can_work(now)).then_some(cause)
     }
 
-    /// Returns why a replica counts as failed, whatever its leases.
+    /// Returns why a replica counts as failed, regardless of its leases.
     fn why_failed(
         &self,
         id: ServerId,

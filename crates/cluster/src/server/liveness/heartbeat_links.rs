@@ -5,7 +5,7 @@
 //! a handshake, their [`Terms`], and then send heartbeats. The opener also sends its lease renewals
 //! there.
 //!
-//! While this connection is not open, lease renewals take the data connection.
+//! While this connection is not open, lease renewals use the data connection.
 
 use super::peer_health::HeartbeatLink;
 use crate::event::{Action, Link};
@@ -46,7 +46,7 @@ impl Server {
                 }
             }
 
-            // Open a new one, unless the last has just ended.
+            // Open a new connection, unless the last one has just ended.
             if peer.health.link.is_none() && peer.health.connect_at <= cx.now {
                 let link = Link::Out(*id, Session { incarnation, number: self.serials.draw() });
                 peer.health.link =
@@ -144,8 +144,8 @@ impl Server {
         }
     }
 
-    /// Gives the host the time of day by which values expire, if that has changed. The median of
-    /// the known clocks decides it (R29).
+    /// Sends the host the time of day by which values expire, if it has changed. That time is the
+    /// median of the known clocks (R29).
     fn agree_on_time(&mut self, cx: &mut Context<'_>) {
         let is_only = self.map.servers().count() == 1 || self.map.replica_count() == 1;
         let is_alone = self.membership.is_registered() && is_only;
