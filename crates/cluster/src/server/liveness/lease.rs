@@ -1,6 +1,6 @@
-//! Makes sure that a lease ends for its holder before its grantor regards it as ended. Otherwise a
-//! replaced server could still answer reads (R13 to R15, R21). This file keeps both sides of the
-//! leases between two servers.
+//! Tracks both sides of the leases between two servers. A lease must end for its holder before its
+//! grantor regards it as ended. Otherwise a replaced server could still answer reads (R13 to R15,
+//! R21).
 //!
 //! ```text
 //!        holder                              grantor
@@ -9,10 +9,10 @@
 //!  holds until t + L (or t + L')
 //! ```
 //!
-//! A *primary lease* (length L) lets its holder read as a primary, and a *read lease* (L') as a
-//! replica. The holder counts from when it **sent** the renewal that was echoed, and the grantor
-//! from when it **received** it. So the holder's lease always ends first, whatever the delays. The
-//! two clocks may differ, but must run at about the same rate.
+//! A *primary lease* (length L) lets its holder serve reads as a primary, and a *read lease* (L')
+//! as a replica. The holder counts from when it **sent** the renewal that was echoed, and the
+//! grantor from when it **received** that renewal. So the holder's lease always ends first,
+//! whatever the delays. The two clocks may differ, but must run at about the same rate.
 //!
 //! A lease is granted to a server, not for a slot, and carries the version of the grantor's map. It
 //! is valid for a slot only if both servers know the slot's newest change (R9): the grant is at
@@ -20,9 +20,9 @@
 //! condition a replaced primary could use leases that its former replicas granted after they had
 //! learned of its successor.
 //!
-//! The grantor goes by the lengths that the holder has stated in the handshake (R27). A primary may
-//! be accused while the read leases that it gave still run: their holders stay members, and learn
-//! of the new epoch before anybody serves it (R18, R21).
+//! The grantor uses the lease lengths that the holder has stated in the handshake (R27). A primary
+//! may be accused while the read leases that it granted are still valid: their holders stay
+//! members, and learn of the new epoch before anybody serves in it (R18, R21).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -31,9 +31,10 @@ use crate::rules::lease_terms::counts_for_slot;
 use crate::types::{Incarnation, ServerId, Time, Version};
 
 /// How many grants of one peer are remembered. A newer grant may belong to a map that has not
-/// arrived yet, or may grant less, so older ones are kept until they end. With a renewal every 100
-/// ms and a lease of 400 ms there are only a few. Changes of the map cause more renewals, every 25
-/// ms at most. If there are too many grants, the newest whose map has arrived is always kept.
+/// arrived yet, or may grant less, so older grants are kept until they end. With a renewal every
+/// 100 ms and a lease of 400 ms there are only a few. Changes of the map cause more renewals, every
+/// 25 ms at most. If there are too many grants, the newest grant whose map has arrived is always
+/// kept.
 const GRANT_COUNT_MAX: usize = 24;
 
 /// A grant that a peer has sent.
@@ -86,9 +87,9 @@ impl Lease {
         }
     }
 
-    /// Records a grant, and forgets those older than `lasting`. A late grant never shortens a
-    /// lease. A grant for a map that has not arrived yet does not replace those for the current map
-    /// `at`.
+    /// Records a grant, and forgets grants older than `lasting`. A late grant never shortens a
+    /// lease. A grant for a map that has not arrived yet does not replace the grants for the
+    /// current map, which has version `at`.
     pub(super) fn add_grant(&mut self, grant: Grant, at: Version, now: Time, lasting: Duration) {
         self.grants.retain(|held| now < held.sent_at + lasting);
         if self.grants.len() == GRANT_COUNT_MAX {
@@ -144,8 +145,8 @@ impl Lease {
         self.read_granted_until.is_none_or(|until| until + margin <= now)
     }
 
-    /// Returns the highest map version, up to the current map `at`, among the primary leases that
-    /// have not ended.
+    /// Returns the highest map version among the unexpired primary leases. Versions newer than the
+    /// current map, `at`, are ignored.
     pub(super) fn primary_version(
         &self,
         now: Time,
@@ -158,7 +159,7 @@ impl Lease {
     }
 
     /// Returns when the last primary lease that is valid for a slot ends. `changed` is the map
-    /// version of the slot's newest change, and `at` that of the current map.
+    /// version of the slot's newest change, and `at` is the version of the current map.
     pub(super) fn primary_until(
         &self,
         lease: Duration,
@@ -170,8 +171,9 @@ impl Lease {
         Some(self.latest_sent_at(that_count)? + lease)
     }
 
-    /// Returns when the last read lease that is valid for a slot ends. When the primary granted it,
-    /// the primary must have held leases from all of `backups`, the slot's replicas (R14).
+    /// Returns when the last read lease that is valid for a slot ends. A read lease is valid only
+    /// if, when granting it, the primary held leases from all of `backups`, the slot's replicas
+    /// (R14).
     pub(super) fn read_until(
         &self,
         read_lease: Duration,
@@ -188,8 +190,8 @@ impl Lease {
         Some(self.latest_sent_at(that_count)? + read_lease)
     }
 
-    /// Returns the latest `sent_at` of the grants that `counts` accepts. That is usually the newest
-    /// grant, and then no other is examined.
+    /// Returns the latest `sent_at` among the grants that `counts` accepts. Usually the newest
+    /// grant is accepted, and `counts` is then called for no other.
     fn latest_sent_at(&self, counts: impl Fn(&Grant) -> bool) -> Option<Time> {
         let mut latest = None;
         for grant in self.grants.iter().rev() {

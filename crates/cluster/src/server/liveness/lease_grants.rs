@@ -32,7 +32,7 @@ enum Granted {
 }
 
 impl Server {
-    /// Takes the leases that a peer's renewal grants, and answers it.
+    /// Stores the leases that a peer's renewal grants, and answers the renewal.
     pub(crate) fn handle_lease_renewal(
         &mut self,
         id: ServerId,
@@ -41,7 +41,8 @@ impl Server {
         arrived_at: Time,
         cx: &mut Context<'_>,
     ) {
-        // Note the renewal for the next echo, with what it says of the peer's clock and disk.
+        // Record the renewal for the next echo, along with what it reports about the peer's clock
+        // and disk.
         let own_incarnation = self.incarnation();
         self.watch_clock(id, incarnation, renewal.sent_at, arrived_at);
         let Some(peer) = self.peers.get_mut(&id) else { return };
@@ -71,9 +72,9 @@ impl Server {
         self.answer_lease_renewal(id, cx);
     }
 
-    /// Answers a renewal at once, unless one was sent very recently. This renews leases in time on
-    /// busy computers. No answer is sent while ticks are missing, because the answers would then
-    /// hide that this server hangs (R16).
+    /// Answers a renewal at once, unless this server sent one very recently. This renews leases in
+    /// time on busy machines. No answer is sent while ticks are missing, because the answers would
+    /// then hide that this server hangs (R16).
     fn answer_lease_renewal(&mut self, id: ServerId, cx: &mut Context<'_>) {
         let every = self.config.beacon_every;
         let is_ticking = self.ticked_at.is_some_and(|at| cx.now.since(at) < every * 2);
@@ -140,8 +141,8 @@ impl Server {
         }
     }
 
-    /// Returns the peers that have granted this server a primary lease which still lasts, each with
-    /// the map version of the grant.
+    /// Returns the peers from which this server holds an unexpired primary lease, each with the map
+    /// version of the grant.
     fn held_leases(&self, now: Time) -> BTreeMap<ServerId, Version> {
         let held = |peer: &Peer| peer.lease.primary_version(now, self.config.lease, self.version());
         self.peers.iter().filter_map(|(id, peer)| Some((*id, held(peer)?))).collect()
@@ -153,8 +154,9 @@ impl Server {
         let Some(peer) = self.peers.get_mut(&id) else { return };
         peer.lease.renewal_sent_at = Some(renewal.sent_at);
         peer.lease.is_renewal_urgent = false;
-        // The handshake states the lease lengths of the incarnation in the map. Those of another
-        // incarnation are not known, so its primary lease is taken to last the failure timeout.
+        // The handshake states the lease lengths of the incarnation in the map. Another
+        // incarnation's lengths are unknown, so its primary lease is assumed to last for the
+        // failure timeout.
         let listed = self.map.known_servers().get(&id).map(|server| server.incarnation);
         let echoed = renewal.echo.map(|(incarnation, _)| incarnation);
         let terms = if echoed == listed { peer.health.terms } else { None };
@@ -169,7 +171,7 @@ impl Server {
         }
     }
 
-    /// Decides which leases a peer gets. One that is stalled or accused gets none (R15, R27).
+    /// Decides which leases a peer gets. A stalled or accused peer gets none (R15, R27).
     fn leases_to_grant(&self, id: ServerId, peer: &Peer, now: Time) -> Granted {
         let is_withheld = lease_terms::is_withheld(peer.health.is_stalled());
         if is_withheld || !lease_terms::may_grant(peer.health.accusation.is_some()) {
@@ -181,7 +183,7 @@ impl Server {
         }
     }
 
-    /// Compares the clocks when a renewal arrives. If this computer was paused, forgets all leases
+    /// Compares the clocks when a renewal arrives. If this machine was paused, forgets all leases
     /// that this server holds.
     fn watch_clock(&mut self, id: ServerId, incarnation: Incarnation, sent_at: Time, now: Time) {
         if !self.liveness.clock_pauses.note(
@@ -201,8 +203,8 @@ impl Server {
         }
     }
 
-    /// Returns how often peers' renewals showed that this computer was paused without its clock
-    /// noticing.
+    /// Returns how often peers' renewals showed that this machine was paused while its clock stood
+    /// still.
     #[must_use]
     pub fn standstill_count(&self) -> u64 {
         self.liveness.clock_pauses.count

@@ -1,13 +1,13 @@
-//! Lets a server read without asking its peers, and has failed peers replaced. Leases make both
-//! safe: a server reads only while it holds leases, and is replaced only after they have ended (R13
-//! to R15).
+//! Leases and failure detection. This module lets a server serve reads without asking its peers,
+//! and gets failed peers replaced. Leases make both safe: a server serves reads only while it holds
+//! leases, and is replaced only after they have ended (R13 to R15).
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `lease_grants` | grants leases to peers, and receives theirs |
-//! | `lease_checks` | until when those leases let this server read a slot |
+//! | `lease_checks` | computes until when those leases let this server read a slot |
 //! | `lease` | the leases between this server and one peer |
-//! | `clock_pauses` | detects that this computer's clock was paused |
+//! | `clock_pauses` | detects that this machine's clock was paused |
 //! | `heartbeat_links` | connections for heartbeats, which also carry the peers' time of day |
 //! | `silence`, `stalls` | finds peers that are not heard, or make no progress |
 //! | `failure_detection` | asks the ECS to remove such peers, once their leases have ended |
@@ -16,7 +16,7 @@
 //! **Owns** `Liveness`, and each peer's `Lease` and `Health`.
 //!
 //! **May call** `replication/` for sessions and the answers that they wait for; `membership/` to
-//! request changes; `requests/` to say that a lease has come.
+//! request changes; `requests/` to report that a lease has arrived.
 
 mod clock_pauses;
 mod failure_detection;

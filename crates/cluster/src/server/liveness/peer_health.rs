@@ -15,8 +15,8 @@ use crate::types::{Number, Time};
 /// The first *quarantine*: how long this primary does not promote a peer that it has accused of a
 /// stall (R28).
 const QUARANTINE_MIN: Duration = Duration::from_secs(10);
-/// The longest quarantine. After this long without one, a peer's next quarantine is the shortest
-/// again.
+/// The longest quarantine. After this long without a quarantine, a peer's next quarantine starts
+/// from the minimum again.
 const QUARANTINE_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
@@ -27,22 +27,23 @@ pub(crate) struct Health {
     pub(super) link: Option<HeartbeatLink>,
     /// No new heartbeat connection is opened before this time.
     pub(super) connect_at: Time,
-    /// The handshake of the peer's running process. A peer that has sent none sends no heartbeats.
+    /// The handshake of the peer's running process. A peer that has sent no handshake sends no
+    /// heartbeats.
     pub(super) terms: Option<Terms>,
     /// The peer's newest heartbeat, and when it arrived.
     newest: Option<(Heartbeat, Time)>,
     /// When this server sent the newest heartbeat that the peer has heard.
     pub(super) echoed_at: Option<Time>,
-    /// Since when the two servers share a slot.
+    /// Since when this server and the peer have shared a slot.
     pub(super) wanted_at: Time,
     /// When a heartbeat last showed progress in work that delays the peer's answers: receiving a
     /// large value, or waiting for syncs.
     pub(super) advanced_at: Time,
     /// When the peer last answered on the data connection.
     pub(super) answered_at: Time,
-    /// Since when the data connection is taken as broken, because it has ended or an answer is
-    /// overdue. This is when the oldest unanswered message was sent, or else when the connection
-    /// ended. The peer's next answer clears this.
+    /// Since when the data connection has counted as broken, because it has ended or an answer is
+    /// overdue. The value is the time at which the oldest unanswered message was sent, or else the
+    /// time at which the connection ended. The peer's next answer clears it.
     pub(super) broken_at: Option<Time>,
     /// Whether the latest attempt to connect was refused, and the peer has not been heard since.
     pub(super) is_refusing: bool,
@@ -50,10 +51,10 @@ pub(crate) struct Health {
     pub(super) stall: Option<Cause>,
     /// Whether the peer was heard and made progress at the last check.
     pub(super) is_well: bool,
-    /// Whether an answer was late by a third of its limit at the last check. Writes then do not
-    /// wait for the peer where it is a learner.
+    /// Whether, at the last check, an answer had been outstanding for a third of its time limit.
+    /// Writes then do not wait for the peer in slots where it is a learner.
     pub(super) is_lagging: bool,
-    /// The last period in which the peer could not become a member.
+    /// The last period in which the peer was barred from becoming a member.
     quarantine: Option<Quarantine>,
     /// The number of the request for the peer's removal, while its outcome is not known. Until then
     /// the peer is granted no leases (R15).
@@ -79,7 +80,7 @@ struct Quarantine {
 pub(super) struct HeartbeatLink {
     pub(super) link: Link,
     pub(super) is_connected: bool,
-    /// When the connection was opened, or last brought a message.
+    /// When the connection was opened, or last delivered a message.
     pub(super) heard_at: Time,
 }
 
@@ -115,7 +116,7 @@ impl Health {
     /// Forgets what was known of the peer's earlier process, because the peer has restarted or
     /// left.
     pub(super) fn forget_process(&mut self, now: Time) {
-        // An accusation stands until the ECS has answered it, also if the peer restarts.
+        // An accusation stands until the ECS has answered it, even if the peer restarts.
         let Self { run_id, link, accusation, is_suspect, is_full, drain_len, .. } = *self;
         *self = Self {
             run_id,
@@ -129,8 +130,8 @@ impl Health {
         };
     }
 
-    /// Keeps the peer from becoming a member for a while, unless a quarantine is running. Each is
-    /// twice as long as the last, within `QUARANTINE_MIN` and `QUARANTINE_MAX`.
+    /// Keeps the peer from becoming a member for a while, unless a quarantine is already running.
+    /// Each quarantine is twice as long as the last, between `QUARANTINE_MIN` and `QUARANTINE_MAX`.
     pub(super) fn begin_quarantine(&mut self, now: Time) {
         if self.is_quarantined(now) {
             return;
@@ -197,8 +198,8 @@ impl Health {
         self.broken_at = None;
     }
 
-    /// Records that the data connection has not worked since the given time. An earlier time stays,
-    /// until the peer answers.
+    /// Records that the data connection has been broken since `since`. An earlier recorded time is
+    /// kept until the peer answers.
     pub(crate) fn note_broken(&mut self, since: Time) {
         self.broken_at.get_or_insert(since);
     }

@@ -1,6 +1,6 @@
-//! Measures how long a peer has not been heard, or has not heard this server. Times in which this
-//! server was paused are left out. Otherwise the server would accuse healthy peers when it wakes up
-//! (R15).
+//! Measures for how long this server has not heard a peer, or the peer has not heard this server.
+//! Times in which this server was paused are left out. Otherwise the server would accuse healthy
+//! peers when it wakes up (R15).
 
 use std::time::Duration;
 
@@ -27,7 +27,8 @@ impl Server {
     }
 
     /// Returns whether a peer has been silent for less than `silence_max`. Between a pause of this
-    /// server and its next tick every peer is taken as heard, because messages may be unread.
+    /// server and its next tick, every peer counts as heard, because messages may be waiting
+    /// unread.
     pub(crate) fn is_heard(&self, id: ServerId, listed_at: Time, now: Time) -> bool {
         let is_awake = self.ticked_at.is_some_and(|at| now.since(at) < self.config.beacon_every);
         !is_awake || self.silence(id, listed_at, now) < self.config.silence_max

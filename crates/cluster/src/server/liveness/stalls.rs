@@ -5,14 +5,14 @@
 //! |---|---|---|
 //! | one of its syncs runs | the limit | all its slots |
 //! | it sends no lease renewal | the limit and eight of its slowest syncs | all its slots |
-//! | it leaves messages on the data connection unanswered | the same | this primary's slots |
+//! | it leaves messages on the data connection unanswered | the limit and eight of its slowest syncs | this primary's slots |
 //!
 //! The limit is [`Config::stall`](crate::Config), or four times this server's own slowest sync if
 //! that is longer. The timers of the last two rows restart whenever a heartbeat shows progress: the
-//! peer is receiving a large value, or waits for syncs that do return.
+//! peer is receiving a large value, or waits for syncs that keep completing.
 //!
-//! Lease renewals use the connection of heartbeats, or the data connection while that one is not
-//! open. A new connection does not restart the timers of a stall.
+//! Lease renewals use the heartbeat connection, or the data connection while the heartbeat
+//! connection is not open. A new connection does not restart the timers of a stall.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::server::replication::Secondary;
 use crate::server::server_machine::Server;
 use crate::types::{ServerId, Time};
 
-/// What a check has found of one peer.
+/// The result of checking one peer.
 struct Verdict {
     stall: Option<Cause>,
     is_well: bool,
@@ -33,7 +33,7 @@ struct Verdict {
 }
 
 impl Server {
-    /// Decides which peers are stalled, and which are well.
+    /// Decides which peers are stalled, and which are healthy.
     pub(super) fn check_progress(&mut self, now: Time) {
         let verdicts: Vec<Verdict> =
             self.peers.iter().map(|(id, peer)| self.verdict_on(*id, peer, now)).collect();
@@ -63,7 +63,7 @@ impl Server {
     }
 
     /// Returns why a peer that sends heartbeats is stalled for all its slots: its disk hangs, or
-    /// its state machine is stuck. Returns `None` if neither is so.
+    /// its state machine is stuck. Returns `None` if neither is the case.
     fn stall(&self, peer: &Peer, now: Time) -> Option<Cause> {
         let health = &peer.health;
         if self.liveness.pauses.awake(health.heard_at()?, now) >= self.config.silence_max {
@@ -83,9 +83,9 @@ impl Server {
         progress::is_stuck(idle >= self.answer_max(peer)).then_some(Cause::Stuck(idle))
     }
 
-    /// Returns whether a peer has left a message unanswered for a third of its limit. Writes then
-    /// stop waiting for it as a learner, so that the replicas still have their whole limit if their
-    /// connections are dead too.
+    /// Returns whether a peer has left a message unanswered for a third of its time limit. Writes
+    /// then stop waiting for the peer where it is a learner, so that the replicas still get their
+    /// full time limit if their connections are dead too.
     fn is_lagging(&self, peer: &Peer, now: Time) -> bool {
         let awaited_since = peer.sessions.unacked_since();
         self.waited(peer, awaited_since, now)
@@ -122,7 +122,7 @@ impl Server {
     ) -> Option<Duration> {
         let peer = self.peers.get(&id)?;
         if peer.health.terms.is_none() {
-            // Without heartbeats nothing tells a slow server from a stalled one.
+            // Without heartbeats, a slow server cannot be distinguished from a stalled one.
             let waited = self.liveness.pauses.awake(secondary.awaited_since()?, now);
             let is_overdue = waited >= self.config.prepare_max + extra_wait;
             return is_overdue.then_some(waited);
@@ -158,8 +158,8 @@ impl Server {
         self.liveness.syncs.running >= self.config.stall
     }
 
-    /// Returns whether this server and all its peers make progress. Operations that wait then end
-    /// by themselves, however slow the cluster is.
+    /// Returns whether this server and all its peers make progress. If so, waiting operations
+    /// finish by themselves, however slow the cluster is.
     #[must_use]
     pub fn is_all_well(&self, now: Time) -> bool {
         let is_well = |id: &ServerId| {

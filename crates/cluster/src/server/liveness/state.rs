@@ -28,7 +28,7 @@ pub(crate) struct Liveness {
 }
 
 impl Liveness {
-    /// Records that this server runs. A long gap between two ticks is a pause.
+    /// Records that this server is running. A long gap between two ticks is a pause.
     pub(crate) fn note_tick(&mut self, now: Time, config: &Config) {
         self.pauses.tick(now, config);
     }

@@ -1,8 +1,9 @@
-//! Counts a database's keys for the ECS, because only an empty database may change its form, pinned
-//! or spread (R106). The ECS first marks the database as *closed* in the map.
+//! Counts a database's keys for the ECS, because only an empty database may change its placement,
+//! pinned or spread (R106). The ECS first marks the database as *closed* in the map.
 //!
 //! Once this server has that map, it accepts no further write, lock, vote or commit of the
-//! database. Those accepted earlier may still add keys, so the server counts after they have ended.
+//! database. Operations that were accepted earlier may still add keys, so the server counts only
+//! after they have ended.
 
 use crate::event::Action;
 use crate::message::ToEcs;
@@ -10,9 +11,9 @@ use crate::server::server_machine::{Context, Server};
 use crate::types::{SlotId, Time};
 
 impl Server {
-    /// Reports how many keys the closed database has in the slots with this server as primary, once
-    /// for each map and connection. A server without such slots reports too, which shows that it
-    /// has the map.
+    /// Reports how many keys the closed database has in the slots of which this server is primary.
+    /// Reports once for each map and connection. A server without such slots reports too, which
+    /// shows that it has the map.
     pub(crate) fn count_closed_database(&mut self, cx: &mut Context<'_>) {
         let Some(database) = self.map.forms().closed else { return };
         let Some(incarnation) = self.membership.registered_as() else { return };

@@ -1,5 +1,5 @@
-//! Keeps a damaged copy from blocking its slot, or passing its gaps on to other copies: the server
-//! resigns from the slot if it needs a record that it cannot read (R4).
+//! Keeps a damaged copy from blocking its slot, or from spreading its gaps to other copies: the
+//! server resigns from the slot if it needs a record that it cannot read (R4).
 //!
 //! ```text
 //! a record is needed and cannot be read ──▶ not repaired in time ──▶ stops serving ──▶ asks to resign ──▶ learner
@@ -8,10 +8,10 @@
 //!                                                                           only copy         again later
 //! ```
 //!
-//! A member that cannot read a record does not claim to have it. It sends no report of its records
-//! rather than an incomplete one, so no other server gets a log with a gap. The member stops
-//! serving the slot before it asks to resign, because the others go on without waiting for its
-//! leases to end (R21, R23).
+//! A member that cannot read a record does not claim to have it. Rather than send an incomplete
+//! report of its records, the member sends none, so no other server gets a log with a gap. The
+//! member stops serving the slot before it asks to resign, because the others continue without
+//! waiting for its leases to end (R21, R23).
 //!
 //! Usually `repair/` fetches the record from another server before a resignation is due. Otherwise
 //! the server keeps its copy as a learner, because the others may need its records (R80).
@@ -29,8 +29,8 @@ use crate::message::Change;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Number, SlotId, Time};
 
-/// How long this server uses a damaged copy after a refused resignation, before it asks again. The
-/// slot is not served here during each request.
+/// How long this server keeps using a damaged copy after a refused resignation, before it asks
+/// again. This server does not serve the slot while a request to resign is in flight.
 const RESIGN_EVERY: Duration = Duration::from_secs(5);
 
 /// How long a repair may take before this server resigns.
@@ -50,7 +50,8 @@ impl Damage {
         self.is_found
     }
 
-    /// Forgets the damage, because the copy is dropped or repaired, or is no longer a member's.
+    /// Forgets the damage, because the copy was dropped or repaired, or its server is no longer a
+    /// member.
     pub(crate) fn forget(&mut self) {
         self.is_found = false;
     }
@@ -96,8 +97,8 @@ impl Server {
         self.refuse_for_damage(slot, cx)
     }
 
-    /// Handles a request that needs an unreadable record, and returns the refusal. The client tries
-    /// again, unless no other server can supply the record.
+    /// Handles a request that needs an unreadable record, and returns the refusal. The refusal
+    /// makes the client retry, unless no other server can supply the record.
     fn refuse_for_damage(&mut self, slot: SlotId, cx: &Context<'_>) -> Refusal {
         if self.primary(slot).is_none() {
             return Refusal::NotResponsible;
@@ -131,7 +132,8 @@ impl Server {
             };
             let listed = self.map.slot(slot);
             if !listed.is_member(me) && !mutant!("a damaged copy given up") {
-                // The role is gone, and the repair goes on.
+                // This server is no longer a member, so it has nothing to resign from. The repair
+                // continues.
                 if let Some(local) = self.local_slot_mut(slot) {
                     local.damage.forget();
                 }
@@ -144,7 +146,8 @@ impl Server {
         }
     }
 
-    /// Stops serving a slot, and asks to resign from it. Returns whether that was possible now.
+    /// Stops serving a slot, and asks to resign from it. Returns `false` if that is not possible
+    /// now.
     pub(super) fn ask_to_resign(&mut self, slot: SlotId) -> bool {
         let Some(local) = self.local_slot(slot) else { return false };
         // The outcome of the primary's own request must be known first.

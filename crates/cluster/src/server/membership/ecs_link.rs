@@ -1,6 +1,6 @@
 //! Tracks the connection to the ECS, and which requests the ECS has answered. A request is
-//! *settled* once this server's map shows its outcome. Until then, the server must allow for each
-//! requested change being made or not (R9).
+//! *settled* once this server's map shows its outcome. Until then, the server must assume that each
+//! requested change may or may not have been made (R9).
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -13,7 +13,8 @@ use crate::types::{Incarnation, Number, ServerId, Time, Version};
 pub(super) struct Ecs {
     pub(super) is_connected: bool,
     pub(super) incarnation: Option<Incarnation>,
-    /// The incarnation that the ECS has given this server, while its map is not applied yet.
+    /// The incarnation that the ECS has given this server. It waits here until the map that came
+    /// with it has been applied.
     pub(super) pending_incarnation: Option<Incarnation>,
     /// The version of the map with which the registration takes effect.
     pub(super) registration_version: Option<Version>,
@@ -29,13 +30,14 @@ pub(super) struct Ecs {
     pub(super) deaf_since: Option<Time>,
     pub(super) loads: Loads,
     pub(super) waits: ReportedWaits,
-    /// When the counts of clients' writes were last taken.
+    /// When the counts of clients' writes were last collected for a report.
     pub(super) writes_reported_at: Option<Time>,
-    /// The map for which the keys of a closed database were reported on this connection.
+    /// The version of the map for which a closed database's key count was reported on this
+    /// connection.
     pub(super) key_count_version: Option<Version>,
     /// Whether the last request said that this server is full.
     pub(super) was_full: bool,
-    /// The ECS's `--min-copies`, as it last said.
+    /// The ECS's `--min-copies`, from its latest answer.
     pub(super) min_copies: Option<usize>,
     /// The servers that every peer suspects, as gossip reports.
     pub(super) unanimous_suspects: BTreeSet<ServerId>,

@@ -1,5 +1,6 @@
-//! Registers this server with the ECS, and sends its requests to the coordinator. The server must
-//! learn the outcome of each, even if a connection breaks or an answer is lost (R9, R15).
+//! Registers this server with the ECS, and sends the server's requests to the coordinator. The
+//! server must learn the outcome of each request, even if a connection breaks or an answer is lost
+//! (R9, R15).
 //!
 //! Requests are numbered, and the coordinator handles each server's requests in rising order only.
 //! So an answer settles the request with its number **and all earlier ones**: their changes were
@@ -30,15 +31,16 @@ use crate::types::{Incarnation, ServerId, Time};
 
 /// How long to wait before `Leave`, `Stop` or `Fail` is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// How long an answer may take before another request, empty if need be, is sent to learn the
-/// outcome.
+/// How long an answer may take before another request is sent to learn the outcome. That request
+/// may be empty.
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 /// How long a connection may stay silent after a message was sent on it. A busy disk delays the ECS
 /// for less than this.
 const DEAF_MAX: Duration = Duration::from_millis(1500);
 
 impl Server {
-    /// Registers on a new connection, or finds out what has become of earlier requests.
+    /// Registers on a new connection or, if already registered, finds out the outcome of earlier
+    /// requests.
     pub(crate) fn handle_ecs_connected(&mut self, cx: &mut Context<'_>) {
         self.membership.ecs.is_connected = true;
         self.membership.ecs.loads.forget();
@@ -180,7 +182,7 @@ impl Server {
                 // An answer with another run id is meant for an earlier process of this server.
                 if run_id == self.identity.life && !self.membership.is_registered() {
                     if delta.level < Level::OLDEST {
-                        // Only an ECS of the last release answers with such a map (R155).
+                        // Only an ECS of the previous release answers with such a map (R155).
                         self.halt(cx);
                         return cx.actions.push(Action::Stop(StopReason::OldCluster));
                     }

@@ -1,8 +1,8 @@
-//! What waits because of the [fence](crate::fence): a learner that may have missed one (R178), and
-//! the confirmation of one while earlier writes are not committed (R179).
+//! Delays two things because of the [fence](crate::fence): a learner that may have missed a fence
+//! (R178), and the confirmation of a fence while earlier writes are not committed (R179).
 //!
-//! A member executes its own clients' requests without any check. That is safe because every
-//! member has confirmed every fence, or has read it before it became a member.
+//! A member executes its own clients' requests without checking for a fence. That is safe because
+//! every member has confirmed every fence, or has read the fence before it became a member.
 
 use std::collections::BTreeMap;
 
@@ -15,16 +15,17 @@ use crate::types::{Epoch, Lsn, SlotId, Time};
 #[derive(Debug, Default)]
 pub(super) struct FenceWaits {
     fence: Option<u64>,
-    /// A time at which this server was behind no fence; `None` if it has no applications.
+    /// A time at which this server had not missed any fence; `None` if it has no applications.
     current_at: Option<Time>,
     /// When each slot's primary first asked this learner for a report, and in which epoch.
     asked_at: BTreeMap<SlotId, (Epoch, Time)>,
-    /// The last write of each led slot that was not committed when the fence rose.
+    /// For each slot that this server leads, the last write that was not yet committed when the
+    /// fence was raised.
     earlier_writes: Vec<(SlotId, Lsn)>,
 }
 
 impl Server {
-    /// Takes the state of the fence, after each read of the settings.
+    /// Updates this server's view of the fence. Called after each read of the settings.
     pub fn follow_fence(&mut self, fence: &Fence) {
         let waits = &mut self.membership.fence_waits;
         waits.current_at = fence.current_at();
@@ -35,8 +36,9 @@ impl Server {
         }
     }
 
-    /// Returns whether a write from before the fence is still pending here. Its client may have
-    /// given up, so no connection waits for it. The next primary commits it before it serves (R18).
+    /// Returns whether a write from before the fence is still pending on this server. The write's
+    /// client may have given up, so that no connection waits for it. The next primary commits such
+    /// a write before it serves (R18).
     #[must_use]
     pub fn has_write_from_before_fence(&self) -> bool {
         let mut writes = self.membership.fence_waits.earlier_writes.iter();
@@ -44,11 +46,12 @@ impl Server {
             .any(|(slot, lsn)| self.primary(*slot).is_some() && self.awaits_commit_of(*slot, *lsn))
     }
 
-    /// Returns whether this server must read the settings again before it learns a slot.
+    /// Returns whether this server must read the settings again before it copies a slot as a
+    /// learner.
     ///
     /// The read must begin after the primary's first request. If the primary has confirmed a fence
-    /// before that request, the read finds the fence. If it confirms one later, it names this
-    /// learner as a server that must confirm too.
+    /// before that request, the read finds the fence. If the primary confirms a fence later, it
+    /// names this learner as a server that must confirm too.
     pub(crate) fn awaits_settings(&mut self, slot: SlotId, epoch: Epoch, now: Time) -> bool {
         let me = self.me();
         let waits = &mut self.membership.fence_waits;

@@ -5,8 +5,8 @@
 //!                       └────────────────┴─ an obstacle: Action::Stay, and it stops as in `stopping`
 //! ```
 //!
-//! The ECS decides, because only it knows of all requests and of which servers are seen. This server
-//! does not ask if its own map shows the answer already.
+//! The ECS decides, because only the ECS knows of all requests and of which servers are seen. This
+//! server does not ask if its own map already shows the answer.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,8 +17,8 @@ use crate::rules::membership;
 use crate::server::server_machine::{Context, Server};
 use crate::types::Time;
 
-/// How long a server waits for an obstacle that may pass: the time that a restart of the ECS takes,
-/// until it has seen all servers.
+/// How long a server waits for an obstacle that may be temporary: the time that a restarted ECS
+/// needs until it has seen all servers.
 const OBSTACLE_MAX: Duration = Duration::from_secs(5);
 
 /// Why a server stays on the ring although a signal has asked it to leave.
@@ -28,8 +28,8 @@ pub enum LeaveObstacle {
     NoEcs,
     /// The map has too few other servers that are on the ring and are not stopping.
     TooFewServers,
-    /// The ECS has not granted the leave, because it sees too few of those servers, or too few
-    /// copies of a slot.
+    /// The ECS has not granted the leave, because it sees too few other servers, or too few copies
+    /// of a slot.
     Refused,
 }
 
@@ -45,13 +45,13 @@ impl fmt::Display for LeaveObstacle {
     }
 }
 
-/// The state of a leave that a signal has begun.
+/// The state of a leave that was triggered by a signal.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Leaving {
-    /// Whether this server has to ask. It does not if an operator or the ECS had taken it off the
-    /// ring before.
+    /// Whether this server must ask to leave. It need not if an operator or the ECS has already
+    /// taken it off the ring.
     is_own_request: bool,
-    /// Since when an obstacle lasts.
+    /// Since when an obstacle has blocked the leave.
     blocked_since: Option<Time>,
 }
 
@@ -64,7 +64,7 @@ impl Server {
         self.continue_leaving(cx);
     }
 
-    /// Ends the leave if it is done, or gives it up if it cannot be done.
+    /// Finishes the leave if it is done, or abandons it if it cannot be done.
     pub(crate) fn continue_leaving(&mut self, cx: &mut Context<'_>) {
         if self.membership.is_registered() {
             self.end_leaving(cx);
@@ -80,7 +80,7 @@ impl Server {
 
         let Some((obstacle, since)) = obstacle.zip(leaving.blocked_since) else { return };
         let may_pass = matches!(obstacle, LeaveObstacle::NoEcs | LeaveObstacle::Refused);
-        // A request that is under way may still be granted, and would then have to be taken back.
+        // A request in flight may still be granted, and would then have to be taken back.
         let ecs = &self.membership.ecs;
         let awaits_outcome = ecs.is_connected
             && self.membership.own_request.is_some_and(|last| !ecs.is_settled(last.number));
@@ -111,8 +111,8 @@ impl Server {
         cx.actions.push(Action::Stay(obstacle));
     }
 
-    /// Returns whether the next request about this server contains `Leave`: to ask for it, or,
-    /// together with `Stop`, to have it taken back.
+    /// Returns whether the next request about this server contains `Leave`. Alone, `Leave` asks to
+    /// leave. Together with `Stop`, it asks the ECS to take the leave back.
     pub(super) fn must_request_leave(&self) -> bool {
         let Some(leaving) = self.membership.leaving else { return false };
         if self.is_stopping() {
@@ -132,8 +132,8 @@ impl Server {
         }
     }
 
-    /// Returns whether this server is on standby and holds nothing. It still has to ask, because
-    /// otherwise the others would take it for a server that is only down, and wait for it.
+    /// Returns whether this server is on standby and holds nothing. Such a server must still ask to
+    /// leave. Otherwise the others would assume that it is only down, and wait for it.
     fn is_idle_standby(&self) -> bool {
         self.own_standing() == Some(Standing::Standby) && !self.is_needed_by_slots()
     }

@@ -3,14 +3,14 @@
 //! in requests that are sent anyway.
 //!
 //! At most once a second, a request carries a report. The report contains all slots that were never
-//! reported, because the coordinator moves only a few slots of unknown size at a time, and up to
-//! [`CHANGED_COUNT_MAX`] slots whose load changed. The rest follow in later reports. A few
-//! unchanged slots are repeated in turn, so that a lost or late request does no lasting harm. On a
-//! new connection everything is reported again, because the coordinator may have restarted.
+//! reported, because the coordinator moves only a few slots of unknown size at a time. It also
+//! contains up to [`CHANGED_COUNT_MAX`] slots whose load changed; the rest follow in later reports.
+//! A few unchanged slots are repeated in turn, so that a lost or late request does no lasting harm.
+//! On a new connection everything is reported again, because the coordinator may have restarted.
 //!
-//! Operations are those that this server handled as the slot's primary in about the last minute.
-//! The count loses a sixtieth of itself each second. Reads on replicas are not counted. Every
-//! member gets a similar part of a slot's reads, so slots can still be compared.
+//! A slot's operations are those that this server handled as its primary in about the last minute.
+//! The count decays by a sixtieth each second. Reads on replicas are not counted. Every member gets
+//! a similar part of a slot's reads, so slots can still be compared.
 //!
 //! A report measures only the slots that are new, in use, or about to be repeated. Merges shrink
 //! other slots too, so all are measured every [`MEASURE_ALL_EVERY`].
@@ -37,26 +37,27 @@ const MEASURE_ALL_EVERY: Duration = Duration::from_secs(30);
 const CHANGED_COUNT_MAX: usize = 256;
 /// How many unchanged slots one request repeats.
 const AGAIN_COUNT: usize = 8;
-/// Stored bytes are reported again when they have changed by one part in this many.
+/// Stored bytes are reported again when they have changed by more than `1 / LEN_CHANGE_PART`.
 const LEN_CHANGE_PART: u64 = 32;
-/// Operations are reported again when they have changed by one part in this many. They change all
-/// the time, and only slots that stand out matter.
+/// Operations are reported again when they have changed by more than `1 / RATE_CHANGE_PART`. They
+/// change all the time, and only slots that stand out matter.
 const RATE_CHANGE_PART: u64 = 4;
-/// A smaller change of the operations a minute is not reported. This is one a second.
+/// A smaller change in the operations per minute is not reported. This is one per second.
 const RATE_CHANGE_MIN: u64 = 60;
 /// The time constant with which the count of operations decays.
 const RATE_SPAN: Duration = Duration::from_secs(60);
-/// Each operation is counted in this many parts, so that the decay is not lost to rounding.
+/// The fixed-point scale: each operation counts as this many parts, so that the decay is not lost
+/// to rounding.
 pub(super) const RATE_PARTS: u64 = 1000;
 
 #[derive(Debug, Default)]
 pub(super) struct Loads {
-    /// What was last reported of each slot, by its number, while this server is its primary.
+    /// The last reported load of each slot of which this server is primary, indexed by slot number.
     reported: Vec<Option<SlotLoad>>,
     pub(super) reported_at: Option<Time>,
-    /// Where the next search through the slots begins, so that each gets its turn.
+    /// Where the next search through the slots begins, so that each slot gets its turn.
     pub(super) next_slot: Option<SlotId>,
-    /// How often each slot is used, by its number.
+    /// The operation rate of each slot, indexed by slot number.
     pub(super) rates: Vec<Option<Rate>>,
     /// The slots that had this server as primary at the last report.
     led: SlotSet,
@@ -66,7 +67,7 @@ pub(super) struct Loads {
     all_due_at: Time,
 }
 
-/// How often a slot is used.
+/// A slot's operation rate, as an exponentially decaying count.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rate {
     /// The operations counted so far.
@@ -84,8 +85,8 @@ impl Loads {
         self.all_due_at = Time(0);
     }
 
-    /// Returns the slots that the next report must measure. `led` has those with this server as
-    /// primary.
+    /// Returns the slots that the next report must measure. `led` is the set of slots of which this
+    /// server is primary.
     pub(super) fn slots_to_measure(&mut self, led: SlotSet, now: Time) -> SlotSet {
         let mut slots = led.clone();
         if now >= self.all_due_at {
@@ -150,7 +151,8 @@ impl Loads {
         news
     }
 
-    /// Forgets the slots that are not in `led`. Their counts start again if they come back.
+    /// Forgets the slots that are not in `led`. If this server leads them again, their counts start
+    /// over.
     fn forget_others(&mut self, led: SlotSet) {
         let mut lost = std::mem::replace(&mut self.led, led);
         lost.remove_all(&self.led);
@@ -170,8 +172,8 @@ impl Loads {
 }
 
 impl Rate {
-    /// Decays the rate by the time `span`, and adds the operations since the last call. `count` is
-    /// the slot's running total.
+    /// Applies the decay for the elapsed time `span`, and adds the operations since the last call.
+    /// `count` is the slot's running total.
     pub(super) fn note(&mut self, count: u64, span: Duration) {
         if self.parts == 0 && count == self.count {
             return;

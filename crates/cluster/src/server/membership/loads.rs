@@ -1,5 +1,5 @@
-//! Measures the bytes and operations of the slots with this server as primary, so that the ECS can
-//! plan moves. `load_report` decides which of them are reported.
+//! Measures the bytes and operations of the slots of which this server is primary, so that the ECS
+//! can plan moves. `load_report` decides which of them are reported.
 
 use std::time::Duration;
 

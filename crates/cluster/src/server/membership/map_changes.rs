@@ -44,7 +44,7 @@ impl Server {
     /// yet.
     ///
     /// If the ECS has lost its folder, this is the map to continue from. The ECS sends only durable
-    /// maps, so even one that is not stored here yet may have taken effect elsewhere.
+    /// maps, so even a map that is not stored here yet may have taken effect elsewhere.
     #[must_use]
     pub fn newest_heard(&self) -> Map {
         let mut map = Map::clone(&self.map);
@@ -76,7 +76,7 @@ impl Server {
         }
     }
 
-    /// Takes the roles and opens the connections that a change of the map asks for.
+    /// Takes on the roles and opens the connections that a change of the map calls for.
     fn act_on_delta(&mut self, delta: &Delta, cx: &mut Context<'_>) {
         if delta.ring.is_some() {
             // With a new ring, all slots that this server will hold are created at once. Otherwise
@@ -104,7 +104,7 @@ impl Server {
         self.connect_by_map(cx);
     }
 
-    /// Takes the role in every slot, because this server is now registered.
+    /// Takes on this server's role in every slot, once the server is registered.
     pub(super) fn take_all_roles(&mut self, cx: &mut Context<'_>) {
         self.permits.withdraw_all();
         self.create_held(self.all_slots(), cx);
@@ -116,7 +116,7 @@ impl Server {
         self.connect_by_map(cx);
     }
 
-    /// Creates the slots in the storage that this server holds or will hold, all in one step.
+    /// Creates, in the storage and in one step, the slots that this server holds or will hold.
     fn create_held(&mut self, slots: impl Iterator<Item = SlotId>, cx: &mut Context<'_>) {
         let me = self.me();
         let is_held = |slot: &SlotId| {
@@ -157,7 +157,7 @@ impl Server {
         self.close_outdated_sessions(cx);
         self.forget_old_heartbeats(cx);
         self.connect_peers(cx);
-        // Leases for the new epochs need lease renewals of the new version, so these are sent as
+        // Leases for the new epochs need renewals that carry the new version, so send renewals as
         // soon as possible.
         let peers: Vec<ServerId> = self.peers.keys().copied().collect();
         for id in peers {
