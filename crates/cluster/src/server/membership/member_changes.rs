@@ -1,18 +1,18 @@
-//! Moves a slot to the members that the ring asks for, without losing a write or serving an old
-//! value on the way (R21, R22, R23).
+//! Moves a slot to the members that the ring assigns to it, without losing a write or serving a
+//! stale value along the way (R21, R22, R23).
 //!
-//! The ECS names learners. Every later change is requested by the slot's primary, which knows what
-//! each server holds:
+//! The ECS assigns learners. Every later change is requested by the slot's primary, which knows
+//! what each server holds:
 //!
 //! 1. When a learner's copy is complete, the primary asks for it to become a member (R22).
-//! 2. If the map prefers another member as primary (R196), or else the ring names one, the primary
-//!    hands the slot over to it (R23).
-//! 3. If the ring does not ask for a replica, that replica stops reading. Then the primary requests
-//!    its removal (R21).
+//! 2. If another member should be primary, because the map prefers it (R196) or else because the
+//!    ring names it, the primary hands the slot over to that member (R23).
+//! 3. If the ring does not assign the slot to a replica, that replica stops serving reads. Then the
+//!    primary requests its removal (R21).
 //!
-//! A server takes these steps for all its slots together, ten times a second. So many slots share
-//! one request, one decision of the ECS and one change of the map. Changes that block clients are
-//! requested at once.
+//! A server takes these steps for all its slots together, ten times a second. That way many slots
+//! share one request, one decision of the ECS and one change of the map. Changes that block clients
+//! are requested at once.
 
 use std::time::Duration;
 
@@ -22,19 +22,19 @@ use crate::server::replication::{LocalSlot, Phase, Primary, Secondary};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Lsn, ServerId, SlotId, Time};
 
-/// How often the moves of a server's slots are continued.
+/// How often a server takes the next step in the moves of its slots.
 const MOVE_EVERY: Duration = Duration::from_millis(100);
 /// How long a slot waits after a move was refused or timed out.
 pub(super) const QUIET: Duration = Duration::from_millis(200);
 /// How long a hand-over may wait for the last writes, and a joining learner for its last records,
-/// before the move is cancelled. Clients' writes wait during this time. Slow disks get longer
-/// (R28).
+/// before the move is cancelled. Clients' writes wait during this time. The limit is longer on slow
+/// disks (R28).
 const DRAIN_MAX: Duration = Duration::from_millis(500);
 /// The most slots that a server hands over at the same time. The limit keeps each hand-over short.
 const HAND_OVER_COUNT_MAX: usize = 64;
 
 impl Server {
-    /// Lets all moves continue in this step, if they are due and the ECS can be asked.
+    /// Enables moves for this step, if they are due and the ECS is reachable.
     pub(crate) fn begin_moving(&mut self, now: Time) {
         if now.since(self.membership.moved_at) >= MOVE_EVERY {
             self.membership.moved_at = now;
@@ -78,7 +78,7 @@ impl Server {
         !self.membership.unsettled.contains(slot) && !self.is_settled(slot)
     }
 
-    /// Takes the next step towards the members that the ring asks for.
+    /// Takes the next step towards the members that the ring assigns to a slot.
     pub(crate) fn take_next_move(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         let now = cx.now;
         let is_free =
@@ -104,8 +104,9 @@ impl Server {
         if self.map.slot(slot).marks.is_disputed() {
             return;
         }
-        // A removed member keeps its copy while the map marks that copy as absent (R101). The marks
-        // go once the slot has its members, and this primary's copy needs no comparison.
+        // A removed member keeps its copy while the map marks that copy as absent (R101). Ask to
+        // clear the marks once the slot has its ideal members, and this primary's copy needs no
+        // comparison.
         if self.map.is_ideal(slot) && self.map.has_needless_marks(slot) && !self.is_unverified(slot)
         {
             let epoch = self.map.slot(slot).epoch;
@@ -122,8 +123,8 @@ impl Server {
         }
     }
 
-    /// Requests that a learner with a complete copy becomes a member, once the learner has caught
-    /// up and granted a lease. Commits begin to wait for the learner before the request (R22).
+    /// Requests the promotion of a learner with a complete copy, once the learner has caught up and
+    /// granted a lease. Commits begin to wait for the learner before the request (R22).
     fn promote(&mut self, slot: SlotId, id: ServerId, cx: &mut Context<'_>) {
         let Some(learner) = self.map.slot(slot).learner.filter(|(learner, _)| *learner == id)
         else {
@@ -143,7 +144,8 @@ impl Server {
         let Some(secondary) = primary.secondaries.get_mut(&id) else { return };
         // From now on commits wait for the learner, so that it can catch up (R22).
         secondary.count_for_writes(cx.now);
-        // A member must also have the relaxed writes that were answered before their commit (R142).
+        // A member must also have the relaxed writes that were acknowledged before their commit
+        // (R142).
         let has_answered = secondary.written_upto() >= early_upto
             || mutant!("a learner promoted by the commit point");
         if secondary.is_caught_up(commit) && has_answered && has_lease {
@@ -218,8 +220,8 @@ impl Server {
         }
     }
 
-    /// Removes a replica that the ring does not ask for, once every server that the ring does ask
-    /// for is a member.
+    /// Removes a replica to which the ring does not assign the slot, once all the slot's ideal
+    /// members are members.
     fn remove_surplus(&mut self, slot: SlotId, ideal: &[ServerId], cx: &mut Context<'_>) {
         let listed = self.map.slot(slot);
         // A surplus replica may have the last readable copy of a record (R80).
@@ -230,8 +232,8 @@ impl Server {
         self.remove_replica(slot, surplus, cx);
     }
 
-    /// Tells a healthy replica to stop reading, and then requests its removal (R21). If `surplus`
-    /// is `None`, no replica is marked as leaving any more.
+    /// Tells a healthy replica to stop serving reads, and then requests its removal (R21). If
+    /// `surplus` is `None`, no replica is marked as leaving any more.
     pub(super) fn remove_replica(
         &mut self,
         slot: SlotId,

@@ -10,12 +10,12 @@
 //! | `damage` | resigns from a slot whose damage is not repaired in time |
 //! | `surplus_copies` | drops copies that have moved away |
 //! | `unfinished_copies` | drops copies that lack the space to finish |
-//! | `leaving` | leaves the ring after a signal, or finds that it must stay |
+//! | `leaving` | leaves the ring after a signal, unless the server must stay |
 //! | `stopping` | hands this server's roles to other members before the process ends |
 //! | `loads`, `load_report` | reports each slot's bytes and operations |
 //! | `wait_report` | reports the slots in which this server waits for other copies |
 //! | `write_report` | reports the writes of this server's clients to pinned slots |
-//! | `closed_database` | counts the keys of a database whose form is about to change |
+//! | `closed_database` | counts the keys of a database whose placement is about to change |
 //! | `fence_waits` | holds a learner back until it has read the settings again |
 //! | `state` | the state, and what other folders may ask of it |
 //!
@@ -23,8 +23,8 @@
 //! the server's map.
 //!
 //! **May call** `replication/` for roles and secondaries; `liveness/` for leases and the health of
-//! peers; `requests/` for whether a slot is served; `lineage/` when the map changes; `requests/`
-//! and `txn/` to end what waits at a stop; `history/` for whether moves wait.
+//! peers; `requests/` to ask whether a slot is served; `lineage/` when the map changes; `requests/`
+//! and `txn/` to end the waiting operations at a stop; `history/` to ask whether moves must wait.
 
 mod closed_database;
 mod damage;

@@ -76,7 +76,7 @@ impl Server {
         }
     }
 
-    /// As a slot's replica, requests that the primary of this epoch is replaced.
+    /// As a slot's replica, requests the replacement of this epoch's primary.
     pub(crate) fn request_new_primary(&mut self, slot: SlotId, epoch: Epoch) {
         self.membership.urgent_changes.push(Change::Depose { slot, epoch });
     }

@@ -1,5 +1,6 @@
-//! Keeps sets of the slots that need changes, so that periodic checks need not visit every slot.
-//! Other folders ask here about this server's registration and its requests to the ECS.
+//! The shared state of `membership/`. It keeps sets of the slots that need changes, so that
+//! periodic checks need not visit every slot. Other folders use it to query this server's
+//! registration and its requests to the ECS.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,9 +23,11 @@ pub(crate) struct Membership {
     /// Later changes of the map, merged into one. They wait until `persisting` is durable.
     pub(super) next_delta: Option<Delta>,
 
-    /// Slots with this server as primary that may have a missing, surplus or unconnected secondary.
+    /// Slots of which this server is primary, and which may have a missing, surplus or unconnected
+    /// secondary.
     pub(super) unsettled: SlotSet,
-    /// When moves were last due. A move takes a slot towards the members that the ring asks for.
+    /// When moves were last due. A move takes a slot towards the members that the ring assigns to
+    /// it.
     pub(super) moved_at: Time,
     /// Whether moves are continued in this step.
     pub(super) is_moving: bool,
@@ -42,7 +45,7 @@ pub(crate) struct Membership {
     /// The last request that concerned the server as a whole: `Leave`, `Stop` or `Fail`.
     pub(super) own_request: Option<SentRequest>,
 
-    /// Slots whose copy here may be damaged.
+    /// Slots whose copy on this server may be damaged.
     pub(super) damaged: SlotSet,
     /// Slots in which this server has asked to end its role, with the number of the request.
     pub(super) resigning: BTreeMap<SlotId, Number>,

@@ -1,5 +1,5 @@
-//! Stops a server so that clients do not wait for a failover: it first gives its roles to the other
-//! members (R58).
+//! Graceful shutdown: a stopping server first gives its roles to the other members, so that clients
+//! do not wait for a failover (R58).
 //!
 //! ```text
 //!  Running ─ Event::Stop ─▶ HandingOver ─ Action::Stop ─▶ Draining ─ Event::Drained ─▶ Lingering ─▶ Stopped
@@ -8,8 +8,8 @@
 //!
 //! | phase | the server | until |
 //! |---|---|---|
-//! | handing over | has the map mark it as stopping, and gives up its roles | no role is left that another server can take, or nothing moves |
-//! | draining | answers what its clients have sent, with the help of its peers | the host reports that the clients are gone |
+//! | handing over | asks to be marked as stopping in the map, and gives up its roles | no role is left that another server can take, or nothing moves |
+//! | draining | answers the requests that its clients have sent, with the help of its peers | the host reports that the clients are gone |
 //! | lingering | still acknowledges writes, because its peers may be draining too | no more writes come, or a time limit ends |
 //!
 //! The roles change by the same steps as in any move. A stopping primary hands its slot to a
@@ -17,9 +17,9 @@
 //! (R21). In all these phases the server asks for no failed peer's removal, because it might then
 //! exit with the only complete copy.
 //!
-//! Clients are served during the hand-over, because those of the line protocol can write only at
-//! the primary. The server stays a member where all other members are stopping too, or where writes
-//! need its copy (R150).
+//! Clients are served during the hand-over, because clients of the line protocol can write only at
+//! the primary. The server stays a member of the slots whose other members are all stopping too, or
+//! whose writes need its copy (R150).
 
 use std::time::Duration;
 
@@ -30,18 +30,19 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Position;
 use crate::types::{ServerId, SlotId, Time};
 
-/// How long the hand-over may make no progress: longer than an election, because the ECS's leader
-/// may be stopping with the same computer. Slow disks get longer.
+/// How long the hand-over may make no progress. This is longer than an election, because the ECS's
+/// leader may be on the same machine and stopping too. The limit is longer on slow disks.
 const NO_PROGRESS_MAX: Duration = Duration::from_secs(2);
 
 /// The time limit of the hand-over. Together with the draining of clients, it is well within the 90
 /// s that systemd waits for a stop.
 const HAND_OVER_MAX: Duration = Duration::from_secs(30);
 
-/// How long a server that is still a member must have had no write before it ends.
+/// How long a server that is still a member must have received no write before it exits.
 const QUIET_MIN: Duration = Duration::from_millis(250);
 
-/// How long a server waits at most for that quiet time. Peers that do not stop go on writing.
+/// The longest that a server waits for `QUIET_MIN` without writes. Peers that are not stopping keep
+/// writing.
 const LINGER_MAX: Duration = Duration::from_millis(1500);
 
 /// The phase of a server's stop.
@@ -85,7 +86,7 @@ impl Server {
         !matches!(self.membership.stopping, Stopping::Running)
     }
 
-    /// Returns whether this server takes no more events, so that the host may close its
+    /// Returns whether this server handles no more events, so that the host may close its
     /// connections.
     #[must_use]
     pub fn has_stopped(&self) -> bool {
@@ -122,7 +123,7 @@ impl Server {
         }
     }
 
-    /// Ends the present phase, if it is done or its time is over.
+    /// Ends the current phase, if it is done or has timed out.
     pub(crate) fn continue_stop(&mut self, cx: &mut Context<'_>) {
         let now = cx.now;
         match self.membership.stopping {
@@ -151,7 +152,7 @@ impl Server {
         }
     }
 
-    /// Answers all operations that wait, and takes no more events.
+    /// Answers all waiting operations, and stops handling events.
     pub(super) fn halt(&mut self, cx: &mut Context<'_>) {
         self.drop_all_waiters(cx);
         self.refuse_deferred(cx);
@@ -213,13 +214,13 @@ impl Server {
             self.remove_replica(slot, stopping, cx);
             return true;
         }
-        // Writes still need a stopping replica. A learner may go on to join, because its copy
-        // may make that replica unnecessary.
+        // Writes still need the stopping replica. A learner may still join, because its copy may
+        // make that replica unnecessary.
         stopping.is_some() && listed.learner.is_none()
     }
 
-    /// Returns the replica that takes a slot over: the first that is not stopping and is in contact
-    /// with this server. Replicas that the ring asks for come first, in the ring's order.
+    /// Returns the replica that takes over a slot: the first that is not stopping and is in contact
+    /// with this server. The slot's ideal members come first, in the ring's order.
     fn successor(&self, slot: SlotId, now: Time) -> Option<ServerId> {
         let replicas = &self.map.slot(slot).backups;
         let on_ring = self.map.ideal(slot).iter().filter(|id| replicas.contains(id));

@@ -1,5 +1,5 @@
 //! Frees the space of slots that have moved to other servers. A copy is dropped only when every
-//! server that the ring asks for is a member (R6).
+//! server to which the ring assigns the slot is a member (R6).
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ const DROP_EVERY: Duration = Duration::from_secs(1);
 
 impl Server {
     /// Schedules this server's copy of a slot to be dropped, if the copy is surplus: the server has
-    /// no role in the slot, and all servers that the ring asks for are members.
+    /// no role in the slot, and all the slot's ideal members are members.
     pub(crate) fn note_surplus(&mut self, slot: SlotId) {
         if self.is_surplus(slot) {
             self.membership.surplus.insert(slot);
@@ -23,8 +23,8 @@ impl Server {
         let me = self.me();
         let listed = self.map.slot(slot);
         let ideal = self.map.ideal(slot);
-        // A server that a recovery has left out (`former`) may have records that no other has. So
-        // may a copy that has a mark in the map (R101).
+        // A server that a recovery has left out (`former`) may have records that no other server
+        // has. So may a copy that has a mark in the map (R101).
         let is_elsewhere = listed.primary.is_some()
             && !listed.former.contains(&me)
             && (listed.marks.of(me).is_none() || mutant!("a marked copy dropped as surplus"))
@@ -37,8 +37,8 @@ impl Server {
         is_elsewhere && self.local_slot(slot).is_some_and(is_here)
     }
 
-    /// Drops the surplus copies (R6), at most once in `DROP_EVERY`. A slot that comes back before
-    /// then, as one may while data moves, keeps its copy.
+    /// Drops the surplus copies (R6), at most once in `DROP_EVERY`. A slot may come back before
+    /// then while data moves; it then keeps its copy.
     pub(crate) fn drop_surplus(&mut self, cx: &mut Context<'_>) {
         if cx.now.since(self.membership.dropped_at) < DROP_EVERY {
             return;

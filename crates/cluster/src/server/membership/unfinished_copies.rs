@@ -1,8 +1,9 @@
 //! Frees the space of copies that this server began as a learner and has no space to finish. The
 //! ECS decides which are dropped (R115).
 //!
-//! The ECS decides by a report that is a moment old, so the server checks each copy again. The ECS
-//! repeats its message while the copy does not fit and can be spared, and its slot is served.
+//! The ECS decides from a slightly stale report, so the server checks each copy again. The ECS
+//! repeats its message for as long as the copy does not fit, the copy can be spared, and its slot
+//! is served.
 
 use crate::map::listed::Slot;
 use crate::server::server_machine::{Context, Server};

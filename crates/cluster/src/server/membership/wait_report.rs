@@ -4,7 +4,7 @@
 //!
 //! A report lists all waits, and is made when they have changed. Every request carries the report
 //! until one of these requests is answered, because the ECS drops a request that a later one has
-//! overtaken (R9). On a new connection the ECS knows of no wait.
+//! overtaken (R9). On a new connection the ECS assumes that there are no waits.
 
 use crate::message::WaitReport;
 use crate::server::server_machine::Server;

@@ -1,5 +1,6 @@
 //! Tells the ECS how many writes this server's clients have sent to each pinned slot, so that the
-//! slot's primary can follow its clients (R196). A server whose clients have sent none says nothing.
+//! slot's primary can move to where its clients are (R196). A server whose clients have sent no
+//! writes sends no report.
 
 use crate::event::Action;
 use crate::map::feature::Feature;
@@ -15,7 +16,8 @@ impl Server {
         }
         *reported_at = cx.now;
 
-        // The counts are taken even if they cannot be sent. Later they would pass for recent writes.
+        // Reset the counts even if they cannot be sent. Otherwise they would later be mistaken for
+        // recent writes.
         let slots = self.map.pinned_slots();
         let counts = slots.iter().map(|slot| (slot, self.permits.write_counts().take(slot)));
         let counts: Vec<_> = counts.filter(|(_, count)| *count > 0).collect();

@@ -7,21 +7,21 @@
 //!                                        └──▶ an unverified one: add and delete to match
 //! ```
 //!
-//! A record's *name* is its key and lsn. Damage is *unnamed* if nothing says which records it has
-//! destroyed. Any key may then have an older value, or none, so all of the server's copies are
+//! A record's *name* is its key and lsn. Damage is *unnamed* if it is unknown which records it has
+//! destroyed. Any key may then have an outdated value, or none, so all of the server's copies are
 //! *unverified*. Such a copy serves nothing until it has been compared. A replica compares with its
 //! primary. A primary compares with a replica whose copy is verified, or else with all replicas.
 //!
-//! Each part is compared at a commit point of its own, so clients go on writing.
+//! Each part is compared at its own commit point, so clients can keep writing.
 //!
-//! Only a verified copy can have a value deleted from an unverified one, because an unverified copy
-//! may have lost that value. So an unverified copy lists all its tombstones, also those below the
-//! floor.
+//! An unverified copy deletes a value that the other copy lacks only if the other copy is verified,
+//! because an unverified copy may simply have lost the value. So an unverified copy lists all its
+//! tombstones, including those below the floor.
 //!
-//! At the end an unverified copy takes the highest tombstone floor of the members that it has
-//! compared with, because they list no tombstone below it. That floor is durable before the damaged
-//! file goes. Otherwise a returning server would be sent only the changes, without a lost
-//! tombstone, and a deleted key would come back (R5).
+//! At the end, an unverified copy adopts the highest tombstone floor of the members that it has
+//! compared with, because they list no tombstone below that floor. The floor is made durable before
+//! the damaged file is deleted. Otherwise a returning server would be sent only the changes,
+//! without a lost tombstone, and a deleted key would come back (R5).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -42,13 +42,13 @@ use crate::types::{Lsn, Record, ServerId, SlotId, Time};
 /// The most slots that are compared at a time while clients wait for unverified copies.
 const URGENT_COUNT_MAX: usize = 32;
 
-/// The most slots that are compared at a time otherwise.
+/// The most slots that are compared at a time while no copy is unverified.
 const ASKED_COUNT_MAX: usize = 2;
 
 /// How long a slot waits if it cannot be compared now.
 const RETRY_EVERY: Duration = Duration::from_millis(50);
 
-/// How many times larger than the other member's part this server's may be. A larger one is
+/// How many times larger this server's part may be than the other member's. A larger part is
 /// compared in several steps.
 const OWN_PART_FACTOR: usize = 2;
 
@@ -60,7 +60,7 @@ pub struct Verification {
     pub slot_count: usize,
     /// The slots that are still to be compared.
     pub left: BTreeSet<u16>,
-    /// The slots of which the server has ceased to be a replica before they were compared.
+    /// The slots of which the server stopped being a replica before they were compared.
     pub skipped: BTreeSet<u16>,
     /// The slots that differ, each with the primary's address.
     pub differing: BTreeMap<u16, String>,
@@ -70,7 +70,7 @@ pub struct Verification {
     pub equal_part_count: u64,
 }
 
-/// The comparisons of one server.
+/// One server's state for comparisons.
 #[derive(Debug, Default)]
 pub(super) struct Comparisons {
     /// The slots whose copies here are unverified.
@@ -94,13 +94,15 @@ struct Comparison {
     source: Option<ServerId>,
     /// The records up to this lsn are compared.
     above: Lsn,
-    /// The commit point of the first part. Later records have come by replication.
+    /// The commit point at which the first part was compared. Later records have arrived by
+    /// replication.
     end: Option<Lsn>,
     wants_names: bool,
-    /// The members with unverified copies that this round has skipped, and those that it has
-    /// compared with.
+    /// The members that this round has finished comparing with, or has skipped because their copies
+    /// are unverified.
     tried_sources: BTreeSet<ServerId>,
-    /// Whether the round is the second, because the first has found no verified copy.
+    /// Whether this is the second round, which accepts unverified sources because the first round
+    /// found no verified copy.
     takes_unverified: bool,
     /// The highest tombstone floor of all listings. The listings omit the tombstones below their
     /// floors.
@@ -157,8 +159,8 @@ impl Server {
         !self.repairs.comparisons.unverified.is_empty()
     }
 
-    /// Returns whether this server must not ask for a member's removal, because its own copy is
-    /// unverified and no other member could show what it lacks.
+    /// Returns whether this server must not ask for a member's removal, because this server's copy
+    /// is unverified and no other member could show what it lacks.
     pub(crate) fn needs_to_compare_with(&self, slot: SlotId, member: ServerId, now: Time) -> bool {
         self.is_unverified(slot)
             && self.other_members(slot).all(|id| id == member || self.is_missed(id, now))
@@ -256,14 +258,14 @@ impl Server {
         }
     }
 
-    /// Returns whether a comparison of a slot has lost its purpose.
+    /// Returns whether a slot's comparison is no longer needed.
     fn needs_no_comparison(&self, slot: SlotId, storage: &dyn Storage) -> bool {
         if !self.is_unverified(slot) {
             return !self.is_replica(slot);
         }
         let is_member = self.map.slot(slot).is_member(self.me());
         let is_stored = self.local_slot(slot).is_some_and(|local| local.is_stored());
-        // Such a copy claims no record, so it will be sent all of them.
+        // A new copy claims to have no record, so it will be sent all records.
         let is_new = !is_stored
             || !is_member && storage.commit_point(slot) == Lsn(0) && storage.is_empty(slot);
         // This server has registered as incomplete. If it is the only member nevertheless, an
@@ -273,7 +275,7 @@ impl Server {
         is_new || is_accepted
     }
 
-    /// Asks another member for the next part of a slot. Returns whether it could.
+    /// Asks another member for the next part of a slot. Returns whether the request was sent.
     fn ask_for_listing(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
         let Some(source) = self.choose_source(slot) else { return false };
         if self.primary(slot).is_some() && !self.tell_commit_point(slot, source, cx) {
@@ -371,7 +373,7 @@ impl Server {
             return Next::Ask;
         }
 
-        // An unverified copy takes the listed records that it lacks.
+        // An unverified copy adopts the listed records that it lacks.
         let is_unverified = self.is_unverified(slot);
         if is_unverified && listing.is_unverified {
             let is_lacking = |record: &&Record| !is_published(cx.storage, slot, record);
@@ -408,7 +410,7 @@ impl Server {
             }
         }
 
-        // Go on with the next part, up to the commit point of the first.
+        // Continue with the next part, up to the commit point of the first part.
         if own.upto > comparison.above {
             self.repairs.comparisons.verification.equal_part_count += 1;
         }
@@ -431,18 +433,19 @@ impl Server {
         {
             return Next::Postpone;
         }
-        // The copy may still lack tombstones below the sources' floor, so it must not catch up an
-        // older copy with changes alone (R5). Raising its own floor prevents that. The floor rises
-        // only now, or the remaining members would have omitted their tombstones below it.
+        // The copy may still lack tombstones below the sources' floor, so it must not bring an
+        // older copy up to date with changes alone (R5). Raising its own floor prevents that. The
+        // floor is raised only now, or the remaining members would have omitted their tombstones
+        // below it.
         if is_unverified
             && comparison.floor > cx.storage.tombstone_floor(slot)
             && !mutant!("a compared copy keeps its lower floor")
         {
             cx.storage.raise_tombstone_floors(&[(slot, comparison.floor)]);
         }
-        // The records that the comparison has brought are not a gapless log. So the commit point
-        // must survive a crash. Otherwise a primary with an old image would take this copy's
-        // pending records for all that the primary lacks (R100).
+        // The records that the comparison has fetched are not a gapless log, so the commit point
+        // must survive a crash. Otherwise a primary with an old image would assume that this copy's
+        // pending records are all that it lacks (R100).
         if is_unverified && self.has_copy_marks() {
             cx.storage.keep_commit_point(slot);
         }
@@ -475,8 +478,9 @@ impl Server {
     }
 }
 
-/// Stores those of another member's committed records that a copy lacks. A listing has no values,
-/// so a missing value is stored as a damaged record, and is then fetched like any other.
+/// Stores the committed `records` of another member that this copy lacks. A listing has no values,
+/// so a missing value is stored as a damaged record, and is then fetched like any other damaged
+/// record.
 fn take_lacking(
     storage: &mut dyn Storage,
     slot: SlotId,
@@ -492,9 +496,9 @@ fn take_lacking(
     Ok(())
 }
 
-/// Has the host log the keys below the floor whose values only one of two unverified copies has.
-/// The copy with the value may have lost a tombstone that the other has already dropped. A deleted
-/// value then comes back.
+/// Asks the host to log the keys below the floor whose values only one of two unverified copies
+/// has. The copy with the value may have lost a tombstone that the other copy has already dropped.
+/// A deleted value then comes back.
 fn name_doubtful_keys<'r>(
     slot: SlotId,
     records: impl Iterator<Item = &'r Record>,
@@ -519,7 +523,8 @@ fn lacks_any(own: &Part, listing: &Listing) -> bool {
     listing.records.iter().any(|it| it.lsn <= own.upto && !named.contains(&describe(it)))
 }
 
-/// Returns a tombstone of the same lsn for each value in a part that a listing does not name.
+/// Returns a tombstone for each value in `own` that `listing` does not name. Each tombstone has the
+/// lsn of its value.
 fn excess(own: &Part, listing: &Listing) -> Vec<Record> {
     let named: BTreeSet<_> = listing.records.iter().map(describe).collect();
     let values = own.records.iter().filter(|record| record.value.is_some());

@@ -1,8 +1,8 @@
 //! Repairs the records that this server cannot read, by fetching them from other servers (R80).
 //!
 //! The storage lists these records. A *pass* goes through one slot's damaged records in turn. It
-//! requests each from all servers that may have a copy, and stores the first record that arrives. A
-//! record that nobody has counts as *lost*, and is asked for again in the next pass.
+//! requests each record from all servers that may have a copy, and stores the first that arrives. A
+//! record that no server has counts as *lost*, and is requested again in the next pass.
 //!
 //! Only a record with the same key and lsn repairs a damaged one. If the key has a newer record, no
 //! repair is needed: every member has that record (R10), and the damaged one leaves the list when
@@ -18,31 +18,32 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Epoch, Record, ServerId, SlotId, Time};
 
-/// How often the lost records of a slot are asked for again.
+/// How often the lost records of a slot are requested again.
 const PASS_EVERY: Duration = Duration::from_secs(1);
 
-/// How long a primary refuses clients because of an unreadable record before it reports the damage
-/// to `membership/`, so that another member takes the slot over.
+/// How long a primary refuses clients because of an unreadable record. After that it reports the
+/// damage to `membership/`, so that another member takes over the slot.
 const REFUSING_MAX: Duration = Duration::from_secs(1);
 
-/// The most records that are asked for at a time, each in another slot.
+/// The most records that are requested at a time, each in a different slot.
 const ASKED_COUNT_MAX: usize = 64;
 
 /// The repair of one slot.
 #[derive(Debug, Default)]
 pub(super) struct SlotRepair {
     pass: Option<Pass>,
-    /// How many records nobody had in the last pass.
+    /// How many records no server had in the last pass.
     lost_count: usize,
-    /// When the lost records are asked for again.
+    /// When the lost records are requested again.
     due_at: Time,
-    /// Since when this primary refuses clients because of a record that it may still get.
+    /// Since when this primary has been refusing clients because of a record that may still be
+    /// repaired.
     refusing_since: Option<Time>,
 }
 
 #[derive(Debug)]
 struct Pass {
-    /// The record that is being asked for.
+    /// The record that is being requested.
     name: RecordName,
     /// The servers that have not answered.
     awaited: BTreeSet<ServerId>,
@@ -50,7 +51,7 @@ struct Pass {
     tally: Tally,
 }
 
-/// What became of the records that a pass has asked for.
+/// The outcomes of the records that a pass has requested so far.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     lost_count: usize,
@@ -70,8 +71,8 @@ impl Server {
         self.repairs.damaged.entry(slot).or_default().refusing_since.get_or_insert(now);
     }
 
-    /// Returns the servers to ask: the other members, and those that may have a copy and can be
-    /// reached.
+    /// Returns the servers to ask for a record: the other members, and any other connected servers
+    /// that may have a copy.
     fn sources(&self, slot: SlotId) -> BTreeSet<ServerId> {
         let mut sources: BTreeSet<ServerId> = self.other_members(slot).collect();
         if !mutant!("a record fetched from members only") {
@@ -80,8 +81,8 @@ impl Server {
         sources
     }
 
-    /// Returns the other servers that may have a copy of a slot. Until the slot has all the members
-    /// that the ring asks for, any server may: a former member keeps its copy until then (R6).
+    /// Returns the other servers that may have a copy of a slot. Until the slot has all its ideal
+    /// members, any server may have one, because a former member keeps its copy until then (R6).
     fn possible_keepers(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
         let listed = self.map.slot(slot);
         let is_moving = !self.map.ideal(slot).iter().all(|id| listed.is_member(*id));
@@ -126,7 +127,7 @@ impl Server {
         }
     }
 
-    /// Requests the slot's next damaged record behind `after`, or ends the pass if there is no such
+    /// Requests the slot's next damaged record after `after`, or ends the pass if there is no such
     /// record or no server to ask.
     fn ask_for_next(
         &mut self,
@@ -185,7 +186,7 @@ impl Server {
         self.repairs.damaged.get_mut(&slot)?.pass.take()
     }
 
-    /// Sends a record, if this server has a readable copy of it.
+    /// Answers a `Fetch` with the record, if this server has a readable copy of it.
     pub(super) fn answer_fetch(
         &mut self,
         to: ServerId,
@@ -206,7 +207,7 @@ impl Server {
         self.answer_primary(to, SlotEpoch { slot, epoch }, answer.into(), cx);
     }
 
-    /// Stores the record that a server has sent, if it is still the one that is being asked for.
+    /// Stores the record that a server has sent, if it is still the one that is being requested.
     pub(super) fn take_fetched(
         &mut self,
         from: ServerId,

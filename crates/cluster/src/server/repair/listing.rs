@@ -1,5 +1,5 @@
-//! Computes a digest of one range of a slot's lsns (a *part*), so that two servers can compare
-//! their copies without sending values (R81). Pending records are not included.
+//! Computes a digest of a *part*, which is one range of a slot's lsns. With digests, two servers
+//! can compare their copies without sending values (R81). Pending records are not included.
 //!
 //! Two intact copies at the same commit point have the same newest record for each key. The
 //! exceptions are tombstones and expired values below the tombstone floor, which either copy may
@@ -17,7 +17,8 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Lsn, Record, ServerId, SlotId};
 
-/// A part's byte limit is this much for each record allowed, so long keys make a part end early.
+/// A part's byte limit is this many bytes for each record that the part may have, so long keys make
+/// a part end early.
 const LEN_PER_RECORD: usize = 256;
 
 /// Committed records without their values, in the order of their lsns.
@@ -40,7 +41,7 @@ impl Part {
         let mut part = Self { records: Vec::new(), upto: end };
         let mut len = 0;
         let mut last = above;
-        // The storage may return fewer records than there are.
+        // Loop, because the storage may return fewer records than exist.
         loop {
             // Read half of `count_max` at a time. `compare_part` allows twice the peer's limit, so
             // it usually needs only the first half. Reading further could make a large slot sort
@@ -97,10 +98,10 @@ impl Part {
 
 impl Server {
     /// Returns the requested part at this copy's commit point. A primary first sends that commit
-    /// point to the asker, which can use the part only if it is at the same one.
+    /// point to the asker, which can use the part only if it is at the same commit point.
     ///
-    /// Returns `None` if this server cannot answer now: the roles do not match, it is a primary
-    /// that is unverified or cannot send its commit point, or the slot is not sorted yet.
+    /// Returns `None` if this server cannot answer now: the roles do not match, this server is a
+    /// primary that is unverified or cannot send its commit point, or the slot is not sorted yet.
     pub(super) fn listing(
         &mut self,
         asker: ServerId,

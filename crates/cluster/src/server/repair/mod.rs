@@ -10,13 +10,13 @@
 //! | `compare` | compares a copy with another member's, and finds records lost without trace |
 //! | `listing` | describes a part of a copy by a digest, or by its records' names |
 //! | `read_through` | reads a primary's copy before a learner's old one is dropped |
-//! | `state` | the state of all these, and which of them gets a message |
+//! | `state` | holds the state of all these, and dispatches their messages |
 //!
 //! **Owns** `Repairs`.
 //!
-//! **May call** `replication/` to send messages and commit points, and to resume what damage has
-//! stopped; `membership/` when a repair takes too long; `liveness/` for who is heard; `lineage/`
-//! with what a comparison or another member shows about a copy.
+//! **May call** `replication/` to send messages and commit points, and to resume work that damage
+//! has stopped; `membership/` when a repair takes too long; `liveness/` to find out which peers are
+//! heard; `lineage/` to report what a comparison or another member shows about a copy.
 
 mod compare;
 mod fetch;

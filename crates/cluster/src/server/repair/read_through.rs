@@ -11,7 +11,7 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Page;
 use crate::types::{Lsn, SlotId, Time};
 
-/// Bytes of records that are read at once.
+/// How many bytes of records are read at once.
 const PAGE_LEN: usize = 1 << 20;
 
 /// How long a finished read stays valid. The learner is usually asked again within a tenth of a
@@ -21,7 +21,7 @@ const VALID_FOR: Duration = Duration::from_secs(10);
 /// How far a slot has been read.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum ReadThrough {
-    /// The records up to `end` are being read. A learner's old copy has no later ones.
+    /// The records up to `end` are being read. A learner's old copy has no later records.
     Reading {
         end: Lsn,
     },
@@ -31,8 +31,8 @@ pub(super) enum ReadThrough {
 }
 
 impl Server {
-    /// Returns whether a learner may drop its old copy of a slot. Otherwise this primary is reading
-    /// or repairing its own, and the learner must be asked again later.
+    /// Returns whether a learner may drop its old copy of a slot. If not, this primary is still
+    /// reading or repairing its own copy, and the learner must be asked again later.
     pub(crate) fn may_drop_old_copy(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
         if mutant!("an old copy dropped unread") {
             return true;
@@ -54,8 +54,8 @@ impl Server {
         cx.actions.push(Action::ReadPage(ticket));
     }
 
-    /// Continues after a page that the host has read. Reading it has made the storage list the
-    /// page's damaged records for repair.
+    /// Continues after the host has read a page. As a side effect of that read, the storage has
+    /// listed the page's damaged records for repair.
     pub(crate) fn continue_read_through(
         &mut self,
         slot: SlotId,

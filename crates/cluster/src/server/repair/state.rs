@@ -1,4 +1,4 @@
-//! Drives repairs and comparisons: it keeps their state, and gives each its ticks and its messages.
+//! Drives repairs and comparisons: keeps their state, and dispatches ticks and messages to them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,7 +32,7 @@ impl Server {
         }
     }
 
-    /// Handles a message about a slot that its sender knows in `epoch`.
+    /// Handles a repair message about a slot. `epoch` is the slot's epoch as the sender knows it.
     pub(crate) fn handle_repair_message(
         &mut self,
         from: ServerId,
@@ -80,7 +80,7 @@ impl Server {
         self.send(to, Message::Slot { slot, epoch, body: message.into() }, cx)
     }
 
-    /// Returns a slot's members without this server.
+    /// Returns a slot's members other than this server.
     pub(crate) fn other_members(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
         let me = self.me();
         self.map.slot(slot).members().filter(move |id| *id != me)

@@ -1,9 +1,9 @@
-//! Replicates changes of several keys of a slot so that no reader and no failover sees only some of
-//! them (R25).
+//! Replicates changes to several keys of a slot atomically, so that no reader and no failover sees
+//! only some of the changes (R25).
 //!
 //! All records of such an *atomic batch* have the same lsn, so a commit point never falls between
-//! them. A server that has one of them has all: they are appended in one piece, sent in one
-//! message, and adopted together.
+//! them. A server that has one of the records has all of them: they are appended in one piece, sent
+//! in one message, and adopted together.
 
 use super::local_slot::SlotEpoch;
 use super::log::pending_info;
