@@ -1,5 +1,6 @@
-//! Brings secondaries up to date when a session or an epoch begins. The primary does not know then
-//! which of its records have arrived, or which records an earlier primary has sent (R12, R18, R20).
+//! Brings secondaries up to date when a session or an epoch begins. At that point the primary does
+//! not know which of its records have arrived, or which records an earlier primary has sent (R12,
+//! R18, R20).
 //!
 //! The primary asks each secondary which records it holds (`Open`), and the secondary answers in
 //! parts (`State`). The next step depends on the primary and on the secondary:
@@ -7,15 +8,15 @@
 //! * **The primary reconciles.** It adopts every reported record that it lacks. When all members
 //!   have answered, it sends each one the records that the member lacks. When all records are
 //!   durable everywhere, the primary begins to serve (R18).
-//! * **The primary serves, and the secondary is a member.** It sends the member the records that it
-//!   lacks, and then every new one.
-//! * **The primary serves, and the secondary is a learner.** It sends the learner all pending
-//!   records, and then every new one. The committed records follow in the background (see
-//!   `transfer`). If the learner has records that the primary lacks, they were never committed. The
-//!   primary overwrites them with its own newest value (R20) or request (R24).
+//! * **The primary serves, and the secondary is a member.** The primary sends the records that the
+//!   member lacks, and then every new record.
+//! * **The primary serves, and the secondary is a learner.** The primary sends all pending records,
+//!   and then every new record. The committed records follow in the background (see `transfer`). If
+//!   the learner has records that the primary lacks, they were never committed. The primary
+//!   overwrites them with its own newest value (R20) or request (R24).
 //!
-//! The adoption is in `reconciliation`. The records that were never committed are called
-//! *leftovers*, and `leftovers` overwrites them.
+//! `reconciliation` implements the adoption of records. The records that were never committed are
+//! called *leftovers*, and `leftovers` overwrites them.
 
 use bitcask::reserved::is_clearing;
 
@@ -120,8 +121,8 @@ impl Server {
         }
     }
 
-    /// Restarts the transfers of a slot that have stopped at an unreadable record. Each learner is
-    /// asked for a new report, and continues from what it has.
+    /// Restarts a slot's transfers that have stopped at an unreadable record. Each learner is asked
+    /// for a new report, and continues from the records that it has.
     pub(crate) fn restart_stopped_learners(&mut self, slot: SlotId) {
         let local = self.local_slots.get_mut(usize::from(slot.index()));
         let Some(primary) = local.and_then(LocalSlot::primary_mut) else { return };
@@ -165,8 +166,8 @@ impl Server {
         }
     }
 
-    /// Handles a secondary's refusal of a message, perhaps because it knows a newer epoch. Nothing
-    /// that was sent to it so far counts as delivered.
+    /// Handles a secondary's refusal of a message, which may mean that the secondary knows a newer
+    /// epoch. Nothing that was sent to the secondary so far counts as delivered.
     fn handle_refusal(
         &mut self,
         from: ServerId,
@@ -199,8 +200,8 @@ impl Server {
             self.note_reconciliation(slot, cx.storage);
         }
         if self.is_outdated(slot, cx) {
-            // This primary lacks committed records. Adopting them would not bring the deletes below
-            // the tombstone floor, so it resigns instead (R100).
+            // This primary lacks committed records. Adopting them would not bring back the deletes
+            // below the tombstone floor, so the primary resigns instead (R100).
             if let Some(secondary) = self.secondary_mut(slot, from) {
                 secondary.awaited_since = None;
             }
@@ -235,8 +236,8 @@ impl Server {
             return;
         }
 
-        // The report is complete. A reconciling primary waits for those of the other members, and a
-        // serving one begins to send.
+        // The report is complete. A reconciling primary waits for the other members' reports, and a
+        // serving primary begins to send.
         let Some(secondary) = self.secondary_mut(slot, from) else { return };
         if secondary.unacked_count == 0 {
             secondary.awaited_since = None;
@@ -253,8 +254,8 @@ impl Server {
         self.touched.insert(slot);
     }
 
-    /// Sends a member the records that it lacks, and then every new one. The member has all records
-    /// up to its own commit point, or newer ones of their keys.
+    /// Sends a member the records that it lacks, and then every new record. The member already has
+    /// all records up to its own commit point, or newer records of their keys.
     pub(super) fn begin_member(
         &mut self,
         id: ServerId,
@@ -345,15 +346,15 @@ impl Server {
         true
     }
 
-    /// Sends records again, without awaiting an acknowledgement for each. `begin_member` awaits
-    /// that of the last message, which covers all of them.
+    /// Sends records again, without awaiting an acknowledgement for each. `begin_member` awaits the
+    /// acknowledgement of the last message, which covers all of them.
     fn send_again(&mut self, id: ServerId, slot: SlotId, records: &[Record], cx: &mut Context<'_>) {
         let Some(epoch) = self.local_slot(slot).map(|local| local.epoch) else { return };
         self.send_records(id, SlotEpoch { slot, epoch }, None, records, cx);
     }
 
-    /// Sends a learner all pending records, and then every new one. The committed records follow in
-    /// the background.
+    /// Sends a learner all pending records, and then every new record. The committed records follow
+    /// in the background.
     fn begin_learner(
         &mut self,
         id: ServerId,
@@ -437,14 +438,14 @@ impl LocalSlot {
         self.pending.iter().map(read).collect()
     }
 
-    /// Returns the lsn from which a learner's old copy is continued, or `None` if it must start
-    /// with an empty one.
+    /// Returns the lsn from which a learner's old copy is continued, or `None` if the learner must
+    /// start with an empty copy.
     fn base_for_learner(&self, report: &RecordReport, storage: &dyn Storage) -> Option<Lsn> {
         let floor = storage.tombstone_floor(self.slot);
         let held = report.held.max(report.commit);
         let base = complete_copies::continued_from(held, floor, report.is_empty)?;
 
-        // A clearing deletes all keys of a database in the slot (R50). One that was never committed
+        // A clearing deletes all keys of a database in the slot (R50). An uncommitted clearing
         // cannot be overwritten, because a newer clearing would delete later writes too.
         let is_lost_clearing = |(lsn, key): &(Lsn, Bytes)| {
             is_clearing(key) && Some(*lsn) > self.newest_lsn(key, storage)

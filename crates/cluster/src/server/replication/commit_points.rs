@@ -11,17 +11,17 @@ use crate::server::peer::Peer;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{ServerId, SlotId};
 
-/// A data connection that has had no answer for this long is probed. It is a sixth of the default
+/// A data connection that has had no answer for this long is probed. This is a sixth of the default
 /// stall limit.
 const IDLE_MIN: Duration = Duration::from_millis(500);
 
 impl Server {
-    /// Sends secondaries the new commit points since the last tick, and whether they may serve
-    /// reads.
+    /// Sends secondaries the commit points that have advanced since the last tick, and tells them
+    /// whether they may serve reads.
     ///
-    /// With evenly distributed keys nearly every write is in another slot, and each would need its
-    /// own message. So the commit points for one replica share a message, unless it also needs the
-    /// floors or a change of its permission to read.
+    /// With evenly distributed keys nearly every write is in a different slot, and each would need
+    /// its own message. So the commit points for one replica share a message, unless the replica
+    /// also needs the floors or a change of its permission to read.
     pub(crate) fn send_commit_points(&mut self, cx: &mut Context<'_>) {
         let mut brief: BTreeMap<ServerId, Vec<CommitPoint>> = BTreeMap::new();
         while let Some(slot) = self.replication.unsent_commits.pop_first() {
@@ -94,9 +94,9 @@ impl Server {
     /// Sends a slot's commit point again if a replica's data connection is idle, so that the
     /// replica must answer. Only a missing answer reveals a dead connection (R16).
     ///
-    /// Writes that wait for a lock send nothing. Without the probe they would wait twice: until the
-    /// lock's holder has detected its own dead connection, and then until this server has detected
-    /// this one.
+    /// Writes that wait for a lock send nothing. Without the probe they would wait twice: first
+    /// until the lock's holder has detected its own dead connection, and then until this server has
+    /// detected that its connection is dead too.
     pub(crate) fn probe_secondaries(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         let Some(primary) = self.primary(slot) else { return };
         let is_idle = |id| {
@@ -114,7 +114,7 @@ impl Server {
         }
     }
 
-    /// Makes sure that a replica is sent this primary's commit point ahead of the next message.
+    /// Makes sure that a replica is sent this primary's commit point before the next message.
     /// Returns `false` if that is not possible now.
     pub(crate) fn tell_commit_point(
         &mut self,

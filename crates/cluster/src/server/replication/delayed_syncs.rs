@@ -1,4 +1,5 @@
-//! Delays a sync while only relaxed records wait for it, so that many of them share it (R170).
+//! Group commit for relaxed writes: delays a sync while only relaxed records wait for it, so that
+//! many records share one sync (R170).
 //!
 //! ```text
 //! primary:  Prepare … AskWritten, may delay ──▶ member: writes ──▶ Written … 25 ms … syncs ──▶ Ack
@@ -10,14 +11,14 @@
 //! | cause | who notices it |
 //! |---|---|
 //! | the oldest unsynced record has waited for [`DELAY`] | each member |
-//! | a message that is not followed by leave to delay | a secondary |
+//! | a message that is not followed by permission to delay | a secondary |
 //! | a record that is not relaxed, or a reply that needs a commit | the primary |
-//! | a new term, a hand-over, a late disk, a moment, or a peer without credit | the primary |
-//! | a list of keys, or `WAITAOF` | the primary's host, by [`Server::hurry_syncs`] |
+//! | a new term, a hand-over, a late disk, a snapshot, or a peer without credit | the primary |
+//! | a listing of keys, or `WAITAOF` | the primary's host, by [`Server::hurry_syncs`] |
 //!
-//! What a primary notices ends the delay at all its secondaries too. Anything else that needs a
-//! commit, such as a keyspace event, waits for the delay. The delay counts as a part of the sync's
-//! time, so the bound on what a power loss can take stays the same (R143).
+//! A cause that the primary notices also ends the delay at all its secondaries. Anything else that
+//! needs a commit, such as a keyspace event, waits for the delay. The delay counts as part of the
+//! sync's time, so the bound on what a power loss can lose stays the same (R143).
 
 use std::time::Duration;
 
@@ -27,11 +28,11 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Position;
 use crate::types::SlotId;
 
-/// How long a relaxed record waits for others. That makes 40 syncs a second at most, and leaves
-/// three quarters of R143's limit to the disk.
+/// How long a relaxed record waits for others to share its sync. That allows at most 40 syncs a
+/// second, and leaves three quarters of R143's limit to the disk.
 const DELAY: Duration = Duration::from_millis(25);
 
-/// What decides when this server's next sync begins.
+/// The state that decides when this server's next sync begins.
 #[derive(Debug, Default)]
 pub(super) struct DelayedSyncs {
     /// The end of the last record whose sync may be delayed.
@@ -43,8 +44,9 @@ pub(super) struct DelayedSyncs {
 }
 
 impl Server {
-    /// Returns the position that must become durable now, when the kernel has the log up to
-    /// `written`. The host asks after each step, and begins a sync unless one covers that position.
+    /// Returns the position that must become durable now, given that the log is written to the
+    /// kernel up to `written`. The host calls this after each step, and begins a sync unless a sync
+    /// already covers that position.
     #[must_use]
     #[inline]
     pub fn sync_target(&self, written: Position) -> Position {
@@ -61,13 +63,13 @@ impl Server {
         self.replication.delayed_syncs.relaxed_upto = position;
     }
 
-    /// Ends the delay of all records so far, here and at all secondaries, when the present or
-    /// the next step ends.
+    /// Ends the delay of all records so far, on this server and on all secondaries. Takes effect
+    /// when the current or the next step ends.
     pub fn hurry_syncs(&mut self) {
         self.replication.delayed_syncs.is_commit_awaited = true;
     }
 
-    /// Ends the delay if a slot that this server leads cannot go on without a commit.
+    /// Ends the delay if a slot that this server leads cannot make progress without a commit.
     #[inline]
     pub(crate) fn hurry_syncs_for(&mut self, slot: SlotId) {
         let Some(local) = self.local_slot(slot) else { return };
@@ -78,7 +80,7 @@ impl Server {
         }
     }
 
-    /// Finds what has become urgent in this step.
+    /// Updates the urgent position of the log from what has happened in this step.
     pub(crate) fn pace_syncs(&mut self, cx: &Context<'_>) {
         let syncs = &mut self.replication.delayed_syncs;
         let lacks_credit =

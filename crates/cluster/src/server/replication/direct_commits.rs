@@ -13,14 +13,15 @@ use crate::types::{Lsn, SlotId};
 use crate::write::Write;
 
 impl Server {
-    /// Loads the state of the slots that are written next into the processor's cache. The cache
-    /// misses overlap here, whereas the writes would meet them one by one.
+    /// Prefetches the state of the slots that are about to be written into the CPU cache. The cache
+    /// misses overlap here, whereas the writes would hit them one by one.
     pub fn prefetch(&self, slots: impl Iterator<Item = SlotId> + Clone) {
         let local_slots = slots.filter_map(|slot| self.local_slot(slot));
         for local in local_slots.clone() {
             black_box((local.primary().is_some(), local.pending.count(), local.epoch));
         }
-        // These reads depend on those of the first loop, and would delay them if they were in it.
+        // These reads depend on the reads of the first loop, and would stall that loop if they were
+        // part of it.
         for local in local_slots {
             let next = local.primary().map(|primary| primary.next_counter);
             black_box((local.is_alone(), local.commit, local.slot, next));
@@ -29,8 +30,8 @@ impl Server {
 }
 
 impl LocalSlot {
-    /// Returns whether this server serves the slot, no other server holds any part of it, and
-    /// nothing of it is pending.
+    /// Returns whether this server serves the slot, no other server holds any part of it, and the
+    /// slot has no pending records.
     pub(crate) fn is_alone(&self) -> bool {
         self.pending.is_empty()
             && self.primary().is_some_and(|primary| {

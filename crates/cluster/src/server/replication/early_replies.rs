@@ -1,4 +1,5 @@
-//! Answers writes to a relaxed database before their syncs, so that a cache waits for no disk.
+//! Acknowledges writes to a relaxed database before they are synced, so that a cache never waits
+//! for a disk.
 //!
 //! Such a write is appended, synced and committed like any other. Only its reply comes earlier: when
 //! the slot's *reply point* reaches it (R140).
@@ -8,15 +9,15 @@
 //!        commit point                          reply point
 //! ```
 //!
-//! The reply point passes only relaxed records, so no reply builds on a vote or on a synced write
-//! that a power loss may take back. The point lasts for the primary's term. The module `written`
+//! The reply point passes only relaxed records, so no reply depends on a vote or on a synced write
+//! that a power loss may undo. The point is valid for the primary's term. The module `written`
 //! explains how the primary learns what the other members have written.
 //!
-//! A short write can be relaxed, and so can a commit without votes whose requests all have one
-//! mark. Pages and replies name no database, so they follow their atomic batch. Votes, decisions,
-//! staged pages, fences, flushes, sweeps and evictions are never relaxed (R138). Events still leave
-//! after the commit (R70). After a failed sync, an only member refuses reads of keys with pending
-//! records.
+//! A short write can be relaxed, and so can a commit without votes whose requests all have the same
+//! durability mark. Pages and stored replies name no database, so they are relaxed if the rest of
+//! their atomic batch is. Votes, decisions, staged pages, fences, flushes, sweeps and evictions are
+//! never relaxed (R138). Events are still sent only after the commit (R70). After a failed sync, a
+//! slot's only member refuses reads of keys with pending records.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -34,8 +35,8 @@ use crate::write::Durability;
 /// for two syncs at most, so this bounds what a power loss can lose (R143).
 const SYNC_TIME_MAX: Duration = Duration::from_millis(100);
 
-/// Early replies also stop while a member has not acknowledged a message for the time of two such
-/// syncs.
+/// Early replies also stop while a member has left a message unacknowledged for this long: twice
+/// `SYNC_TIME_MAX`.
 const ACKNOWLEDGEMENT_TIME_MAX: Duration = Duration::from_millis(200);
 
 /// The capacity that a slot's list of relaxed records keeps when it is empty.
@@ -46,14 +47,15 @@ const KEPT_COUNT_MAX: usize = 64;
 pub(super) struct EarlyReplies {
     /// The reply point while it is above the commit point, and zero otherwise.
     point: Lsn,
-    /// The lsns of the relaxed records above both points, in rising order.
+    /// The lsns of the relaxed records above both the commit point and the reply point, in
+    /// ascending order.
     relaxed: VecDeque<Lsn>,
     /// Operations that must wait for the commit, even if the reply point passes their record.
     pub(super) commit_waiters: Waiters,
 }
 
 impl EarlyReplies {
-    /// Returns whether the slot has, or has just had, a relaxed record that is pending.
+    /// Returns whether the slot has a pending relaxed record, or had one until just now.
     pub(super) fn is_active(&self) -> bool {
         self.point > Lsn(0) || !self.relaxed.is_empty() || !self.commit_waiters.is_empty()
     }
@@ -103,8 +105,8 @@ impl LocalSlot {
         self.reply_point() > self.commit
     }
 
-    /// Returns whether more than an early reply waits for this primary's pending records: one of
-    /// them is not relaxed, or an operation needs their commit.
+    /// Returns whether this primary's pending records need a commit, not just an early reply: one
+    /// of them is not relaxed, or an operation waits for their commit.
     pub(super) fn awaits_commit(&self) -> bool {
         let Some(early) = self.primary().map(|primary| &primary.early_replies) else {
             return false;
@@ -133,8 +135,8 @@ impl LocalSlot {
 }
 
 impl Server {
-    /// Lets the records that were just proposed with this lsn be answered early, if their write is
-    /// relaxed and they change only its database.
+    /// Allows an early reply for the records that were just proposed with `lsn`, if their write is
+    /// relaxed and they change only that write's database.
     #[inline]
     pub(crate) fn relax(&mut self, slot: SlotId, lsn: Lsn, durability: Durability) {
         if let Durability::Relaxed(database) = durability {
@@ -158,7 +160,7 @@ impl Server {
         self.ask_secondaries_for_written(slot);
     }
 
-    /// Raises a slot's reply point if it can, and sends the replies up to there.
+    /// Raises a slot's reply point if possible, and sends the replies up to that point.
     #[inline]
     pub(super) fn reply_early(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         if self.primary(slot).is_some_and(|primary| primary.early_replies.is_active()) {
@@ -181,8 +183,8 @@ impl Server {
         primary.early_replies.forget_upto(point);
         let has_commit_waiters = !primary.early_replies.commit_waiters.is_empty();
 
-        // A reader with a permit sees only published records. So the permit must leave out the
-        // pending keys before the first early reply leaves (R141).
+        // A reader with a permit sees only published records. So the permit must exclude the
+        // pending keys before the first early reply is sent (R141).
         let is_replica = false;
         let excludes = safe_reads::excludes_pending_keys(is_replica, is_early);
         self.permits.exclude_pending_keys(slot, excludes);
@@ -197,8 +199,8 @@ impl Server {
         }
     }
 
-    /// Returns whether all disks of a slot keep up (R143), and no backup is about to note the
-    /// commit points of one instant (R146).
+    /// Returns whether all disks of a slot keep up (R143), and no backup is about to take a
+    /// snapshot (R146).
     fn may_reply_early(&self, slot: SlotId, now: Time) -> bool {
         if self.disk.has_failed() || self.history.holds_early_replies(now) {
             return false;

@@ -1,11 +1,11 @@
 //! Lets a slot forget old tombstones (R5) and remembered requests (R24), which would otherwise pile
-//! up for ever. They may be forgotten once they are below the slot's *floor* for their kind.
+//! up forever. Each kind has a *floor*: an lsn below which the slot may forget them.
 //!
-//! The slot's primary raises both floors with time and sends them with the commit point, so all
-//! members forget the same. An *age* is the period between two rises. When an age begins, the
-//! primary notes the commit point. When the age has passed, the noted point becomes the floor. So a
-//! silent client's last request is kept for one to two ages, and a tombstone for at least one. The
-//! tombstones of a slot's last write can stay until its next write.
+//! The slot's primary raises both floors over time and sends them with the commit point, so all
+//! members forget the same records. An *age* is the period between two rises. When an age begins,
+//! the primary notes the commit point. When the age has passed, the noted point becomes the floor.
+//! So a silent client's last request is kept for one to two ages, and a tombstone for at least one
+//! age. The tombstones of a slot's last write can stay until the slot's next write.
 //!
 //! ```text
 //! age begins: next = commit          age has passed: floor = next, next = commit
@@ -27,8 +27,9 @@
 //! is shorter while any server is known to be full. The primary then also appends a *filler*, a
 //! record that changes nothing, so that the floor can pass the slot's last write (R79).
 //!
-//! A compaction gets the shorter age and the filler too, but only in slots that have all their
-//! copies and no marked one. It never shortens the wait for a missing copy or a recorder (R188).
+//! A compaction also triggers the shorter age and the filler, but only in slots that have all their
+//! copies and no marked copy. A compaction never shortens the wait for a missing copy or a recorder
+//! (R188).
 //!
 //! A floor applies at once on the primary, and on the secondaries with the next commit point. A
 //! crash may undo the rise, and bring back what was forgotten because of it. Then the floor rises
@@ -52,7 +53,7 @@ const FULL_SPEEDUP: u32 = 12;
 /// result is two minutes by default, which is longer than a router repeats any request.
 const CROWDED_SPEEDUP: u32 = 30;
 
-/// The client that a filler names. Real clients draw their ids at random.
+/// The client id of a filler. Real clients draw their ids at random.
 const FILLER_CLIENT: u64 = u64::from_le_bytes(*b"a filler");
 
 impl Server {
@@ -62,7 +63,8 @@ impl Server {
         self.replication.is_memory_short = is_short;
     }
 
-    /// Shortens the tombstones' present age, because a compaction waits for them (R188).
+    /// Shortens the tombstones' current age, because a compaction waits for them to be dropped
+    /// (R188).
     pub fn hurry_floors(&mut self) {
         self.replication.is_floor_awaited = true;
     }
@@ -88,8 +90,8 @@ impl Server {
             return;
         }
         self.replication.floors_at = cx.now;
-        // Count the copies that a slot should have. An absent server may come back, and one that
-        // has left does not.
+        // Count the copies that a slot should have. An absent server counts, because it may come
+        // back; a server that has left does not.
         let may_hold =
             |server: &&ServerInfo| matches!(server.standing, Standing::Serving | Standing::Away);
         let holder_count = self.map.known_servers().values().filter(may_hold).count();
@@ -110,8 +112,8 @@ impl Server {
             if !is_due && !may_hurry {
                 continue;
             }
-            // The start of a term lies behind all records already. A new epoch alone does not move
-            // the commit point.
+            // A commit point at the start of a term is already past all records, so it needs no
+            // filler. A new epoch alone does not move the commit point.
             let ends_with_write = commit.counter() > 0 && commit > primary.last_filler;
             if (is_urgent || may_hurry) && ends_with_write {
                 written.push(slot);
@@ -129,8 +131,8 @@ impl Server {
                 continue;
             }
             // The floor never passes the commit point, which is all that a finished learner has
-            // stored. Otherwise a broken connection would make it copy the slot again, even as a
-            // member. So the tombstones of a slot's last write can remain.
+            // stored. Otherwise a broken connection would make that server copy the slot again,
+            // even as a member. So the tombstones of a slot's last write can remain.
             let floor =
                 std::mem::replace(&mut primary.next_floor, next_floor).min(floor_limit(slot));
             if floor > cx.storage.tombstone_floor(slot) {
@@ -149,7 +151,7 @@ impl Server {
     }
 
     /// Appends a record that changes nothing, so that the floor can pass the slot's last write.
-    /// That write may have deleted many keys, and a full server takes no further put.
+    /// That write may have deleted many keys, and a full server accepts no further put.
     fn append_filler(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         if self.may_write(slot).is_err() || mutant!("no filler behind the last deletes") {
             return;
@@ -215,8 +217,8 @@ impl Server {
     }
 }
 
-/// Returns the lsn of the oldest request of a slot that is kept for a full age, or zero if all
-/// requests are.
+/// Returns the lsn of a slot's oldest request that is kept for a full age, or zero if all its
+/// requests are kept that long.
 fn first_lasting_request(slot: SlotId, lasting_count: usize, storage: &dyn Storage) -> Lsn {
     if storage.request_count(slot) <= lasting_count {
         return Lsn(0);

@@ -14,7 +14,8 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Bytes, Lsn, Record, Request, SlotId};
 
-/// Stands for a replacement that could not be written, so that the copy never counts as complete.
+/// A placeholder for the lsn of a replacement that could not be written, so that the copy never
+/// counts as complete.
 pub(super) const NEVER_COMMITTED: Lsn = Lsn(u64::MAX);
 
 impl Server {
@@ -28,7 +29,8 @@ impl Server {
     ) -> BTreeSet<Lsn> {
         let mut replacements = BTreeSet::new();
         for ((lsn, key), request) in report {
-            // The report kept only the lsn, the key and the request id. Its value is not needed.
+            // The report kept only the lsn, the key and the request id. The record's value is not
+            // needed.
             let record = Record { lsn, key, value: None, expires_at_ms: None, request };
             self.overwrite_leftover(slot, &record, &mut replacements, cx);
         }
@@ -45,7 +47,7 @@ impl Server {
         replacements: &mut BTreeSet<Lsn>,
         cx: &mut Context<'_>,
     ) {
-        // A record that this primary has too is no leftover.
+        // A record that this primary also has is not a leftover.
         let Some(local) = self.local_slot(slot) else { return };
         let newest =
             if record.is_request_only() { None } else { local.newest_lsn(&record.key, cx.storage) };

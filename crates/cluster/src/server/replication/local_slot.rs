@@ -1,5 +1,5 @@
 //! What this server knows of one slot: its role, the commit point, and the pending records. The
-//! role changes with the map, while the records outlast it.
+//! role changes with the map, while the records outlast the role.
 //!
 //! ```text
 //!              told that it is complete                  all members reported, all records durable everywhere (R18)
@@ -31,11 +31,11 @@ pub(crate) struct LocalSlot {
     pub(super) state: RoleState,
     /// The slot's epoch in this server's map.
     pub(super) epoch: Epoch,
-    /// The commit point. This server has every committed record up to it, or a newer one of its
-    /// key.
+    /// The commit point. This server has every committed record up to this lsn, or a newer record
+    /// of the same key.
     pub(super) commit: Lsn,
     /// The lsn up to which committed records have been copied. It is above the commit point only
-    /// while this is a learner.
+    /// while this server is a learner.
     pub(super) copied_upto: Lsn,
     /// The number of clients' operations since the start of the process.
     pub(super) op_count: u64,
@@ -55,17 +55,17 @@ pub(crate) struct LocalSlot {
     pub(super) copy_source: Option<(ServerId, Incarnation)>,
     /// Whether the slot exists in the storage.
     pub(super) is_stored: bool,
-    /// Whether records above the commit point are published. This is so only in a learner's copy
+    /// Whether records above the commit point are published. This happens only in a learner's copy
     /// that was never completed.
     pub(super) is_unfinished: bool,
     /// Requests below this lsn are forgotten (R24).
     pub(super) request_floor: Lsn,
-    /// Kept by `membership/`.
+    /// Maintained by `membership/`.
     pub(crate) damage: Damage,
-    /// Kept by `lineage/`.
+    /// Maintained by `lineage/`.
     pub(crate) standing: CopyStanding,
-    /// The newest record that a member or an earlier commit point has named as committed, since
-    /// this server became a member (R100).
+    /// The newest lsn that another member or an earlier commit point has shown to be committed,
+    /// since this server became a member (R100).
     pub(crate) named_committed: Lsn,
     /// Whether a published record is an open vote. Only the primary knows which keys the vote
     /// writes, so replicas leave the slot's reads to the primary (R42).
@@ -121,14 +121,14 @@ pub(crate) struct Primary {
     pub(super) phase: Phase,
     /// The counter of the next lsn.
     pub(super) next_counter: u64,
-    /// The lsn of the last batch of short writes that was sealed (R197).
+    /// The lsn of the last sealed batch of short writes (R197).
     pub(super) last_batch: Lsn,
     /// The other servers that hold the slot.
     pub(crate) secondaries: Secondaries,
     /// Operations that wait until a record is committed, or the reply point has reached it.
     pub(super) waiters: Waiters,
     pub(super) early_replies: EarlyReplies,
-    /// Kept by `membership/`.
+    /// Maintained by `membership/`.
     pub(crate) moves: Moves,
     /// Records that members reported although they were deleted so long ago that even the
     /// tombstones are gone. The primary overwrites them when it begins to serve.
@@ -149,18 +149,18 @@ pub(crate) struct Primary {
 /// What a primary is doing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// Reconciling with the other members. It does not serve the slot (R18).
+    /// Reconciling with the other members. The primary does not serve the slot (R18).
     #[default]
     Reconciling,
     /// Serving reads and writes.
     Serving,
-    /// Handing the slot over to another server. It does not serve the slot (R23).
+    /// Handing the slot over to another server. The primary does not serve the slot (R23).
     HandingOver { to: ServerId, since: Time },
 }
 
 impl Primary {
-    /// Sends the commit point to all secondaries again, because a floor that is sent with it has
-    /// risen.
+    /// Arranges for the commit point to be sent to all secondaries again, because a floor that
+    /// travels with it has risen.
     pub(super) fn resend_commit_points(&mut self) {
         for secondary in self.secondaries.values_mut() {
             secondary.sent_commit = None;
@@ -279,7 +279,7 @@ impl LocalSlot {
         if let RoleState::Secondary(role) = &self.state { Some(role) } else { None }
     }
 
-    /// Returns whether this server has been a learner of the slot since its start.
+    /// Returns whether this server has been a learner of the slot at any time since its start.
     pub(crate) fn was_learner(&self) -> bool {
         self.copy_source.is_some()
     }

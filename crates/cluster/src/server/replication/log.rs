@@ -1,5 +1,5 @@
-//! Keeps records that a failover may still undo away from readers. This server's copy of a slot
-//! appends each record as *pending*, and *publishes* it (makes it visible to reads) once it is
+//! A server's log of one slot. It hides from readers the records that a failover may still undo:
+//! each record is appended as *pending*, and *published* (made visible to reads) once it is
 //! committed (R2).
 
 use std::borrow::Cow;
@@ -28,8 +28,8 @@ impl Newest {
 }
 
 impl LocalSlot {
-    /// Appends new records of the primary, and publishes what the primary has committed. Returns
-    /// `false` if the disk did not take them.
+    /// Appends new records from the primary, and publishes what the primary has committed. Returns
+    /// `false` if the disk refused the records.
     pub(super) fn append_prepared(
         &mut self,
         records: &[Record],
@@ -50,7 +50,7 @@ impl LocalSlot {
     }
 
     /// Stores the commit point before a slot's first record, so that one sync covers both. After a
-    /// crash, a copy with records and no commit point would look like a learner's unfinished one
+    /// crash, a copy with records and no commit point would look like a learner's unfinished copy
     /// (R100).
     #[inline]
     pub(super) fn keep_first_commit_point(&self, storage: &mut dyn Storage) {
@@ -69,8 +69,9 @@ impl LocalSlot {
         storage.keep_commit_point(self.slot);
     }
 
-    /// Appends records as pending, except those that this server [has](Self::has). An atomic batch
-    /// is appended in one piece (R25). Returns `false` if the disk did not take them.
+    /// Appends records as pending, except those that this server already [has](Self::has). An
+    /// atomic batch is appended in one piece (R25). Returns `false` if the disk refused the
+    /// records.
     pub(super) fn append_all_missing(
         &mut self,
         records: &[Record],
@@ -84,14 +85,14 @@ impl LocalSlot {
         true
     }
 
-    /// Appends those records of one lsn that this server lacks. Returns `false` if the disk did not
-    /// take them.
+    /// Appends the records of one atomic batch that this server lacks. Returns `false` if the disk
+    /// refused them.
     fn append_batch(&mut self, batch: &[Record], storage: &mut dyn Storage) -> bool {
         if let [record] = batch {
             return self.append_if_missing(record, storage);
         }
         let mut lacking = Cow::from(batch);
-        // Only a batch that is sent again needs a copy.
+        // Clone the records only if the batch is being sent again.
         if batch.iter().any(|record| self.has(record, storage)) {
             lacking.to_mut().retain(|record| !self.has(record, storage));
         }
@@ -108,8 +109,8 @@ impl LocalSlot {
         }
     }
 
-    /// Appends a record as pending, unless this server [has](Self::has) it. Returns `false` if the
-    /// disk did not take it.
+    /// Appends a record as pending, unless this server already [has](Self::has) it. Returns `false`
+    /// if the disk refused the record.
     pub(super) fn append_if_missing(&mut self, record: &Record, storage: &mut dyn Storage) -> bool {
         if self.has(record, storage) {
             return true;
@@ -123,16 +124,16 @@ impl LocalSlot {
         }
     }
 
-    /// Returns whether this server has a record, or a newer committed one of its key.
+    /// Returns whether this server has a record, or a newer committed record of the same key.
     ///
-    /// A record up to the commit point that this server lacks has been replaced, perhaps by a
-    /// tombstone that is gone. Appending it would bring a deleted key back (R5).
+    /// If this server lacks a record up to the commit point, that record has been replaced, perhaps
+    /// by a tombstone that is gone. Appending the record would bring a deleted key back (R5).
     ///
     /// Above the commit point, records are published only in a learner's copy, or in an unfinished
-    /// one that became a member's in a recovery. So the published records are searched only in
-    /// these copies. The exception is a record that only carries a request id, which is looked up
-    /// in any copy: a merge may have kept the request as published, and a crash then set the commit
-    /// point back below it.
+    /// copy whose server became a member in a recovery. So the published records are searched only
+    /// in these copies. The exception is a record that only carries a request id, which is looked
+    /// up in any copy: a merge may have kept the request as published, and a crash may then have
+    /// set the commit point back below it.
     fn has(&self, record: &Record, storage: &dyn Storage) -> bool {
         let is_here = record.lsn <= self.commit
             || self.pending.contains(record.lsn, &record.key)
@@ -213,9 +214,9 @@ impl LocalSlot {
         last_pending.max(self.commit).max(storage.highest_published(self.slot))
     }
 
-    /// Returns the lsn of the newest record that this copy knows as committed, or zero. Every
-    /// member had to store that record. The commit point itself may be the start of an epoch, which
-    /// is the lsn of no record.
+    /// Returns the lsn of the newest record that this copy knows to be committed, or zero. Every
+    /// member had to store that record. This may differ from the commit point, which can be the
+    /// start of an epoch, where there is no record.
     pub(crate) fn last_committed(&self, storage: &dyn Storage) -> Lsn {
         if self.commit.counter() > 0 || self.commit == Lsn(0) {
             return self.commit;
@@ -241,7 +242,7 @@ impl LocalSlot {
     }
 
     /// Returns the lsn of the newest record or request above the commit point that was copied to
-    /// this learner, or zero. A transfer copies only committed ones.
+    /// this learner, or zero. A transfer copies only committed records.
     pub(crate) fn last_copied(&self, storage: &dyn Storage) -> Lsn {
         let requests = storage.requests(self.slot, self.commit).into_iter().map(|entry| entry.lsn);
         let copied = requests.chain([storage.highest_published(self.slot)]);
@@ -266,8 +267,8 @@ impl LocalSlot {
         })
     }
 
-    /// Returns the newest record of a key, which is live only if it has not expired. Writes must
-    /// use this function, because a reader may have seen a pending value expire (R76).
+    /// Returns the newest record of a key. The record counts as live only if it has not expired.
+    /// Writes must use this function, because a reader may have seen a pending value expire (R76).
     pub(crate) fn newest_now(&self, key: &[u8], storage: &dyn Storage) -> Option<Newest> {
         let mut newest = self.newest(key, storage)?;
         if newest.is_pending && !mutant!("a pending value that never expires") {
@@ -293,8 +294,8 @@ impl LocalSlot {
     }
 }
 
-/// Returns whether the record or a newer one of its key is published. A record that only carries a
-/// request id is compared with its client's newest published request instead.
+/// Returns whether `record`, or a newer record of the same key, is published. A record that only
+/// carries a request id is compared with its client's newest published request instead.
 pub(crate) fn is_published(storage: &dyn Storage, slot: SlotId, record: &Record) -> bool {
     let newest = match record.request {
         Some(request) if record.is_request_only() => {

@@ -18,15 +18,15 @@
 //! | `commit_points`, `floors` | tells secondaries what is committed, and what may be forgotten |
 //! | `catch_up`, `reconciliation`, `leftovers` | makes copies equal when a session or an epoch begins |
 //! | `transfer`, `throttle` | copies committed records to a learner, at a limited rate |
-//! | `secondary`, `reports` | as a secondary: takes records, and reports those that it holds |
+//! | `secondary`, `reports` | as a secondary: accepts records, and reports those that it holds |
 //! | `sessions`, `session_state`, `window` | data connections, their order and their credit |
 //! | `state` | the state that belongs to no single slot or peer |
 //!
 //! **Owns** `Replication`, each slot's `LocalSlot` and each peer's `Sessions`.
 //!
-//! **May call**  `liveness/` and `membership/` with the messages and faults that concern
-//! them; `requests/` to wake operations and to check a reply; `txn/` when a primary's term begins
-//! or ends; `repair/` with its messages, and to ask whether a copy is whole; `lineage/` to ask
+//! **May call** `liveness/` and `membership/` with the messages and faults that concern them;
+//! `requests/` to wake operations and to check a reply; `txn/` when a primary's term begins or
+//! ends; `repair/` with its messages, and to ask whether a copy is intact; `lineage/` to ask
 //! whether a restarted member's copy can be trusted.
 
 mod acknowledgements;

@@ -1,5 +1,5 @@
-//! Finds a slot's pending records quickly: those that are in its log, but not known to be committed
-//! (R2). The storage's keydir has only published records.
+//! An in-memory index of a slot's *pending* records: the records that are in its log, but not known
+//! to be committed (R2). The storage's keydir has only published records.
 //!
 //! The values stay in the storage, because a slow replica can cause a long backlog. Records are
 //! found by lsn for commits, by key for reads and conditions, and by client for repeated requests
@@ -14,8 +14,9 @@
 //! searched linearly. Beyond [`FEW_COUNT_MAX`] the first search builds indexes of keys and clients,
 //! which stay until the slot has no pending records again.
 //!
-//! Threads that read by permits cannot look here. For them, each record's key is also counted in
-//! the server's [`PendingKeys`](crate::pending_keys::PendingKeys) until the record is published.
+//! Threads that read under permits cannot use this index. For them, each record's key is also
+//! counted in the server's [`PendingKeys`](crate::pending_keys::PendingKeys) until the record is
+//! published.
 
 use std::cell::OnceCell;
 use std::collections::VecDeque;
@@ -44,7 +45,8 @@ const KEPT_COUNT_MAX: usize = 64;
 pub(crate) struct Item {
     /// The record without its value. The key is empty if the record only carries a request id.
     pub(crate) info: PendingInfo,
-    /// Where the record ends in the storage. It is durable when the storage is durable up to there.
+    /// Where the record ends in the storage. The record is durable when the storage is durable up
+    /// to this position.
     pub(super) position: Position,
 }
 
@@ -59,14 +61,15 @@ pub(crate) struct Pending {
     index: OnceCell<Box<Index>>,
     /// Approximate bytes of all records.
     len: usize,
-    /// How many of the records are clearings. Without one, no lookup searches for one.
+    /// How many of the records are clearings. If there are none, lookups skip the search for a
+    /// clearing.
     clearing_count: usize,
     /// How many of the records cast or resolve the slot's first vote.
     first_vote_count: usize,
 }
 
-/// The newest record of each key, and the newest request of each client. Records leave in the order
-/// of their lsns, so an entry never has to fall back to an older record.
+/// The newest record of each key, and the newest request of each client. Records are removed in the
+/// order of their lsns, so an entry never has to fall back to an older record.
 #[derive(Debug, Default)]
 struct Index {
     by_key: HashMap<Bytes, Lsn, RandomState>,
@@ -162,7 +165,7 @@ impl Pending {
         Some(self.index.get_or_init(build))
     }
 
-    /// Returns a record's index in `items`, or as `Err` the index at which to insert it. That is
+    /// Returns a record's index in `items`, or as `Err` the index at which to insert it, which is
     /// usually the end.
     fn place(&self, lsn: Lsn, key: &[u8]) -> Result<usize, usize> {
         let order = |item: &Item| item.info.lsn.cmp(&lsn).then_with(|| (*item.info.key).cmp(key));
@@ -172,8 +175,8 @@ impl Pending {
         }
     }
 
-    /// Gives the records up to an lsn to `publish`, in order, and forgets them. No thread reads by
-    /// a permit while it could see half of an atomic batch (R25).
+    /// Passes the records up to `upto` to `publish`, in order, and forgets them. Read permits are
+    /// suspended while a reader could see half of an atomic batch (R25).
     pub(super) fn publish_upto(&mut self, upto: Lsn, publish: impl FnMut(&PendingInfo)) {
         if self.has_batch_upto(upto) {
             let permits = Arc::clone(&self.permits);
@@ -183,8 +186,8 @@ impl Pending {
         }
     }
 
-    /// Returns whether readers can see several records of one lsn up to `upto`. Records that they
-    /// never see, such as votes, do not count.
+    /// Returns whether the records up to `upto` include several of one lsn that readers can see.
+    /// Records that readers never see, such as votes, do not count.
     fn has_batch_upto(&self, upto: Lsn) -> bool {
         let infos = self.items.iter().map(|item| &item.info).take_while(|info| info.lsn <= upto);
         let mut visible = infos.filter(|info| pages::is_read_by_permit(&info.key));
@@ -244,7 +247,7 @@ impl Pending {
         self.items.iter().skip(place)
     }
 
-    /// Returns the highest lsn of a record that lies above `above`, and not above `upto`.
+    /// Returns the highest lsn of a pending record in the range `(above, upto]`.
     pub(crate) fn last_between(&self, above: Lsn, upto: Lsn) -> Option<Lsn> {
         self.above(above).map(|item| item.info.lsn).take_while(|lsn| *lsn <= upto).last()
     }

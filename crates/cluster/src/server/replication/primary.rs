@@ -1,6 +1,6 @@
-//! Gives a slot's writes one order, and answers each only when every member has it (R10). The
-//! primary appends a new record, sends it to its secondaries, and commits it when all members have
-//! it on disk.
+//! The primary's write path. It puts a slot's writes in one order, and answers each write only when
+//! every member has it (R10). The primary appends a new record, sends it to its secondaries, and
+//! commits it when all members have it on disk.
 //!
 //! ```text
 //! propose ──▶ append here (pending) ──▶ prepare to every live secondary
@@ -87,7 +87,8 @@ impl Server {
         lsn: Lsn,
         cx: &mut Context<'_>,
     ) {
-        // A list of the secondaries would cost each write an allocation.
+        // Iterate by id, because collecting the secondaries into a list would cost each write an
+        // allocation.
         let mut last = None;
         while let Some(id) = self.next_live_secondary(at.slot, last) {
             self.send_prepared(id, at, records, lsn, cx);
@@ -116,7 +117,7 @@ impl Server {
         let Some(local) = self.local_slot(at.slot) else { return };
         let secondary = local.primary().and_then(|primary| primary.secondaries.get(&to));
         // A secondary's first commit point must come with the floors, in a `Commit` message. Only
-        // later ones are sent along with records.
+        // later commit points are sent along with records.
         let knows_commit = secondary
             .is_some_and(|secondary| secondary.is_complete && secondary.sent_commit.is_some());
         let commit = knows_commit.then_some(local.commit);
@@ -128,7 +129,7 @@ impl Server {
     /// Commits the records that are durable at every member (R10), and sends the replies that
     /// waited for them.
     pub(crate) fn commit(&mut self, slot: SlotId, cx: &mut Context<'_>) {
-        // Commits pause while a backup takes a *moment*: the commit points of all slots at one
+        // Commits pause while a backup takes a snapshot: the commit points of all slots at one
         // instant (R128).
         if self.history.is_paused() {
             self.history.defer_commit(slot);
@@ -179,10 +180,11 @@ impl Server {
         let waiters = primary.waiters_for(awaiting);
         while let Some(waiter) = waiters.pop_upto(upto) {
             let is_reading = waiter.reply.is_reading();
-            // A reply that only reads needs no leases once all members have a later record: that
+            // A read-only reply needs no leases once all members have a later record, because that
             // proves that this server was still the primary when it made the reply. So without
-            // leases the reply waits for a later record, if one is pending. If it were refused, the
-            // retry would run after that later write, out of the connection's order (R30).
+            // leases, the reply waits for a later record if one is pending. If the reply were
+            // refused instead, the retry would run after that later write, out of the connection's
+            // order (R30).
             let needs_leases = is_reading && upto <= waiter.newest;
             if needs_leases && let Err(refusal) = may_read {
                 if let Some(later) = last_pending.filter(|lsn| *lsn > waiter.newest) {
@@ -211,7 +213,8 @@ impl Server {
         }
     }
 
-    /// Does the same for the requests of a batch that was just appended with this lsn.
+    /// Queues `replies` until the commit of the batch that was just appended with `lsn`, or until
+    /// the reply point reaches that batch first.
     pub(crate) fn reply_after_batch(
         &mut self,
         slot: SlotId,
@@ -221,7 +224,7 @@ impl Server {
         let Some(primary) = self.primary_mut(slot) else { return };
         primary.last_batch = lsn;
         // The batch was appended after its replies were made. So its commit proves that this server
-        // was the primary then, and a reply that only reads needs no leases (R13).
+        // was the primary at that time, and a read-only reply needs no leases (R13).
         let newest = Lsn(lsn.0 - 1);
         for (op, reply) in replies {
             primary.waiters.push(lsn, Waiter { op, reply, newest });
@@ -249,8 +252,8 @@ impl Server {
         }
     }
 
-    /// Replies to all operations that wait for a record of the slot. A write is answered as
-    /// unknown, and an operation that wrote nothing is refused.
+    /// Replies to all operations that wait for a record of the slot. A write's outcome is reported
+    /// as unknown, and an operation that wrote nothing is refused.
     pub(super) fn drop_waiters(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         let Some(primary) = self.primary_mut(slot) else { return };
         for awaiting in [Awaiting::ReplyPoint, Awaiting::Commit] {

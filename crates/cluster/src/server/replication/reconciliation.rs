@@ -1,9 +1,9 @@
 //! Makes all members hold the same records before a new primary serves (R18). The old primary may
 //! have sent its last records to only some of them.
 //!
-//! The new primary adopts every record that a member reports and that it lacks, because the write
-//! may have been acknowledged to a client. `catch_up` collects the reports, and sends the members
-//! what they lack.
+//! The new primary adopts every record that a member reports and that the primary lacks, because
+//! the write may have been acknowledged to a client. `catch_up` collects the reports, and sends the
+//! members what they lack.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +22,8 @@ impl Server {
         let Some(local) = self.local_slot(slot) else { return };
         let Some(primary) = local.primary() else { return };
 
-        // Wait for a peer's clock. If this server's own is wrong, it would take live values for
-        // expired ones (R29).
+        // Wait for a peer's clock. If this server's own clock is wrong, live values could look
+        // expired (R29).
         if primary.secondaries.keys().any(|id| self.awaits_clock(*id)) {
             return;
         }
@@ -62,8 +62,8 @@ impl Server {
         }
     }
 
-    /// Appends every reported record that this server lacks. Returns `false` if the disk did not
-    /// take them.
+    /// Appends every reported record that this server lacks. Returns `false` if the disk refused
+    /// the records.
     pub(super) fn adopt(&mut self, slot: SlotId, records: &[Record], cx: &mut Context<'_>) -> bool {
         let Some(local) = self.local_slot_mut(slot) else { return true };
         let commit = local.commit;
@@ -93,9 +93,9 @@ impl Server {
         is_kept
     }
 
-    /// Commits the reconciled records, which all members now hold, and begins to serve. Serving
-    /// waits while this copy is unverified, or if a transaction's record is unreadable and may
-    /// still be recovered.
+    /// Commits the reconciled records, which all members now hold, and begins to serve. Serving is
+    /// postponed while this copy is unverified, or while a transaction's record is unreadable and
+    /// may still be recovered.
     fn begin_serving(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         self.announce_pending_records(slot);
         let Some(local) = self.local_slot_mut(slot) else { return };
@@ -103,14 +103,14 @@ impl Server {
         local.publish_upto(commit, cx.storage);
         self.events.commit(slot, commit);
         if self.is_unverified(slot) {
-            // Damage may have taken unknown records from this copy, so it serves only after a
-            // comparison with another (R81). The slot is touched again then.
+            // Damage may have destroyed unknown records in this copy, so the copy serves only after
+            // a comparison with another (R81). The slot is touched again then.
             return;
         }
         if !self.load_ledger(slot, cx) {
             // A vote or a commit record is unreadable. Another member knows which keys the vote
-            // locks, so this one does not serve. An only member must go on without the record,
-            // unless a repair may still supply it (R4).
+            // locks, so this server does not serve. A slot's only member must continue without the
+            // record, unless a repair may still supply it (R4).
             self.note_damage(slot);
             if !self.is_only_member(slot) || self.awaits_repair(slot, cx.storage) {
                 return;
@@ -144,7 +144,7 @@ fn keys_below(storage: &dyn Storage, slot: SlotId, clearing: &[u8], lsn: Lsn) ->
 
 impl LocalSlot {
     /// Returns whether a reported record was deleted so long ago that not even the tombstone is
-    /// left here. Then the member lacks the tombstone too.
+    /// left on this server. The reporting member then lacks the tombstone too.
     fn is_outdated(&self, record: &Record, storage: &dyn Storage) -> bool {
         let newest = || match record.request {
             Some(request) if record.is_request_only() => {

@@ -1,5 +1,5 @@
 //! Tells a primary which records this secondary holds, so that the primary can adopt them,
-//! overwrite them, or send the missing ones (R18, R20). A report can be long, so it goes out in
+//! overwrite them, or send the missing ones (R18, R20). A report can be long, so it is sent in
 //! parts, each when the primary asks for it.
 
 use std::collections::BTreeMap;
@@ -15,9 +15,9 @@ use crate::types::{Lsn, Record, ServerId};
 /// Approximate bytes of records in one part of a report.
 const PART_LEN: usize = 64 << 10;
 
-/// A learner with more pending records than this drops its copy instead of reporting them, if they
-/// are most of the copy, and the slot is not disputed. Sending them all would copy the slot in the
-/// wrong direction.
+/// A learner with more pending records than this drops its copy instead of reporting them, provided
+/// that they are most of the copy and the slot is not disputed. Sending them all would copy the
+/// slot in the wrong direction.
 const REPORTED_COUNT_MAX: usize = 10_000;
 
 /// The contents of [`SlotMessage::Open`].
@@ -25,7 +25,7 @@ const REPORTED_COUNT_MAX: usize = 10_000;
 pub(super) struct ReportRequest {
     /// The primary's commit point.
     pub(super) commit: Lsn,
-    /// Where the last part has ended; zero for the first.
+    /// The lsn at which the previous part ended; zero for the first part.
     pub(super) above: Lsn,
     pub(super) is_learner: bool,
 }
@@ -34,7 +34,7 @@ pub(super) struct ReportRequest {
 #[derive(Clone, Copy)]
 enum Unreadable {
     Fails,
-    /// The report has the record without its value.
+    /// The report lists the record without its value.
     Named,
 }
 
@@ -56,9 +56,9 @@ impl Server {
         let ReportRequest { commit, above, is_learner } = request;
         if !is_learner && above == Lsn(0) {
             // Send the lsn of the newest committed record, so that a primary which lacks that
-            // record finds out before it adopts anything (R100). Send it also if the primary's
+            // record finds out before it adopts anything (R100). Send the lsn also if the primary's
             // commit point is the start of an epoch: such a point does not identify the last
-            // record, which damage may have taken.
+            // record, which damage may have destroyed.
             let committed = self.known_committed_upto(at.slot, commit, cx.storage);
             if committed > commit || commit.counter() == 0 && committed > Lsn(0) {
                 self.answer_primary(to, at, RepairMessage::Committed(committed).into(), cx);
@@ -77,8 +77,8 @@ impl Server {
             local.begin_anew(cx.storage);
         }
         let part = if is_learner {
-            // A learner reports only pending records. Its published ones were committed when they
-            // were copied.
+            // A learner reports only pending records. Its published records were already committed
+            // when they were copied.
             local.pending_above(from, unreadable, cx.storage)
         } else {
             local.records_above(from, cx.storage)
@@ -99,7 +99,7 @@ impl Server {
                 return self.note_damage(at.slot);
             }
         };
-        // A primary cannot continue a copy that another one began (R5).
+        // A primary cannot continue a copy that another primary began (R5).
         if is_learner && !local.has_learned_from(primary) {
             local.copy_source = primary;
             local.copied_upto = local.commit;
@@ -171,7 +171,7 @@ impl LocalSlot {
     }
 
     /// Returns the first records above an lsn in an unfinished copy, where published and pending
-    /// ones are mixed. `None`: one cannot be read.
+    /// records are mixed. Returns `None` if a record cannot be read.
     fn unfinished_records_above(&self, from: Lsn, storage: &dyn Storage) -> Option<ReportPart> {
         let mut above = from;
         loop {
@@ -208,8 +208,8 @@ impl LocalSlot {
     }
 }
 
-/// Returns whether a part with `records` of `len` bytes ends before a record with the lsn `next`.
-/// It never ends between two records of one lsn.
+/// Returns whether a part that has `records`, of `len` bytes, ends before a record with the lsn
+/// `next`. A part never ends between two records of one lsn.
 fn ends_before(next: Lsn, records: &[Record], len: usize) -> bool {
     len >= PART_LEN && records.last().is_some_and(|last| last.lsn < next)
 }

@@ -1,5 +1,5 @@
 //! Turns a slot's entry in the map into this server's role: primary, replica, learner or none. A
-//! change of the role ends what depended on the old one, such as locks and waiting writes.
+//! change of role ends everything that depended on the old role, such as locks and waiting writes.
 
 use super::local_slot::{Phase, Primary, RoleNumber, RoleState, SecondaryRole};
 use super::secondary_progress::Secondary;
@@ -10,7 +10,7 @@ use crate::server::server_machine::{Context, Server};
 use crate::types::{ServerId, SlotId, Time};
 
 impl Server {
-    /// Takes the role that the map lists, if the slot has a new epoch.
+    /// Takes on the role that the map lists, if the slot has a new epoch.
     pub(crate) fn take_role(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         let listed = self.map.slot(slot).clone();
         let Some(local) = self.local_slot(slot) else { return };
@@ -49,7 +49,7 @@ impl Server {
         // from every server (R102).
         let is_marked = listed.marks.is_in_doubt(self.me());
         let Some(local) = self.local_slot_mut(slot) else { return };
-        // A replica that keeps its primary goes on counting that primary's silence.
+        // A replica that keeps its primary continues to count that primary's silence.
         if local.term != listed.term || local.as_secondary().is_none_or(|role| role.is_learner) {
             local.listed_at = cx.now;
         }
@@ -67,7 +67,8 @@ impl Server {
         };
     }
 
-    /// Becomes a slot's primary. It serves nothing until all members are reconciled (R18).
+    /// Becomes a slot's primary. The new primary serves nothing until all members are reconciled
+    /// (R18).
     fn begin_primary(&mut self, slot: SlotId, listed: &Slot, cx: &mut Context<'_>) {
         if !mutant!("locks kept in a new term") {
             self.drop_locks(slot, cx);
@@ -111,7 +112,7 @@ impl Server {
         primary.cancel_hand_over();
     }
 
-    /// Returns the other holders of a slot, as secondaries of which nothing is known yet.
+    /// Returns the other holders of a slot, as secondaries whose progress is not known yet.
     fn new_secondaries(&mut self, listed: &Slot, now: Time) -> Vec<(ServerId, Secondary)> {
         let me = self.me();
         let mut secondaries = Vec::new();

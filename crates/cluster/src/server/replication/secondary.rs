@@ -48,11 +48,16 @@ impl Server {
         if is_taken && matches!(body, SlotMessage::Open { is_learner: false, .. }) {
             self.note_reconciliation(slot, cx.storage);
         }
-        // An outdated replica, which lacks committed records, refuses too. It would be sent those
-        // records, but not the deletes below the tombstone floor (R100). A learner may be told to
-        // drop its copy, so it refuses until the files of a copy that has lost against another
-        // history are set aside (R103). It also refuses until it has read the settings again, because
-        // its clients may be those of a closed application (R178).
+        // Refuse in three more cases.
+        //
+        // An outdated replica, which lacks committed records, refuses because it would be sent
+        // those records, but not the deletes below the tombstone floor (R100).
+        //
+        // A learner may be told to drop its copy. So if that copy has lost against another history,
+        // the learner refuses until its files are set aside (R103).
+        //
+        // A learner also refuses until it has read the settings again, because its clients may
+        // belong to a closed application (R178).
         let is_new_learner = matches!(body, SlotMessage::Open { is_learner: true, .. });
         if !is_taken
             || self.is_outdated(slot, cx)
@@ -100,7 +105,7 @@ impl Server {
             SlotMessage::State(_) | SlotMessage::ReadsStopped | SlotMessage::Refused { .. } => true,
         };
         if !has_space {
-            // The storage did not take the records: it is full, or has failed. Nothing more can be
+            // The storage refused the records: it is full, or has failed. Nothing more can be
             // acknowledged on this session.
             self.close_inward(from, cx);
         }
@@ -122,8 +127,8 @@ impl Server {
         cx.actions.push(Action::Send(Link::In(to, inward.session), message));
     }
 
-    /// Appends the records of one lsn that this server lacks. Returns `false` if the disk did not
-    /// take them.
+    /// Appends the records of one lsn that this server lacks. Returns `false` if the disk refused
+    /// them.
     fn take_prepared(
         &mut self,
         slot: SlotId,
@@ -150,8 +155,7 @@ impl Server {
     }
 
     /// Stores committed records that are copied to this learner. They are published at once,
-    /// because clients cannot read from a learner. Returns `false` if the storage did not take
-    /// them.
+    /// because clients cannot read from a learner. Returns `false` if the storage refused them.
     fn take_chunk(
         &mut self,
         slot: SlotId,
@@ -188,15 +192,15 @@ impl Server {
         true
     }
 
-    /// Publishes up to the primary's commit point, and takes over its floors.
+    /// Publishes the records up to the primary's commit point, and adopts the primary's floors.
     fn take_commit(&mut self, slot: SlotId, notice: CommitNotice, cx: &mut Context<'_>) {
         let CommitNotice { commit, floor, request_floor, has_reads } = notice;
         if !has_reads {
             self.permits.withdraw(slot);
         }
         let Some(local) = self.local_slot_mut(slot) else { return };
-        // A learner was not sent the tombstones below the floor. The same is true of an unfinished
-        // copy that became a member's in a recovery. All other members have these tombstones.
+        // A learner was not sent the tombstones below the floor. Nor was an unfinished copy whose
+        // server became a member in a recovery. All other members have these tombstones.
         let lacks_tombstones = local.is_learner() || local.commit < floor;
         local.publish_upto(commit, cx.storage);
         // A transfer may have brought votes. Checking here is early enough, because the copy is
@@ -206,7 +210,7 @@ impl Server {
             role.has_reads = has_reads && !role.has_stopped_reads && !role.is_learner;
         }
 
-        // Take over the floors, so that all copies forget the same tombstones and requests.
+        // Adopt the floors, so that all copies forget the same tombstones and requests.
         if complete_copies::takes_floor(cx.storage.tombstone_floor(slot), floor) {
             if complete_copies::must_keep_floor(lacks_tombstones) {
                 cx.storage.keep_tombstone_floor(slot, floor);
@@ -220,9 +224,9 @@ impl Server {
         }
         // A learner gets this message when its copy is complete. The records that overwrite its
         // leftovers (records that were never committed) lie at or below the commit point, so the
-        // point must survive a restart before the learner becomes a member. The acknowledgement
-        // waits for the sync that stores the point (R20). Unlike a record, a commit point survives
-        // the end of the process only after a sync.
+        // commit point must survive a restart before the learner becomes a member. The
+        // acknowledgement waits for the sync that stores the commit point (R20). Unlike a record, a
+        // commit point survives the end of the process only after a sync.
         if local.is_learner() {
             cx.storage.keep_commit_point(slot);
             self.keep_proof_of_log(slot, cx.storage);
@@ -246,8 +250,8 @@ impl Server {
             let Some(local) = self.local_slot_mut(*slot) else { continue };
             let is_replica =
                 local.as_secondary().is_some_and(|role| role.primary == from && !role.is_learner);
-            // An unconfirmed replica may be outdated, and then it has refused the records up to
-            // this commit point (R100).
+            // An unconfirmed replica may be outdated, in which case it has refused the records up
+            // to this commit point (R100).
             let is_confirmed = local.standing.is_confirmed();
             if is_replica && is_confirmed && local.epoch == *epoch {
                 local.publish_upto(*commit, cx.storage);

@@ -1,9 +1,9 @@
 //! Tracks the progress of each secondary of a slot. From this the primary knows what to send, what
 //! can be committed, and when a learner may become a member.
 //!
-//! The secondaries are kept in a sorted list, because there are two or three of them and each put
-//! uses them ten times. A tree would take two kilobytes for each slot, and the trees would not fit
-//! into the processor's cache.
+//! The secondaries are kept in a sorted list, because there are only two or three and each put
+//! accesses them ten times. A tree would take two kilobytes for each slot, and the trees would not
+//! fit into the CPU cache.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,13 +22,13 @@ pub(crate) struct Secondary {
     /// (R9).
     pub(super) serial: u64,
     pub(super) catch_up: CatchUp,
-    /// Up to here, every record of the primary's log is durable at the secondary.
+    /// Up to this lsn, every record of the primary's log is durable at the secondary.
     pub(super) acked: Lsn,
-    /// Up to here, the secondary has given every record to its kernel. It reports this only when
-    /// the primary asks.
+    /// Up to this lsn, the secondary has written every record to its kernel. It reports this only
+    /// when the primary asks.
     pub(super) written: Lsn,
-    /// Since when the primary has waited for an acknowledgement or an answer. The time starts again
-    /// with each one that arrives (R16).
+    /// Since when the primary has waited for an acknowledgement or an answer. The timer restarts
+    /// whenever one arrives (R16).
     pub(super) awaited_since: Option<Time>,
     /// How many awaited acknowledgements have not arrived.
     pub(super) unacked_count: usize,
@@ -38,8 +38,9 @@ pub(crate) struct Secondary {
     pub(super) was_allowed_to_read: bool,
     /// Whether a learner has acknowledged that its copy is complete.
     pub(super) has_acked_completion: bool,
-    /// Whether the secondary may be sent commit points. A learner may once its copy is complete. A
-    /// member may as soon as it is live, because the records that it lacked were sent first.
+    /// Whether the secondary may be sent commit points. This is true for a learner once its copy is
+    /// complete. It is true for a member as soon as the member is live, because the records that it
+    /// lacked were sent first.
     pub(super) is_complete: bool,
     /// Since when commits wait for this learner, which is about to become a member (R22).
     pub(super) counted_since: Option<Time>,
@@ -51,10 +52,10 @@ pub(crate) struct Secondary {
     /// committed). The replacements must be committed, and durable at the learner, before its copy
     /// is complete (R20).
     pub(super) replacements: BTreeSet<Lsn>,
-    /// The commit point when a learner's transfer began. The transfer ends there, because the
-    /// learner gets all later records as new ones.
+    /// The commit point at which a learner's transfer began. The transfer ends at this lsn, because
+    /// the learner gets all later records as new writes.
     pub(super) transfer_end: Lsn,
-    /// How many chunks of a learner's copy are sent, and not acknowledged.
+    /// How many chunks of a learner's copy have been sent but not acknowledged.
     pub(super) unstored_chunk_count: u64,
     /// When the progress of a learner's transfer was last reported to the ECS.
     pub(super) progress_told_at: Option<Time>,
@@ -162,7 +163,7 @@ impl Secondary {
         self.counted_since
     }
 
-    /// Lets commits go on without a learner.
+    /// Lets commits proceed without waiting for this learner.
     pub(crate) fn stop_counting(&mut self) {
         self.counted_since = None;
     }
@@ -177,7 +178,7 @@ impl Secondary {
         membership::may_let_go(self.has_stopped_reads)
     }
 
-    /// Undoes what was prepared for the secondary's promotion or removal.
+    /// Undoes the preparations for the secondary's promotion or removal.
     pub(crate) fn cancel_move(&mut self) {
         self.stop_counting();
         self.was_told_to_stop_reads = false;

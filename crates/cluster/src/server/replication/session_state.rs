@@ -1,8 +1,8 @@
 //! Keeps track of the messages between this server and one peer, so that none is acknowledged too
 //! early or handled out of order (R12).
 //!
-//! Two servers have two data connections. Each server opens one, and uses it as the primary of its
-//! slots. Both ends count the messages, and a message's number is its *position*.
+//! Two servers have two data connections. Each server opens one, and uses it for the slots of which
+//! it is primary. Both ends count the messages, and a message's number is its *position*.
 //!
 //! On the connection that this server opened, this server notes what the peer's acknowledgement of
 //! each position will prove. On the connection that the peer opened, a message with an epoch that
@@ -21,7 +21,7 @@ use crate::types::{Incarnation, Lsn, Session, SlotId, Time};
 /// How many messages of one session may wait for a newer map. If there are more, the session is
 /// closed, and the peer opens a new one.
 pub(super) const BLOCKED_COUNT_MAX: usize = 65_536;
-/// How many bytes these messages may have: about four values of the greatest length.
+/// How many bytes the waiting messages may have: about four values of the maximum length.
 pub(super) const BLOCKED_LEN_MAX: usize = 64 << 20;
 
 /// The capacity that the list of awaited acknowledgements keeps when it is empty.
@@ -52,7 +52,7 @@ pub(super) struct Outward {
     pub(super) slot_sent: u64,
     /// The position up to which the peer has acknowledged all messages.
     pub(super) acked: u64,
-    /// The position up to which the peer has given all records to its kernel.
+    /// The position up to which the peer has written all records to its kernel.
     written: u64,
     /// Whether relaxed records were sent since the peer was last asked what it has written.
     pub(super) must_ask_written: bool,
@@ -107,7 +107,8 @@ pub(super) struct Inward {
 }
 
 impl Sessions {
-    /// Returns whether the session that this server opened takes messages.
+    /// Returns whether the session that this server opened is connected, so that messages can be
+    /// sent.
     pub(crate) fn is_connected(&self) -> bool {
         self.outward.as_ref().is_some_and(|outward| outward.is_connected)
     }
@@ -136,7 +137,8 @@ impl Inward {
         Self { session, ..Self::default() }
     }
 
-    /// Adds a message that must wait. Returns `false` if too many wait already.
+    /// Queues a message that must wait for a newer map. Returns `false` if too many messages are
+    /// waiting already.
     pub(super) fn block(&mut self, position: u64, message: Message) -> bool {
         let len = message.byte_len();
         let has_capacity = self.blocked.len() < BLOCKED_COUNT_MAX
@@ -161,12 +163,12 @@ impl Inward {
         self.blocked.pop_front()
     }
 
-    /// Returns whether messages wait.
+    /// Returns whether any message waits for a newer map.
     pub(super) fn is_blocked(&self) -> bool {
         !self.blocked.is_empty()
     }
 
-    /// Acknowledges a position later, when everything appended so far is durable.
+    /// Schedules the acknowledgement of `position` for when everything appended so far is durable.
     pub(super) fn queue_ack(&mut self, position: u64, appended: Position) {
         match self.unsent_acks.back_mut() {
             Some((last, at)) if *at == appended => *last = position,
@@ -181,7 +183,8 @@ impl Inward {
         (position > self.delayed_upto).then_some(appended)
     }
 
-    /// Returns the highest position that can be acknowledged now, if it is a new one.
+    /// Returns the highest position that can be acknowledged now, unless it has been acknowledged
+    /// already.
     pub(super) fn pop_due_ack(&mut self, durable: Position) -> Option<u64> {
         let mut due = None;
         while let Some((position, at)) = self.unsent_acks.front().copied() {
@@ -224,8 +227,8 @@ impl Outward {
         is_acknowledged
     }
 
-    /// Makes all messages so far urgent. The peer must be told if it may be delaying its sync: any
-    /// later message about a slot has ended that delay by itself.
+    /// Makes all messages so far urgent. The peer must be told only if it may still be delaying its
+    /// sync: any later message about a slot has already ended that delay.
     pub(super) fn hurry(&mut self) {
         self.urgent_upto = self.slot_sent;
         self.must_ask_written |= self.delayed_upto == self.slot_sent && self.acked < self.slot_sent;

@@ -1,9 +1,9 @@
 //! Opens and closes the data connections between servers, and keeps their messages in order. A late
-//! message of a broken connection must not undo a newer one (R9, R12).
+//! message from a broken connection must not undo a newer message (R9, R12).
 //!
-//! Each connection is a numbered session, and a new one ends the one before. Messages about slots
-//! are handled in order. One that needs a newer map waits for it, and so do all messages after it.
-//! An acknowledgement covers every message before it.
+//! Each connection is a numbered session, and a new session ends the previous one. Messages about
+//! slots are handled in order. A message that needs a newer map waits for that map, and so do all
+//! messages after it. An acknowledgement covers every message before it.
 
 use super::local_slot::{LocalSlot, SlotEpoch};
 use super::session_state::{Inward, Outward};
@@ -50,7 +50,7 @@ impl Server {
         self.connect_heartbeats(cx);
     }
 
-    /// Opens a session to a server, unless there is one, or the delay since the last try has not
+    /// Opens a session to a server, unless one exists, or the delay since the last attempt has not
     /// passed.
     pub(crate) fn connect_peer(&mut self, id: ServerId, cx: &mut Context<'_>) {
         let Some(incarnation) = self.membership.registered_as() else { return };
@@ -200,8 +200,8 @@ impl Server {
         let outward = self.peers.get(&id).and_then(|peer| peer.sessions.outward.as_ref());
         let is_newest = old_messages::is_of_newest(outward.map(|outward| outward.session), session);
         if let Message::Written { upto } = message {
-            // `Written` is no progress for the detection of stalls (R16), because a peer with a
-            // hanging disk sends it too.
+            // `Written` does not count as progress for the detection of stalls (R16), because a
+            // peer with a hanging disk sends it too.
             if is_newest || mutant!("a write reported on an earlier connection") {
                 self.handle_written(id, upto, cx);
             }
@@ -210,8 +210,8 @@ impl Server {
         if !is_newest {
             return;
         }
-        // A peer that is blocked by a missing map asks for it again and again, so a pull is no
-        // progress either.
+        // A peer that is blocked by a missing map asks for it again and again, so a `Pull` does not
+        // count as progress either.
         let is_answer = !matches!(message, Message::Pull { .. });
         if is_answer && let Some(peer) = self.peers.get_mut(&id) {
             peer.health.note_answer(cx.now);
@@ -262,8 +262,8 @@ impl Server {
             }
             Message::Push(delta) => self.take_delta(delta, cx),
             Message::Slot { .. } | Message::Commits(_) | Message::AskWritten { .. } => {
-                // These messages are handled in order, so they wait behind one that needs a newer
-                // map.
+                // These messages are handled in order, so they wait behind any message that needs a
+                // newer map.
                 if !inward.is_blocked() && is_known(&self.local_slots, &message) {
                     return self.take_in_order(id, position, message, cx);
                 }
@@ -277,8 +277,8 @@ impl Server {
         }
     }
 
-    /// Begins a new session of a peer, and ends every earlier one. A peer that the map does not
-    /// know yet is ignored, and will try again.
+    /// Begins a new session of a peer, and ends every earlier session. A peer that is not in the
+    /// map yet is ignored, and will try again.
     fn begin_inward_session(
         &mut self,
         id: ServerId,
@@ -332,7 +332,7 @@ impl Server {
         }
     }
 
-    /// Handles a message about slots, after all earlier ones.
+    /// Handles a message about slots, once all earlier messages have been handled.
     fn take_in_order(
         &mut self,
         id: ServerId,

@@ -10,7 +10,7 @@ use crate::types::Time;
 pub(crate) struct Replication {
     /// Slots whose new commit point is sent to the secondaries at the next tick.
     pub(super) unsent_commits: SlotSet,
-    /// Slots with this server as primary in which a secondary may not have answered yet.
+    /// Slots of which this server is primary, and in which a secondary may not have answered yet.
     pub(super) slots_awaiting_answers: SlotSet,
     pub(super) throttle: Throttle,
     /// Whether a session may have an `AskWritten` or a `Written` to send.
@@ -20,7 +20,7 @@ pub(crate) struct Replication {
     pub(super) floors_at: Time,
     /// Whether a server that evicts keys needs the memory of their tombstones soon (R93).
     pub(super) is_memory_short: bool,
-    /// Whether a compaction waits for the end of the tombstones' present age (R188).
+    /// Whether a compaction waits for the end of the tombstones' current age (R188).
     pub(super) is_floor_awaited: bool,
     /// When request floors were raised last.
     pub(super) request_floors_at: Time,

@@ -5,15 +5,14 @@ use std::collections::VecDeque;
 
 use crate::types::{ServerId, SlotId, Time};
 
-/// The bucket holds one second's worth of the rate, divided by this.
+/// The bucket's capacity is one second's worth of the rate, divided by this.
 const BURST_PART: u64 = 8;
 
-/// The transfers to learners in the order of their turns, and how many bytes may be sent.
+/// The token bucket, and the queue of transfers to learners that take turns at it.
 #[derive(Debug, Default)]
 pub(super) struct Throttle {
     pub(super) queue: VecDeque<(SlotId, ServerId)>,
-    /// The bytes that may be sent now. It falls below zero if the last chunk was longer than the
-    /// budget.
+    /// The bytes that may be sent now. Negative if the last chunk exceeded the budget.
     pub(super) budget: i64,
     /// The bytes of the last page. One large value makes a page far longer than a chunk.
     pub(super) page_len: u64,
@@ -27,7 +26,7 @@ impl Throttle {
         }
     }
 
-    /// Adds to the budget what `rate`, in bytes a second, allows since the last call.
+    /// Refills the budget for the time since the last call, at `rate` bytes per second.
     pub(super) fn fill(&mut self, now: Time, rate: u64) {
         let burst = i64::try_from(rate / BURST_PART).unwrap_or(i64::MAX).max(1);
         let since = self.filled_at.map(|at| now.since(at));

@@ -1,5 +1,5 @@
-//! Copies a slot's committed records to a learner while clients go on writing. The copy is
-//! throttled, so that their writes are not held up. Here a *page* is a batch of records that is
+//! Copies a slot's committed records to a learner while clients keep writing. The copy is
+//! throttled, so that clients' writes are not held up. Here a *page* is a batch of records that is
 //! read from storage, and is sent as one *chunk* message.
 //!
 //! All transfers of a server share one token bucket (`move_rate`), and at most `transfer_count_max`
@@ -34,7 +34,7 @@ impl Server {
         cx.storage.slot_len(slot) > self.config.large_slot_len
     }
 
-    /// Returns how many pages of a transfer are being read, or are sent and not stored.
+    /// Returns how many pages of a transfer are being read, or have been sent but not stored yet.
     fn in_flight_count(&self, slot: SlotId, id: ServerId) -> u64 {
         let Some(secondary) = self.primary(slot).and_then(|it| it.secondaries.get(&id)) else {
             return 0;
@@ -120,8 +120,8 @@ impl Server {
             self.secondary_mut(slot, id).is_some_and(|learner| above >= learner.transfer_end);
         let page = if is_past_end { Page::default() } else { page };
         if complete_copies::must_stop_at(page.has_unreadable) {
-            // The page lacks an unreadable record. Stop, or the learner's copy would wrongly count
-            // as complete (R4). Leaving the queue lets another transfer run.
+            // A record of the page is unreadable and missing. Stop, or the learner's copy would
+            // wrongly count as complete (R4). Leaving the queue lets another transfer run.
             self.replication.throttle.queue.retain(|transfer| *transfer != (slot, id));
             // A repair fetches the record and restarts the transfer (R80).
             return;
@@ -188,7 +188,8 @@ impl Server {
         self.request_pages(cx);
     }
 
-    /// Reports a large transfer's progress to the ECS, so that it does not drop the learner (R109).
+    /// Reports a large transfer's progress to the ECS, so that the ECS does not drop the learner
+    /// (R109).
     fn report_progress(&mut self, slot: SlotId, id: ServerId, cx: &mut Context<'_>) {
         if !self.membership.can_request_changes() || !self.is_large(slot, cx) {
             return;

@@ -27,7 +27,7 @@ pub(super) enum Awaiting {
     Commit,
 }
 
-/// Waiting operations, in the order of the records that they wait for, and then of their arrival.
+/// Waiting operations, ordered by the records that they wait for, and then by arrival.
 #[derive(Debug, Default)]
 pub(super) struct Waiters(VecDeque<(Lsn, Waiter)>);
 

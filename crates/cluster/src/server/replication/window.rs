@@ -13,8 +13,8 @@
 //! with nothing in flight can raise the estimate of the round trip. Otherwise a queue would
 //! lengthen the round trip, which would widen the window, which would lengthen the queue.
 //!
-//! Copies for learners and records that are sent again are charged too. No write waits for a
-//! learner that is silent or stalled, or has owed an answer for a third of the stall limit (R16).
+//! Transfers to learners and retransmitted records are charged too. No write waits for a learner
+//! that is silent or stalled, or has owed an answer for a third of the stall limit (R16).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -41,7 +41,8 @@ const KEPT_FLIGHT_COUNT_MAX: usize = 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Credit {
     None,
-    /// Large messages fill the window. Small ones have a window of their own.
+    /// Large messages have filled the window, so only small writes have credit. Small messages have
+    /// a window of their own.
     Small,
     Any,
 }
@@ -53,7 +54,7 @@ pub(super) struct Window {
     /// The bytes of all flights.
     len: usize,
     small_len: usize,
-    /// Bytes that were ever acknowledged.
+    /// The total bytes that have been acknowledged.
     delivered_len: usize,
     /// The time of the last acknowledgement, or of the first message after an idle time.
     delivered_at: Time,
@@ -83,7 +84,7 @@ pub(crate) fn is_small(len: usize, len_min: usize) -> bool {
 }
 
 impl Window {
-    /// Charges a message of `len` bytes.
+    /// Charges a message of `len` bytes against the window.
     pub(super) fn charge(&mut self, now: Time, position: u64, len: usize, len_min: usize) {
         let small_len = if is_small(len, len_min) { len } else { 0 };
         if self.len == 0 {
@@ -119,7 +120,7 @@ impl Window {
             self.small_len -= flight.small_len;
             self.delivered_len = self.delivered_len.wrapping_add(flight.len);
             if flight.was_first {
-                // One slow round trip may be chance, so take the shorter of the last two.
+                // One slow round trip may be an outlier, so take the shorter of the last two.
                 let took = now.since(flight.sent_at);
                 let took_before = self.unqueued_trip.unwrap_or(took);
                 self.unqueued_trip = Some(took);

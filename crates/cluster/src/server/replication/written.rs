@@ -1,13 +1,14 @@
-//! Tells a primary when the other members have given relaxed records to their kernels (R139).
+//! Tells a primary when the other members have written relaxed records to their kernels, before the
+//! sync (R139).
 //!
 //! ```text
 //! primary:  Prepare, Prepare … AskWritten ──▶ member: appends, writes ──▶ Written ──▶ syncs ──▶ Ack
 //! ```
 //!
-//! A primary asks each peer once in a step, after all records of that step. The answer names a
-//! position in the session, like an acknowledgement, and passes the same checks (R9, R12). It frees
-//! no space in the flow-control window, and does not count as progress for the detection of stalls
-//! (R16).
+//! A primary asks each peer once per step, after all records of that step. The answer names a
+//! position in the session, like an acknowledgement, and passes the same checks (R9, R12). The
+//! answer frees no space in the flow-control window, and does not count as progress for the
+//! detection of stalls (R16).
 
 use super::session_state::Milestone;
 use crate::event::{Action, Link};
@@ -52,7 +53,8 @@ impl Server {
         self.replication.has_written_to_exchange = true;
     }
 
-    /// Sends the questions of this step, and the answers whose records are written.
+    /// Sends this step's `AskWritten` messages, and the `Written` answers whose records have been
+    /// written.
     #[inline]
     pub(crate) fn exchange_written(&mut self, cx: &mut Context<'_>) {
         if std::mem::take(&mut self.replication.has_written_to_exchange) {
