@@ -8,8 +8,8 @@
 //! ```text
 //!             needed                  registered               idle for long enough, and released
 //!   (free) ───────────▶ starting ─────────────────▶ registered ─────────────────▶ ending ──▶ (free)
-//!     ▲                    │ ended, or not in time       │ ended without being told
-//!     │                    │ ended, or took too long      │ ended without being told to
+//!     ▲                    │ ended, or took too long     │ ended without being told to
+//!     └───── back-off ◀────┴─────────────────────────────┘
 //! ```
 //!
 //! | | |

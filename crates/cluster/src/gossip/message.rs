@@ -4,10 +4,10 @@
 //! prober            target        helper                  every message also carries
 //!    │── ping ────────▶│                                     life      of the sender
 //!    │◀────────── pong │                                     version   of the sender's map
-//!   │                                                       rumors    news about members: urgent, few
-//!   │── ask ─────────────────────▶│── ping ──▶ target       reports   loads of members, in turn
+//!    │                                                       rumors    news about members: urgent, few
+//!    │── ask ─────────────────────▶│── ping ──▶ target       reports   loads of members, in turn
 //!    │◀───────────── pong or silent│◀──── pong
-//!   │── news ────────▶ any member: only what every message carries
+//!    │── news ────────▶ any member: only what every message carries
 //! ```
 //!
 //! A `Life` orders the news about a server: first by incarnation, which the ECS assigns, then by

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  chunk 17 3 2.9 2                 2 records are missing
-//!   record 2.7 - - put city Bern     1
+//!  record 2.7 - - put city Bern     1
 //!  record 2.9 - - delete town       0: the chunk is complete
 //! ```
 //!
