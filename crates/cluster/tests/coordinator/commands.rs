@@ -1,4 +1,4 @@
-//! What operators ask for, said once and twice.
+//! Tests operators' commands, each given once and then repeated.
 
 use cluster::Standing;
 use cluster::coordinator::elastic::By;

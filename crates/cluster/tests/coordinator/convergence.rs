@@ -1,4 +1,4 @@
-//! Learners in their order and number; servers that stay away.
+//! Tests the order and the number of learners, and servers that stay away.
 
 use std::collections::BTreeMap;
 
@@ -88,7 +88,7 @@ fn a_slot_that_cannot_be_copied_lets_slots_with_more_copies_go_first() {
     };
     let stuck = named(&play).unwrap();
     play.wait(play.settings.learner_max + ms(200));
-    // All other slots get their second copy, and want a third.
+    // All other slots get their second copy, and need a third.
     play.start(id(3));
     let mut passed_count = 0;
     while let Some(slot) = named(&play).filter(|slot| *slot != stuck) {
@@ -155,7 +155,7 @@ fn a_bad_learner_does_not_keep_a_good_one_waiting() {
     play.start(id(2));
     play.start(id(3));
     let mut rounds = 0;
-    // Only promotions of the third server are asked for: the second never gets level.
+    // Request only the third server's promotions: the second server never catches up.
     let is_done = |play: &Play| {
         play.map().slots().all(|(_, s)| s.is_member(id(3))) || play.now.0 > 600_000_000_000
     };
@@ -221,7 +221,7 @@ fn while_fewer_than_half_are_seen_nothing_happens_by_itself() {
     let version = play.map().version();
     play.wait(ms(60_000));
     assert_eq!(play.map().version(), version);
-    // Requests are judged all the same.
+    // The coordinator still handles requests.
     let deposed = play.map().slots().find(|(_, slot)| slot.backups.contains(&id(1)));
     let (slot, epoch) = deposed.map(|(id, slot)| (id, slot.epoch)).unwrap();
     play.ask(id(1), vec![Change::Depose { slot, epoch }]);

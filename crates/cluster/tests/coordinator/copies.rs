@@ -1,4 +1,5 @@
-//! Servers leave by themselves only if all copies remain (R149), and a write needs two copies (R150).
+//! Tests that servers leave at their own request only if all copies remain (R149), and that a write
+//! needs two copies (R150).
 
 use cluster::coordinator::{Answer, Command, Settings, SurvivingCopies};
 use cluster::{Change, Planted, Standing, Version};
@@ -39,7 +40,7 @@ fn of_servers_that_ask_at_once_only_those_leave_that_the_copies_do_not_need_r149
     }
 }
 
-/// Returns what becomes of one of four servers that asks to leave after something has happened.
+/// Returns the standing of one of four servers that asks to leave after `happening`.
 fn standing_after(happening: fn(&mut Play)) -> Standing {
     let mut play = cluster(4);
     happening(&mut play);
@@ -67,7 +68,7 @@ fn a_server_that_is_unseen_stopping_leaving_or_failed_does_not_count_as_remainin
     assert_eq!(standing_after(happenings[0]), Standing::Leaving);
 }
 
-/// Returns what becomes of one of four servers that gives its leave up after something has happened.
+/// Returns the standing of one of four servers that cancels its leave after `happening`.
 fn standing_after_giving_up(happening: fn(&mut Play)) -> Standing {
     let mut play = cluster(4);
     play.ask(id(1), vec![Change::Leave]);

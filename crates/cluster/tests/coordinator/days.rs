@@ -1,7 +1,9 @@
-//! A thousand days of noisy daily load: the ring follows what grows and declines, and never turns a decision back.
+//! Simulates a thousand days of noisy daily load. The ring must follow growth and decline, and
+//! never reverse a decision.
 //!
-//! Virtual time in quarters of an hour. The load is a slow wandering, times the hour of the day, times noise; slots weigh
-//! unevenly. Moves are done at once, so that nothing but the policy keeps it from the next step.
+//! Virtual time advances in quarters of an hour. The load is a slow random walk, times a factor for
+//! the hour of the day, times noise. Slots have uneven weights. Moves finish at once, so that only
+//! the policy delays the next step.
 
 use std::time::Duration;
 
@@ -21,24 +23,24 @@ const LOOKS_PER_DAY: u64 = 96;
 const SERVER_COUNT: u128 = 12;
 const SETTINGS: placement::Settings = placement::Settings { tokens: 4 };
 
-/// What came of some days.
+/// The results of simulating some days.
 #[derive(Debug, Default)]
 pub struct Days {
     grown: usize,
     shrunk: usize,
     levelled: usize,
-    /// A server came and another went, or the other way round, within a cool-down.
+    /// How often one server joined and another was drained, or the reverse, within a cool-down.
     turned_back: usize,
-    /// The same within three cool-downs.
+    /// How often such a reversal happened within three cool-downs.
     turned_back_soon: usize,
-    /// The worst busiest share right after a step that levels, in hundredths of the mean.
+    /// The largest share right after any rebalancing step, in percent of the mean.
     worst_percent: u64,
 }
 
 struct Load {
     rng: Rng,
     slots: Vec<f64>,
-    /// Bytes of one copy of all, at noon on a day without noise.
+    /// The bytes of one copy of all data, at noon on a day without noise.
     base: f64,
     trend: f64,
 }
@@ -56,7 +58,7 @@ impl Load {
         }
     }
 
-    /// Returns the bytes of each slot at one look.
+    /// Returns the bytes of each slot at the time of check number `look`.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -78,7 +80,7 @@ impl Load {
     }
 }
 
-/// Lives so many days.
+/// Simulates `days` days.
 pub fn live(days: u64, seed: u64) -> Days {
     let mut load = Load::new(seed);
     let mut out = Days::default();
@@ -143,7 +145,7 @@ pub fn live(days: u64, seed: u64) -> Days {
     out
 }
 
-/// Lives days of one seed, in which nothing may be turned back.
+/// Simulates `days` days with a fixed seed, and asserts that no decision is reversed.
 pub fn assert_calm(days: u64) {
     let lived = live(days, 7);
     assert_eq!((lived.turned_back, lived.turned_back_soon), (0, 0), "{lived:?}");

@@ -1,4 +1,5 @@
-//! When the ring should grow, shrink or be levelled: tables of what is known and what follows from it.
+//! Table tests of when the ring should grow, shrink or be rebalanced: each row has the facts and
+//! the expected step.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -12,13 +13,14 @@ use hashring::{Ring, placement};
 use crate::play::{id, ms, slot};
 use crate::{days, relief, scaling, spawning};
 
-/// Slots of the ring.
+/// The number of slots on the ring.
 const SLOT_COUNT: u16 = 256;
-/// Servers have many, so that what placement counts for an empty slot is nothing beside it.
+/// Servers store many gigabytes, so that the weight which placement gives an empty slot is
+/// negligible.
 const GB: u64 = 1 << 30;
 const LIMITS: Limits = Limits { up_bytes: 40 * GB, down_bytes: 20 * GB };
 
-/// What is known of a cluster.
+/// The facts about a cluster that the policy uses.
 #[derive(Clone)]
 pub struct Facts {
     ring: Ring,
@@ -33,7 +35,8 @@ pub struct Facts {
     move_count: usize,
 }
 
-/// Servers 1 to `count`, and one on standby; each server stores `bytes`, with its copies of the others' slots.
+/// Returns the facts of servers 1 to `count`, plus one on standby. Each server stores `bytes`,
+/// including its replicas of the others' slots.
 pub fn facts(count: u128, bytes: u64) -> Facts {
     let all = bytes * u64::try_from(count).unwrap() / u64::try_from(count.clamp(1, 3)).unwrap();
     let loads = vec![all / u64::from(SLOT_COUNT); usize::from(SLOT_COUNT)];
@@ -164,9 +167,10 @@ fn nobody_is_drained_below_as_many_servers_as_copies() {
 
 #[test]
 fn the_copies_of_all_slots_must_fit_on_those_who_stay() {
-    // 5 servers store 18 each with their copies: 22.5 on each of four is too much, one copy of each slot would fit twice.
+    // Five servers store 18 GB each, including replicas. 22.5 GB on each of four is too much,
+    // although one copy of each slot would fit twice.
     assert_eq!(facts(5, 18 * GB).next_step(), Err(NoStep::Fits));
-    // And a server that stores too much with its copies owns only a third of it.
+    // A server that stores too much, including replicas, owns only a third of those bytes.
     assert_eq!(word(facts(3, 50 * GB).next_step()), "add");
 }
 
@@ -194,7 +198,7 @@ fn a_slot_that_alone_is_too_much_is_told_and_not_chased() {
     let hot = facts(4, 2 * GB).with(|f| f.loads[7] = 20 * GB);
     let told = hot_slot(&hot.ring, &hot.loads);
     assert!(matches!(told, Some(HotSlot { bytes, .. }) if bytes == 20 * GB), "{told:?}");
-    // What can be moved away from beside it is; then it is let alone.
+    // The slots next to the hot slot are moved away. After that the ring is left alone.
     let loads = hot.loads.clone();
     let settings = placement::Settings { tokens: 4 };
     let levelled = hot.with(|f| f.ring = placement::rebalance(&f.ring, &loads, settings));
@@ -203,7 +207,7 @@ fn a_slot_that_alone_is_too_much_is_told_and_not_chased() {
     assert_eq!(hot_slot(&facts(4, 8 * GB).ring, &facts(4, 8 * GB).loads), None);
 }
 
-/// One server's slots are asked for a hundred times as often as the others'.
+/// Returns facts in which one server's slots get a hundred times as many operations as the others'.
 fn asked(count: u128, bytes: u64) -> Facts {
     facts(count, bytes).with(|f| {
         f.level_by = By::Operations;
@@ -230,7 +234,7 @@ fn shares_of_operations_are_levelled_where_that_is_wanted_and_nobody_stores_too_
         f.ring = levelled(&f.ring, By::Operations, (&f.loads, &f.rates), settings);
     });
     assert_eq!(levelled.next_step(), Err(NoStep::Fits), "once");
-    // Nobody shall store more for it than a server may.
+    // Rebalancing by operations must not push any server above its byte limit.
     let most = |facts: &Facts| {
         let mut stored = std::collections::BTreeMap::new();
         for (at, load) in facts.ring.slots().zip(&facts.loads) {
@@ -306,7 +310,7 @@ fn a_step_is_due_when_it_was_right_for_long_enough_and_the_ring_has_rested() {
     assert_eq!(pace.wait(at(29_000), &drain), cool_down, "a break begins anew");
 }
 
-/// Every rule has a table or a history here that fails without it.
+/// Every rule has a table or a simulation here that fails if the rule is broken.
 #[test]
 fn every_planted_defect_of_growing_and_shrinking_is_found() {
     let tests: [fn(); 16] = [
@@ -324,7 +328,7 @@ fn every_planted_defect_of_growing_and_shrinking_is_found() {
         spawning::after_each_failure_the_next_start_waits_twice_as_long_until_one_is_on_the_ring,
         relief::a_standby_relieves_full_servers_and_stays_until_they_have_room_for_its_copies_r79,
         relief::a_standby_joins_although_slots_wait_for_a_full_server_r79,
-        // The slow ones come last.
+        // The slow tests come last.
         scaling::a_cluster_grows_and_shrinks_by_itself_one_server_in_each_cool_down,
         || days::assert_calm(60),
     ];
@@ -372,7 +376,7 @@ impl Facts {
         self.pinned_slots.push(slot(index));
     }
 
-    /// Takes the steps of levelling, none of which may burden the fullest server.
+    /// Takes the rebalancing steps, none of which may add bytes to the fullest server.
     fn level(&mut self) {
         for _ in 0..5 {
             let Ok(step) = self.judge_by(None) else { return };

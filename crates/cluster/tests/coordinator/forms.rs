@@ -1,4 +1,4 @@
-//! When a closed database gets its new form (R106).
+//! Tests when a closed database gets its new placement (R106).
 
 use cluster::coordinator::{Answer, Command, Event};
 use cluster::{Change, Planted, ServerId, Slot, ToEcs};
@@ -6,7 +6,7 @@ use record_names::Form;
 
 use crate::play::{Play, id};
 
-/// Lets a server report that it has no key of the closed database.
+/// Makes a server report that it has no key of the closed database.
 fn report_no_keys(play: &mut Play, server: ServerId) {
     let connection = play.actor(server).connection.unwrap();
     let incarnation = play.map().known_servers()[&server].incarnation;
@@ -15,7 +15,7 @@ fn report_no_keys(play: &mut Play, server: ServerId) {
     play.step(Event::Received(connection, counted));
 }
 
-/// Pins a database, and returns whether that has waited for a server that leads no slot.
+/// Pins a database, and returns whether the change waited for a server that leads no slot.
 fn has_waited_for_replica() -> bool {
     let mut play = Play::with_servers(&[1, 2]);
     let (primary, replica) = (id(1), id(2));

@@ -15,7 +15,7 @@ const NEW: ServerId = ServerId(3);
 /// The slot of 145 MiB. The other 15 have 1 MiB each.
 const LARGE: u16 = 5;
 
-/// All slots, and a sixteenth.
+/// Enough free space for all slots, plus a sixteenth.
 const ENOUGH: u64 = 170 * MIB;
 
 fn load(slot: SlotId) -> u64 {
@@ -54,7 +54,7 @@ fn learner_count(play: &Play) -> usize {
     play.map().slots().filter(|(_, slot)| slot.learner.is_some()).count()
 }
 
-/// Returns the slots that the new server lacks when nothing moves any more.
+/// Returns the slots that the new server still lacks once all moves have ended.
 fn lacking_at_last(play: &mut Play) -> Vec<u16> {
     play.settle();
     let lacking = play.map().slots().filter(|(_, slot)| !slot.is_member(NEW));

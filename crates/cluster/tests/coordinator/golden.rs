@@ -1,7 +1,9 @@
-//! Golden histories: a ring of four slots that a, b, c and d own in turn, and what becomes of slot 0, step by step.
+//! Golden tests. Servers a, b, c and d each own one slot of a ring of four, and each test follows
+//! slot 0 step by step.
 //!
-//! A slot stands as `epoch/term primary backups learner`, a server with its incarnation where the map keeps it:
-//! `4/3 b2 ca d5`. `ask 0 depose b`: b asks for it with the epoch that it knows.
+//! A slot is written as `epoch/term primary replicas learner`. A server is followed by its
+//! incarnation wherever the map stores one: `4/3 b2 ca d5`. `ask 0 depose b` means that b requests
+//! the change, with the epoch that b knows.
 
 use cluster::coordinator::Settings;
 use cluster::{Change, Level, ServerId, SlotId};
@@ -10,7 +12,8 @@ use crate::play::{Play, id, ms};
 
 const NAMES: [u128; 4] = [0xa, 0xb, 0xc, 0xd];
 
-/// Four servers in their first lives; slot 0 is held by a, b and c, as it shall be, and so is every other by its own.
+/// Returns four servers in their first incarnations. Every slot has its ideal members, which for
+/// slot 0 are a, b and c.
 fn play() -> Play {
     let ids: Vec<_> = NAMES.iter().map(|name| id(*name).to_string()).collect();
     let server = |(index, id): (usize, &String)| {
@@ -53,7 +56,7 @@ fn told(play: &Play, slot: SlotId) -> String {
     format!("{}/{} {primary} {backups} {learner}", slot.epoch, slot.term)
 }
 
-/// Carries out one line of a history.
+/// Executes one line of a golden test.
 fn carry_out(play: &mut Play, line: &str) {
     let words: Vec<_> = line.split(' ').collect();
     match words[..] {

@@ -1,4 +1,4 @@
-//! The log and the snapshot: what they hold, and what is refused.
+//! Tests the log and the snapshot: what they contain, and which ones are rejected.
 
 use cluster::coordinator::{Coordinator, Entry, Error, Settings};
 use cluster::{Epoch, Incarnation, Version};

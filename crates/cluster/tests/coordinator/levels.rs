@@ -1,11 +1,12 @@
-//! The format level: when it rises, who holds it back, and who is refused afterwards.
+//! Tests the format level: when it rises, who holds it back, and who is refused afterwards.
 
 use cluster::coordinator::{Answer, Command, Coordinator, Event};
 use cluster::{Level, Version};
 
 use crate::play::{Play, id, ms, small};
 
-/// Returns a settled cluster of servers of the last release. So is server 4, if it is started.
+/// Returns a settled cluster whose servers run the previous release. Server 4 does too, if it is
+/// started.
 fn of_last_release(names: &[u128]) -> Play {
     let mut play = Play::new(small());
     play.levels = (1..=4).map(|name| (id(name), Level::OLDEST)).collect();

@@ -1,4 +1,5 @@
-//! The coordinator, played with: servers that say what real ones say, and every decision checked as it is made.
+//! Tests the coordinator against fake servers that send the same messages as real ones. Every
+//! decision is checked as it is made.
 
 #![cfg(test)]
 #![allow(missing_docs, unreachable_pub, reason = "nobody imports it")]

@@ -1,5 +1,6 @@
-//! The marks of copies that are absent, ahead or different (R101 to R103). Each scenario that takes
-//! a defect says whether the rule held, and must say no with it.
+//! Tests the marks of copies that are absent, ahead or different (R101 to R103). A scenario that is
+//! paired with a planted defect returns whether the rule held, and must return `false` with the
+//! defect.
 
 use cluster::coordinator::{Answer, Command};
 use cluster::{Change, CopyReport, CopyState, Epoch, LogEnd, Lsn, Planted, ServerId, Slot};
@@ -45,7 +46,7 @@ fn ask_for_checks(play: &mut Play, primary: ServerId) {
     play.ask(primary, vec![Change::AskForChecks { slot: slot(0), epoch, log_end }]);
 }
 
-/// Has the primary of slot 0 remove a replica that has gone.
+/// Disconnects a replica, and makes the primary of slot 0 remove it.
 fn lose(play: &mut Play, member: ServerId) {
     play.cut(member);
     let Slot { epoch, primary, .. } = *first(play);
@@ -311,7 +312,8 @@ fn a_copy_that_was_ahead_of_a_replaced_history_does_not_bring_it_back_r101() {
         play.start(a);
         ask_for_checks(&mut play, a);
 
-        // The old history goes on with `c`, and its primary goes back in time once more.
+        // The old history continues with `c`, and its primary is restored from an older image once
+        // more.
         lose(&mut play, c);
         play.start(a);
         let (epoch, log_end) =

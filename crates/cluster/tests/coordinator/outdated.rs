@@ -11,7 +11,8 @@ use crate::play::{Play, id, ms, slot, small};
 /// Much longer than every timeout of the ECS.
 const LONG_MS: u64 = 120_000;
 
-/// Returns three servers that a release of this level has left. Only the ECS runs.
+/// Returns a cluster of three stopped servers, as a release with format level `level` left it. Only
+/// the ECS runs.
 fn stopped_at(level: Level, settings: Settings) -> Play {
     let mut play = Play::with_settings(settings, &[1, 2, 3]);
     play.restart_after_upgrade(level);
@@ -19,13 +20,13 @@ fn stopped_at(level: Level, settings: Settings) -> Play {
     play
 }
 
-/// Starts servers, and lets them call for a time.
+/// Starts servers, and lets them repeat their registrations for `time_ms`.
 fn start(play: &mut Play, names: &[u128], time_ms: u64) {
     names.iter().for_each(|name| play.start(id(*name)));
     play.repeat_registrations(ms(time_ms));
 }
 
-/// Returns a cluster of level 7 whose third server has been missing for long.
+/// Returns a cluster of level 7 whose third server has been missing for a long time.
 fn without_third() -> Play {
     let mut play = stopped_at(Level(7), small());
     start(&mut play, &[1, 2], LONG_MS);
@@ -202,7 +203,7 @@ fn the_last_server_raises_the_level_and_then_all_register_with_their_roles_r155(
 
 #[test]
 fn the_failure_timeouts_begin_with_the_raise_r155() {
-    // The third server has called once, long before the raise.
+    // The third server connected once, long before the raise.
     let mut play = stopped_at(Level(7), small());
     play.start(id(3));
     play.cut(id(3));

@@ -1,5 +1,9 @@
-//! A coordinator, its log, and servers that hold maps and speak, in one thread. What it sends waits in the connection until
-//! it is delivered; every step is checked by [`Play::check_entry`] and on delivery against the map of that version.
+//! The test harness: a coordinator, its log, and fake servers that hold maps and send messages, all
+//! in one thread.
+//!
+//! A message from the coordinator waits in its connection until the test delivers it.
+//! [`Play::check_entry`] checks every step, and each delivered map is compared with the
+//! coordinator's map of that version.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -13,7 +17,7 @@ use cluster::{
     SlotLoad, Time, ToEcs, Version,
 };
 
-/// A server that holds a map and says what it is made to say.
+/// A fake server, which holds a map and sends the messages that the test tells it to.
 #[derive(Clone, Debug)]
 pub struct Actor {
     pub life: u64,
@@ -21,7 +25,7 @@ pub struct Actor {
     pub number: Number,
     pub is_complete: bool,
     pub is_standby: bool,
-    /// The highest epoch of data from elsewhere.
+    /// The highest epoch in the data that the server brings from elsewhere.
     pub brings: Epoch,
     pub pinned: cluster::Pinned,
     pub connection: Option<ConnectionId>,
@@ -29,12 +33,12 @@ pub struct Actor {
     pub is_superseded: bool,
     /// The number of the newest answer.
     pub answered: Number,
-    /// The slots whose unfinished copies it was told to drop.
+    /// The slots whose unfinished copies the server was told to drop.
     pub dropped: Vec<SlotId>,
 }
 
 pub struct Play {
-    /// The format levels of the servers that do not state this version's.
+    /// The format levels of the servers that state a level other than this version's.
     pub levels: BTreeMap<ServerId, Level>,
     /// The zones that servers state.
     pub zones: BTreeMap<ServerId, cluster::Zone>,
@@ -53,7 +57,7 @@ pub struct Play {
     pub actors: BTreeMap<ServerId, Actor>,
     pub answers: Vec<Answer>,
     pub notes: Vec<String>,
-    /// Servers whose disks take no more puts.
+    /// Servers whose disks are full, and refuse puts.
     pub full: Vec<ServerId>,
     pub closed: Vec<ConnectionId>,
     /// How many messages each step of the coordinator sent.
@@ -61,7 +65,7 @@ pub struct Play {
     inboxes: BTreeMap<ConnectionId, (ServerId, VecDeque<FromEcs>)>,
     next_connection: u64,
     next_life: u64,
-    /// Named when a check fails in a random history.
+    /// The seed of a random history, which is printed if a check fails.
     pub seed: Option<u64>,
 }
 
@@ -146,12 +150,13 @@ impl Play {
         play
     }
 
-    /// Starts servers that are complete and not standby, delivers, and lets them work until all is done.
+    /// Starts servers that have complete copies and are not on standby, and lets the cluster
+    /// settle.
     pub fn with_servers(names: &[u128]) -> Self {
         Self::with_settings(small(), names)
     }
 
-    /// The same, with these settings.
+    /// Like `with_servers`, with these settings.
     pub fn with_settings(settings: Settings, names: &[u128]) -> Self {
         let mut play = Self::new(settings);
         for name in names {
@@ -169,7 +174,7 @@ impl Play {
         &self.actors[&server]
     }
 
-    /// One step of the machine; its actions are checked and queued.
+    /// Steps the coordinator once, and checks and queues its actions.
     pub fn step(&mut self, event: Event) {
         let is_forced =
             matches!(event, Event::Command(_, Command::ForceComplete(_)) | Event::Recover(..));
@@ -204,7 +209,8 @@ impl Play {
         self.log.push(entry);
     }
 
-    /// What is sent is durable before, and begins at or before what the receiver was sent already.
+    /// Checks that a sent map is already durable, and that it begins at or before the version that
+    /// the receiver was last sent.
     fn check_send(&mut self, connection: ConnectionId, message: FromEcs) {
         self.sent_count += 1;
         if let Some(delta) = delta_of(&message) {
@@ -243,7 +249,7 @@ impl Play {
         connections.into_iter().for_each(|connection| self.deliver(connection, usize::MAX));
     }
 
-    /// Begins a new life of a server.
+    /// Starts a new incarnation of a server.
     pub fn start(&mut self, server: ServerId) {
         self.start_as(server, true, false);
     }
@@ -257,12 +263,13 @@ impl Play {
         self.deliver_all();
     }
 
-    /// Begins a life of a server that has kept no map, and has records up to this epoch from before.
+    /// Starts an incarnation of a server that has no map, and brings existing records up to the
+    /// epoch `brings`.
     pub fn start_with_data(&mut self, server: ServerId, brings: Epoch) {
         self.start_with_pinned_data(server, brings, cluster::Pinned::NONE);
     }
 
-    /// Does the same with records of pinned databases.
+    /// Like `start_with_data`, with records of pinned databases.
     pub fn start_with_pinned_data(
         &mut self,
         server: ServerId,
@@ -278,7 +285,7 @@ impl Play {
         self.deliver_all();
     }
 
-    /// Returns a new life of a server, with the map that the life before had.
+    /// Returns a new incarnation of a server, with the map of its previous incarnation.
     fn actor_of(&self, server: ServerId, life: u64, is_complete: bool, is_standby: bool) -> Actor {
         let map = self.actors.get(&server).map(|actor| actor.map.clone());
         let (slot_count, replica_count) = (self.settings.slot_count, self.settings.replica_count);
@@ -298,12 +305,12 @@ impl Play {
         }
     }
 
-    /// Has every primary tell how many bytes each of its slots stores.
+    /// Makes every primary report how many bytes each of its slots stores.
     pub fn tell_loads(&mut self, bytes: impl Fn(SlotId) -> u64) {
         self.tell(|slot| SlotLoad::of_len(bytes(slot)));
     }
 
-    /// Has every primary tell the load of each of its slots.
+    /// Makes every primary report the load of each of its slots.
     pub fn tell(&mut self, load: impl Fn(SlotId) -> SlotLoad) {
         for server in self.actors.keys().copied().collect::<Vec<_>>() {
             let Some(connection) = self.actor(server).connection else { continue };
@@ -314,7 +321,7 @@ impl Play {
         }
     }
 
-    /// Has a server tell these loads, whoever leads the slots.
+    /// Makes a server report these loads, whether or not it leads the slots.
     pub fn tell_as(
         &mut self,
         server: ServerId,
@@ -328,7 +335,7 @@ impl Play {
         self.step(Event::Received(connection, request));
     }
 
-    /// Has a server tell whom everybody doubts.
+    /// Makes a server report that every peer suspects `suspects`.
     pub fn doubt(&mut self, server: ServerId, suspects: &[ServerId]) {
         let actor = self.actor(server);
         let (connection, incarnation) = (actor.connection.unwrap(), actor.incarnation);
@@ -340,7 +347,8 @@ impl Play {
         assert_eq!(self.sent_count, 0, "it wants no answer");
     }
 
-    /// Opens a new connection for a server, which closes the one before without the coordinator's knowing.
+    /// Opens a new connection for a server. The previous connection closes without the coordinator
+    /// noticing.
     pub fn connect(&mut self, server: ServerId) -> ConnectionId {
         self.next_connection += 1;
         let connection = ConnectionId(self.next_connection);
@@ -384,7 +392,7 @@ impl Play {
         self.step(Event::Received(connection, said));
     }
 
-    /// The server's connection ends, and with it what is in it.
+    /// Ends the server's connection, and drops the messages in flight on it.
     pub fn cut(&mut self, server: ServerId) {
         let Some(actor) = self.actors.get_mut(&server) else { return };
         if let Some(connection) = actor.connection.take() {
@@ -393,7 +401,7 @@ impl Play {
         }
     }
 
-    /// Says a request as the server would say it now.
+    /// Builds the request that the server would send now.
     pub fn request(&mut self, server: ServerId, changes: Vec<Change>) -> ToEcs {
         let actor = self.actors.get_mut(&server).unwrap();
         actor.number = actor.number.next();
@@ -412,7 +420,7 @@ impl Play {
         }
     }
 
-    /// Asks, if the server has a connection, and delivers.
+    /// Sends a request if the server has a connection, and delivers the answers.
     pub fn ask(&mut self, server: ServerId, changes: Vec<Change>) {
         let Some(connection) = self.actor(server).connection else { return };
         let request = self.request(server, changes);
@@ -420,7 +428,8 @@ impl Play {
         self.deliver_all();
     }
 
-    /// The other members of a server's slots have it removed, as they do after the failure timeout.
+    /// Makes the other members of a server's slots get it removed, as they do after the failure
+    /// timeout.
     pub fn remove_absent(&mut self, absent: ServerId) {
         let mut changes: BTreeMap<ServerId, Vec<Change>> = BTreeMap::new();
         for (slot, listed) in self.map().slots().filter(|(_, it)| it.is_member(absent)) {
@@ -441,14 +450,14 @@ impl Play {
         self.answers.pop().unwrap()
     }
 
-    /// Has slots recovered as an operator would, and returns the answer.
+    /// Recovers slots as an operator would, and returns the answer.
     pub fn recover(&mut self, remains: SurvivingCopies, number: String) -> Answer {
         self.step(Event::Recover(Ticket(7), remains, number));
         self.deliver_all();
         self.answers.pop().unwrap()
     }
 
-    /// Lets time pass in which everybody who is connected gives signs of life.
+    /// Lets time pass while every connected server sends keep-alives.
     pub fn wait(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
@@ -460,7 +469,8 @@ impl Play {
         }
     }
 
-    /// Returns what a server asks for as the primary of its slots: it works towards the ideal members.
+    /// Returns the changes that a server would request as the primary of its slots, to move them
+    /// towards their ideal members.
     pub fn wishes(&self, server: ServerId) -> Vec<Change> {
         let actor = self.actor(server);
         let map = &actor.map;
@@ -482,7 +492,7 @@ impl Play {
         map.slots().filter(|(_, at)| at.primary == mine).filter_map(wish).collect()
     }
 
-    /// Lets all primaries work until nobody wishes anything.
+    /// Lets all primaries work until none has a change to request.
     pub fn settle(&mut self) {
         for _ in 0..2000 {
             let version = self.map().version();
@@ -500,7 +510,7 @@ impl Play {
         panic!("no end of changes: {:?}", self.machine.moves());
     }
 
-    /// The ECS ends and starts again from what it has on disk.
+    /// Restarts the ECS from what it has on disk.
     pub fn restart_ecs(&mut self, cut: Version) {
         let kept = self.restored(cut);
         assert_eq!(kept.map(), self.machine.map());
@@ -509,7 +519,8 @@ impl Play {
         self.actors.values_mut().for_each(|actor| actor.connection = None);
     }
 
-    /// Stops all processes, and starts the ECS on the log that a release of this level has left.
+    /// Stops all processes, and starts the ECS on the log that a release with format level `from`
+    /// has left.
     pub fn restart_after_upgrade(&mut self, from: Level) {
         self.maps.truncate(1);
         for entry in &mut self.log {
@@ -534,7 +545,7 @@ impl Play {
         }
     }
 
-    /// Lets time pass in which everybody who is connected and has no incarnation registers again.
+    /// Lets time pass while every connected server without an incarnation repeats its registration.
     pub fn repeat_registrations(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
@@ -552,7 +563,7 @@ impl Play {
         }
     }
 
-    /// Returns what a snapshot at `cut` and the entries after it lead to.
+    /// Returns the coordinator that is restored from a snapshot at `cut` and the entries after it.
     pub fn restored(&self, cut: Version) -> Coordinator {
         let settings = || self.settings.clone();
         let cut = usize::try_from(cut.0).unwrap();
@@ -564,7 +575,8 @@ impl Play {
     }
 }
 
-/// A server takes what it is sent; it never finds a gap, and what it has is what the coordinator had.
+/// Delivers a message to a server. Asserts that the server finds no gap, and that its map equals
+/// the coordinator's map of that version.
 fn hear(actor: &mut Actor, maps: &[Map], message: FromEcs) {
     if let Some(delta) = delta_of(&message) {
         actor.map.apply(delta).expect("no gap");
@@ -589,7 +601,7 @@ fn hear(actor: &mut Actor, maps: &[Map], message: FromEcs) {
     }
 }
 
-/// The rules of a slot, from one version to the next.
+/// Checks the invariants of a slot from one version to the next.
 fn check_slot(before: &Map, after: &Map, id: SlotId, is_forced: bool) {
     let (old, new) = (before.slot(id), after.slot(id));
     if old == new {

@@ -75,7 +75,7 @@ fn nobody_is_preferred_at_the_old_level_or_while_the_primarys_reports_are_missin
 fn each_change_doubles_the_rounds_until_an_hour_has_passed_without_a_challenge_r196() {
     let mut site = Site::new(None);
     for (pause_s, index, round_count) in [(0, 1, 2), (0, 2, 4), (3590, 0, 8), (3600, 1, 2)] {
-        // Ticks of an idle hour would only take time.
+        // Jump ahead, because ticking through an idle hour would only slow the test.
         site.play.now = site.play.now + ms(pause_s * 1000);
         site.write(&[], 1);
         let mut counts = [0; 3];

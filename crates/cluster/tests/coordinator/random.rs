@@ -1,7 +1,8 @@
-//! Random histories against the machine, from a seed: all rules are checked at every step by [`crate::play`], and every so
-//! often the ECS restarts from its disk. At the end all is healed, and the slots find their ideal members.
+//! Runs seeded random histories against the coordinator. [`crate::play`] checks all invariants at
+//! every step, and the ECS sometimes restarts from its disk. At the end all faults are healed, and
+//! the slots must reach their ideal members.
 //!
-//! `RINGCASK_SEEDS=N` sets how many histories are run, `RINGCASK_SEED=N` runs that one alone.
+//! `RINGCASK_SEEDS=N` sets how many histories are run, and `RINGCASK_SEED=N` runs only that one.
 
 use cluster::coordinator::elastic::By;
 use cluster::coordinator::{Command, ConnectionId, Event, Settings};
@@ -10,17 +11,17 @@ use fastrand::Rng;
 
 use crate::play::{Play, id, ms, small};
 
-/// Histories that are run unless told otherwise: about a second in a debug build.
+/// How many histories are run by default: about a second in a debug build.
 const SEED_COUNT: u64 = 40;
 
-/// Steps of a history before everything is healed.
+/// The steps of a history before all faults are healed.
 const STEP_COUNT: usize = 250;
 
 fn server(rng: &mut Rng) -> ServerId {
     id(rng.u128(1..=6))
 }
 
-/// A change that may or may not be the asker's to ask for.
+/// Returns a random change, which `asker` may or may not be allowed to request.
 fn change(play: &Play, asker: ServerId, rng: &mut Rng) -> Change {
     let slot = SlotId::new(rng.u16(0..17)).unwrap();
     let at = play.actor(asker).map.slot(slot);
@@ -54,7 +55,7 @@ fn ask(play: &mut Play, rng: &mut Rng, sent: &mut Vec<(ConnectionId, ToEcs)>) {
     play.step(Event::Received(connection, said));
 }
 
-/// A message that was sent before comes once more, on its own connection or on another's.
+/// Delivers an earlier message again, on its own connection or on another server's.
 fn repeat(play: &mut Play, rng: &mut Rng, sent: &[(ConnectionId, ToEcs)]) {
     let Some((connection, said)) = rng.choice(sent) else { return };
     let connection = if rng.u8(0..4) == 0 {
@@ -107,14 +108,16 @@ fn act(play: &mut Play, rng: &mut Rng, sent: &mut Vec<(ConnectionId, ToEcs)>) {
     }
 }
 
-/// A cluster of some servers; in one of four a change is told to one server only.
+/// Returns a cluster of a few servers. For one seed in four, each map change is pushed to only one
+/// server.
 fn begun(rng: &mut Rng, seed: u64) -> Play {
     let names: Vec<_> = (1..=rng.u128(0..=5)).collect();
     let push_count_max = (seed % 4 == 3).then_some(1);
     Play::with_settings(Settings { push_count_max, ..small() }, &names)
 }
 
-/// Everybody is there and complete, whatever an operator must do for it; then all slots find their members.
+/// Brings all servers back with complete copies, using operators' commands where needed. Then all
+/// slots must reach their ideal members.
 fn heal(play: &mut Play) {
     for name in 1..=6 {
         play.start(id(name));
@@ -124,7 +127,7 @@ fn heal(play: &mut Play) {
         play.command(Command::Join(id(name)));
         play.command(Command::ForceComplete(id(name)));
     }
-    // A slot that lost its learners often waits for up to `learner_max`.
+    // A slot that has lost many learners backs off for up to `learner_max`.
     for _ in 0..12 {
         play.settle();
         if play.machine.moves().count() == 0 {

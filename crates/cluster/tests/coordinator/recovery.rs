@@ -1,4 +1,5 @@
-//! Slots whose members are all lost: what an operator is shown, what is refused, and what becomes of them.
+//! Tests the recovery of slots whose members are all lost: what an operator is shown, what is
+//! refused, and how the slots end up.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,7 +9,8 @@ use cluster::{Change, Epoch, ServerId, SlotCopy, SlotId, Standing, Version};
 
 use crate::play::{Play, id, ms, slot};
 
-/// Five servers, of which the three that hold slot 0 are gone; returns those and the others.
+/// Returns a cluster of five servers in which the three that hold slot 0 are gone, with the lost
+/// and the remaining servers.
 fn ruined() -> (Play, Vec<ServerId>, Vec<ServerId>) {
     let mut play = Play::with_servers(&[1, 2, 3, 4, 5]);
     let gone: Vec<ServerId> = play.map().slot(slot(0)).members().collect();
@@ -19,7 +21,8 @@ fn ruined() -> (Play, Vec<ServerId>, Vec<ServerId>) {
     (play, gone, left)
 }
 
-/// Those who are there take over the slots that they are members of, and are rid of who is not.
+/// Makes the remaining servers take over the slots of which they are members, and remove the absent
+/// members.
 fn accuse(play: &mut Play, left: &[ServerId]) {
     for _ in 0..4 {
         for server in left {
@@ -167,7 +170,7 @@ fn nothing_is_recovered_while_a_complete_copy_may_come_back_r17() {
         assert_eq!(play.recover(remains, number), Answer::NotNow);
     }
     assert_eq!(play.map().version(), version);
-    // Everybody is back: there is nothing to recover.
+    // All servers are back, so there is nothing to recover.
     gone.iter().for_each(|id| play.start(*id));
     let why = refusal(&play, &remains(&[], &told));
     assert!(why.contains("nothing to recover"), "{why}");
@@ -180,7 +183,7 @@ fn who_was_given_up_is_turned_away_and_loses_nothing() {
     let number = look(&play, &remains).number;
     play.recover(remains, number);
     play.notes.clear();
-    // One that was only cut off goes on as it was; the others are started again.
+    // A server that was only cut off continues in the same incarnation. The others are restarted.
     let request = play.request(gone[0], vec![]);
     let connection = play.connect(gone[0]);
     play.step(cluster::coordinator::Event::Received(connection, request));

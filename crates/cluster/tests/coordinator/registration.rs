@@ -1,4 +1,5 @@
-//! Lives and incarnations, and what a new life does to the slots that its server holds.
+//! Tests registrations and incarnations, and what a restart does to the slots that the server
+//! holds.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ fn gathering() -> Play {
     Play::new(Settings { gather_max: ms(1000), ..small() })
 }
 
-/// Returns the members that all slots have, as a set, if they are the same.
+/// Returns the members of the slots as a set, if all slots have the same members.
 fn members(play: &Play) -> Vec<u128> {
     let all: BTreeSet<Vec<u128>> = play
         .map()
@@ -101,7 +102,7 @@ fn a_server_that_comes_back_with_another_address_is_the_same_server() {
 #[test]
 fn of_two_connections_of_a_server_the_later_counts_and_late_registrations_find_nobody() {
     let mut play = Play::with_servers(&[1, 2]);
-    // The old process has a connection on which its registration is still on its way; nobody has closed it.
+    // The old process's registration is still in flight, on a connection that nobody has closed.
     let late = play.connect(id(2));
     let old = play.registration(id(2));
     play.actors.get_mut(&id(2)).unwrap().life = 77;
@@ -232,7 +233,7 @@ fn the_first_server_may_bring_data_and_its_slots_begin_above_it_with_nobody_else
         assert!(slot.epoch > Epoch(40), "{slot:?}");
         assert_eq!(slot.members().collect::<Vec<_>>(), [id(1)], "the other has nothing yet");
     }
-    // Its next life may not have kept the map, and says again what it has.
+    // The server's next incarnation may not have kept the map, and reports its data again.
     play.start_with_data(id(1), Epoch(40));
     assert!(play.map().slots().all(|(_, slot)| slot.primary == Some((id(1), Incarnation(2)))));
     let known = play.map().clone();

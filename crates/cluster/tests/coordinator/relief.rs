@@ -1,4 +1,5 @@
-//! Servers whose disks stay full are relieved of their copies, if those fit elsewhere, and come back when there is room.
+//! Tests that servers whose disks stay full give up their copies if those fit elsewhere, and come
+//! back when they have free space again.
 
 use std::time::Duration;
 
@@ -8,13 +9,13 @@ use cluster::coordinator::{Event, Settings};
 
 use crate::play::{Play, id, small};
 
-/// What each of the 16 slots stores.
+/// The bytes that each of the 16 slots stores.
 const LOAD: u64 = 1000;
 
-/// Longer than a disk may be full before that counts.
+/// Longer than a disk may be full before its slots move.
 const LONG: Duration = Duration::from_secs(31);
 
-/// Lets time pass while everybody speaks, and tells each server's free bytes.
+/// Lets time pass while all servers stay in contact, and reports each server's free bytes.
 fn pass(play: &mut Play, time: Duration, room: &[(u128, u64)]) {
     let until = play.now + time;
     while play.now < until {
@@ -90,7 +91,7 @@ fn elastic() -> Play {
     play
 }
 
-/// Lets three cool-downs pass, in which slots move and each server has `free_len` bytes of room.
+/// Lets three cool-downs pass, in which slots move and each server has `free_len` bytes free.
 fn pass_cool_downs(play: &mut Play, free_len: u64) {
     for _ in 0..12 {
         pass(play, Duration::from_secs(1), &[1, 2, 3, 9].map(|name| (name, free_len)));

@@ -1,4 +1,4 @@
-//! A server whose address an empty one has taken is forgotten (R85).
+//! Tests that a server is forgotten when an empty server has taken its address (R85).
 
 use cluster::coordinator::{Command, Preference, Settings};
 use cluster::{Planted, Standing};
@@ -108,7 +108,7 @@ fn a_replaced_standby_is_forgotten_and_a_forgotten_server_can_join_again_r85() {
     assert_eq!(play.map().known_servers()[&id(4)].standing, Standing::Serving);
 }
 
-/// Returns the servers that the third one's address means.
+/// Returns the servers to which the third server's address resolves.
 fn called(play: &Play, preference: Preference) -> Vec<u128> {
     let found = play.machine.servers_called(play.now, "127.0.0.1:3", preference);
     found.into_iter().map(|server| server.0).collect()

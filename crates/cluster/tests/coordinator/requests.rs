@@ -1,4 +1,5 @@
-//! What servers ask for: the right ones get it, once, in the order of their numbers.
+//! Tests servers' requests: only the entitled server gets a change, only once, and in the order of
+//! the requests' numbers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use cluster::{
 
 use crate::play::{Play, id, slot, small};
 
-/// A slot, its members as (primary, backup, backup), its epoch.
+/// Returns a slot, its members as (primary, replica, replica), and its epoch.
 fn some_slot(play: &Play) -> (SlotId, [ServerId; 3], Epoch) {
     let at = play.map().slot(slot(3));
     let members: Vec<_> = at.members().collect();
@@ -90,15 +91,16 @@ fn of_two_that_accuse_each_other_the_first_wins() {
 
 #[test]
 fn who_is_doubted_by_everybody_as_a_third_server_says_accuses_in_vain_r15() {
-    // Who says so, of whom; whether the accusation of the backup against the primary is believed.
+    // Each case lists who reports which suspects, and whether the replica's accusation of the
+    // primary is believed.
     type Said<'a> = &'a [(usize, &'a [usize])];
     let cases: [(Said<'_>, bool); 6] = [
         (&[], true),
         (&[(2, &[1])], false),
-        // The accused has an interest, and so has the accuser.
+        // The reports of the accused and of the accuser do not count, because both are biased.
         (&[(0, &[1])], true),
         (&[(1, &[0]), (2, &[1])], false),
-        // A server that hears nobody doubts all others.
+        // A server that hears nobody suspects all others.
         (&[(2, &[0, 1])], true),
         (&[(2, &[1]), (3, &[0])], true),
     ];
@@ -114,7 +116,7 @@ fn who_is_doubted_by_everybody_as_a_third_server_says_accuses_in_vain_r15() {
         assert_eq!(now(&play, slot).epoch > epoch, is_believed, "deposed, {said:?}");
         let actor = play.actor(members[1]);
         assert_eq!(actor.answered, actor.number, "it is answered all the same");
-        // The same for the primary against its backup, where the parts are exchanged.
+        // Repeat the case with the roles swapped: the primary accuses its replica.
         let mut play = Play::with_servers(&[1, 2, 3, 4]);
         let all = [members[1], members[0], members[2], other];
         for (by, suspects) in said {
@@ -201,13 +203,13 @@ fn a_late_request_is_dropped_without_an_answer() {
     play.step(Event::Received(connection, late.clone()));
     play.deliver_all();
     assert_eq!((play.log.len(), play.actor(p).answered), (count, answered));
-    // Nor is one that comes twice answered twice.
+    // A request that arrives twice is not answered twice.
     let again = play.request(p, Vec::new());
     play.step(Event::Received(connection, again.clone()));
     assert_eq!(play.sent_count, 1);
     play.step(Event::Received(connection, again));
     assert_eq!(play.sent_count, 0);
-    // A new connection of the same life does not make it new.
+    // A new connection of the same incarnation does not make the late request new.
     play.register(p);
     let connection = play.actor(p).connection.unwrap();
     play.step(Event::Received(connection, late));

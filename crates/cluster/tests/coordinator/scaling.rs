@@ -1,4 +1,5 @@
-//! The coordinator that grows and shrinks: one server in each cool-down, shares level after each, and said or done.
+//! Tests the coordinator's scaling: one server in each cool-down, balanced shares after each step,
+//! and steps that are only suggested or are executed.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::play::{Play, id, ms};
 
 const COOL_DOWN: Duration = Duration::from_secs(20);
 const MB: u64 = 1 << 20;
-/// The ring's slots: enough for shares to be level among six.
+/// Enough slots for the shares of six servers to be balanced.
 const SLOT_COUNT: u16 = 1024;
 
 fn elastic(mode: Mode) -> Settings {
@@ -40,14 +41,15 @@ fn play(mode: Mode) -> Play {
     play
 }
 
-/// Uneven loads that make so many bytes together.
+/// Returns uneven loads that add up to `all` bytes.
 fn uneven(all: u64) -> impl Fn(SlotId) -> u64 {
     let weight = |at: u16| 50 + u64::from(at) * 7919 % 100;
     let weights: u64 = (0..SLOT_COUNT).map(weight).sum();
     move |slot| all / weights * weight(slot.index())
 }
 
-/// Lets time pass with these loads told, until the ring changes or a limit; returns how long that was.
+/// Reports the loads and lets time pass, until the ring changes or `limit` is reached. Returns how
+/// long the change took.
 fn until_change(play: &mut Play, all: u64, limit: Duration) -> Option<Duration> {
     let (from, tokens) = (play.now, play.map().ring().clone());
     while play.now.since(from) < limit {
@@ -70,7 +72,7 @@ fn on_ring(play: &Play) -> usize {
     play.map().ring().servers().len()
 }
 
-/// The busiest share, in hundredths of the mean.
+/// Returns the largest share, in percent of the mean.
 fn busiest_percent(play: &Play) -> u64 {
     let shares = placement::shares(play.map().ring(), play.machine.loads());
     let (most, all) = (shares.values().max().unwrap(), shares.values().sum::<u64>());
@@ -81,7 +83,8 @@ fn busiest_percent(play: &Play) -> u64 {
 pub fn a_cluster_grows_and_shrinks_by_itself_one_server_in_each_cool_down() {
     let mut play = play(Mode::On);
     assert_eq!(on_ring(&play), 3);
-    // 5,000 MB three times: above 1,000 on each of six, and there are no more than six.
+    // Three copies of 5,000 MB are more than 1,000 MB on each of six servers, and there are only
+    // six.
     let mut counts = Vec::new();
     while let Some(took) = until_change(&mut play, 5000 * MB, 3 * COOL_DOWN) {
         assert!(counts.is_empty() || took >= COOL_DOWN - ms(2000), "{took:?} after {counts:?}");
@@ -172,7 +175,8 @@ fn a_server_whose_disk_is_full_counts_as_full_however_little_it_stores() {
         let names: Vec<_> = status.servers.iter().filter(|s| s.is_full).map(|s| s.id).collect();
         assert_eq!(names, [full]);
         assert!(status.hints.iter().any(|hint| hint.contains("is full")), "{:?}", status.hints);
-        // One more joined for the second's disk; a standby's own disk concerns nobody.
+        // One more server joined because of the second server's full disk. A standby server's own
+        // disk has no effect.
         assert_eq!(on_ring(&play), 4);
     }
     assert!(play.map().ring().contains(id(4)), "the first that waits");

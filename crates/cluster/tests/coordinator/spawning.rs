@@ -1,4 +1,5 @@
-//! When processes are started and ended: what is seen and what became of them, and what is ordered then.
+//! Tests when the spawner starts and stops processes: given the cluster's state and the processes'
+//! events, which orders it gives.
 
 use cluster::coordinator::spawn::{
     BACK_OFF_MAX, BACK_OFF_MIN, ClusterView, END_MAX, Order, ProcessEvent, RegisteredServer,
@@ -13,7 +14,7 @@ use crate::play::{Play, id, ms};
 const REGISTER_MAX: Duration = Duration::from_secs(60);
 const IDLE_MAX: Duration = Duration::from_secs(600);
 
-/// A machine, its time, and what the coordinator knows.
+/// A spawner, the current time, and the coordinator's view of the cluster.
 struct Table {
     spawner: Spawner,
     now: Time,
@@ -36,7 +37,8 @@ impl Table {
         self.look(Vec::new())
     }
 
-    /// Has a process be started that registers as the server of its number, and stands so.
+    /// Makes the spawner start a process, which registers as the server with the same number and
+    /// gets `standing`.
     fn start(&mut self, number: u16, standing: Standing) {
         self.view.is_lacking = true;
         assert_eq!(self.look(Vec::new()), [Order::Start(number)]);

@@ -1,4 +1,5 @@
-//! What operators are shown: it adds up, it follows the map, and its JSON is read back.
+//! Tests the status that operators are shown: it adds up, it follows the map, and its JSON can be
+//! parsed back.
 
 use std::time::Duration;
 
@@ -124,7 +125,7 @@ fn one_who_is_not_seen_is_told_of_and_planned_without() {
     play.wait(Duration::from_secs(12));
     let away = status(&play);
     assert_eq!(away.servers[3].standing, Standing::Away);
-    // Nobody asks for its slots here, as if nobody had a copy.
+    // No server asks to take over the absent server's slots here, as if no other server had a copy.
     assert!(away.servers[3].primary > 0);
     assert!(away.hints.iter().any(|hint| hint.contains("wait for it: start it")), "{away:?}");
     assert_eq!(away.moves, plan(&play, PlannedCommand::Nothing).moves);
@@ -165,7 +166,8 @@ fn a_failed_disk_and_a_refused_slot_are_told_of() {
     assert!(of_second.contains(&format!("the disk of {}", id(2))), "{of_second}");
     assert!(of_second.contains("start the server again on the same folder"), "{of_second}");
     assert!(of_second.contains("one server at a time"), "the other has all: {of_second}");
-    // Whoever did for both what is right for one would lose everything.
+    // If an operator followed the advice for one failed disk on both servers, all data would be
+    // lost.
     play.ask(id(1), vec![cluster::Change::Fail]);
     let hints = status(&play).hints;
     let of_first = hints.iter().find(|hint| hint.contains(&format!("the disk of {}", id(1))));

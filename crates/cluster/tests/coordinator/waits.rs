@@ -1,4 +1,5 @@
-//! Servers report the slots in which they wait, and operators go by that (R114).
+//! Tests that servers report the slots in which they wait, and that operators can rely on these
+//! reports (R114).
 
 use cluster::coordinator::{
     Answer, Command, Event, Health, PlannedCommand, Status, SurvivingCopies,
@@ -12,7 +13,7 @@ const B: ServerId = ServerId(2);
 const C: ServerId = ServerId(3);
 
 fn three() -> Play {
-    // A server that is alone would otherwise refuse writes, whether it waits or not.
+    // Otherwise a server that is left alone would refuse writes, whether it waits or not.
     let settings = cluster::coordinator::Settings { min_copies: Some(1), ..small() };
     let mut play = Play::new(settings);
     [A, B, C].into_iter().for_each(|server| play.start(server));
@@ -54,7 +55,7 @@ fn send(play: &mut Play, server: ServerId, reports: Vec<WaitReport>) {
     play.deliver_all();
 }
 
-/// Has a server report that it waits in all slots.
+/// Makes a server report that it waits in all slots.
 fn report(play: &mut Play, server: ServerId, wait: Wait) {
     let reports = play.map().slots().map(|(slot, at)| WaitReport { slot, term: at.term, wait });
     let reports = reports.collect();

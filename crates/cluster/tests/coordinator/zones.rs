@@ -1,4 +1,5 @@
-//! Zones: when the ring takes them, that every change keeps them, and what operators are told.
+//! Tests zones: when the ring adopts them, that every change keeps them, and what operators are
+//! told.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,7 @@ use cluster::{Level, Planted, ServerId};
 
 use crate::play::{Play, id, ms, small};
 
-/// What each of the 64 slots stores.
+/// The bytes that each of the 64 slots stores.
 const LOAD: u64 = 1 << 20;
 
 fn settings() -> Settings {
@@ -63,7 +64,7 @@ fn room(play: &Play, free_len: u64) -> BTreeMap<ServerId, u64> {
     play.actors.keys().map(|server| (*server, free_len)).collect()
 }
 
-/// Gives the command, and returns why it is refused.
+/// Gives the command `spread`, and returns why it is refused, if it is.
 fn spread(play: &mut Play, free_len: u64) -> Option<String> {
     let refusal = play.machine.spread_refusal(play.now, &room(play, free_len));
     let before = play.map().ring().clone();
@@ -257,7 +258,7 @@ fn the_status_names_each_of_several_zones_without_which_the_ecs_has_no_majority(
     }
 }
 
-/// Returns the zones that slots still depend on, although the layout allows them to go.
+/// Returns the zones that slots still depend on, although the layout tolerates their loss.
 fn unready_zones(play: &Play) -> String {
     let zones = status(play).zones.into_iter();
     zones.filter(|zone| zone.slots_not_ready > Some(0)).map(|zone| zone.name).collect()

@@ -1,4 +1,4 @@
-//! The gossip machine: its rules by hand, and many of them together in virtual time.
+//! Tests the gossip state machine: each rule by itself, and many servers together in virtual time.
 
 #![cfg(test)]
 #![allow(

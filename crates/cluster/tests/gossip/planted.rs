@@ -1,4 +1,5 @@
-//! Each defect that can be planted in the gossip is found by a test that passes without it.
+//! Checks that each defect that can be planted in gossip is found by a test that passes without the
+//! defect.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -6,12 +7,12 @@ use cluster::{GOSSIP_MUTANTS, Planted};
 
 use crate::{random, rules};
 
-/// Random histories that a defect may survive.
+/// How many random histories may run before one must find the defect.
 const SEED_COUNT: u64 = 60;
 
-/// What finds a defect.
+/// The kind of test that finds a defect.
 enum Finder {
-    /// A rule, by hand.
+    /// The test of a single rule.
     Rule(fn()),
     /// Random histories.
     Histories,

@@ -1,12 +1,14 @@
-//! Random histories of many machines: pauses, crashes, new lives, partitions, lost lines, changes of the map; then all is
-//! healed, and what must be true is checked.
+//! Runs random histories of many gossiping servers, with pauses, crashes, restarts, partitions,
+//! lost lines and changes of the map. Then all faults are healed, and these properties are checked:
 //!
-//! * A server that runs and can be reached is seen alive by everybody [`HEAL_MAX`] after the healing.
-//! * One that ended is seen dead by everybody [`DEATH_MAX`] after its end.
-//! * Nobody's map goes back, and in the end all have the newest that any of them has.
-//! * Nobody knows more members than there are, and in the end nobody has anything left to tell.
+//! * A server that runs and can be reached is seen as alive by all servers within [`HEAL_MAX`] of
+//!   the healing.
+//! * A server that has ended is seen as dead by all servers within [`DEATH_MAX`] of its end.
+//! * No server's map goes back, and in the end all servers have the newest map that any of them
+//!   has.
+//! * No server knows more members than exist, and in the end no server has news left to spread.
 //!
-//! `RINGCASK_SEEDS=N` sets how many histories are run, `RINGCASK_SEED=N` runs that one alone.
+//! `RINGCASK_SEEDS=N` sets how many histories are run, and `RINGCASK_SEED=N` runs only that one.
 
 use std::time::Duration;
 
@@ -16,14 +18,15 @@ use fastrand::Rng;
 
 use crate::world::World;
 
-/// Histories that are run unless told otherwise: some seconds in a debug build.
+/// How many histories are run by default: a few seconds in a debug build.
 const SEED_COUNT: u64 = 25;
 
-/// After this long a live server is seen alive by all: each second one of the dead is tried, a partition has cut a
-/// dozen apart, and news of it takes a second.
+/// After this long, all servers see a live server as alive. Each second one dead member is pinged,
+/// a partition may have separated a dozen servers, and the news takes a second to spread.
 pub const HEAL_MAX: Duration = Duration::from_secs(30);
 
-/// After this long a server that ended is seen dead by all: the longest suspicion, at the worst health.
+/// After this long, all servers see a server that has ended as dead: the longest suspicion, at the
+/// worst health.
 pub const DEATH_MAX: Duration = Duration::from_secs(40);
 
 fn ms(count: u64) -> Duration {
@@ -51,10 +54,11 @@ fn act(world: &mut World, rng: &mut Rng) {
     }
 }
 
-/// Checks that a history has come to a good end.
+/// Checks the properties that must hold at the end of a history.
 pub fn check_end(world: &World) -> Result<(), String> {
     let count = world.nodes.len();
-    // What only those heard who have ended since is for the coordinator to tell again.
+    // Ignore maps that only servers which have since ended have heard of. The coordinator must send
+    // those again.
     let running = world.nodes.iter().filter(|node| node.is_up);
     let newest = running.map(|node| node.map.version()).max().unwrap_or_default();
     for by in (0..count).filter(|by| world.nodes[*by].is_up) {
@@ -79,7 +83,7 @@ pub fn check_end(world: &World) -> Result<(), String> {
     Ok(())
 }
 
-/// Lives through a history. Returns what went wrong.
+/// Runs the history of one seed. Returns what went wrong, if anything.
 pub fn live(seed: u64) -> Result<(), String> {
     let mut rng = Rng::with_seed(seed);
     let mut world = World::new(rng.usize(3..=12), Settings::default(), seed);

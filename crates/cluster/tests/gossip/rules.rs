@@ -1,4 +1,4 @@
-//! Each rule of the machine, by hand.
+//! Tests each rule of the gossip state machine by itself.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use cluster::gossip::{
 use cluster::lines::{GossipLine, write_gossip};
 use cluster::{Delta, Incarnation, Map, ServerId, ServerInfo, Standing, Time, Version};
 
-/// The machine under test is server 0; the others are 1 and up, in their first lives.
+/// The state machine under test is server 0. The others are numbered from 1, and are in their first
+/// incarnations.
 pub struct One {
     pub gossip: Gossip,
     now: Time,
@@ -62,7 +63,7 @@ fn info(incarnation: u64, standing: Standing, changed: Version) -> ServerInfo {
 }
 
 impl One {
-    /// Returns the machine among `count` servers, the others included.
+    /// Returns the state machine under test, in a cluster of `count` servers in all.
     pub fn among(count: usize) -> Self {
         let (server, address) = (id(0), Arc::from("10.0.0.0:5153"));
         let me = Identity { server, incarnation: Incarnation(1), address };
@@ -101,7 +102,7 @@ impl One {
         self.wait_with(time, |_, _| ())
     }
 
-    /// Lets time pass; every ping and ask is answered by whoever was asked.
+    /// Lets time pass, and answers every `Ping` and `Ask` in the name of its receiver.
     fn wait_answered(&mut self, time: Duration) {
         self.wait_with(time, |one, actions| {
             for (to, message) in sends(actions) {

@@ -1,4 +1,5 @@
-//! The goals of gossip, coordinator and ring at scale, in virtual time, so that they are the same on every machine.
+//! Checks the scalability goals of gossip, the coordinator and the ring. The tests use virtual
+//! time, so the results are the same on every machine.
 
 use std::time::Duration;
 

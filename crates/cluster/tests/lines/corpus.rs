@@ -1,4 +1,5 @@
-//! Replays the fuzzer's corpus of these lines through the fuzzer's own check, as it is and with a few bytes changed.
+//! Replays the fuzzer's corpus of lines through the fuzzer's own check, both unchanged and with a
+//! few bytes changed.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +9,7 @@ use fastrand::Rng;
 #[path = "../../../../tests/fuzz/checks/server_line.rs"]
 pub(crate) mod server_line;
 
-/// Changed copies of each input that are tried.
+/// How many changed copies of each input are tried.
 const CHANGED_COUNT: u64 = 16;
 
 fn change(data: &[u8], seed: u64) -> Vec<u8> {

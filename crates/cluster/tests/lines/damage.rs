@@ -1,11 +1,12 @@
-//! Lines that are cut or changed anywhere: they are read as something or are an error, and nothing gives up.
+//! Tests lines that are truncated or changed at any position: each is either parsed or an error,
+//! and nothing panics.
 
 use std::panic::catch_unwind;
 
 use crate::corpus::server_line;
 use crate::samples;
 
-/// What the fuzz target calls its readers.
+/// The numbers by which the fuzz target selects its readers.
 const KINDS: [u8; 5] = [0, 1, 2, 3, 4];
 
 fn texts() -> Vec<String> {

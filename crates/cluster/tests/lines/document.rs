@@ -1,5 +1,5 @@
-//! The examples in `docs/internals/wire.md`, in its part on servers: each is read, and written as it
-//! stands there.
+//! Checks the examples in the section on servers of `docs/internals/wire.md`: each must parse, and
+//! be written back unchanged.
 
 use cluster::lines::{
     GroupOpening, Reader, read_from_ecs, read_gossip, read_opening, read_to_ecs, read_welcome,
@@ -9,7 +9,7 @@ use protocol::Limits;
 
 const DOCUMENT: &str = include_str!("../../../../docs/internals/wire.md");
 
-/// Returns the examples: the last column of the tables that have three and end in code.
+/// Returns the examples: the last column of the tables that have three columns and end in code.
 fn examples() -> Vec<&'static str> {
     let (_, part) = DOCUMENT.split_once("\n## Between servers\n").unwrap();
     let cells = part.lines().filter_map(|line| {
@@ -19,7 +19,7 @@ fn examples() -> Vec<&'static str> {
     cells.filter_map(|cell| cell.strip_prefix('`')?.strip_suffix('`')).collect()
 }
 
-/// Writes again what any of the readers takes `line` for.
+/// Parses `line` with whichever reader accepts it, and writes the result back.
 fn again(line: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let mut reader = Reader::new(Limits::default());
@@ -38,7 +38,7 @@ fn again(line: &[u8]) -> Option<Vec<u8>> {
     } else if let Some(message) = reader.read(line).ok()? {
         write_message(&mut out, &message);
     } else {
-        // A first line whose records are examples of their own.
+        // This is a message's first line. Its records are separate examples.
         out.extend_from_slice(line);
         out.push(b'\n');
     }

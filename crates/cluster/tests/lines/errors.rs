@@ -1,4 +1,4 @@
-//! What is said of lines that make no sense: what is wrong, and at which column.
+//! Tests the errors for invalid lines: what is wrong, and at which column.
 
 use cluster::lines::{Fault, Reader, read_from_ecs, read_gossip, read_opening, read_to_ecs};
 use protocol::Limits;

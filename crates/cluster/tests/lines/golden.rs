@@ -1,4 +1,5 @@
-//! Every kind of message stands as exactly these bytes, and is read back from them.
+//! Golden tests: every kind of message is written as exactly these bytes, and is parsed back from
+//! them.
 
 use cluster::lines::{
     GroupOpening, Secret, read_from_ecs, read_gossip, read_opening, read_to_ecs, write_from_ecs,
@@ -69,7 +70,8 @@ fn openings_to_the_ecs_stand_as_these_bytes() {
         assert_eq!(String::from_utf8(out).unwrap(), text);
         assert_eq!(GroupOpening::read(text.trim_end().as_bytes()), Some(Ok(opening)));
     }
-    // The ECS tells a server before version 0.1.4 to upgrade, so it must know its opening.
+    // The ECS tells a server before version 0.1.4 to upgrade, so it must recognise that server's
+    // handshake.
     let old = GroupOpening::read(b"server 1 00000000000000000000000000000001");
     assert_eq!(old, Some(Ok(follow(None))));
     for line in ["follow", "follow x", "server", "node 2"] {

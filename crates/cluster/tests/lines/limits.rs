@@ -1,4 +1,4 @@
-//! Limits: what is at one is taken, what is one past it is refused.
+//! Tests the limits of lines: input at a limit is accepted, and input one past it is refused.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

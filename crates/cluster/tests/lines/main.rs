@@ -1,4 +1,4 @@
-//! The lines that servers say to each other and to the coordinator.
+//! Tests the lines that servers send to each other and to the coordinator.
 
 #![cfg(test)]
 
@@ -32,7 +32,7 @@ fn read_all(text: &[u8], limits: Limits) -> Result<Vec<Message>, LineError> {
     Ok(messages)
 }
 
-/// Returns the server of this number.
+/// Returns the server id with this number.
 fn server(number: u128) -> ServerId {
     ServerId(number)
 }

@@ -1,4 +1,4 @@
-//! Messages of every kind, made up from a seed.
+//! Generates random messages of every kind from a seed.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use cluster::{
 use fastrand::Rng;
 use hashring::Ring;
 
-/// Makes up messages.
+/// Generates random messages.
 pub(crate) struct Maker(pub(crate) Rng);
 
 impl Maker {
@@ -53,7 +53,7 @@ impl Maker {
         Incarnation(self.number())
     }
 
-    /// Returns bytes, many of them such as must be escaped.
+    /// Returns random bytes, many of which need escaping.
     fn bytes(&mut self, len_min: usize, len_max: usize) -> Arc<[u8]> {
         let len = self.0.usize(len_min..=len_max);
         let special = *b" \\\n\r\0-:,xs";
@@ -327,7 +327,7 @@ impl Maker {
         }
     }
 
-    /// Returns what a connection of gossip carries.
+    /// Returns a line of a gossip connection.
     pub(crate) fn gossip(&mut self) -> GossipLine {
         let number = self.number();
         let kind = match self.0.u8(..8) {

@@ -1,4 +1,5 @@
-//! Whatever is written is read back the same, and is as many lines as it should be.
+//! Round-trip tests: every written message is parsed back unchanged, and has the expected number of
+//! lines.
 
 use std::fmt::Debug;
 
@@ -13,7 +14,7 @@ use protocol::{Framer, Limits};
 use crate::random::Maker;
 use crate::{read_all, server};
 
-/// Messages of each kind that are tried.
+/// How many messages of each kind are tried.
 const COUNT: u64 = 5_000;
 
 /// Returns how many lines the framer of a connection finds in `text`.

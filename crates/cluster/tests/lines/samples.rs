@@ -1,4 +1,4 @@
-//! Every kind of message, with the very bytes it stands as.
+//! A sample of every kind of message, with its exact bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -368,7 +368,7 @@ pub(crate) fn from_ecs() -> Vec<(FromEcs, String)> {
     ]
 }
 
-/// What a connection of gossip carries.
+/// Lines of a gossip connection.
 pub(crate) fn gossip() -> Vec<(GossipLine, String)> {
     let (change, json) = delta();
     let life = |refutation| Life { incarnation: Incarnation(7), refutation };
@@ -415,7 +415,7 @@ pub(crate) fn gossip() -> Vec<(GossipLine, String)> {
     ]
 }
 
-/// First lines.
+/// Handshakes.
 pub(crate) fn openings() -> Vec<(Opening, &'static str)> {
     let peer = |secret| Opening::Peer { from: server(1), to: server(2), secret };
     vec![

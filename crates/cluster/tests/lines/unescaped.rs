@@ -1,4 +1,4 @@
-//! Large values that travel unescaped, read in pieces as they arrive.
+//! Tests large values that are sent unescaped, and read in pieces as they arrive.
 
 use cluster::lines::{Fault, Reader, write_message};
 use cluster::{Epoch, Message, Record, SlotId, SlotMessage, Terms};
@@ -19,7 +19,8 @@ fn message(body: SlotMessage) -> Message {
     Message::Slot { slot: SlotId::FIRST, epoch: Epoch(1), body }
 }
 
-/// Gives a reader the bytes in pieces, as a connection does. Returns the messages, and the bytes of unescaped values.
+/// Feeds the bytes to a reader in pieces, as a connection does. Returns the messages, and how many
+/// bytes belonged to unescaped values.
 fn read(
     bytes: &[u8],
     mut piece_len: impl FnMut() -> usize,

@@ -1,4 +1,4 @@
-//! Goes through every combination of facts, and checks what no verdict may ever do.
+//! Enumerates every combination of facts, and checks the invariants that every verdict must keep.
 
 use super::verdict::{
     Compared, Contents, Facts, Marked, Member, Others, Outsider, Position, Primary, Tails, Verdict,
@@ -11,7 +11,7 @@ const POSITIONS: [Position; 3] = [Position::Before, Position::Equal, Position::B
 const MARKS: [Marked; 5] =
     [Marked::No, Marked::ToCheck, Marked::Ahead, Marked::Differs, Marked::Wrong];
 
-/// Reads a number digit by digit, with another base for each fact.
+/// Decodes a mixed-radix number digit by digit, with one digit for each fact.
 struct Digits(usize);
 
 impl Digits {
@@ -26,7 +26,7 @@ impl Digits {
     }
 }
 
-/// Returns everything that `make` can make of some digits. It must always read the same facts.
+/// Returns every value that `make` can build from digits. `make` must always read the same facts.
 fn combinations<T>(make: fn(&mut Digits) -> T) -> impl Iterator<Item = T> {
     (0..).map_while(move |number| {
         let mut digits = Digits(number);
@@ -116,7 +116,8 @@ fn a_copy_that_is_ahead_or_has_lost_is_dropped_only_after_it_was_set_aside_r103(
             let Facts::Outsider(copy) = facts else { return !may_go };
             let is_precious =
                 copy.position == Position::Beyond || copy.is_replaced || copy.mark != Marked::No;
-            // After this report the primary may continue the copy from a point that it never had.
+            // After this report, the primary may continue the copy from a point that the primary
+            // never had.
             let is_denied =
                 copy.position == Position::Beyond && verdict == Verdict::Report(CopyReport::Behind);
             let is_safe = copy.is_set_aside || copy.contents == Contents::Nothing;
@@ -169,8 +170,8 @@ fn a_copy_with_known_holes_never_takes_over_unasked_r101() {
             {
                 !copy.has_holes && !copy.is_unverified
             }
-            // It serves only when each other copy has less, or an operator has told its server to
-            // leave.
+            // An unfinished primary serves only when each other copy has less, or an operator has
+            // told that copy's server to leave.
             Facts::Primary(member, primary)
                 if verdict == Verdict::Serve && member.is_unfinished && !member.is_confirmed =>
             {
@@ -222,13 +223,12 @@ fn no_copy_waits_without_a_line_in_the_status_r100() {
                 (Facts::Outsider(_), _) => false,
                 // The ECS refuses this for as long as the better copy's server is away.
                 (Facts::Primary(member, _), Verdict::GiveWay) => !member.is_confirmed,
-                // A member may hold back the removal of the silent others.
+                // A member may delay the removal of the other, silent members.
                 (Facts::Primary(member, _) | Facts::Replica(member, _), _) => {
                     member.wait_for_members().is_some()
                 }
             };
-            // A primary that neither serves nor waits is at work: with its members, or with the
-            // ECS.
+            // A primary that neither serves nor waits is busy with its members or with the ECS.
             let is_idle = matches!((facts, verdict), (Facts::Primary(_, it), Verdict::Keep) if it.is_reconciled);
             facts.wait().is_some() == is_held_up && !is_idle
         },
