@@ -19,22 +19,22 @@ use crate::reserved::{
 use crate::slot_id::{Generation, SlotId};
 use crate::write::{Op, Request, Write};
 
-/// Bytes that are kept for the next writes: those of a usual batch.
+/// The buffer capacity that is kept for reuse by the next writes: enough for a typical batch.
 const KEPT_LEN: usize = 64 * 1024;
 
-/// Encoded records, with room for a mark before them.
+/// Encoded records, preceded by space for a mark.
 #[derive(Debug)]
 pub(crate) struct Batch {
     bytes: Vec<u8>,
     records: Vec<Placed>,
     has_put: bool,
-    /// Whether it may use the reserve though a put is among it (R8).
+    /// Whether the batch may use a full disk's reserve even though it contains a put (R8).
     uses_reserve: bool,
-    /// The version that the folder must have before it is appended.
+    /// The format version that the folder must have before this batch is appended.
     pub(crate) version: Version,
 }
 
-/// One record of a batch.
+/// Describes one record of a batch, and where its bytes are in the buffer.
 #[derive(Clone, Debug)]
 struct Placed {
     generation: Generation,
@@ -49,7 +49,7 @@ struct Placed {
 }
 
 impl Batch {
-    /// Returns a batch with room for `count` records whose keys and values have `len` bytes.
+    /// Returns a batch with capacity for `count` records whose keys and values total `len` bytes.
     pub(crate) fn with_capacity(count: usize, len: usize) -> Self {
         let mut bytes = Vec::with_capacity(HEADER_LEN + len + KEY_OFFSET_MAX * count);
         bytes.resize(HEADER_LEN, 0);
@@ -57,7 +57,7 @@ impl Batch {
         Self { bytes, records, has_put: false, uses_reserve: false, version: Version::Plain }
     }
 
-    /// Makes room for `count` more records whose keys and values have `len` bytes.
+    /// Reserves capacity for `count` more records whose keys and values total `len` bytes.
     pub(crate) fn reserve(&mut self, count: usize, len: usize) {
         self.bytes.reserve(len + KEY_OFFSET_MAX * count);
         self.records.reserve(count);
@@ -119,7 +119,7 @@ impl Batch {
         self.records.iter().rev().find(is_it)
     }
 
-    /// Returns the expiry and the request of a record. Most have neither, and are not looked at again.
+    /// Returns a record's expiry and request. Most records have neither, and are not decoded again.
     fn extensions(&self, record: &Placed) -> (Option<u64>, Option<Request>) {
         if !record.has_expiry && !record.has_request {
             return (None, None);
@@ -128,7 +128,7 @@ impl Batch {
         head.map_or((None, None), |head| (head.expires_at_ms, head.request))
     }
 
-    /// Takes everything out, and keeps the memory of up to `len` bytes.
+    /// Removes all records, and keeps up to `len` bytes of capacity.
     fn clear(&mut self, len: usize) {
         self.bytes.truncate(HEADER_LEN);
         self.bytes.shrink_to(len);
@@ -137,7 +137,7 @@ impl Batch {
         (self.has_put, self.uses_reserve, self.version) = (false, false, Version::Plain);
     }
 
-    /// Adds the records of `other` behind those of this batch.
+    /// Appends the records of `other` to this batch.
     fn merge(&mut self, other: &Self) {
         let (records, shift) =
             (other.bytes.get(HEADER_LEN..).unwrap_or_default(), self.bytes.len());
@@ -159,13 +159,14 @@ impl Batch {
         self.bytes.len()
     }
 
-    /// Returns whether a disk that is full but for its reserve refuses it.
+    /// Returns whether the batch is refused when only the disk's reserve is free.
     pub(crate) fn is_refused_when_full(&self) -> bool {
         self.has_put && !self.uses_reserve
     }
 
-    /// Fixes the batch's place at the end of `footer`'s file, behind a mark if `mark` says how far that file is
-    /// durable; counts the records in `footer` and returns the bytes to write.
+    /// Binds the batch to its offset at the end of `file`, counts its records in `footer`, and
+    /// returns the bytes to write. If `mark` is given, the bytes start with a mark, which says up
+    /// to which offset the file is durable.
     pub(crate) fn place(
         &mut self,
         file: &DataFile,
@@ -192,7 +193,8 @@ impl Batch {
     }
 }
 
-/// Encoded writes that are in no file yet, from [`Store::prepare`](crate::Store::prepare).
+/// Writes that [`Store::prepare`](crate::Store::prepare) has encoded, and that are not appended
+/// yet.
 #[derive(Debug)]
 #[must_use = "prepared writes are nowhere until they are appended"]
 pub struct Prepared {
@@ -200,12 +202,13 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Returns no writes yet: [`Store::prepare_more`](crate::Store::prepare_more) adds some.
+    /// Returns an empty set of writes. [`Store::prepare_more`](crate::Store::prepare_more) adds to
+    /// it.
     pub fn none() -> Self {
         Self { batch: Batch::with_capacity(0, 0) }
     }
 
-    /// Returns whether there is no write in it.
+    /// Returns whether there are no writes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.batch.records.is_empty()
@@ -217,7 +220,7 @@ impl Prepared {
         self.batch.records.len()
     }
 
-    /// Returns the last of these writes of a key: its lsn, and what it does.
+    /// Describes the last prepared write of `key`: its lsn, and what it does.
     #[must_use]
     pub fn newest(&self, slot: SlotId, key: &[u8]) -> Option<EntryInfo> {
         self.batch.newest(slot, key).map(|record| EntryInfo {
@@ -228,7 +231,8 @@ impl Prepared {
         })
     }
 
-    /// Returns the value that the last of these writes of a key leaves; the outer `None`: no write is of this key.
+    /// Returns the value that `key` has after the prepared writes: `Some(None)` if they delete the
+    /// key, and `None` if they do not touch it.
     #[must_use]
     pub fn get(&self, slot: SlotId, key: &[u8]) -> Option<Option<Found<'_>>> {
         let record = self.batch.newest(slot, key)?;
@@ -242,8 +246,8 @@ impl Prepared {
         }))
     }
 
-    /// Makes the writes at these indexes one group: an opening finds all of them or none. A store with groups cannot be opened by
-    /// versions of this crate that do not know them.
+    /// Makes the writes at `indexes` an atomic batch: recovery finds all of them or none. Versions
+    /// of this crate from before atomic batches cannot open a store that contains one.
     pub fn group(&mut self, indexes: Range<usize>) {
         let Batch { records, bytes, version, .. } = &mut self.batch;
         let followed = indexes.start..indexes.end.saturating_sub(1);
@@ -253,23 +257,24 @@ impl Prepared {
         }
     }
 
-    /// Lets it use the reserve of a full disk.
+    /// Allows these writes to use the reserve of a full disk.
     pub fn use_reserve(&mut self) {
         self.batch.uses_reserve = true;
     }
 
-    /// Adds the writes of `other` behind these, so that one write to the file takes both.
+    /// Appends the writes of `other`, so that a single write to the file covers both sets.
     pub fn merge(&mut self, other: &Self) {
         self.batch.merge(&other.batch);
     }
 
-    /// Returns the bytes to be written, or a little more.
+    /// Returns a close upper bound on the number of bytes to be written.
     #[must_use]
     pub fn len_max(&self) -> usize {
         self.batch.len_max()
     }
 
-    /// Returns whether a put is among the writes: without one, the reserve of a full disk may be used (R8).
+    /// Returns whether the writes include a put. If not, they may use the reserve of a full disk
+    /// (R8).
     #[must_use]
     pub fn has_put(&self) -> bool {
         self.batch.has_put
@@ -278,33 +283,34 @@ impl Prepared {
 
 /// Records that are in the log and not yet visible (R2).
 ///
-/// They are [published](crate::Store::publish) together, or [kept as pending](crate::Store::keep_pending) and
-/// published one by one. Dropping it leaves the records on disk: they may come into force at the next opening, and no
-/// merge touches their file before.
+/// They are [published](crate::Store::publish) together, or [kept as
+/// pending](crate::Store::keep_pending) and published one by one. Dropping this value leaves the
+/// records on disk. They may then take effect at the next recovery, and until then no merge touches
+/// their file.
 #[derive(Debug)]
 #[must_use = "appended records become visible only when they are published or kept as pending"]
 pub struct Appended {
     pub(crate) file: Arc<DataFile>,
     pub(crate) position: Position,
-    /// Where the first record stands.
+    /// The file offset of the first record.
     offset: u64,
     batch: Batch,
 }
 
 impl Appended {
-    /// Returns the records of `batch`, which was written so that it ends at `end`.
+    /// Describes the records of `batch`, which was written to `file` and ends at offset `end`.
     pub(crate) fn new(file: Arc<DataFile>, position: Position, end: u64, batch: Batch) -> Self {
         let offset = end - (batch.bytes.len() - HEADER_LEN) as u64;
         Self { file, position, offset, batch }
     }
 
-    /// Returns the position from which on these records are durable.
+    /// Returns the log position that must be durable for these records to be durable.
     #[must_use]
     pub fn position(&self) -> Position {
         self.position
     }
 
-    /// Returns no writes, with the memory of these.
+    /// Returns an empty `Prepared` that reuses this batch's buffers.
     pub(crate) fn into_empty(mut self) -> Prepared {
         self.batch.clear(KEPT_LEN);
         Prepared { batch: self.batch }

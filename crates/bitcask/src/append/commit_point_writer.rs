@@ -1,4 +1,5 @@
-//! Commit points: how far a slot's records are known to be committed, stored across restarts.
+//! Stores commit points in the manifest, so that they survive a restart. A commit point is the lsn
+//! up to which a slot's records are known to be committed.
 //!
 //! ```text
 //!            stored in the manifest    known in memory
@@ -7,11 +8,13 @@
 //!   the next opening  │  committed, but this server no longer knows it
 //! ```
 //!
-//! Commit points rise often, in memory. About once a second, those that have risen are written to the manifest with one edit.
-//! A late commit point is harmless: more records are pending after a restart. **An early one is not**, because it promises
-//! that this server *has* all records below it. So the log is synced after the points are gathered and before they are written.
+//! Commit points rise often, in memory. About once a second, those that have risen are written to
+//! the manifest in one edit. A stored point that lags is harmless: more records are pending after a
+//! restart. **A point that is stored too early is not**, because it promises that this server *has*
+//! all records below it. So the log is synced after the points are gathered and before they are
+//! written.
 //!
-//! A slot without a commit point is on this server only. An opening publishes all its records.
+//! A slot without a commit point exists on this server only. Recovery publishes all its records.
 
 use crate::append::durability::Position;
 use crate::append::sync_note_writer::Flush;
@@ -23,7 +26,8 @@ use crate::lsn::Lsn;
 use crate::slot_id::Generation;
 
 impl Engine {
-    /// Waits until the log is durable up to `at`, and the commit points owed up to there are in the manifest.
+    /// Waits until the log is durable up to `at`, and the manifest contains the commit points that
+    /// were promised up to that position.
     pub(crate) fn wait_durable(&self, at: Position) -> Result<()> {
         self.durability.wait(at, &self.health, &|points| write_promised(self, points))
     }
@@ -35,7 +39,7 @@ impl Engine {
     }
 }
 
-/// Returns the commit points that are higher than the manifest has them.
+/// Returns the commit points that are higher in memory than in the manifest.
 pub(crate) fn risen(engine: &Engine) -> Vec<(Generation, Lsn)> {
     let risen = |slot| {
         let slot = engine.keydir.lock(slot);
@@ -45,23 +49,24 @@ pub(crate) fn risen(engine: &Engine) -> Vec<(Generation, Lsn)> {
     slots.into_iter().filter_map(risen).collect()
 }
 
-/// Writes those commit points to the manifest that it does not have yet; the log has been synced since they were noted.
+/// Writes those of `points` that the manifest does not contain yet. The log must have been synced
+/// since they were noted.
 fn write_promised(engine: &Engine, points: &[(Generation, Lsn)]) -> Result<()> {
     let is_kept = |(generation, lsn): &(Generation, Lsn)| {
         let slot = engine.keydir.lock_current(*generation);
         slot.is_none_or(|slot| slot.commit_point.is_some_and(|point| point.kept >= Some(*lsn)))
     };
     let unkept: Vec<_> = points.iter().filter(|point| !is_kept(point)).copied().collect();
-    // What came into force before a point was asked for is durable when that is.
+    // Edits that took effect before a point was requested become durable together with it.
     write(engine, &unkept)
 }
 
-/// Writes commit points to the manifest, if there are any, and what waits for it. Everything appended when they were gathered must have been
-/// synced since.
+/// Writes `points`, if any, to the manifest, along with the edits that wait for the next manifest
+/// write. Everything that was appended when the points were gathered must be synced.
 pub(crate) fn write(engine: &Engine, points: &[(Generation, Lsn)]) -> Result<()> {
     let edit = (!points.is_empty()).then(|| Edit::CommitPoints(points.to_vec()));
     if edit.is_some() && !mutant!("commit points stored before the note") {
-        // Nobody sends records below a commit point again, so their loss must be noticed (R99).
+        // No server resends records below a commit point, so their loss must be detected (R99).
         engine.write_sync_note(Flush::Later);
     }
     let committed = engine.lock_manifest().commit(edit.as_slice());

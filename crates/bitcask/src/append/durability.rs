@@ -1,16 +1,18 @@
-//! How much of the log is durable, and the shared syncs that make it so.
+//! Tracks how much of the log is durable, and lets waiting threads share syncs (group commit).
 //!
 //! ```text
 //! appended ────────────────────▶  every append moves it
 //! durable  ──────────▶            every finished sync moves it to where `appended` was when the sync began
 //! ```
 //!
-//! Only one sync runs at a time. Threads that come meanwhile wait, and the first to wake up syncs for all of them. With k waiting threads,
-//! about k/2 share each sync. There is a second reason: the kernel reports a failed write-back to only one caller of `fdatasync`, so of two syncs that
-//! run together, one could report success wrongly.
+//! Only one sync runs at a time. Threads that arrive meanwhile wait, and the first to wake up syncs
+//! for all of them. With k waiting threads, about k/2 share each sync. Running one sync at a time
+//! also matters for correctness: the kernel reports a failed write-back to only one caller of
+//! `fdatasync`, so one of two concurrent syncs could wrongly report success.
 //!
-//! A caller can ask for a commit point to be stored with the log. Such a *promised* point has a position of its own in the log. The log does not count
-//! as durable up to there before the manifest has the point. The thread that syncs writes it.
+//! A caller can ask for a commit point to be stored along with the log. Such a *promised* point
+//! takes its own position in the log. The log counts as durable up to that position only once the
+//! manifest contains the point. The thread that syncs the log also writes the point.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -23,28 +25,29 @@ use crate::lsn::Lsn;
 use crate::rules::commit_points;
 use crate::slot_id::Generation;
 
-/// A position in the log, in bytes that were appended since the store was opened. Positions of different openings cannot be compared.
+/// A position in the log: the number of bytes appended since the store was opened. Positions from
+/// before and after a restart cannot be compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position(pub u64);
 
-/// Writes commit points to the manifest, unless it has them.
+/// A callback that writes commit points to the manifest, unless they are there already.
 type Keep<'a> = &'a dyn Fn(&[(Generation, Lsn)]) -> Result<()>;
 
-/// The two ends of what is not yet durable.
+/// Tracks how far the log is appended, and how far it is durable.
 #[derive(Debug, Default)]
 pub(crate) struct Durability {
     appended: AtomicU64,
     durable: AtomicU64,
     turn: Mutex<Turn>,
     turn_ended: Condvar,
-    /// Commit points to be kept, in the order of their positions.
+    /// The commit points that must still be stored, in the order of their positions.
     promised: Mutex<Vec<PromisedPoint>>,
-    /// Finished syncs, and the microseconds that they took.
+    /// The number of finished syncs, and their total duration in microseconds.
     pub(crate) sync_count: AtomicU64,
     pub(crate) sync_us: AtomicU64,
 }
 
-/// A commit point that is to be kept before the log is durable up to `position`.
+/// A commit point that must be stored before the log counts as durable up to `position`.
 #[derive(Clone, Copy, Debug)]
 struct PromisedPoint {
     position: u64,
@@ -54,9 +57,10 @@ struct PromisedPoint {
 #[derive(Debug, Default)]
 struct Turn {
     is_taken: bool,
-    /// The file that grows.
+    /// The active file.
     file: Option<Arc<DataFile>>,
-    /// Threads that wait for the turn to end; a wake-up with nobody there would still be a system call.
+    /// The number of threads that wait for the turn to end. Counting them avoids the system call of
+    /// a wake-up when no thread waits.
     waiter_count: usize,
 }
 
@@ -69,17 +73,17 @@ impl Durability {
         Position(self.appended.load(Ordering::Acquire))
     }
 
-    /// Notes that everything up to `position` is in the file that grows.
+    /// Notes that everything up to `position` has been written to the active file.
     pub(crate) fn note_appended(&self, position: u64) {
         self.appended.store(position, Ordering::Release);
     }
 
-    /// Owes a commit point at `position`, which the log is about to reach.
+    /// Registers a commit point that must be stored at `position`, which the log is about to reach.
     pub(crate) fn promise_commit_point(&self, position: u64, point: (Generation, Lsn)) {
         self.lock_promised().push(PromisedPoint { position, point });
     }
 
-    /// Has `keep` write the commit points owed up to `upto`, up to where the log has been synced.
+    /// Calls `keep` to store the commit points promised up to `upto`. The log is synced that far.
     fn write_promised(&self, upto: Position, keep: Keep<'_>) -> Result<()> {
         let is_due = |promised: &&PromisedPoint| promised.position <= upto.0;
         let due: Vec<_> =
@@ -92,7 +96,8 @@ impl Durability {
         Ok(())
     }
 
-    /// Notes that the log was synced up to `upto`: it is durable, but for what is owed.
+    /// Notes that the log was synced up to `upto`. The durable position stops short of the first
+    /// promised commit point that is not stored yet.
     fn advance(&self, upto: Position) {
         let first = self.lock_promised().first().map_or(u64::MAX, |promised| promised.position);
         self.durable.fetch_max(upto.0.min(first.saturating_sub(1)), Ordering::AcqRel);
@@ -106,7 +111,8 @@ impl Durability {
         self.turn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until the log is durable up to `at`, syncing in person when nobody else does.
+    /// Waits until the log is durable up to `at`. Syncs on this thread if no other thread is
+    /// syncing.
     pub(crate) fn wait(&self, at: Position, health: &Health, keep: Keep<'_>) -> Result<()> {
         let (mut turn, mut kept) = (self.lock(), Ok(()));
         loop {
@@ -137,8 +143,9 @@ impl Durability {
         }
     }
 
-    /// Takes the free turn, syncs, keeps what is owed, and gives the turn back, with what became of the keeping: on a full
-    /// disk the log may be durable though a commit point could not be kept.
+    /// Takes the free turn, syncs the log, stores the promised commit points, and releases the
+    /// turn. The inner result says whether the points were stored: on a full disk that can fail
+    /// although the log is durable.
     fn sync_in<'a>(
         &'a self,
         mut turn: MutexGuard<'a, Turn>,
@@ -146,7 +153,8 @@ impl Durability {
         keep: Keep<'_>,
     ) -> Result<(MutexGuard<'a, Turn>, Result<()>)> {
         turn.is_taken = true;
-        // The order matters: what was appended before the file is looked up is in it, or in one sealed before.
+        // Read the position before the file: everything up to that position is then in this file,
+        // or in a file that was sealed earlier.
         let appended = self.appended();
         let file = turn.file.clone();
         drop(turn);
@@ -163,8 +171,9 @@ impl Durability {
         Ok((turn, kept))
     }
 
-    /// Runs `change` while no sync runs. It has made everything appended durable when it returns `Ok`, and the
-    /// file it returns is the one that grows from now on. The caller does not hold the manifest, which a sync may want.
+    /// Runs `change` while no sync runs. If `change` returns `Ok`, it must have made all appended
+    /// bytes durable, and the file that it returns becomes the active file. The caller must not
+    /// hold the manifest's lock, which a sync may need.
     pub(crate) fn replace_file(
         &self,
         change: impl FnOnce() -> Result<Option<Arc<DataFile>>>,
@@ -180,8 +189,8 @@ impl Durability {
     }
 }
 
-/// A waiter whose sync failed must not go on waiting, and must not try again (R3). A store that is being closed
-/// still syncs for those who wait.
+/// Fails if the store is poisoned: after a failed sync, a waiter must neither keep waiting nor
+/// retry (R3). A store that is closing still syncs for its waiters.
 fn health_of_waiter(health: &Health) -> Result<()> {
     if health.cause().is_some() { health.check() } else { Ok(()) }
 }

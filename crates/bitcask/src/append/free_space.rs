@@ -1,8 +1,9 @@
 //! Divides the free space of a disk that is full, or nearly so (R8, R65).
 //!
-//! Some writes may go on in the reserve, each kind up to its [`Share`]. Shares are parts of what the
-//! store really has: the free bytes, and those by which its files have grown since the disk became
-//! full. So they also exist when another program has taken most of the reserve.
+//! Some kinds of writes may continue in the reserve, each up to its quota ([`Share`]). Quotas are
+//! fractions of the space that the store actually has: the free bytes, plus the bytes by which its
+//! files have grown since the disk became full. So the quotas also exist when another program has
+//! taken most of the reserve.
 //!
 //! ```text
 //! full ├── copies ──┤
@@ -13,58 +14,62 @@
 //!
 //! A merge needs space for the live records of a whole file. So files get shorter as the disk fills.
 //!
-//! Near the reserve, merges take any file of which a fifth is dead, and new files end at an eighth
-//! of the free reserve. Otherwise the share of drains would be used up before a merge begins, or
-//! the dead bytes would lie in a file that is too large to merge.
+//! When free space nears the reserve, merges take any file that is at least one fifth dead, and new
+//! files end at an eighth of the free reserve. Otherwise the quota of drains would be used up
+//! before a merge begins, or the dead bytes would lie in a file that is too large to merge.
 
 use crate::config::Config;
 
-/// What is left to the manifest on a full disk, at most: ten edits of the largest everyday kind.
-/// A merge of files without live records needs no more.
+/// The most space that is set aside for the manifest on a full disk: ten edits of the largest
+/// routine kind. A merge of files without live records needs no more than this.
 const LAST_LEN_MAX: u64 = 1 << 20;
 
-/// So many short files fit into the free part of the reserve.
+/// The number of short files that fit into the free part of the reserve.
 const SHORT_FILE_PART: u64 = 8;
-/// Each new file costs three syncs.
+/// The minimum length of a short file, because each new file costs three syncs.
 const SHORT_FILE_LEN_MIN: u64 = 128 << 10;
-/// A store that stays nearly full has about so many short files at most. Each needs a descriptor.
+/// The approximate limit on short files in a store that stays nearly full. Each file needs a
+/// descriptor.
 const SHORT_FILE_COUNT_MAX: u64 = 256;
 
 /// A kind of write that may use a part of a full disk's reserve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Share {
-    /// Copies of slots that the server is given: a quarter.
+    /// Copies of slots that are assigned to this server. They may use a quarter.
     Copies,
-    /// Writes that work a backlog off, such as pops: half.
+    /// Writes that drain a backlog, such as pops. They may use half.
     Drains,
-    /// Records that another server has in its log, or has been promised: three quarters.
+    /// Records that another server has in its log, or has been promised. They may use three
+    /// quarters.
     Promised,
 }
 
-/// The result of the last look at the free space.
+/// The result of the last check of the free space.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FreeSpace {
     free_len: u64,
     files_len: u64,
-    /// The least that the data files have had since the disk became full.
+    /// The smallest total length of the data files since the disk became full.
     full_files_len: Option<u64>,
-    /// What the running merge writes at most.
+    /// The most bytes that the running merge will write.
     pub(super) merging_len: u64,
-    /// Not even half of the reserve is free.
+    /// Whether less than half of the reserve is free.
     pub(super) is_scarce: bool,
-    /// Less than a full file is free beside the reserve: too little to let dead bytes wait.
+    /// Whether less than one full file is free beyond the reserve. Dead bytes must then be
+    /// reclaimed without delay.
     pub(crate) is_tight: bool,
-    /// Less than half a reserve is free beside the reserve.
+    /// Whether less than half the reserve's size is free beyond the reserve.
     pub(crate) is_nearly_full: bool,
 }
 
-/// Returns the bytes that no append may take.
+/// Returns how many bytes are set aside for the manifest. No append may use them.
 pub(super) fn last_len(config: &Config) -> u64 {
     (config.reserve_len / 64).min(LAST_LEN_MAX)
 }
 
 impl FreeSpace {
-    /// Notes the free bytes and those of all data files, before `len` more are appended.
+    /// Records the free bytes and the total length of the data files, just before `len` more bytes
+    /// are appended.
     pub(super) fn note(&mut self, free_len: u64, files_len: u64, len: u64, config: &Config) {
         let reserve_len = config.reserve_len;
         self.free_len = free_len.saturating_sub(len);
@@ -93,14 +98,14 @@ impl FreeSpace {
             Share::Drains if mutant!("drains take the whole reserve") => self.free_len,
             Share::Copies => (whole_len / 4).saturating_sub(used_len).min(beside_merge_len),
             Share::Drains => (whole_len / 2).saturating_sub(used_len).min(beside_merge_len),
-            // A merge gives back what it takes, and is no reason to fail a primary.
+            // A merge's space is freed again, so it must not cause a primary to fail.
             Share::Promised => {
                 (whole_len.saturating_add(self.merging_len) / 4 * 3).saturating_sub(used_len)
             }
         }
     }
 
-    /// Returns the length at which the growing file is sealed, so that a merge can take it.
+    /// Returns the length at which the active file is sealed, so that it can be merged.
     pub(crate) fn file_len_max(&self, config: &Config) -> u64 {
         if !self.is_tight || config.reserve_len == 0 || mutant!("long files on a full disk") {
             return config.file_len_max;
@@ -113,7 +118,8 @@ impl FreeSpace {
         len.max(SHORT_FILE_LEN_MIN).min(config.file_len_max)
     }
 
-    /// Returns the most that a merge may copy. It leaves an eighth to the writes that are under way.
+    /// Returns the most bytes that a merge may copy. An eighth of the free space is left for writes
+    /// in progress.
     pub(crate) fn merge_len_max(&self) -> u64 {
         if self.is_tight { self.free_len - self.free_len / 8 } else { u64::MAX }
     }

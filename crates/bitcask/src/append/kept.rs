@@ -1,7 +1,8 @@
-//! Keeps the entries that writes replace, until a recorder has read them as of its moment (R130).
+//! Preserves a snapshot for a history's recorder: keeps the entries that later writes replace,
+//! until the recorder has read them (R130).
 //!
-//! A kept entry holds its data file open, so a merge does not take the record away. A store keeps
-//! entries for one moment at a time. The lock here is taken inside a slot's, and never around one.
+//! A kept entry holds its data file open, so its record stays readable after a merge. A store keeps
+//! entries for one snapshot at a time. Lock order: a slot's lock comes before the lock here.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,38 +16,38 @@ use crate::lsn::Lsn;
 use crate::reserved::Space;
 use crate::slot_id::SlotId;
 
-/// About the bytes of memory that a kept entry takes besides its key.
+/// The approximate memory that a kept entry takes besides its key, in bytes.
 const KEPT_ENTRY_LEN: usize = 128;
 
-/// What a moment needs of a slot.
+/// The range of a slot's records that a snapshot needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeptRange {
     /// The slot.
     pub slot: SlotId,
-    /// The recorder has the records up to this lsn.
+    /// The recorder already has the records up to this lsn.
     pub above: Lsn,
-    /// The slot's commit point at the moment.
+    /// The slot's commit point at the time of the snapshot.
     pub upto: Lsn,
-    /// Whether it also needs the internal records of any age, such as votes.
+    /// Whether the snapshot also needs internal records of any age, such as votes.
     pub has_votes: bool,
 }
 
-/// An entry with its open file. That is missing only if the record is lost.
+/// An entry with its open file. The file is `None` only if the record is lost.
 #[derive(Clone, Debug)]
 pub(crate) struct Located {
     pub(crate) entry: Entry,
     pub(crate) file: Option<Arc<DataFile>>,
 }
 
-/// The kept entries of a store.
+/// Holds the replaced entries that a store's current snapshot needs.
 #[derive(Debug, Default)]
 pub(crate) struct Keeper {
-    /// Whether there is a moment. It spares writes the lock.
+    /// Whether a snapshot is being kept. If not, writes skip the lock.
     is_keeping: AtomicBool,
     moment: Mutex<KeptMoment>,
 }
 
-/// The entries of one moment. It is void for a slot that is missing here.
+/// The entries kept for one snapshot. The snapshot is incomplete for a slot that is missing here.
 #[derive(Debug, Default)]
 struct KeptMoment {
     id: u64,
@@ -57,7 +58,7 @@ struct KeptMoment {
 
 #[derive(Debug)]
 struct KeptSlot {
-    /// Its lower end rises as the recorder reads.
+    /// The needed range. Its lower end rises as the recorder reads.
     range: KeptRange,
     entries: BTreeMap<(Lsn, Vec<u8>), Located>,
     internal: BTreeMap<Vec<u8>, Located>,
@@ -73,7 +74,7 @@ impl Keeper {
         self.is_keeping.load(Ordering::Acquire)
     }
 
-    /// Ends the last moment, and begins one with these ranges. It takes no slot's lock.
+    /// Ends the previous snapshot, and begins one for `ranges`. Takes no slot's lock.
     pub(crate) fn begin(&self, id: u64, ranges: &[KeptRange], len_max: usize) {
         let kept = |range: &KeptRange| {
             let slot =
@@ -85,16 +86,16 @@ impl Keeper {
         self.is_keeping.store(!ranges.is_empty(), Ordering::Release);
     }
 
-    /// Makes the moment void for a slot that loses its entries all at once.
+    /// Marks the snapshot as incomplete for a slot that loses all its entries at once.
     pub(crate) fn give_up(&self, slot: SlotId) {
         if self.is_keeping() {
             self.lock().slots.remove(&slot);
         }
     }
 
-    /// Returns the kept entries that belong among `changed`, which begins above `above`, and keeps
-    /// them no longer. It shortens `changed` if they have over `len_max` bytes. Returns `None` if
-    /// the moment is void.
+    /// Removes and returns the kept entries in the lsn range of `changed`, which begins above
+    /// `above`. Shortens `changed` if their records exceed `len_max` bytes. Returns `None` if the
+    /// snapshot is incomplete.
     pub(crate) fn take(
         &self,
         id: u64,
@@ -129,8 +130,8 @@ impl Keeper {
         Some(taken)
     }
 
-    /// Returns the entry that an internal key had at a moment, given its `newest` one. The outer
-    /// `None` means that the moment is void.
+    /// Returns the entry that an internal key had in snapshot `id`, given the key's `newest` entry.
+    /// The outer `None` means that the snapshot is incomplete.
     pub(crate) fn internal(
         &self,
         id: u64,
@@ -147,13 +148,14 @@ impl Keeper {
 }
 
 impl Engine {
-    /// Returns an entry with its file. The caller has the slot's lock, so no merge moves the record.
+    /// Returns an entry with its file. The caller holds the slot's lock, so no merge moves the
+    /// record.
     pub(crate) fn locate(&self, entry: Entry) -> Located {
         Located { entry, file: self.files.get(entry.file) }
     }
 
-    /// Keeps the `old` entry of a key, which a record with `lsn` has replaced, if the moment needs
-    /// it. The caller has the slot's lock.
+    /// Keeps a key's `old` entry, which the record at `lsn` has replaced, if the snapshot needs it.
+    /// The caller holds the slot's lock.
     #[cold]
     pub(crate) fn keep_replaced(&self, slot: SlotId, key: &[u8], old: Entry, lsn: Lsn) {
         let mut guard = self.keeper.lock();
@@ -180,7 +182,8 @@ impl Engine {
         }
     }
 
-    /// Notes that a clearing with `lsn` has ended entries that the moment may still need.
+    /// Marks the snapshot as incomplete for `slot`, if the clearing at `lsn` has deleted entries
+    /// that the snapshot may still need.
     #[cold]
     pub(crate) fn note_clearing(&self, slot: SlotId, lsn: Lsn) {
         let mut moment = self.keeper.lock();

@@ -1,18 +1,20 @@
-//! The end of the log: one data file at a time takes all appends.
+//! Appends records to the log. All appends go to one data file, the *active* file.
 //!
-//! An append holds the append lock and writes a whole batch with one system call. When the file is full, the next one is begun in this order: create
-//! the new file, seal and sync the old one, sync the folder, name the new file in the manifest, write. If no new file can be
-//! created because the disk is full or descriptors are missing, the old one goes on growing. The log tries again a mebibyte later.
+//! An append holds the append lock and writes a whole batch with one system call. When the file is
+//! full, the log switches to the next one in this order: create the new file, seal and sync the old
+//! one, sync the folder, name the new file in the manifest, write. If no new file can be created
+//! for lack of disk space or descriptors, the old file keeps growing, and the log tries again a
+//! mebibyte later.
 //!
 //! A failed write may leave part of a record behind, and nothing may be appended after that. What follows depends on the cause
 //! (see [`error`](crate::error)):
 //!
-//! * The disk was full, for example: the log cuts off the partial record and refuses the write.
-//! * The cut finds no room either: the outcome of the write is *unknown*, since a crash could bring its records back. Appends are refused until the
-//!   partial record is cut off.
-//! * Any other cause: the store takes no more writes.
+//! * A shortage, such as a full disk: the log truncates the partial record and refuses the write.
+//! * The truncation also fails for lack of space: the outcome of the write is *unknown*, since a
+//!   crash could bring its records back. Appends are refused until the truncation succeeds.
+//! * Any other cause: the store accepts no more writes.
 //!
-//! | free on the disk, with what the store holds there | appends that are taken |
+//! | free space, including what the store has preallocated | appends that are accepted |
 //! |---|---|
 //! | the reserve and more | all |
 //! | less | deletes, merges, and puts that have a [share](super::free_space) of the reserve (R8) |
@@ -44,29 +46,32 @@ use crate::slot_id::Generation;
 /// Bytes that are appended before the free space is checked again.
 const SPACE_CHECK_LEN: u64 = 1 << 20;
 
-/// The most that is held for the store on its disk: room for 100,000 deletes, or for a merge of what is mostly dead.
+/// The most disk space that the store preallocates for itself: enough for 100,000 deletes, or for a
+/// merge of mostly dead files.
 const HELD_LEN_MAX: u64 = 8 << 20;
-/// Where a file ends at the latest: offsets of records have 32 bits.
+/// The hard limit on a file's length, because record offsets have 32 bits.
 const FILE_END_MAX: u64 = u32::MAX as u64;
 
-/// The share of dead bytes in the file that grows from which it is worth sealing early, in percent.
+/// The percentage of dead bytes at which the active file is worth sealing early.
 const EARLY_DEAD_PERCENT: u64 = 20;
 
-/// How often a thread looks again for the append lock before it lets others run; about 3 µs.
+/// How often a thread spins for the append lock before it yields; about 3 µs in total.
 const SPIN_COUNT: u32 = 60;
-/// How often it lets others run, among them a holder that was taken off its processor, before it sleeps.
+/// How often a thread yields before it sleeps on the append lock. Yielding lets a preempted holder
+/// of the lock run.
 const YIELD_COUNT: u32 = 8;
 
 /// The append lock and what it guards.
 #[derive(Debug)]
 pub(crate) struct Log {
     tail: Mutex<Tail>,
-    /// Held by a thread that seals or begins a file on behalf of others, and taken before `tail`. So
-    /// whoever gets this lock at once does not wait for that thread's syncs.
+    /// Held by a thread that seals or begins a file on behalf of others, and taken before `tail`.
+    /// So a caller that gets this lock without blocking never waits for that thread's syncs.
     file_change: Mutex<()>,
-    /// Less than the reserve was free. It changes under the lock, but every put reads it without.
+    /// Whether less than the reserve was free at the last check. Written under the append lock, but
+    /// every put reads it without the lock.
     is_full: AtomicBool,
-    /// The records that were appended since the opening. It changes under the lock of `tail`.
+    /// The number of records appended since the store was opened. Written under the lock of `tail`.
     record_count: AtomicU64,
 }
 
@@ -74,28 +79,32 @@ pub(crate) struct Log {
 struct Tail {
     active: Option<Active>,
     position: u64,
-    /// Bytes appended since the free space was looked at.
+    /// Bytes appended since the free space was last checked.
     unchecked_len: u64,
     space: FreeSpace,
-    /// Length at which the growing file is sealed early, so that a merge can remove its dead bytes.
+    /// The length at which the active file is sealed early, so that a merge can remove its dead
+    /// bytes.
     early_seal_len: Option<u64>,
-    /// Length of the growing file at which the log tries again to begin another, after the disk had no room for one.
+    /// The length of the active file at which the log retries to begin a new file, after an attempt
+    /// failed for lack of space.
     next_try_len: u64,
-    /// Files from before the opening that had no room for a footer. They must have one before another file begins.
+    /// Files from before the restart whose footers could not be written for lack of space. They
+    /// must be sealed before another file begins.
     unsealed: Vec<(Arc<DataFile>, Footer)>,
 }
 
-/// The growing file.
+/// The active file, which receives the appends.
 #[derive(Debug)]
 struct Active {
     file: Arc<DataFile>,
-    /// What the footer will say.
+    /// The footer that will be written when the file is sealed.
     footer: Footer,
     /// The log's position at the file's first record.
     first_position: u64,
-    /// How far the last mark says that the file is durable.
+    /// The offset up to which the file is durable according to its last mark.
     marked_upto: u64,
-    /// A failed write left bytes behind the end. They must be cut off before the next write.
+    /// Whether a failed write left bytes after the last record. They must be truncated before the
+    /// next write.
     has_remains: bool,
 }
 
@@ -139,9 +148,9 @@ impl Log {
         self.record_count.load(Ordering::Relaxed)
     }
 
-    /// Takes the append lock. Its holder is a microsecond or two in one system call, which is less than a thread
-    /// takes to fall asleep and be woken, so it is worth a short wait awake; asleep, one waiter brings the next,
-    /// and every append then costs two wake-ups.
+    /// Takes the append lock, spinning briefly before it sleeps. The lock is held for one system
+    /// call of a microsecond or two, which is less than it takes to put a thread to sleep and wake
+    /// it. Also, one sleeping waiter causes the next, and every append then costs two wake-ups.
     fn lock(&self) -> MutexGuard<'_, Tail> {
         for round in 0..SPIN_COUNT + YIELD_COUNT {
             match self.tail.try_lock() {
@@ -154,7 +163,8 @@ impl Log {
         self.tail.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps other threads from sealing or beginning a file, unless one is doing so.
+    /// Prevents other threads from sealing or beginning a file while the guard lives. Returns
+    /// `None` if a thread is already doing so.
     pub(crate) fn try_hold_file(&self) -> Option<MutexGuard<'_, ()>> {
         match self.file_change.try_lock() {
             Ok(held) => Some(held),
@@ -174,7 +184,7 @@ impl Log {
         self.write(&mut tail, batch, context)
     }
 
-    /// Appends a batch, or gives it back if the growing file cannot take it without a sync.
+    /// Appends a batch, or returns it as `Err` if the active file cannot take it without a sync.
     pub(crate) fn try_append(
         &self,
         batch: Batch,
@@ -192,7 +202,7 @@ impl Log {
         Ok(self.write(&mut tail, batch, context))
     }
 
-    /// Makes sure that the growing file can take `len` bytes without a sync.
+    /// Makes sure that the active file can take `len` bytes without a sync.
     pub(crate) fn make_ready(&self, len: u64, context: &LogContext<'_>) -> Result<()> {
         let _file_change = self.begin_file_change();
         let mut tail = self.lock();
@@ -200,7 +210,7 @@ impl Log {
         prepare_file(&mut tail, len, context)
     }
 
-    /// Writes a batch to the growing file, which is ready for it.
+    /// Writes a batch to the active file, which must have been prepared for it.
     fn write(
         &self,
         tail: &mut Tail,
@@ -235,12 +245,13 @@ impl Log {
         Ok(appended)
     }
 
-    /// Keeps appends out while the value lives: only a planted defect does.
+    /// Blocks appends while the guard lives. Only a planted defect calls this.
     pub(crate) fn hold(&self) -> impl Drop + '_ {
         self.lock()
     }
 
-    /// Raises the log's position by one without a byte in a file, for a commit point that is owed there, and returns it.
+    /// Gives a promised commit point its own log position, and returns that position. The position
+    /// advances by one, although no byte is written to a file.
     pub(crate) fn promise_commit_point(
         &self,
         point: (Generation, Lsn),
@@ -248,7 +259,8 @@ impl Log {
     ) -> Position {
         let mut tail = self.lock();
         tail.position += 1;
-        // Offsets in the file are told from positions. Until the log is durable up to here, what is durable is one byte too low.
+        // File offsets are derived from positions, so compensate for the extra one. Until the log
+        // is durable up to here, the derived durable offset is one byte too low.
         if let Some(active) = tail.active.as_mut() {
             active.first_position += 1;
         }
@@ -257,7 +269,7 @@ impl Log {
         Position(tail.position)
     }
 
-    /// Seals every file that is not, the one that grows among them; the next append begins another.
+    /// Seals all unsealed files, including the active one. The next append begins a new file.
     pub(crate) fn seal(&self, context: &LogContext<'_>) -> Result<()> {
         let _file_change = self.begin_file_change();
         let mut tail = self.lock();
@@ -266,33 +278,33 @@ impl Log {
         context.health.poison_on_failure(sealed)
     }
 
-    /// Notes a file that is whole and synced, and is to be sealed before another begins.
+    /// Registers a complete, synced file that must be sealed before another file begins.
     pub(crate) fn seal_before_next(&self, file: Arc<DataFile>, footer: Footer) {
         self.lock().unsealed.push((file, footer));
     }
 
-    /// Returns whether the last look at the free space found too little.
+    /// Returns whether less than the reserve was free at the last check.
     pub(crate) fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the last look found less than a full file beside the reserve.
+    /// Returns whether less than one full file was free beyond the reserve at the last check.
     pub(crate) fn is_tight(&self) -> bool {
         self.lock().space.is_tight
     }
 
-    /// Returns whether the last look found not even half of the reserve.
+    /// Returns whether less than half of the reserve was free at the last check.
     pub(crate) fn is_scarce(&self) -> bool {
         self.lock().space.is_scarce
     }
 
-    /// Returns what the last look found.
+    /// Returns the result of the last check of the free space.
     pub(crate) fn space(&self) -> FreeSpace {
         self.lock().space
     }
 
-    /// Keeps `len` bytes for the running merge, and looks again if space is short. If the disk does
-    /// not tell, the last look stands.
+    /// Sets `len` bytes aside for the running merge, and rechecks the free space if it is tight. If
+    /// that check fails, the previous result stands.
     pub(crate) fn keep_for_merge(&self, len: u64, context: &LogContext<'_>) -> FreeSpace {
         let mut tail = self.lock();
         tail.space.merging_len = len;
@@ -306,12 +318,12 @@ impl Log {
         tail.space
     }
 
-    /// Looks at the free space, and returns it.
+    /// Checks the free space, and returns it in bytes.
     pub(crate) fn free_len(&self, context: &LogContext<'_>) -> Result<u64> {
         check_free_space(self, &mut self.lock(), 0, context)
     }
 
-    /// Looks at the free space again if the last look found too little.
+    /// Rechecks the free space if the disk was full at the last check.
     pub(crate) fn look_for_room(&self, context: &LogContext<'_>) -> Result<()> {
         let mut tail = self.lock();
         if self.is_full() {
@@ -322,7 +334,7 @@ impl Log {
     }
 }
 
-/// Returns how a write that failed is told, after taking back what it left.
+/// Undoes a failed write if possible, and returns the error to report for it.
 fn undo_write(active: &mut Active, source: io::Error, context: &LogContext<'_>) -> Error {
     let failed = Error::Io { op: "write", path: active.file.path(), source };
     if failed.shortage().is_none() {
@@ -337,13 +349,15 @@ fn undo_write(active: &mut Active, source: io::Error, context: &LogContext<'_>) 
     }
 }
 
-/// Cuts off what a failed write left behind the file's end. The cut is synced before the refusal is told: a power cut would
-/// else bring back those records of the batch that fitted.
+/// Truncates the bytes that a failed write left after the file's last record. The truncation is
+/// synced before the refusal is reported. Otherwise a power loss could bring back the part of the
+/// batch that did fit.
 fn truncate_remains(active: &mut Active, context: &LogContext<'_>) -> Result<()> {
     let (file, end) = (&active.file, active.footer.data_end);
     let cut = context.durability.replace_file(|| {
         file.set_len(end)?;
-        // The records before the cut need no further sync, so the note must learn of this one (R99).
+        // The remaining records will need no further sync, so this sync must count for the sync
+        // note (R99).
         file.sync_records()?;
         Ok(Some(Arc::clone(file)))
     });
@@ -357,7 +371,8 @@ fn truncate_remains(active: &mut Active, context: &LogContext<'_>) -> Result<()>
     }
 }
 
-/// Returns the refusal for an error of an operation whose effects are undone, if it passes.
+/// Converts the transient error of an operation that was undone into a refusal. Other errors are
+/// returned unchanged.
 fn as_refusal(error: Error, context: &LogContext<'_>) -> Error {
     match error.into_refusal() {
         Error::Full { .. } => {
@@ -368,7 +383,7 @@ fn as_refusal(error: Error, context: &LogContext<'_>) -> Error {
     }
 }
 
-/// Looks whether `len` bytes fit beside the reserve, and returns how much is free.
+/// Checks whether `len` bytes fit without using the reserve, and returns the free bytes.
 fn check_free_space(log: &Log, tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<u64> {
     let free_len =
         context.disk.free_len().context("read the free space of", || context.folder())?;
@@ -383,15 +398,15 @@ fn check_free_space(log: &Log, tail: &mut Tail, len: u64, context: &LogContext<'
     Ok(free_len)
 }
 
-/// Holds a part of the reserve on the disk, so that no other program can take that.
+/// Preallocates a part of the reserve on the disk, so that no other program can take it.
 pub(crate) fn hold_room(context: &LogContext<'_>) {
     let len = (context.config.reserve_len / 2).min(HELD_LEN_MAX);
-    // Where nothing can be held, the reserve is what others leave.
+    // If preallocation fails, the reserve is whatever other programs leave free.
     context.disk.hold_room(len).unwrap_or_default();
 }
 
-/// Refuses puts when less than the reserve is free (R8). Deletes may use the reserve: they are how space is won.
-/// A store that has failed or is closed refuses everything.
+/// Refuses puts when less than the reserve is free (R8). Deletes may use the reserve, because they
+/// are the way to free space. A store that has failed or is closed refuses everything.
 fn check_space(log: &Log, tail: &mut Tail, batch: &Batch, context: &LogContext<'_>) -> Result<()> {
     context.health.check()?;
     let len = batch.len_max() as u64;
@@ -408,8 +423,9 @@ fn check_space(log: &Log, tail: &mut Tail, batch: &Batch, context: &LogContext<'
     Ok(())
 }
 
-/// Wakes the merges when dead bytes have passed their trigger, and returns the length at which the file that grows is
-/// sealed then: merges cannot take it before, and where little lives, most of what is dead may be in it.
+/// Wakes the merge thread if the dead bytes have reached the merge trigger, and returns the length
+/// at which the active file should then be sealed early. Only sealed files can be merged, and in a
+/// store with little live data, most dead bytes may be in the active file.
 fn early_seal_len(tail: &Tail, space_usage: SpaceUsage, context: &LogContext<'_>) -> Option<u64> {
     if !space_usage.has_reached(
         context.config.merge_trigger(context.background.is_busy(), tail.space.is_tight),
@@ -422,7 +438,7 @@ fn early_seal_len(tail: &Tail, space_usage: SpaceUsage, context: &LogContext<'_>
     is_worth.then(|| merge_len(space_usage.live_len(), context.config.file_len_max))
 }
 
-/// Makes sure that the growing file can take `len` bytes, and ends with a whole record.
+/// Makes sure that the active file can take `len` bytes, and ends with a whole record.
 fn prepare_file(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> {
     if !has_room(tail, len, context) {
         context.health.poison_on_failure(make_room(tail, len, context))?;
@@ -433,7 +449,7 @@ fn prepare_file(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<(
     Ok(())
 }
 
-/// Returns whether there is a file that can take `len` bytes.
+/// Returns whether there is an active file that can take `len` bytes.
 fn has_room(tail: &Tail, len: u64, context: &LogContext<'_>) -> bool {
     let Some(Active { footer, .. }) = &tail.active else { return false };
     let len_max =
@@ -441,7 +457,7 @@ fn has_room(tail: &Tail, len: u64, context: &LogContext<'_>) -> bool {
     footer.record_count == 0 || footer.data_end + len <= len_max.max(tail.next_try_len)
 }
 
-/// Begins a file for `len` bytes. If that is refused, the old one goes on growing.
+/// Begins a new file for a write of `len` bytes. If that is refused, the old file keeps growing.
 fn make_room(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> {
     match tail.active.as_ref().map(|active| active.footer.data_end + len) {
         None => change_file(tail, context),
@@ -455,7 +471,8 @@ fn make_room(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> 
     }
 }
 
-/// Seals the file that grows, if there is one, and begins another. A refusal leaves either the old one growing or none.
+/// Seals the active file, if there is one, and begins another. After a refusal, either the old file
+/// is still active or no file is.
 fn change_file(tail: &mut Tail, context: &LogContext<'_>) -> Result<()> {
     seal_earlier(tail, context)?;
     let next = create(context)?;
@@ -474,7 +491,7 @@ fn change_file(tail: &mut Tail, context: &LogContext<'_>) -> Result<()> {
         }
         Err(error) => {
             if error.is_passing() {
-                // The manifest does not know it, and it is empty.
+                // The new file is empty, and the manifest does not list it.
                 drop(context.disk.remove(&id.data_name()));
             }
             Err(error)
@@ -482,7 +499,7 @@ fn change_file(tail: &mut Tail, context: &LogContext<'_>) -> Result<()> {
     }
 }
 
-/// Seals files of an earlier life that had no room for it then.
+/// Seals the files from before the restart whose footers could not be written for lack of space.
 fn seal_earlier(tail: &mut Tail, context: &LogContext<'_>) -> Result<()> {
     while let Some((file, footer)) = tail.unsealed.last() {
         file.seal_in_place(footer).map_err(|error| as_refusal(error, context))?;
@@ -517,13 +534,14 @@ fn create(context: &LogContext<'_>) -> Result<DataFile> {
     let store_id = context.manifest.lock().unwrap_or_else(PoisonError::into_inner).store_id;
     let id = context.files.next_id();
     DataFile::create(context.disk, store_id, id).map_err(|error| {
-        // Perhaps the name was not even made.
+        // The file may not even exist, so ignore errors.
         drop(context.disk.remove(&id.data_name()));
         as_refusal(error, context)
     })
 }
 
-/// Begins a data file: in its folder and in the manifest before the first record is in it.
+/// Makes `file` the active file. It is durable in the folder and in the manifest before its first
+/// record is written.
 fn begin(file: DataFile, position: u64, context: &LogContext<'_>) -> Result<Active> {
     let mut manifest = context.manifest.lock().unwrap_or_else(PoisonError::into_inner);
     durable_writes::sync_name_of_log_file(&**context.disk).context("sync", || context.folder())?;

@@ -3,12 +3,12 @@
 //! | file | what it does |
 //! |---|---|
 //! | `batch` | encodes writes before the append lock is taken |
-//! | `log` | appends them to the growing data file, and begins the next one |
+//! | `log` | appends them to the active data file, and begins the next one |
 //! | `without_syncs` | appends for a caller that must not wait for the next file |
 //! | `free_space` | divides the reserve of a full disk |
 //! | `durability` | shares one sync among all threads that wait |
 //! | `publish` | makes records visible to readers |
-//! | `kept` | keeps replaced entries for a recorder's moment |
+//! | `kept` | keeps replaced entries for a recorder's snapshot |
 //! | `commit_point_writer` | stores how far each slot is committed |
 //! | `sync_note_writer` | notes how much is durable, so that a start notices its loss |
 //!

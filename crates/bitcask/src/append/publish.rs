@@ -1,12 +1,13 @@
-//! How records become visible: at once, after a time as pending records, or when a store is opened.
+//! Makes records visible to readers (*publishes* them): at once, after a time as pending records,
+//! or during recovery.
 //!
 //! | a record | goes to | counts as live |
 //! |---|---|---|
 //! | that the caller publishes | the slot's table, and its request to the request table | if it is the newest of its key |
 //! | that is kept as pending | the pending table | until it is published |
-//! | found at an opening, up to the commit point | the same places as a published one | |
-//! | found at an opening, above the commit point | the same place as a pending one | |
-//! | *remembered*, found at an opening | the request table, whatever the commit point: its record was published | |
+//! | found by recovery, up to the commit point | the same places as a published one | |
+//! | found by recovery, above the commit point | the same place as a pending one | |
+//! | *remembered*, found by recovery | the request table, whatever the commit point: its record was published | |
 //!
 //! Each step holds the slot's lock once, so readers never see a record twice or miss it. The files' counts of live bytes are
 //! updated after that. They only serve to choose files for merges, so they may be a little late.
@@ -25,21 +26,21 @@ use crate::slot_id::{Generation, SlotId};
 use crate::store::Store;
 use crate::write::Write;
 
-/// Pending records published under one lock.
+/// The most pending records that are published per acquisition of the slot's lock.
 const CHUNK_COUNT: usize = 64;
 
 /// How a published record changed the live bytes of files.
 #[derive(Debug, Default)]
 struct Effect {
-    /// The record is the newest of its key, or carries the newest request alone.
+    /// Whether the record is the newest of its key, or is the newest request-only record.
     is_live: bool,
     /// The older record of the key, which is dead now.
     replaced: Option<Entry>,
-    /// The record of the same key and lsn that the table has already.
+    /// The record's twin: a record with the same key and lsn that is already in the table.
     twin: Option<Entry>,
-    /// The file with an older record of the request alone, which is dead now.
+    /// The file that holds an older request-only record, which is dead now.
     freed_in: Option<FileId>,
-    /// The records that a clearing has ended and removed.
+    /// The entries that were removed because the published record is a clearing.
     cleared: Vec<Entry>,
 }
 
@@ -143,7 +144,7 @@ impl Engine {
         effect
     }
 
-    /// Counts records that the table pointed to as dead.
+    /// Counts the records of `entries`, which the table no longer points to, as dead.
     pub(crate) fn count_dead(&self, entries: impl IntoIterator<Item = Entry>) {
         for entry in entries {
             self.files.with(entry.file, |file| file.uncount_newest(&entry));
@@ -156,7 +157,7 @@ impl Engine {
         }
     }
 
-    /// Publishes a record that an opening found in a file, or keeps it as pending.
+    /// Publishes a record that recovery found in a file, or keeps it as pending.
     pub(crate) fn load(&self, info: &RecordInfo<'_>, file: &DataFile) {
         let Some(slot) = self.keydir.lock_current(info.generation) else { return };
         let is_pending =
@@ -177,7 +178,7 @@ impl Engine {
         }
     }
 
-    /// Keeps a record as pending. Returns its twin, if that is pending already.
+    /// Keeps a record as pending. Returns its twin (same key and lsn), if one is pending already.
     fn keep_in(
         &self,
         mut slot: SlotGuard<'_>,
@@ -185,8 +186,9 @@ impl Engine {
         file: &DataFile,
     ) -> Option<Entry> {
         let RecordInfo { content, entry, expires_at_ms, request, .. } = *info;
-        // The requests of an atomic batch share its lsn. They are stored without their records only
-        // when the batch is committed, so one whose name is taken need not wait.
+        // The requests of an atomic batch share its lsn. They are stored as request-only records
+        // only after the batch is committed. So if a different request is pending under this lsn
+        // and key, this one can be published at once.
         if content != Content::Key
             && slot.pending.find(entry.lsn, info.key).is_some_and(|twin| twin.request != request)
         {
@@ -225,7 +227,8 @@ impl Engine {
         effect
     }
 
-    /// Brings the files' counts up to date after a pending record, which was counted as live, was published.
+    /// Updates the files' byte counts after a pending record was published. While pending, the
+    /// record was counted as live.
     fn update_file_counts(&self, pending: &Pending, effect: Effect) {
         let Pending { entry, content, expires_at_ms, .. } = pending;
         self.files.with(entry.file, |file| match content {
@@ -246,8 +249,8 @@ impl Store {
         self.publish_pending_value(slot, lsn, key, None)
     }
 
-    /// Does the same for a caller that may still have the record's `value`. If the cache has the key,
-    /// it then keeps it, so that the next change of a page need not read a file.
+    /// Like `publish_pending`, for a caller that may still have the record's `value`. If the key is
+    /// cached, the new value is cached too, so that the next change of a page need not read a file.
     pub fn publish_pending_value(
         &self,
         slot: SlotId,

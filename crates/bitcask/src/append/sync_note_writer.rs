@@ -4,7 +4,7 @@
 //! stored, and when the store closes. It is overwritten in place, and writes never wait for a sync
 //! of it: a power loss leaves an older note or a torn one, and neither claims too much.
 //!
-//! Failures are ignored for the same reason. The next update tries again.
+//! Failed writes of the note are ignored for the same reason. The next update tries again.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,22 +17,22 @@ use crate::format::sync_note::{NAME, SyncNote};
 /// How soon a note must reach the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flush {
-    /// The caller is in a hurry.
+    /// The note is not flushed, because the caller must not be delayed.
     Later,
-    /// The disk begins to write the note, and nobody waits for that.
+    /// Write-back of the note is started, but not awaited.
     Begin,
     /// The note is synced.
     Wait,
 }
 
-/// The open note.
+/// Writes the sync note, and keeps its file open.
 #[derive(Debug, Default)]
 pub(crate) struct SyncNoteWriter(Mutex<NoteFile>);
 
 #[derive(Debug, Default)]
 struct NoteFile {
     file: Option<Arc<dyn DiskFile>>,
-    /// What this process has last written in full.
+    /// The last note that this process wrote completely.
     written: Option<SyncNote>,
     is_flushed: bool,
 }
@@ -62,7 +62,8 @@ impl NoteFile {
     }
 }
 
-/// Opens the note. A new one's name is durable before the next data file takes a record.
+/// Opens the note's file, or creates it. A new file's name is durable before the next data file
+/// receives a record.
 fn open_or_create(disk: &dyn Disk) -> io::Result<Arc<dyn DiskFile>> {
     match disk.open(NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => disk.create(NAME),
@@ -71,7 +72,8 @@ fn open_or_create(disk: &dyn Disk) -> io::Result<Arc<dyn DiskFile>> {
 }
 
 impl Engine {
-    /// Notes what is durable now. The caller does not hold the manifest.
+    /// Writes a sync note that says what is durable now. The caller must not hold the manifest's
+    /// lock.
     pub(crate) fn write_sync_note(&self, flush: Flush) {
         if self.health.cause().is_some() {
             return;

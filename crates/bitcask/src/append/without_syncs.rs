@@ -1,8 +1,8 @@
 //! Appends that never wait for a sync, for a caller that holds a lock of its own (R184).
 //!
 //! An ordinary append waits for up to six syncs when the log begins a new data file, or when the
-//! manifest needs a higher version. These functions give such work back instead, and
-//! [`Store::make_ready_for`] does it on any thread.
+//! manifest needs a higher version. The functions here return to the caller instead, which can then
+//! run [`Store::make_ready_for`] on any thread to do that work.
 
 use std::sync::atomic::Ordering;
 
@@ -12,11 +12,12 @@ use crate::slot_id::SlotId;
 use crate::store::Store;
 
 impl Store {
-    /// Returns the outcome of [`append_prepared`](Self::append_prepared), unless that would wait
-    /// for a sync. Only a write that finds the disk full can still do so.
+    /// Calls [`append_prepared`](Self::append_prepared), unless that would wait for a sync. The one
+    /// exception is a write that finds the disk full, which can still wait for a sync.
     ///
     /// # Errors
-    /// The writes, if [`make_ready_for`](Self::make_ready_for) must come first. Nothing was done.
+    /// Returns the writes unchanged if [`make_ready_for`](Self::make_ready_for) must be called
+    /// first. Nothing was appended.
     pub fn try_append(
         &self,
         prepared: Prepared,

@@ -1,5 +1,6 @@
-//! Removes the entries that a clearing has ended (R50). In a large slot that happens in the
-//! background, because the clearing is published while all writes wait (R108).
+//! Removes the keydir entries that a *clearing*, a record that empties a database, has deleted
+//! (R50). In a large slot they are removed in the background, because all writes wait while the
+//! clearing is published (R108).
 
 use std::sync::PoisonError;
 
@@ -10,7 +11,8 @@ use crate::keydir::{ScanHash, Slot, Walk};
 use crate::slot_id::SlotId;
 
 impl Engine {
-    /// Applies a database's new clearing to its locked slot. Returns the entries that it has removed.
+    /// Applies a database's new clearing to the locked slot. Returns the entries that were removed
+    /// at once.
     #[cold]
     pub(crate) fn clear(&self, slot: &mut Slot, info: &RecordInfo<'_>, database: u8) -> Vec<Entry> {
         self.note_clearing(info.generation.slot(), info.entry.lsn);

@@ -1,5 +1,5 @@
-//! The work that is due now and then: counting the dead bytes of dropped slots, trimming memory, writing hint files, removing
-//! damaged files, merging, and compacting.
+//! Periodic maintenance: counting the dead bytes of dropped slots, trimming memory, writing hint
+//! files, removing damaged files, merging, and compacting.
 
 use std::sync::PoisonError;
 
@@ -13,12 +13,13 @@ use crate::merge::compaction;
 use crate::merge::mass_deletes::MassDeletes;
 use crate::merge::run;
 
-/// Does all that is due: counts dropped and cleared records as dead, trims memory, writes hint files, merges.
-/// A caller that comes again soon passes `deletes`, so that merges wait for the end of a mass delete.
+/// Runs all maintenance that is due: counts dropped and cleared records as dead, trims memory,
+/// writes hint files, and merges. A caller that runs this regularly passes `deletes`, so that
+/// merges wait for the end of a mass delete.
 pub(crate) fn run(engine: &Engine, mut deletes: Option<&mut MassDeletes>) -> Result<()> {
     count_dropped_as_dead(engine);
     engine.remove_cleared();
-    // One failing file must not keep the others from their hints, nor the store from its merges.
+    // One failing file must not prevent the other hint files, or the merges.
     let mut outcome = write_hints(engine, is_lasting);
     let merged = loop {
         engine.trimmer.run(&engine.keydir, engine.config.clock.now_ms());
@@ -37,19 +38,20 @@ pub(crate) fn run(engine: &Engine, mut deletes: Option<&mut MassDeletes>) -> Res
     merged.map(|_| ()).and(outcome).and(write_hints(engine, |_| true))
 }
 
-/// Takes a step of the compaction, if one runs. Returns whether another can follow at once.
+/// Runs one step of the compaction, if one is in progress. Returns whether another step can follow
+/// at once.
 fn compact(engine: &Engine) -> bool {
     if !engine.compactor.status().is_running {
         return false;
     }
-    // The last pass takes the files with dead bytes, so all of these must be counted.
+    // The last pass selects the files with dead bytes, so all dead bytes must be counted first.
     count_dropped_as_dead(engine);
     engine.remove_cleared();
     compaction::step(engine)
 }
 
-/// Returns whether a file is unlikely to be merged soon: a hint file of one that is would be work for nothing, at a time
-/// when merges have enough to do.
+/// Returns whether a file is unlikely to be merged soon. Writing hints for a file that is about to
+/// be merged would be wasted work, at a time when merges are busy.
 fn is_lasting(file: &DataFile) -> bool {
     file.dead_len() * 100 < file.data_end() * choice::INPUT_DEAD_PERCENT
 }
@@ -66,7 +68,8 @@ fn count_dropped_as_dead(engine: &Engine) {
     }
 }
 
-/// Writes the hint files that are missing, where `is_due` says so. A full disk and a damaged file do without.
+/// Writes the missing hint files of the data files for which `is_due` holds. Skips damaged files,
+/// and writes nothing on a full disk.
 fn write_hints(engine: &Engine, is_due: fn(&DataFile) -> bool) -> Result<()> {
     for file in engine.files.all().iter().filter(|file| lacks_hint_file(file) && is_due(file)) {
         let _not_merged_away = engine.lock_merging();
@@ -77,7 +80,8 @@ fn write_hints(engine: &Engine, is_due: fn(&DataFile) -> bool) -> Result<()> {
     Ok(())
 }
 
-/// Writes a file's hints, if it lacks them and there is room. The caller must keep merges from running.
+/// Writes a data file's hint file, if it is missing and there is enough free space. The caller must
+/// keep merges from running.
 pub(crate) fn write_hint(
     engine: &Engine,
     file: &DataFile,
@@ -96,8 +100,8 @@ pub(crate) fn write_hint(
     }
 }
 
-/// Returns whether a file's hints fit beside the reserve, which merges and deletes need (R8). They are
-/// at most about as long as the file.
+/// Returns whether a file's hints fit without using the reserve, which merges and deletes need
+/// (R8). A hint file is at most about as long as its data file.
 fn has_room_for_hints(engine: &Engine, file: &DataFile) -> bool {
     let needed_len = engine.config.reserve_len.saturating_add(file.data_end());
     engine.disk.free_len().is_ok_and(|free_len| free_len >= needed_len)

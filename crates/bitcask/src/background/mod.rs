@@ -1,11 +1,11 @@
-//! The threads of a store, and the work that is due now and then.
+//! A store's background threads, and its periodic maintenance.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `threads`, `signals` | start the threads, wake them and stop them |
 //! | `maintain` | writes hint files, and starts merges and sweeps |
-//! | `clearings` | removes the entries that a clearing has ended |
-//! | `trim` | gives back memory, and shares the cache's among the slots |
+//! | `clearings` | removes the entries that a clearing has deleted |
+//! | `trim` | frees unused memory, and divides the cache's memory among the slots |
 //! | `rate_limit` | limits the bytes that a merge moves in a second |
 //!
 //! **Owns** the threads and their timers.

@@ -1,4 +1,4 @@
-//! Limits the bytes a second that merges read and write, and how often recurring jobs run.
+//! Limits the bytes per second that merges read and write, and how often recurring jobs run.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use crate::error::{Error, Result};
 
-/// The longest wait in one go, so that closing the store is noticed.
+/// The longest single wait, so that a waiter notices when the store closes.
 const WAIT_MAX: Duration = Duration::from_millis(50);
 
-/// A token bucket that starts empty and holds one wait's worth.
+/// A token bucket that starts empty, and holds at most `WAIT_MAX` worth of tokens.
 #[derive(Debug, Default)]
 pub(crate) struct RateLimit {
-    /// When the bytes taken so far are paid for.
+    /// The time at which the rate has covered all bytes taken so far.
     paid_until: Mutex<Option<Instant>>,
     stopped: Condvar,
 }
@@ -21,7 +21,7 @@ impl RateLimit {
     /// Takes `len` bytes, and waits until a rate of `rate` bytes a second allows it.
     ///
     /// # Errors
-    /// `Closed` when `is_stopping` says so.
+    /// `Closed` if `is_stopping` returns `true`.
     pub(crate) fn take(&self, len: u64, rate: f64, is_stopping: &dyn Fn() -> bool) -> Result<()> {
         let cost = Duration::from_secs_f64(len as f64 / rate);
         let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
@@ -52,7 +52,7 @@ impl RateLimit {
 pub(crate) struct LastRun(AtomicU64);
 
 impl LastRun {
-    /// Returns the record of a job that ran at `now_ms`.
+    /// Returns a `LastRun` for a job that ran at `now_ms`.
     pub(crate) fn at(now_ms: u64) -> Self {
         Self(AtomicU64::new(now_ms))
     }

@@ -4,18 +4,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Bytes appended in a second above which merges are more patient.
+/// The append rate, in bytes per second, above which the store counts as busy and merges start
+/// later.
 const BUSY_RATE: f64 = (1 << 20) as f64;
-/// The shortest time over which that is counted.
+/// The shortest interval over which the append rate is measured.
 const BUSY_SPAN_MIN: Duration = Duration::from_millis(250);
 /// Signals to the background threads.
 #[derive(Debug, Default)]
 pub(crate) struct Background {
     state: Mutex<State>,
     bell: Condvar,
-    /// A commit point has risen since they were last gathered.
+    /// Whether a commit point has risen since the points were last gathered.
     has_points: AtomicBool,
-    /// Much was written lately.
+    /// Whether the recent append rate exceeds `BUSY_RATE`.
     is_busy: AtomicBool,
 }
 
@@ -32,7 +33,7 @@ impl Background {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).is_stopping
     }
 
-    /// Lets maintenance run soon.
+    /// Wakes the maintenance thread.
     pub(crate) fn wake(&self) {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).is_woken = true;
         self.bell.notify_all();
@@ -42,7 +43,7 @@ impl Background {
         self.is_busy.load(Ordering::Relaxed)
     }
 
-    /// Notes how much was ever appended to the log.
+    /// Updates the busy flag from `len`, the total number of bytes appended to the log.
     pub(crate) fn note_appended(&self, len: u64) {
         let now = Instant::now();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -60,10 +61,11 @@ impl Background {
         self.bell.notify_all();
     }
 
-    /// Has commit points kept soon. Cheap when that was asked for already.
+    /// Asks the background thread to store the commit points soon. Cheap if that is already
+    /// requested.
     pub(crate) fn note_commit_points(&self) {
         if !self.has_points.swap(true, Ordering::AcqRel) {
-            // Under the lock, or the thread could miss it between its look and its sleep.
+            // Take the lock, or the thread could miss the signal between its check and its sleep.
             drop(self.state.lock().unwrap_or_else(PoisonError::into_inner));
             self.bell.notify_all();
         }
@@ -76,7 +78,8 @@ impl Background {
         let is_idle =
             |state: &mut State| !state.is_stopping && !self.has_points.load(Ordering::Acquire);
         drop(self.bell.wait_timeout_while(state, time, is_idle));
-        // Gathered later than this: what rises from now on is either gathered or asked for anew.
+        // The points are gathered after this swap, so a point that rises from now on is either
+        // gathered or sets the flag again.
         self.has_points.swap(false, Ordering::AcqRel)
     }
 

@@ -15,10 +15,11 @@ use crate::merge::mass_deletes::MassDeletes;
 /// Time between two checks for files to merge. Each wait is a little longer or shorter at random, so that the servers of a cluster do not all
 /// merge at once.
 const MAINTAIN_EVERY: Duration = Duration::from_secs(1);
-/// Time between two looks at how much is unsynced, under the policy `Never`.
+/// Time between two checks of the unsynced bytes, under the policy `Never`.
 const WRITE_BACK_EVERY: Duration = Duration::from_millis(100);
-/// Unsynced bytes from which they are written back early under `Never`, so that sealing a file need not: all appends wait
-/// for that. An eighth of a file; with half of one, they waited more than twice as long.
+/// Under `Never`, the number of unsynced bytes at which they are written back early. Otherwise
+/// sealing the file would write them, while all appends wait. This is an eighth of a file; with
+/// half a file, appends waited more than twice as long.
 const WRITE_BACK_LEN: u64 = 16 << 20;
 /// Time between two writes of commit points. Records that were committed since the last one are pending after a crash.
 const KEEP_EVERY: Duration = Duration::from_secs(1);
@@ -26,13 +27,13 @@ const KEEP_EVERY: Duration = Duration::from_secs(1);
 const NOTE_EVERY: Duration = Duration::from_secs(1);
 /// How long the thread for commit points waits for another thread's sync before it syncs itself.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Time between two checks for that sync.
+/// Time between two checks whether another thread has synced.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// For each record above the stored commit points, the keys must have so much memory. After a crash
-/// such a record is pending, and takes about a quarter of that (R78).
+/// The store allows one record above the stored commit points for this many bytes of key memory.
+/// After a crash such a record is pending, and takes about a quarter of this amount (R78).
 const UNKEPT_RECORD_LEN: u64 = 2048;
 
-/// The running threads; dropping it ends them.
+/// The running background threads. Dropping this value stops them.
 #[derive(Debug)]
 pub(crate) struct Threads {
     engine: Weak<Engine>,
@@ -89,7 +90,8 @@ fn run_merges(engine: &Engine) {
     while !engine.is_stopping() {
         let jitter = 0.75 + 0.5 * fastrand::f64();
         engine.background.wait_for_work(MAINTAIN_EVERY.mul_f64(jitter));
-        // A failure is counted in the figures, and stops writes if it must; the next round tries again.
+        // A failure is counted in the metrics, and stops writes if necessary. The next round
+        // retries.
         if !engine.is_stopping() && maintain::run(engine, Some(&mut deletes)).is_err() {
             engine.background.pause(MAINTAIN_EVERY);
         }
@@ -107,7 +109,8 @@ fn run_syncs(engine: &Engine) {
         if unsynced_len < len_min {
             continue;
         }
-        // A failure poisons the store, which every later write is told. On a full disk the next turn tries again.
+        // A failure poisons the store, and every later write reports it. On a full disk the next
+        // round retries.
         if engine.sync().is_err_and(|error| !error.is_passing()) {
             return;
         }
@@ -123,8 +126,8 @@ fn pause_until(engine: &Engine, limit: Duration, is_over: impl Fn() -> bool) {
     }
 }
 
-/// Writes commit points to the manifest, and updates the sync note, until the store is closed. It
-/// waits for nothing once `unkept_count_max` records were appended since the last points.
+/// Writes commit points to the manifest, and updates the sync note, until the store is closed.
+/// Skips its pauses once `unkept_count_max` records have been appended since the last points.
 fn run_commit_points(engine: &Engine, unkept_count_max: u64) {
     let mut kept_count = 0;
     while !engine.is_stopping() {
@@ -142,8 +145,9 @@ fn run_commit_points(engine: &Engine, unkept_count_max: u64) {
             pause_until(engine, PATIENCE, || engine.durability.durable() >= upto || is_due());
         }
         let has_ended = engine.is_stopping() || engine.health.check().is_err();
-        // Closing the store keeps its points itself. A failed sync poisons the store, which every later write is told;
-        // on a full disk the points stay noted, and the next that rises brings them here again.
+        // Closing the store writes the points itself. A failed sync poisons the store, and every
+        // later write reports it. On a full disk the points stay in memory, and are retried when
+        // the next one rises.
         if has_ended {
             return;
         }

@@ -1,7 +1,9 @@
-//! Gives back memory that slots no longer need, and moves the cache's memory to the slots that are read.
+//! Frees memory that slots no longer need, and shifts cache memory to the slots that are being
+//! read.
 //!
-//! Caches grow while their common budget lasts. When some were refused, a hand goes round the slots and halves each cache that it passes, until
-//! as much is free as was refused. A slot that is still read fills its cache again, and the others do not.
+//! Caches grow until their shared budget is used up. After a cache was refused memory, a clock hand
+//! sweeps over the slots and halves each cache that it passes, until the refused amount is free. A
+//! slot that is still being read refills its cache, and the others do not.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -9,17 +11,18 @@ use crate::background::rate_limit::LastRun;
 use crate::keydir::{Keydir, ScanHash, Walk};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
-/// Time between two looks at all slots, in milliseconds. Each may read the heads of all cached records.
+/// Time between two passes over all slots, in milliseconds. A pass may read the heads of all cached
+/// records.
 const TRIM_EVERY_MS: u64 = 10_000;
 
-/// Where trimming stands.
+/// The state of trimming: when it last ran, and the position of the clock hand.
 #[derive(Debug, Default)]
 pub(crate) struct Trimmer {
     last_run: LastRun,
     hand: Mutex<Hand>,
 }
 
-/// Whose cache is halved next.
+/// The clock hand: the slot, and the part of it, whose cache is halved next.
 #[derive(Debug, Default)]
 struct Hand {
     slot_index: u16,
@@ -27,7 +30,8 @@ struct Hand {
 }
 
 impl Trimmer {
-    /// Trims all slots if it is time, and frees the memory that caches were refused.
+    /// Trims all slots if that is due, and frees as much cache memory as was refused since the last
+    /// run.
     pub(crate) fn run(&self, keydir: &Keydir, now_ms: u64) {
         if self.last_run.is_due(TRIM_EVERY_MS, now_ms) {
             for slot in SlotId::all() {
@@ -35,14 +39,15 @@ impl Trimmer {
             }
         }
         let budget = keydir.cache_budget();
-        // Counted here, because readers take what is freed at once.
+        // Compute the amount up front, because readers immediately take whatever is freed.
         self.free_caches(keydir, budget.take_shortage().saturating_sub(budget.free_len()));
     }
 
     /// Halves caches until `missing_len` bytes are freed, each cache at most once.
     pub(crate) fn free_caches(&self, keydir: &Keydir, mut missing_len: usize) {
         let mut hand = self.hand.lock().unwrap_or_else(PoisonError::into_inner);
-        // A hand in the middle of a slot comes back to that slot's first parts.
+        // If the hand starts in the middle of a slot, it visits that slot again for its first
+        // parts.
         for _ in 0..SLOT_COUNT + u16::from(hand.part > ScanHash::FIRST) {
             let Some(slot) = SlotId::new(hand.slot_index) else { return };
             let mut walk = Walk::from(slot, hand.part);
@@ -60,7 +65,7 @@ impl Trimmer {
     }
 }
 
-/// Gives back the memory that a slot no longer needs.
+/// Frees the memory that a slot no longer needs.
 fn trim(keydir: &Keydir, slot: SlotId, now_ms: u64) {
     let mut walk = Walk::new(slot);
     while let Some((mut locked, at)) = walk.step(keydir) {
