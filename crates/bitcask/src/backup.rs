@@ -1,16 +1,19 @@
-//! Backups: a new folder with the same files, made with hard links while writes go on.
+//! Online backups: copies a store into a new folder with hard links, while writes continue.
 //!
 //! 1. Copy the manifest's state. It names all files, and its commit points cover only records in them.
-//! 2. Seal the growing file. Now all those files are final, and new writes go to later ones.
+//! 2. Seal the active file. All files in that state are now final, and new writes go to later
+//!    files.
 //! 3. Link each file and its hint file into the new folder, and write the copied state there as its manifest.
 //!
-//! The order matters. A state that is copied after step 2 could have commit points of records in later files. A server restored from such a
-//! backup would claim to have records that it lacks. No merge runs during a backup.
+//! The order matters. A state copied after step 2 could contain commit points for records in later
+//! files. A server restored from such a backup would claim to have records that it lacks. No merge
+//! runs during a backup.
 //!
 //! Original and copy share their bytes on the disk until one of them merges the files away.
 //!
-//! The *store id* is part of every checksum, so a copy keeps it. A cluster knows a server by its *server id*, which is in the manifest, and a copy gets
-//! a new one. If two servers had the same id, one of them would lack writes that the other has acknowledged.
+//! The *store id* is part of every checksum, so a copy keeps it. The *server id* in the manifest
+//! identifies a server to its cluster, so a copy gets a new one. If two servers had the same id,
+//! one of them would lack writes that the other has acknowledged.
 
 use std::path::Path;
 use std::sync::{Arc, MutexGuard};
@@ -27,12 +30,12 @@ use crate::rules::merges;
 use crate::slot_id::SlotId;
 use crate::snapshot::Snapshot;
 
-/// What a backup holds.
+/// The size of a finished backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BackupReport {
-    /// Data files.
+    /// The number of data files.
     pub file_count: usize,
-    /// Their bytes.
+    /// The total length of the data files, in bytes.
     pub len: u64,
 }
 
@@ -43,14 +46,15 @@ pub struct OpenBackup<'s> {
     _no_merges: MutexGuard<'s, ()>,
 }
 
-/// The files of a backup, which are final.
+/// The files of a backup, which no longer change.
 #[derive(Debug)]
 pub struct SealedFiles<'b> {
     engine: &'b Engine,
     state: manifest::State,
 }
 
-/// A data file that a backup's folder shares with the store. It can be read after a merge.
+/// A data file that a backup's folder shares with the store. It stays readable after a merge
+/// removes it from the store.
 #[derive(Debug)]
 pub struct LinkedFile(pub(crate) Arc<DataFile>);
 
@@ -59,8 +63,8 @@ impl<'s> OpenBackup<'s> {
         Self { engine, _no_merges: engine.lock_merging() }
     }
 
-    /// Makes this the moment of the backup. It takes about one sync, and may be repeated. The
-    /// copy has the slots and commit points that were last persisted.
+    /// Takes the backup's snapshot by sealing the active file. Costs about one sync, and may be
+    /// repeated. The copy gets the slots and commit points that were last persisted.
     ///
     /// # Errors
     /// As [`Store::backup`](crate::Store::backup).
@@ -69,15 +73,15 @@ impl<'s> OpenBackup<'s> {
         engine.health.check()?;
         let mut state = engine.lock_manifest().state.clone();
         engine.log.seal(&engine.log_context())?;
-        // The file that was growing may have taken a record of a higher version before it was sealed.
+        // The active file may have received a record of a higher version before it was sealed.
         state.version = engine.lock_manifest().state.version;
         Ok(SealedFiles { engine, state })
     }
 }
 
 impl SealedFiles<'_> {
-    /// Makes a slot's records above a commit point pending in the copy. No merge may have run since
-    /// the slot had that commit point (R128).
+    /// Sets a slot's commit point in the copy back to `commit`, so that the records above it are
+    /// pending there. No merge may have run since the slot had that commit point (R128).
     pub fn rewind(&mut self, slot: SlotId, commit: Lsn) {
         self.state.rewind(slot, commit);
     }
@@ -92,9 +96,10 @@ impl SealedFiles<'_> {
     /// Holds the files open, so that they can be read after merges have removed them.
     #[must_use]
     pub fn hold(self) -> Snapshot {
-        // Each pass over the snapshot would read a file without hints whole.
+        // Without a hint file, each pass over the snapshot would read the whole data file.
         for file in self.engine.files.all().iter().filter(|it| self.state.files.contains(&it.id)) {
-            // Hints only save time. After a failure, the background tries again and reports it.
+            // Hints only save time. After a failure, the background thread retries and reports the
+            // error.
             maintain::write_hint(self.engine, file, &mut |_| Ok(())).unwrap_or_default();
         }
         Snapshot::new(self.engine, self.state)
@@ -132,7 +137,8 @@ pub(crate) fn new_id() -> u128 {
     fastrand::u128(1..)
 }
 
-/// Gives the copy of a store in the folder `path`, which must not be open, a server id of its own, and returns it.
+/// Gives the copied store in `path` a new server id, and returns the id. The store must not be
+/// open.
 ///
 /// # Errors
 /// `Missing` when there is no store; `Busy` when it is open; `Corrupt` when its manifest is not readable; `Io`.

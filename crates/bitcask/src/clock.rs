@@ -1,10 +1,10 @@
-//! The clock by which values expire.
+//! The clock that decides when values expire.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The system's clock, or one that a test sets by hand. Clones of a clock share their time.
+/// The system clock, or a manual clock that a test sets. Clones of a clock share their time.
 #[derive(Clone, Debug, Default)]
 pub struct Clock(Source);
 
@@ -23,20 +23,21 @@ struct Functions {
 }
 
 impl Clock {
-    /// Returns a clock that stands at `now_ms`, in milliseconds since 1970-01-01 UTC, until it is set: for tests.
+    /// Returns a manual clock for tests. It shows `now_ms`, in milliseconds since 1970-01-01 UTC,
+    /// until it is set to another time.
     #[must_use]
     pub fn by_hand(now_ms: u64) -> Self {
         Self(Source::Hand(Arc::new(AtomicU64::new(now_ms))))
     }
 
-    /// Returns a clock that asks the program. Merges remove expired values for good, so they go by
-    /// `merge_ms`, which may lag while the program doubts its time.
+    /// Returns a clock that gets the time from two callbacks. Merges remove expired values
+    /// permanently, so they use `merge_ms`, which may lag while the program distrusts its own time.
     #[must_use]
     pub fn of_program(now_ms: fn() -> u64, merge_ms: fn() -> u64) -> Self {
         Self(Source::Program(Arc::new(Functions { now_ms, merge_ms })))
     }
 
-    /// Sets a clock [that stands](Self::by_hand). The system's clock stays as it is.
+    /// Sets the time of a manual clock (see `by_hand`). Has no effect on other clocks.
     pub fn set(&self, now_ms: u64) {
         if let Source::Hand(hand) = &self.0 {
             hand.store(now_ms, Ordering::Release);
@@ -56,7 +57,7 @@ impl Clock {
         }
     }
 
-    /// Returns the time by which merges remove expired values.
+    /// Returns the time that merges use to decide which values have expired.
     pub(crate) fn merge_ms(&self) -> u64 {
         match &self.0 {
             Source::Program(functions) => (functions.merge_ms)(),

@@ -24,19 +24,23 @@ pub enum SyncPolicy {
 /// How merges remove dead bytes: overwritten and deleted records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MergeConfig {
-    /// Merges run when this share of all data files is dead, in percent. The dead bytes must also fill half a data file, unless the disk has little room.
+    /// Merges run when this percentage of all data bytes is dead. The dead bytes must also amount
+    /// to half a data file, unless the disk is short of space.
     ///
-    /// While more than a mebibyte a second is written, the share is two thirds higher, up to 50 %. That saves copying: one
-    /// live record for each dead one instead of two or three.
+    /// While more than a mebibyte per second is written, the threshold is two thirds higher, up to
+    /// 50 %. That saves copying: one live record for each dead one instead of two or three.
     pub dead_percent: u8,
-    /// How many bytes merges read a second. With one and a half times as many dead bytes as start a merge, they read four times as
-    /// fast, and with twice as many sixteen times, because a full disk is worse than a busy one.
+    /// The bytes per second that merges read. They read four times as fast when the dead bytes
+    /// reach 1.5 times the merge threshold, and sixteen times as fast at twice the threshold,
+    /// because a full disk is worse than a busy one.
     pub rate: u64,
-    /// Merges join small data files, below an eighth of a full one, when there are this many. Each restart leaves one.
+    /// Merges combine small data files (under an eighth of a full one) when there are this many.
+    /// Each restart leaves one small file.
     pub small_file_count: usize,
 }
 
-/// Where waiting for more dead bytes no longer pays.
+/// The limit to which a busy store raises its merge threshold. Waiting for more dead bytes than
+/// this no longer pays.
 const BUSY_DEAD_PERCENT_MAX: u8 = 50;
 
 impl MergeConfig {
@@ -60,7 +64,7 @@ impl Default for MergeConfig {
 pub struct Config {
     /// When writes become durable.
     pub sync: SyncPolicy,
-    /// The longest data file, in bytes. Then the store begins the next one.
+    /// The length in bytes at which the store ends a data file and begins the next.
     pub file_len_max: u64,
     /// The longest key, in bytes.
     pub key_len_max: usize,
@@ -75,7 +79,7 @@ pub struct Config {
     /// Whether the store has background threads for syncs, hint files and merges. Without them, the caller runs
     /// [`Store::maintain`](crate::Store::maintain). Tests do so, to be deterministic.
     pub has_background: bool,
-    /// The clock by which values expire.
+    /// The clock that decides when values expire.
     pub clock: Clock,
 }
 
@@ -96,15 +100,17 @@ impl Default for Config {
 }
 
 impl Config {
-    /// The largest `file_len_max`: with one batch behind it, offsets stay within 32 bits.
+    /// The largest `file_len_max`. Offsets still fit in 32 bits if one more batch follows this
+    /// length.
     pub const FILE_LEN_CEILING: u64 = 2048 * MIB;
     /// The largest `key_len_max`: the record header has 16 bits for it.
     pub const KEY_LEN_CEILING: usize = u16::MAX as usize;
     /// The largest `value_len_max`: a record's length has 28 bits in the keydir.
     pub const VALUE_LEN_CEILING: usize = 128 << 20;
 
-    /// Returns how many dead bytes start a merge now. In the background that is at least half a file of them, unless it is urgent. Otherwise a small
-    /// store that is overwritten all the time would be copied all the time.
+    /// Returns the threshold of dead bytes that starts a merge now. A background merge that is not
+    /// urgent also needs half a file of dead bytes. Otherwise a small store that is constantly
+    /// overwritten would be constantly copied.
     pub(crate) fn merge_trigger(&self, is_busy: bool, is_urgent: bool) -> Trigger {
         let is_patient = self.has_background && !is_urgent;
         let dead_len_min = if is_patient { self.file_len_max / 2 } else { 0 };

@@ -3,11 +3,11 @@
 //! A [`Database`] is a layer over a [`Store`]. It spreads the keys over all slots by their checksum, and numbers the
 //! writes in the order in which they begin. The number is the write's lsn, so the last write of a key wins (R1).
 //!
-//! A deleted key leaves a tombstone in memory until no older write of the key can still arrive. The database tells the
-//! store so after every [`DELETE_COUNT`] deletes, and at each opening.
+//! A deleted key leaves a tombstone in memory until no older write of the key can still arrive. The
+//! database releases such tombstones after every [`DELETE_COUNT`] deletes, and when it opens.
 //!
-//! A mark in the first slot says that a `Database` wrote the folder. Servers spread their keys in another way, so a
-//! folder of a server is refused.
+//! A mark in the first slot says that a `Database` wrote the folder. Servers assign keys to slots
+//! differently, so a server's folder is refused.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,9 +24,10 @@ use crate::slot_records::Records;
 use crate::store::Store;
 use crate::write::{Request, Write};
 
-/// Deletes after which old tombstones may leave memory: about 4 MB of them.
+/// The number of deletes after which old tombstones are released. That many take about 4 MB.
 const DELETE_COUNT: u64 = 1 << 16;
-/// The mark: a request that no client makes. Its number is the version of the way in which keys are spread.
+/// Marks a folder as written by a `Database`. It is a request that no client makes, and its number
+/// is the version of the mapping from keys to slots.
 const MARK: Request = Request { client: u64::from_le_bytes(*b"Database"), number: 1, outcome: 0 };
 
 /// A persistent map from keys to values, in a folder of its own.
@@ -49,15 +50,15 @@ pub struct Database {
     delete_count: AtomicU64,
 }
 
-/// The numbers of writes.
+/// Assigns sequence numbers to writes.
 #[derive(Debug)]
 struct Sequence {
     last: u64,
-    /// The numbers of writes that have begun and not ended, rising.
+    /// The numbers of the writes in progress, in ascending order.
     under_way: Vec<u64>,
 }
 
-/// A write that has begun. It ends when this is dropped.
+/// A guard for a write in progress. Dropping it ends the write.
 struct OngoingWrite<'a> {
     database: &'a Database,
     lsn: Lsn,
@@ -94,12 +95,13 @@ impl Database {
         let (store, recovery) = Store::open_on(disk, config)?;
         let (highest, marked_slot) = (store.highest_lsn(), slot_of(&[]));
         let is_marked = store.request(marked_slot, MARK.client).is_some();
-        // Damage may have hit the mark itself. It must not make the other keys unreadable.
+        // Damage may have destroyed the mark itself. That must not make the other keys unreadable.
         if !is_marked && highest > Lsn(0) && recovery.damage.is_empty() {
             let what = "a server wrote this folder: open it with `Store`, not with `Database`";
             return Err(Error::Missing { path: folder, what });
         }
-        // After a power cut, records below a slot's tombstone floor may be gone. Their numbers are not given again.
+        // After a power cut, records below a slot's tombstone floor may be gone. Their numbers must
+        // not be reused.
         let floors = slots().into_iter().filter_map(|slot| store.slot_stats(slot));
         let last = floors.map(|stats| stats.tombstone_floor).fold(highest, Lsn::max).0;
         let sequence = Mutex::new(Sequence { last, under_way: Vec::new() });
@@ -115,9 +117,10 @@ impl Database {
     /// Stores `value` under `key`, in place of the value that was there.
     ///
     /// # Errors
-    /// [`Error::Limit`] when the key is longer than [`Config::key_len_max`] or the value than [`Config::value_len_max`],
-    /// and [`Error::Full`] when the disk is full: nothing was stored. After [`Error::Io`] the value may be there or not when the
-    /// database is opened again; until then it refuses all writes with [`Error::Poisoned`].
+    /// [`Error::Limit`] when the key is longer than [`Config::key_len_max`] or the value is longer
+    /// than [`Config::value_len_max`], and [`Error::Full`] when the disk is full. In both cases
+    /// nothing was stored. After [`Error::Io`], the value may or may not be there when the database
+    /// is reopened. Until then, all writes fail with [`Error::Poisoned`].
     ///
     /// Keys that begin with the twelve random bytes `ff9cd347b16ee82a95c47bf6` are reserved for servers, and are
     /// refused with [`Error::Limit`] too.
@@ -140,10 +143,10 @@ impl Database {
         Ok(found.map(|found| found.value.to_vec()))
     }
 
-    /// Deletes `key` and its value. A key without a value is no error.
+    /// Deletes `key` and its value. Deleting a missing key is not an error.
     ///
     /// # Errors
-    /// As [`put`](Self::put). A full disk takes deletes for much longer than it takes values.
+    /// As [`put`](Self::put). A full disk keeps accepting deletes long after it refuses values.
     pub fn delete(&self, key: impl AsRef<[u8]>) -> Result<()> {
         let key = key.as_ref();
         let slot = slot_of(key);
@@ -157,16 +160,18 @@ impl Database {
         Ok(())
     }
 
-    /// Returns all keys and their values, **in no particular order**. A key that is written meanwhile comes with its old
-    /// value or a new one; one that is added or deleted meanwhile may come or not.
+    /// Returns all keys and their values, **in no particular order**. A key that is overwritten
+    /// during the iteration appears with its old value or a new one. A key that is added or deleted
+    /// during the iteration may or may not appear.
     ///
-    /// A value that cannot be read comes as its error, and the iteration goes on behind it.
+    /// An unreadable value yields an error, and the iteration continues after it.
     #[must_use]
     pub fn iter(&self) -> Entries {
         Entries { store: self.store.clone(), slots: slots().into_iter(), records: None }
     }
 
-    /// Returns what opening the database found, such as damage on the disk.
+    /// Returns the report of the recovery that opened the database, which lists any damage on the
+    /// disk.
     #[must_use]
     pub fn recovery(&self) -> &Recovery {
         &self.recovery
@@ -180,15 +185,17 @@ impl Database {
         self.store.sync().map(drop)
     }
 
-    /// Closes the database. Dropping it is enough, but the next opening is faster after this, and errors are reported.
+    /// Closes the database. Dropping it also works, but closing reports errors and makes the next
+    /// start faster.
     ///
     /// # Errors
-    /// [`Error::Io`] and [`Error::Full`]: the next opening does the rest.
+    /// [`Error::Io`] and [`Error::Full`]. The next start finishes the work.
     pub fn close(self) -> Result<()> {
         self.store.close()
     }
 
-    /// Writes what `make` returns for the next number, and waits until it is as durable as the settings say.
+    /// Appends the write that `make` builds for the next sequence number, and waits until it is as
+    /// durable as the settings require.
     fn write<'w>(&self, make: impl FnOnce(Lsn) -> Write<'w>) -> Result<()> {
         let under_way = self.begin_write();
         let appended = self.store.append(&[make(under_way.lsn)])?;
@@ -207,7 +214,8 @@ impl Database {
         self.sequence.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets tombstones go that are older than every write under way (R5: a tombstone stays while an older write may come).
+    /// Releases the tombstones that are older than every write in progress (R5: a tombstone stays
+    /// while an older write may arrive).
     fn release_tombstones(&self) {
         let sequence = self.lock_sequence();
         let floor = Lsn(sequence.under_way.first().map_or(sequence.last + 1, |number| *number));
@@ -217,7 +225,8 @@ impl Database {
         };
         let floors: Vec<_> =
             slots().into_iter().filter(has_tombstones).map(|slot| (slot, floor)).collect();
-        // They only cost memory. A full disk keeps them until the next time, and a failed one tells the next write.
+        // Ignore errors, because tombstones only cost memory. On a full disk they stay until the
+        // next call, and a failed disk is reported to the next write.
         self.store.set_tombstone_floors(&floors).unwrap_or_default();
     }
 }
@@ -226,7 +235,8 @@ fn slots() -> Vec<SlotId> {
     SlotId::all().collect()
 }
 
-/// Returns the slot of a key. It is the same in every version, or keys would be lost.
+/// Returns the slot of a key. The mapping must never change between versions, or keys would be
+/// lost.
 fn slot_of(key: &[u8]) -> SlotId {
     let index = crc32fast::hash(key) % u32::from(SLOT_COUNT);
     let slot = u16::try_from(index).ok().and_then(SlotId::new);

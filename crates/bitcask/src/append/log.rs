@@ -17,7 +17,7 @@
 //! | free space, including what the store has preallocated | appends that are accepted |
 //! |---|---|
 //! | the reserve and more | all |
-//! | less | deletes, merges, and puts that have a [share](super::free_space) of the reserve (R8) |
+//! | less | deletes, merges, and puts that have a quota ([share](super::free_space)) in the reserve (R8) |
 //! | less than a mebibyte, or a 64th of a small reserve | none: the rest is for the manifest |
 
 use std::hint;

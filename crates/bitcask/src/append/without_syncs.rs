@@ -31,7 +31,8 @@ impl Store {
     }
 
     /// Calls [`keep_commit_point`](Self::keep_commit_point), unless that would wait for a sync.
-    /// Returns whether it has. If not, [`make_ready_for`](Self::make_ready_for) must come first.
+    /// Returns whether the call was made. If not, call [`make_ready_for`](Self::make_ready_for)
+    /// first.
     #[must_use]
     pub fn try_keep_commit_point(&self, slot: SlotId) -> bool {
         let Some(_same_file) = self.engine.log.try_hold_file() else { return false };

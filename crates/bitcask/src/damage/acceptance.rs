@@ -1,12 +1,13 @@
-//! Lets an operator accept unnamed damage in a store that has no other copy to compare with (R99).
+//! Lets an operator accept the loss from *unnamed* damage (lost records whose keys are unknown), in
+//! a store that has no other copy to compare with (R99).
 //!
-//! The operator names the loss by an id. The id stays the same over openings, and changes with any
-//! further damage. So an acceptance that is left in a configuration accepts nothing else.
+//! The operator identifies the loss by an id. The id stays the same across restarts, and changes
+//! with any further damage. So an id that is left in a configuration never accepts a later loss.
 //!
-//! | the damage | is remembered by | gives the id | its acceptance |
+//! | the damage | is remembered by | the id derives from | accepting it |
 //! |---|---|---|---|
-//! | an opening has set its file aside | the marker | a random number in the marker | removes the marker |
-//! | lies in a sealed file without hints | that file | its places | writes hints for the records that are left |
+//! | is in a file that recovery set aside | the marker | a random number in the marker | removes the marker |
+//! | is in a sealed file without hints | that file | the damaged ranges | writes hints for the records that are left |
 
 use std::fmt;
 use std::sync::atomic::Ordering;
@@ -16,7 +17,7 @@ use crate::engine::Engine;
 use crate::error::{Context, Result};
 use crate::format::hint_file::{self, OnDamage};
 
-/// Names the unnamed damage that a store has now. It is shown as eight hexadecimal digits.
+/// Identifies a store's current unnamed damage. It is shown as eight hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LossId(u32);
 
@@ -44,7 +45,8 @@ pub(crate) fn loss_id(engine: &Engine) -> Result<Option<LossId>> {
     Ok(Some(LossId(hasher.finalize())))
 }
 
-/// Returns the random number in the marker. An empty marker, which new damage leaves, gets one.
+/// Returns the random number in the marker file. New damage leaves the marker empty; a new number
+/// is then written to it.
 fn marker_number(engine: &Engine) -> Result<[u8; 8]> {
     let path = || engine.disk.path().join(MARKER_NAME);
     let marker = engine.disk.open(MARKER_NAME).context("open", path)?;
@@ -59,7 +61,7 @@ fn marker_number(engine: &Engine) -> Result<[u8; 8]> {
     Ok(number)
 }
 
-/// Takes the records that are left for all that there are, also in later openings. The files that
+/// Accepts the loss: the remaining records count as complete, also after a restart. The files that
 /// were set aside stay for the operator.
 pub(crate) fn accept_loss(engine: &Engine) -> Result<()> {
     let _no_merges = engine.lock_merging();

@@ -1,4 +1,4 @@
-//! Reads the files of an open store, and finds the bytes that are not what was written (R82).
+//! Scrubbing: reads the files of an open store, and finds corrupted bytes (R82).
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -73,14 +73,14 @@ fn list_lost(engine: &Engine, file: &DataFile, info: &RecordInfo<'_>) {
     }
 }
 
-/// Reads a data file and its hint file from the medium. A damaged data file is left to
-/// [`removal`](super::removal), and a damaged hint file is written again.
+/// Checks a data file and its hint file, bypassing the page cache. A damaged data file is left to
+/// [`removal`](super::removal), and a damaged hint file is rewritten.
 pub(crate) fn scrub(engine: &Engine, file: &DataFile, pace: Pace<'_>) -> Result<()> {
     let uncached = engine.disk.open_uncached(&file.id.data_name());
     let view = file.through(uncached.context("open", || file.path())?).tolerant();
     let ranges = damaged_ranges(engine, &view, pace)?;
     if !ranges.is_empty() && !mutant!("scrub ignores damaged data") {
-        // The page cache may still have the good bytes. Then a merge copies those.
+        // The page cache may still hold the good bytes. If so, a merge copies them.
         file.note_damage();
         file.note_suspect();
         return Ok(());

@@ -20,7 +20,7 @@ use crate::slot_id::{Generation, SlotId};
 /// A record's lsn and key, which name it in its slot.
 pub type RecordName = (Lsn, Vec<u8>);
 
-/// Something about damage that an operator should hear of.
+/// A report about damage, for the operator's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Finding {
@@ -33,7 +33,7 @@ pub enum Finding {
         /// The file, the offset, and what is wrong there.
         cause: String,
     },
-    /// Bytes of a file are not what was written.
+    /// A file contains corrupted bytes.
     Bytes {
         /// The file.
         path: PathBuf,
@@ -42,7 +42,7 @@ pub enum Finding {
         /// How many bytes are damaged.
         len: u64,
     },
-    /// A damaged file was removed, or written again from what memory or other files hold.
+    /// A damaged file was removed, or was rewritten from memory or from other files.
     Removed(PathBuf),
 }
 
@@ -64,7 +64,7 @@ pub struct DamageCounts {
     pub repaired_count: u64,
 }
 
-/// What a store knows of its damage.
+/// A store's record of its known damage.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     lists: Mutex<Lists>,
@@ -77,7 +77,8 @@ pub(crate) struct Ledger {
     pub(crate) has_marker: AtomicBool,
     pub(crate) found_count: AtomicU64,
     pub(crate) repaired_count: AtomicU64,
-    /// Each snapshot has a clone. No damaged file is removed while one exists.
+    /// Counts the open snapshots, each of which holds a clone. No damaged file is removed while a
+    /// snapshot exists.
     pub(crate) snapshots: Arc<()>,
 }
 
@@ -138,7 +139,7 @@ impl Ledger {
         self.lock().records.values().map(|damaged| damaged.names.len()).sum()
     }
 
-    /// Lists a record. Returns whether it is new.
+    /// Lists a record as damaged. Returns `false` if it was listed already.
     pub(super) fn insert(
         &self,
         generation: Generation,
@@ -185,7 +186,7 @@ impl Ledger {
 }
 
 impl Engine {
-    /// Lists a record whose read has failed, and has its file inspected.
+    /// Lists a record whose read has failed, and marks its file for inspection.
     #[cold]
     pub(crate) fn note_unreadable(
         &self,
@@ -202,15 +203,15 @@ impl Engine {
         }
     }
 
-    /// Returns the place of a pending or published record, if the keydir still has it.
+    /// Returns the location of a pending or published record, if the keydir still points to it.
     pub(crate) fn place_of(&self, generation: Generation, lsn: Lsn, key: &[u8]) -> Option<Entry> {
         let slot = self.keydir.lock_current(generation)?;
         let pending = slot.pending.find(lsn, key).map(|pending| pending.entry);
         pending.or_else(|| slot.table.find(self.keydir.hash(key), key).filter(|it| it.lsn == lsn))
     }
 
-    /// Returns the slot's first damaged record after a name. Those that the keydir no longer has
-    /// leave the list.
+    /// Returns the slot's next damaged record after the name `after`. Records that the keydir no
+    /// longer points to are dropped from the list on the way.
     pub(crate) fn next_damaged(
         &self,
         slot: SlotId,

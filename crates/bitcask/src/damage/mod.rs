@@ -1,4 +1,5 @@
-//! Damage of an open store: finding it, repairing single records, and removing the damaged files.
+//! Handles damage in an open store: finds it, repairs single records, and removes the damaged
+//! files.
 //!
 //! ```text
 //! a read, a merge or a scrub fails ──▶ the file is inspected ──▶ its damaged records are listed
@@ -8,15 +9,15 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `ledger` | lists the damaged records, and what there is to log |
-//! | `check` | reads a file, and finds the bytes that are not what was written |
-//! | `replacement` | puts a good copy of a record in the place of a damaged one |
+//! | `ledger` | lists the damaged records, and the reports to be logged |
+//! | `check` | reads a file, and finds corrupted bytes |
+//! | `replacement` | replaces a damaged record with a good copy |
 //! | `removal` | inspects damaged files, and merges them away |
 //! | `acceptance` | lets an operator accept unnamed damage |
 //!
-//! Damage is *unnamed* if an opening has met it and no hint file says which records were there. Any
-//! key may then have an older value or none. The file stays until the caller has compared the
-//! store with another copy (R81), or has accepted the loss.
+//! Damage is *unnamed* if recovery found it and no hint file says which records were there. Any key
+//! may then have an older value or none. The file stays until the caller has compared the store
+//! with another copy (R81), or has accepted the loss.
 //!
 //! **Owns** the list of damaged records.
 //!

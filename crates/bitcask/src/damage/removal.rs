@@ -1,8 +1,9 @@
-//! Inspects damaged files, and merges each away when nothing in its damaged bytes is needed (R80).
+//! Inspects damaged files, and removes each by a merge once no needed record lies in its damaged
+//! bytes (R80).
 //!
-//! The keydir says which records lay in these bytes, also where their heads are unreadable.
+//! The keydir says which records lay in the damaged bytes, even if their heads are unreadable.
 //!
-//! A file stays while any of its damaged bytes is needed, also on a standalone server. Otherwise
+//! A file stays while any of its damaged bytes is needed, even on a standalone server. Otherwise
 //! the lost key would read as missing, or have an older value.
 
 use std::ops::Range;
@@ -21,22 +22,23 @@ use crate::merge::copy::Salvage;
 use crate::merge::run;
 use crate::slot_id::{Generation, SlotId};
 
-/// The file which says that an opening has set a file with unnamed damage aside.
+/// The name of the marker file, which says that recovery has set aside a file with unnamed damage.
 pub(crate) const MARKER_NAME: &str = "UNVERIFIED";
 
-/// The end of the name of such a file.
+/// The name suffix of a file that was set aside.
 pub(crate) const SET_ASIDE_SUFFIX: &str = ".damaged";
 
-/// An inspection lists no more records when so many are listed, which takes about 10 MB. It goes on
-/// when those are repaired.
+/// The most damaged records that an inspection lists, which take about 10 MB. It lists more once
+/// those are repaired.
 const LISTED_COUNT_MAX: usize = 1 << 16;
 
-/// Notes, also for the next opening, that a file with unnamed damage is about to be set aside.
+/// Records durably that a file with unnamed damage is about to be set aside.
 pub(crate) fn mark_unnamed(engine: &Engine) -> Result<()> {
     engine.damage.has_unnamed.store(true, Ordering::Release);
     let path = || engine.disk.path().join(MARKER_NAME);
-    // An older marker may have the number of a loss that an operator is about to accept. After a
-    // crash between the two steps, the next opening meets the new damage again.
+    // Replace an older marker: its number may identify a loss that an operator is about to accept.
+    // After a crash between the removal and the creation, the next recovery finds the new damage
+    // again.
     if engine.damage.has_marker.swap(true, Ordering::AcqRel) {
         engine.disk.remove(MARKER_NAME).context("remove", path)?;
     }
@@ -44,7 +46,8 @@ pub(crate) fn mark_unnamed(engine: &Engine) -> Result<()> {
     engine.disk.sync_folder().context("sync", || engine.disk.path().to_owned())
 }
 
-/// Takes over the mark of an earlier opening, if the folder's `names` have it.
+/// Sets the flags for unnamed damage if the folder's `names` include the marker of an earlier
+/// recovery.
 pub(crate) fn load_mark(engine: &Engine, names: &[String]) {
     if names.iter().any(|name| name == MARKER_NAME) {
         engine.damage.has_unnamed.store(true, Ordering::Release);
@@ -52,7 +55,7 @@ pub(crate) fn load_mark(engine: &Engine, names: &[String]) {
     }
 }
 
-/// Does what can be done about the store's damage without another copy.
+/// Repairs and removes as much of the store's damage as is possible without another copy.
 pub(crate) fn tend(engine: &Engine) -> Result<()> {
     if !engine.damage.is_tended.load(Ordering::Acquire) {
         return Ok(());
@@ -104,14 +107,14 @@ fn tend_file(engine: &Engine, file: &Arc<DataFile>) -> Result<()> {
     Ok(())
 }
 
-/// Reads a file, and returns its damaged ranges.
+/// Scans a file, and returns its damaged ranges.
 fn inspect(engine: &Engine, file: &DataFile) -> Result<Vec<Range<u64>>> {
     let pace = &mut |len| engine.wait_for_merge_rate(len);
     let ranges = check::damaged_ranges(engine, &file.tolerant(), pace)?;
     if !ranges.is_empty() {
         file.note_damage();
     }
-    // A read may have failed only once.
+    // A read may have failed transiently, so drop the listed records that are readable again.
     for record in engine.damaged_records().filter(|record| record.entry.file == file.id) {
         let is_readable =
             || engine.read(&record.entry, &mut Vec::new()).is_some_and(|it| it.is_ok());
@@ -144,7 +147,7 @@ fn list_damaged_records(
 ) -> bool {
     let Ok((generation, locked)) = engine.keydir.lock_living(slot) else { return false };
     let is_hit = |entry: &Entry| entry.file == file.id && salvage.covers(entry.offset.into());
-    // Pending records come first, so that one which is published meanwhile is not missed.
+    // Check pending records first, so that a record that is published meanwhile is not missed.
     let mut is_needed = false;
     let mut hit = Vec::new();
     for (key, pending) in locked.pending.iter().filter(|(_, pending)| is_hit(&pending.entry)) {
@@ -173,7 +176,8 @@ fn list_damaged_records(
     is_needed
 }
 
-/// Returns the published records of a slot for which `is_wanted` holds, or the first of very many.
+/// Returns the published records of a slot for which `is_wanted` holds. Stops after about
+/// `LISTED_COUNT_MAX` of them.
 fn published_where(
     engine: &Engine,
     generation: Generation,
@@ -190,7 +194,7 @@ fn published_where(
     found
 }
 
-/// Removes the files that openings have set aside, once the store is whole again.
+/// Removes the files that recovery has set aside, once the store has no damage left.
 fn remove_set_aside(engine: &Engine) -> Result<()> {
     let damage = &engine.damage;
     if !damage.has_marker.load(Ordering::Acquire)
@@ -199,7 +203,7 @@ fn remove_set_aside(engine: &Engine) -> Result<()> {
     {
         return Ok(());
     }
-    // What the comparison has brought must be durable first: records, and tombstone floors.
+    // The records and tombstone floors that came from the comparison must be durable first.
     engine.sync()?;
     engine.health.poison_on_failure(engine.lock_manifest().commit(&[]))?;
     let names = engine.disk.list().context("list", || engine.disk.path().to_owned())?;

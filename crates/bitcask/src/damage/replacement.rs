@@ -1,8 +1,8 @@
-//! Puts another copy of a record in the place of the one that the keydir has (R80).
+//! Replaces the record that the keydir points to with another copy of it (R80).
 //!
-//! The copy is appended like any record, with the old lsn. So until a merge, the files have *twins*:
-//! two records of one key and lsn. An opening takes a tombstone before a value, and a readable
-//! record before a damaged one. Older versions take either, and report the damage again.
+//! The copy is appended like any record, with the old lsn. So until a merge, the files contain
+//! *twins*: two records with the same key and lsn. Recovery prefers a tombstone to a value, and a
+//! readable record to a damaged one. Older versions pick either twin, and report the damage again.
 
 use std::sync::atomic::Ordering;
 
@@ -18,12 +18,12 @@ use crate::rules::expired_values::has_expired_everywhere;
 use crate::write::{Op, Write};
 
 impl Engine {
-    /// Appends a committed record, or a copy of a pending one. It takes its twin's place, or is
-    /// published if it has none.
+    /// Appends a committed record, or a copy of a pending one. The new record replaces its twin, or
+    /// is published if it has none.
     pub(crate) fn replace(&self, head: &Head<'_>, value: &[u8]) -> Result<()> {
         let appended = self.append_from_reserve(head, value)?;
         for mut info in appended.records() {
-            // The cache would serve the note of a lost record as a value.
+            // The cache would serve the placeholder for a lost record as a value.
             info.bytes = info.bytes.filter(|_| head.kind != Kind::Lost);
             if !self.replace_twin(&info, &appended.file) {
                 self.publish(&info, &appended.file);
@@ -41,7 +41,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Points the keydir from a record's twin to the record. Returns whether there is a twin.
+    /// Points the keydir to the record `info` instead of its twin. Returns whether there is a twin.
     fn replace_twin(&self, info: &RecordInfo<'_>, file: &DataFile) -> bool {
         let RecordInfo { content, entry, expires_at_ms, request, key, .. } = *info;
         let slot = self.keydir.lock_current(info.generation).filter(|_| content == Content::Key);
@@ -65,7 +65,7 @@ impl Engine {
         true
     }
 
-    /// Chooses between a record that an opening has found and its `twin`, which it found before.
+    /// During recovery, chooses between the record `info` and its `twin`, which was found earlier.
     #[cold]
     pub(crate) fn choose_twin(&self, info: &RecordInfo<'_>, twin: &Entry, file: &DataFile) {
         let is_unreadable = || self.read(twin, &mut Vec::new()).is_some_and(|read| read.is_err());
@@ -77,7 +77,7 @@ impl Engine {
         if info.content != Content::Key || !is_better || mutant!("a damaged twin wins at opening") {
             return;
         }
-        // The opening has counted this record as the one that lost.
+        // Recovery has counted this record as the losing twin, so undo that.
         if let Some(mut slot) = self.keydir.lock_current(info.generation)
             && !slot.pending.forget_copy(twin.lsn, info.key)
             && !info.entry.is_tombstone
@@ -87,8 +87,8 @@ impl Engine {
         self.replace_twin(info, file);
     }
 
-    /// Repairs a record without another copy, if memory knows all that matters of it: a tombstone,
-    /// a value that has expired, or a record in the cache.
+    /// Repairs a record without another copy, if memory holds all that is needed: for a tombstone,
+    /// an expired value, or a cached record.
     pub(super) fn repair_from_memory(&self, record: &DamagedRecord) -> Result<()> {
         let DamagedRecord { generation, ref key, entry } = *record;
         let hash = self.keydir.hash(key);

@@ -18,7 +18,8 @@ pub(crate) fn lock(disk: &dyn Disk) -> Result<Box<dyn DiskLock>> {
     }
 }
 
-/// Locks the folder of a store as [`lock`] does. On a read-only medium there is no lock, and no process that could write.
+/// Locks the folder of a store as [`lock`] does. A read-only medium gets no lock, since no process
+/// can write to it.
 pub(crate) fn lock_if_writable(disk: &dyn Disk) -> Result<Option<Box<dyn DiskLock>>> {
     match lock(disk) {
         Err(Error::Io { source, .. }) if source.kind() == ErrorKind::ReadOnlyFilesystem => Ok(None),

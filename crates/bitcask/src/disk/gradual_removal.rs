@@ -1,10 +1,10 @@
 //! Removes a large file in steps.
 //!
 //! A file system frees all blocks of a removed file at once. If it also discards them, as on many
-//! cloud disks, every sync on that disk waits meanwhile. So the file loses its name first, and is
-//! then truncated step by step, and syncs pass between the steps.
+//! cloud disks, every sync on that disk waits meanwhile. So the file is unlinked first and then
+//! truncated step by step, which lets syncs run between the steps.
 //!
-//! Truncation destroys the bytes for all who share the file. It is therefore left out if the file
+//! Truncation destroys the bytes for every user of the file. It is therefore skipped if the file
 //! has a second name, as in a backup, or if a reader has pinned it. A pin is a shared `flock`,
 //! because the reader may be another server whose folder had a link to the same file.
 
@@ -23,7 +23,7 @@ pub(super) fn pin(file: &File) -> bool {
 
 /// Removes the file `path`.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
-    // The links are counted before the removal too, because some file systems always report none.
+    // Count the links before the removal too, because some file systems always report zero.
     let opened = File::options().write(true).open(path);
     let unshared = opened.ok().filter(|file| has_links(file, 1));
     fs::remove_file(path)?;
@@ -41,7 +41,7 @@ fn has_links(file: &File, count: u64) -> bool {
     file.metadata().is_ok_and(|metadata| metadata.nlink() == count)
 }
 
-/// Truncates the file until one step is left, which closing it takes.
+/// Truncates the file until at most one step is left. Closing the file frees that rest.
 fn truncate_in_steps(file: &File) -> io::Result<()> {
     let mut len = file.metadata()?.len();
     while len > STEP_LEN {

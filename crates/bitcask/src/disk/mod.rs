@@ -1,8 +1,8 @@
 //! The disk as the engine sees it: one flat folder of files, behind two small traits.
 //!
-//! [`RealDisk`] is the operating system's; `SimDisk` (feature `sim`) keeps a *volatile* and
-//! a *durable* image of each file and folder, and can crash or fail at any operation. The engine does
-//! every bit of its I/O through these traits, so that every such moment can be tried.
+//! [`RealDisk`] uses the operating system. `SimDisk` (feature `sim`) keeps a *volatile* and a
+//! *durable* image of each file and folder, and can crash or fail at any operation. The engine does
+//! all its I/O through these traits, so that tests can inject a fault at every operation.
 //!
 //! What the engine relies on, and nothing more:
 //!
@@ -12,9 +12,9 @@
 //! | `create`, `rename`, `remove`, `link` | at once | after the folder's `sync_folder` |
 //! | `set_len` | at once | after the file's `sync` |
 //!
-//! An operation that fails may have happened in part. After a failed `sync` nothing is known about any
-//! byte written since the last good one, and repeating it proves nothing (Rebello et al., *Can
-//! Applications Recover from fsync Failures?*, ATC 2020).
+//! An operation that fails may have happened in part. After a failed `sync`, nothing is known about
+//! any byte written since the last successful one, and retrying proves nothing (Rebello et al.,
+//! *Can Applications Recover from fsync Failures?*, ATC 2020).
 //!
 //! **Owns** the file handles, the lock of the folder, and the reserve file.
 //!
@@ -44,22 +44,22 @@ pub(crate) use views::Tolerant;
 
 /// One folder of files, without subfolders.
 pub trait Disk: fmt::Debug + Send + Sync {
-    /// Returns where the folder is, for messages.
+    /// Returns the folder's path, for messages.
     fn path(&self) -> &Path;
 
     /// Creates the file `name`, empty, for reading and writing.
     ///
     /// # Errors
-    /// `AlreadyExists` when there is one; anything else the disk says.
+    /// `AlreadyExists` if the file exists, or any other I/O error.
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
 
     /// Opens the file `name` for reading and writing.
     ///
     /// # Errors
-    /// `NotFound` when there is none; anything else the disk says.
+    /// `NotFound` if the file does not exist, or any other I/O error.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
 
-    /// Opens the file `name` for reading from the medium, past any cache.
+    /// Opens the file `name` for reading directly from the medium, bypassing any cache.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -67,74 +67,78 @@ pub trait Disk: fmt::Debug + Send + Sync {
         self.open(name)
     }
 
-    /// Gives the file `from` the name `to`, in place of a file of that name if there is one.
+    /// Renames the file `from` to `to`, replacing any file of that name.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Removes the name `name`; who has the file open can go on reading it.
+    /// Removes the name `name`. Open handles can still read the file.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Removes the name `name`, and frees the file's space without holding up other files' syncs.
-    /// Only those who have [pinned](DiskFile::pin) the file can go on reading it. If a power loss
+    /// Removes the name `name`, and frees the file's space without delaying other files' syncs.
+    /// Only handles that have [pinned](DiskFile::pin) the file can still read it. If a power loss
     /// brings the name back, the file may be shorter.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn remove_gradually(&self, name: &str) -> io::Result<()> {
         self.remove(name)
     }
 
-    /// Returns the names of the files, in no promised order.
+    /// Returns the names of the files, in no particular order.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn list(&self) -> io::Result<Vec<String>>;
 
     /// Makes creations, renames and removals so far durable.
     ///
     /// # Errors
-    /// What the disk says; they may then be durable or not.
+    /// Any I/O error. The changes may then be durable or not.
     fn sync_folder(&self) -> io::Result<()>;
 
-    /// Takes the exclusive lock of the file `name`, which is created if need be. The lock ends with the value.
+    /// Takes the exclusive lock of the file `name`, which is created if necessary. Dropping the
+    /// returned value releases the lock.
     ///
     /// # Errors
-    /// `WouldBlock` when another holder has it; anything else the disk says.
+    /// `WouldBlock` if the lock is already held, or any other I/O error.
     fn lock(&self, name: &str) -> io::Result<Box<dyn DiskLock>>;
 
-    /// Creates the new folder `path`, which must not exist or be empty, and returns it.
+    /// Creates the folder `path`, and returns it. If it already exists, it must be empty.
     ///
     /// # Errors
-    /// `AlreadyExists` when it holds something; anything else the disk says.
+    /// `AlreadyExists` if the folder is not empty, or any other I/O error.
     fn create_folder(&self, path: &Path) -> io::Result<Arc<dyn Disk>>;
 
-    /// Gives the file `name` a second name, the same one, in the folder `to`, which `create_folder` made.
+    /// Hard-links the file `name` under the same name into the folder `to`, which `create_folder`
+    /// made.
     ///
     /// # Errors
-    /// What the disk says, `CrossesDevices` among it.
+    /// Any I/O error, including `CrossesDevices`.
     fn link(&self, name: &str, to: &Path) -> io::Result<()>;
 
-    /// Returns how many bytes can still be written to this disk, those that are held among them.
+    /// Returns how many bytes can still be written to this disk, including the preallocated ones.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn free_len(&self) -> io::Result<u64>;
 
-    /// Holds at least `len` bytes of the disk for this folder. They are given up, piece by piece, to creations and writes that
-    /// find no other room. A disk that others cannot fill need not hold any.
+    /// Preallocates at least `len` bytes of the disk for this folder. They are released piece by
+    /// piece to creations and writes that find no other free space. A disk that other programs
+    /// cannot fill need not preallocate anything.
     ///
     /// # Errors
-    /// What the disk says; it then holds what it held.
+    /// Any I/O error. The preallocated amount is then unchanged.
     fn hold_room(&self, _len: u64) -> io::Result<()> {
         Ok(())
     }
 
-    /// Gives up about `len` held bytes, for files of the folder that others write; returns whether there were any.
+    /// Releases about `len` preallocated bytes, for files in the folder that other code writes.
+    /// Returns whether any were released.
     fn give_up_room(&self, _len: u64) -> bool {
         false
     }
@@ -145,22 +149,24 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
     /// Writes all of `bytes` at `offset`; the file grows if need be.
     ///
     /// # Errors
-    /// What the disk says; a part may have been written.
+    /// Any I/O error. A part may have been written.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
-    /// Fills `buf` from `offset` on and returns how many bytes there were: fewer than `buf` only at the file's end.
+    /// Fills `buf` from `offset` on, and returns the number of bytes read. That is less than the
+    /// length of `buf` only at the file's end.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
 
     /// Makes the file's bytes and length durable (`fdatasync`).
     ///
     /// # Errors
-    /// What the disk says; see the module's words on failed syncs.
+    /// Any I/O error. The module's documentation explains what a failed sync means.
     fn sync(&self) -> io::Result<()>;
 
-    /// Has the disk begin to write `len` bytes from `offset` on, so that a later `sync` need not wait long. Promises nothing.
+    /// Starts writing back `len` bytes from `offset` on, so that a later `sync` need not wait long.
+    /// Guarantees nothing.
     fn begin_write_back(&self, _offset: u64, _len: u64) {}
 
     /// Keeps a sealed file readable after [`Disk::remove_gradually`], until it is closed. Returns
@@ -169,18 +175,18 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Cuts the file, or extends it with zeros, to `len` bytes.
+    /// Truncates the file, or extends it with zeros, to `len` bytes.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn set_len(&self, len: u64) -> io::Result<()>;
 
     /// Returns the file's length in bytes.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error.
     fn file_len(&self) -> io::Result<u64>;
 }
 
-/// An exclusive lock on a folder, given up when dropped.
+/// An exclusive lock on a folder, released when dropped.
 pub trait DiskLock: fmt::Debug + Send + Sync {}

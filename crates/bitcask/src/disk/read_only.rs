@@ -1,7 +1,7 @@
 //! A folder that is only read, such as a backup on read-only media.
 //!
-//! Opening a store writes a little: a new manifest, a new data file, missing hint files. Here those
-//! files are in memory. A file of the folder is copied into memory if it is changed.
+//! Opening a store writes a little: a new manifest, a new data file, missing hint files. This disk
+//! keeps those files in memory. An existing file is copied into memory when it is changed.
 
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
@@ -11,11 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::{Disk, DiskFile, DiskLock, RealDisk};
 
-/// A folder of the operating system that stays as it is.
+/// A real folder that is never modified. Changes are kept in memory.
 #[derive(Debug)]
 pub struct ReadOnlyDisk {
     folder: RealDisk,
-    /// The files by name; `None` for one of the folder that has not been opened.
+    /// The files by name. `None` stands for a file in the real folder that has not been opened yet.
     files: Mutex<BTreeMap<String, Option<Arc<ShadowFile>>>>,
 }
 
@@ -38,7 +38,7 @@ impl ReadOnlyDisk {
     /// Opens the folder `path`, which must exist.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Any I/O error.
     pub fn open(path: &Path) -> io::Result<Self> {
         let disk = Self::without_files(path)?;
         for name in disk.folder.list()? {
@@ -47,13 +47,14 @@ impl ReadOnlyDisk {
         Ok(disk)
     }
 
-    /// Opens the folder `path`, and shows none of its files.
+    /// Opens the folder `path` with all its files hidden.
     pub(crate) fn without_files(path: &Path) -> io::Result<Self> {
         path.read_dir()?;
         Ok(Self { folder: RealDisk::open(path)?, files: Mutex::default() })
     }
 
-    /// Shows a file: one that is open already, or else that of the folder.
+    /// Makes the file `name` visible. It is backed by `open` if given, and otherwise by the
+    /// folder's file of that name.
     pub(crate) fn add(&self, name: String, open: Option<Arc<dyn DiskFile>>) {
         let file = open.map(|file| Arc::new(ShadowFile(Mutex::new(Content::Stored(file)))));
         lock(&self.files).insert(name, file);

@@ -1,9 +1,10 @@
 //! The operating system's disk: positional reads and writes, `fdatasync`, an advisory lock on an open file.
 //!
-//! The lock is the kernel's own (`flock`): it ends with the process, however that ends, so there is
-//! no stale lock file to clear away by hand.
+//! The lock is the kernel's `flock`. It is released however the process ends, so there is never a
+//! stale lock file to remove by hand.
 //!
-//! The folder itself stays open, so that making names durable needs no descriptor when there are none left.
+//! The folder itself stays open, so that it can be synced even when the process is out of
+//! descriptors.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
@@ -19,10 +20,11 @@ use super::sync_observer::observed;
 use super::views::Uncached;
 use super::{Disk, DiskFile, DiskLock, gradual_removal};
 
-/// Bytes that a new name, or an entry moved within the folder, takes at most: a block of the largest usual size.
+/// The most space that creating or renaming a folder entry takes: one block of the largest usual
+/// size.
 const NAME_LEN: u64 = 64 << 10;
 
-/// A folder of the operating system.
+/// A folder in the operating system's file system.
 #[derive(Debug)]
 pub struct RealDisk {
     folder: PathBuf,
@@ -34,7 +36,7 @@ impl RealDisk {
     /// Opens the folder `path`, creating it and its parents if need be. Only its owner can read a new folder.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Any I/O error.
     pub fn open(path: &Path) -> io::Result<Self> {
         if !path.is_dir() {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
@@ -111,7 +113,7 @@ impl Disk for RealDisk {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.folder)? {
             let entry = entry?;
-            // Names that are no UTF-8, and folders, are not the engine's.
+            // Skip subfolders and names that are not UTF-8: the engine creates neither.
             if let (true, Ok(name)) =
                 (entry.file_type()?.is_file(), entry.file_name().into_string())
             {
@@ -174,7 +176,7 @@ struct RealFile {
 
 impl DiskFile for RealFile {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        // What a try wrote in part is written again, at the same place.
+        // A retry rewrites any partly written bytes at the same offset.
         self.reserve.retry_when_full(bytes.len() as u64, || self.file.write_all_at(bytes, offset))
     }
 
@@ -196,7 +198,8 @@ impl DiskFile for RealFile {
     }
 
     fn begin_write_back(&self, offset: u64, len: u64) {
-        // Linux writes dirty pages of the range without waiting, and lets go of clean ones only: these are not yet.
+        // For `DontNeed`, Linux starts writing the range's dirty pages without waiting. It evicts
+        // only clean pages, and these are not clean yet.
         rustix::fs::fadvise(&self.file, offset, NonZeroU64::new(len), Advice::DontNeed).ok();
     }
 
@@ -219,8 +222,8 @@ struct RealLock(File);
 
 impl Drop for RealLock {
     fn drop(&mut self) {
-        // Closing is not enough: a child that another thread is starting shares the descriptor for a moment.
-        // If this fails, the lock ends with the last descriptor.
+        // Closing is not enough: a child process that another thread is spawning briefly shares the
+        // descriptor. If unlocking fails, the lock ends when the last descriptor is closed.
         self.0.unlock().unwrap_or_default();
     }
 }

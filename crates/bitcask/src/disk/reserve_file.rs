@@ -1,14 +1,17 @@
-//! The reserve file: room that a store holds on its disk, for the time when other programs have filled the rest.
+//! The reserve file: disk space that a store preallocates, for use when other programs have filled
+//! the rest of the disk.
 //!
-//! Deletes and merges are how space is won back, and they need some themselves: a few records, the edits of the manifest. A
-//! limit on what *this* store writes does not help when another program fills the disk. So the file [`NAME`] holds
-//! some mebibytes that are really allocated. Whoever finds the disk full cuts a piece off it and tries again;
-//! once there is room, the file grows back.
+//! Deletes and merges reclaim space, but they need some themselves: for a few records, and for
+//! edits of the manifest. A limit on what *this* store writes does not help when another program
+//! fills the disk. So the file [`NAME`] holds a few mebibytes of allocated blocks. An operation
+//! that finds the disk full truncates a piece of the file and retries. Once there is free space,
+//! the file grows back.
 //!
-//! The piece is anybody's for a moment, and a program that writes all the time may get it first. Then the next piece goes, and
-//! when none is left the operation is refused like any other on a full disk.
+//! A released piece is briefly available to every program, and one that writes constantly may take
+//! it first. The next piece is then released. When none is left, the operation is refused like any
+//! other on a full disk.
 //!
-//! Left out: file systems that cannot allocate ahead (`fallocate`). There nothing is held.
+//! On file systems that cannot preallocate (`fallocate`), nothing is reserved.
 
 use std::fs::{self, File};
 use std::io;
@@ -17,12 +20,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::error::{Shortage, shortage};
 
-/// The file's name. An older version passes over it.
+/// The file's name. Older versions ignore this file.
 const NAME: &str = "RESERVE";
-/// The smallest piece that is given up, in bytes: some thousand deletes.
+/// The smallest piece that is released, in bytes: enough for a few thousand deletes.
 const PIECE_LEN_MIN: u64 = 256 << 10;
 
-/// What a folder holds.
+/// A folder's reserve file, and its current length.
 #[derive(Debug)]
 pub(super) struct ReserveFile {
     path: PathBuf,
@@ -30,7 +33,7 @@ pub(super) struct ReserveFile {
 }
 
 impl ReserveFile {
-    /// Returns what an earlier process left in `folder`.
+    /// Returns the reserve file of `folder`, with the length that an earlier process left.
     pub(super) fn of(folder: &Path) -> Self {
         let path = folder.join(NAME);
         let len = fs::metadata(&path).map_or(0, |file| file.len());
@@ -46,7 +49,7 @@ impl ReserveFile {
         *self.lock()
     }
 
-    /// Holds `len` bytes, if it is fewer now.
+    /// Grows the file to `len` bytes, if it is shorter.
     pub(super) fn grow(&self, len: u64) -> io::Result<()> {
         let mut held = self.lock();
         if *held >= len {
@@ -55,14 +58,15 @@ impl ReserveFile {
         let file = File::options().write(true).create(true).truncate(false).open(&self.path)?;
         let grown = allocate(&file, len);
         if grown.is_err() {
-            // What was allocated in part is nobody's to count on.
+            // A partial allocation cannot be relied on, so undo it.
             file.set_len(*held)?;
         }
         *held = file.metadata()?.len();
         grown
     }
 
-    /// Does `act`, which writes about `len` bytes, again while the disk is full and there is something to give up for it.
+    /// Runs `act`, which writes about `len` bytes. While it fails on a full disk, releases a piece
+    /// of the reserve and retries, until the reserve is used up.
     pub(super) fn retry_when_full<T>(
         &self,
         len: u64,
@@ -76,7 +80,7 @@ impl ReserveFile {
         }
     }
 
-    /// Gives up a piece of at least `len` bytes, or what there is; returns whether there was any.
+    /// Releases at least `len` bytes, or all that is left. Returns whether any were released.
     pub(super) fn give_up(&self, len: u64) -> bool {
         let mut held = self.lock();
         let left_len = held.saturating_sub(len.max(PIECE_LEN_MIN));

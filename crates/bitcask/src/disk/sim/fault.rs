@@ -1,21 +1,22 @@
-//! What goes wrong and when: operations are counted, and faults are set by number.
+//! Fault injection for the simulated disk. Operations are numbered, and a fault is planned for an
+//! operation's number.
 //!
 //! | planned | operation N | operations after N |
 //! |---|---|---|
 //! | `Fault::once` | fails | work |
 //! | `Fault::lasting` | fails | fail too if they change the disk; reads go on |
-//! | `SimWorld::crash_at` | fails, done or not | fail, undone, until `SimWorld::crash` |
+//! | `SimWorld::crash_at` | fails, with or without effect | fail without effect, until `SimWorld::crash` |
 //!
-//! | error | strikes | and leaves it |
+//! | error | affects | effect of the failed operation |
 //! |---|---|---|
-//! | `EIO` | everything | done, half done or undone, as the seed has it |
-//! | `ENOSPC`, `EDQUOT` | what takes space | undone, but for a write, which may stop half-way, and a sync |
-//! | `EMFILE`, `ENFILE` | what needs a descriptor | undone |
-//! | `ENOMEM`, `EAGAIN` | that, writes and syncs | as `ENOSPC` does |
+//! | `EIO` | every operation | full, partial or none, depending on the seed |
+//! | `ENOSPC`, `EDQUOT` | operations that need space | none, except for a write, which may stop half-way, and a sync |
+//! | `EMFILE`, `ENFILE` | operations that need a descriptor | none |
+//! | `ENOMEM`, `EAGAIN` | operations that need a descriptor, writes and syncs | as for `ENOSPC` |
 
 use std::io;
 
-/// What an operation does, as far as faults care.
+/// The kind of a disk operation, which decides the faults that can affect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// [`Disk::create`](crate::Disk::create).
@@ -51,18 +52,18 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// Says whether a disk on which every write fails refuses it.
+    /// Returns whether the operation changes the disk, so that a lasting fault makes it fail.
     fn is_change(self) -> bool {
         let is_lookup = matches!(self, Self::Open | Self::List | Self::Lock | Self::FreeLen);
         !is_lookup && !matches!(self, Self::Read | Self::FileLen)
     }
 
-    /// Says whether a full disk may refuse it.
+    /// Returns whether a full disk may refuse the operation.
     fn takes_space(self) -> bool {
         self.is_change() && !matches!(self, Self::Rename | Self::Remove | Self::SyncFolder)
     }
 
-    /// Says whether it opens a file or a folder.
+    /// Returns whether the operation opens a file or a folder.
     fn takes_descriptor(self) -> bool {
         matches!(self, Self::Create | Self::Open | Self::List | Self::CreateFolder | Self::Lock)
     }
@@ -75,7 +76,7 @@ pub enum FaultKind {
     Eio,
     /// There is no space left.
     Enospc,
-    /// The user's share of the disk is used up.
+    /// The user's disk quota is used up.
     Edquot,
     /// The process has no descriptor left.
     Emfile,
@@ -83,16 +84,16 @@ pub enum FaultKind {
     Enfile,
     /// There is no memory left.
     Enomem,
-    /// Something is scarce for the moment.
+    /// A resource is temporarily unavailable.
     Eagain,
 }
 
 impl FaultKind {
-    /// What passes by itself.
+    /// The transient errors.
     pub const PASSING: [Self; 6] =
         [Self::Enospc, Self::Edquot, Self::Emfile, Self::Enfile, Self::Enomem, Self::Eagain];
 
-    /// Returns the error as the operating system words it.
+    /// Returns the operating system's error for this kind.
     pub(super) fn error(self) -> io::Error {
         use rustix::io::Errno;
         let errno = match self {
@@ -120,7 +121,7 @@ impl FaultKind {
     }
 }
 
-/// A planned failure of one operation, or of all changes from one on.
+/// A planned failure of one operation, or of that operation and all later changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
     first: u64,
@@ -129,19 +130,21 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Returns the fault that strikes the operation numbered `at` (see [`SimWorld::op_count`](super::SimWorld::op_count)).
+    /// Returns a fault that fails the operation numbered `at` (see
+    /// [`SimWorld::op_count`](super::SimWorld::op_count)).
     #[must_use]
     pub fn once(at: u64, kind: FaultKind) -> Self {
         Self { first: at, is_lasting: false, kind }
     }
 
-    /// Returns the fault that strikes the operation numbered `first` and every change of the disk after it.
+    /// Returns a fault that fails the operation numbered `first`, and every later change of the
+    /// disk.
     #[must_use]
     pub fn lasting(first: u64, kind: FaultKind) -> Self {
         Self { first, is_lasting: true, kind }
     }
 
-    /// Says which error, if any, operation number `number` meets.
+    /// Returns the error, if any, with which the operation numbered `number` fails.
     pub(super) fn error_for(&self, number: u64, operation: Operation) -> Option<FaultKind> {
         let is_due = number == self.first
             || (self.is_lasting && number > self.first && operation.is_change());

@@ -1,9 +1,10 @@
 //! One simulated folder: its names as the process sees them, and what a power cut may leave of them.
 //!
-//! A name made, moved or removed is durable only after the folder's sync. Until then a crash keeps or loses each
-//! such step by itself, in any combination: POSIX promises no order. A rename is one step: its two halves
-//! happen together or not at all. A failed sync gives no name up, unlike a file's bytes: names are the file system's own
-//! journal, and one that cannot write it stops altogether (Rebello et al., ATC 2020, on ext4 and XFS).
+//! Creating, renaming or removing a name is durable only after the folder's sync. Until then, a
+//! crash keeps or loses each such step independently, because POSIX promises no order. A rename is
+//! one atomic step. A failed sync loses no names, although it can lose a file's bytes: names are in
+//! the file system's own journal, and a file system that cannot write its journal stops altogether
+//! (Rebello et al., ATC 2020, on ext4 and XFS).
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,7 @@ pub(super) enum Step {
     Insert { name: String, inode: InodeId },
     /// `from` becomes `to`.
     Rename { from: String, to: String, inode: InodeId },
-    /// A name goes.
+    /// A name is removed.
     Remove { name: String },
 }
 
@@ -48,7 +49,7 @@ impl Folder {
         }
     }
 
-    /// Does what a sync that fails does: each change reaches the disk or stays to be synced.
+    /// Simulates a failed sync: each change either reaches the disk or stays pending.
     pub(super) fn fail_sync(&mut self, rng: &mut Rng) {
         for step in std::mem::take(&mut self.pending) {
             if rng.bool() {
@@ -79,13 +80,13 @@ impl Folder {
         self.volatile.clone_from(&self.durable);
     }
 
-    /// Puts the name there for good, past any crash.
+    /// Adds the name durably, so that it survives any crash.
     pub(super) fn place(&mut self, name: &str, inode: InodeId) {
         self.volatile.insert(name.to_owned(), inode);
         self.durable.insert(name.to_owned(), inode);
     }
 
-    /// Takes the name away for good.
+    /// Removes the name durably.
     pub(super) fn take(&mut self, name: &str) {
         self.volatile.remove(name);
         self.durable.remove(name);

@@ -6,16 +6,16 @@
 //!  pending   the writes between the two, oldest first, of which a power cut keeps any part
 //! ```
 //!
-//! A good sync copies whole pages, as a page cache does: bytes that a *failed* sync marked clean become durable
-//! after all when a later write dirties their page again. A failed sync makes a random part of the pending
-//! writes durable and forgets the rest: they stay readable, and no later sync brings them to the disk
-//! (Rebello et al., ATC 2020, the behaviour of ext4 and XFS).
+//! A successful sync copies whole pages, as a page cache does. So bytes that a *failed* sync marked
+//! clean still become durable if a later write dirties their page again. A failed sync makes a
+//! random part of the pending writes durable and forgets the rest: they stay readable, but no later
+//! sync writes them to the disk (Rebello et al., ATC 2020, the behaviour of ext4 and XFS).
 
 use fastrand::Rng;
 
 use super::CrashMode;
 
-/// Bytes of a page: what a disk is taken to write at once, and no more.
+/// The length of a page: the most bytes that the disk is assumed to write atomically.
 pub(super) const PAGE_LEN: usize = 4096;
 
 /// A change of a file that no sync has covered yet.
@@ -31,7 +31,7 @@ pub(super) struct Inode {
     volatile: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<Effect>,
-    /// Handles on it; an unlinked file lives as long as there are any.
+    /// The number of open handles. An unlinked file exists until the last one is closed.
     pub(super) open_count: u32,
 }
 
@@ -76,14 +76,14 @@ impl Inode {
         }
     }
 
-    /// Does what a sync that fails does: some of the writes reach the disk, none is ever tried again.
+    /// Simulates a failed sync: some of the pending writes reach the disk, and none is retried.
     pub(super) fn fail_sync(&mut self, rng: &mut Rng) {
         for piece in self.pages() {
             if rng.bool() {
                 piece.apply(&mut self.durable);
             }
         }
-        // The length is kept elsewhere than the bytes and may get through without them.
+        // The length is stored apart from the bytes, and may reach the disk without them.
         if self.durable.len() < self.volatile.len() && rng.bool() {
             self.durable.resize(self.volatile.len(), 0);
         }
@@ -106,7 +106,7 @@ impl Inode {
                 return;
             }
             CrashMode::Lost | CrashMode::Any => {}
-            // A file that was synced is as it was.
+            // A fully synced file is unchanged.
             _ if self.pending.is_empty() => {}
             CrashMode::Cut => self.apply_prefix(&mut image, rng),
             CrashMode::Zeroed => {
@@ -133,7 +133,7 @@ impl Inode {
         }
     }
 
-    /// Applies any of the pending pages, whatever their order; skipped bytes below a kept page are zeros.
+    /// Applies a random subset of the pending pages. Skipped bytes below a kept page are zeros.
     fn apply_some(&self, image: &mut Vec<u8>, rng: &mut Rng) {
         let kept_of_8 = rng.u8(1..8);
         for piece in self.pages() {
@@ -146,7 +146,7 @@ impl Inode {
         }
     }
 
-    /// Returns the pending writes split where pages end.
+    /// Returns the pending writes, split at page boundaries.
     fn pages(&self) -> Vec<Effect> {
         let mut pieces = Vec::new();
         for effect in &self.pending {
