@@ -28,11 +28,11 @@ use crate::observer::Observer;
 use crate::slot_id::SlotId;
 use crate::store::SharedPressure;
 
-/// How often a read looks a record up again because a merge moved it. Each merge moves a record once, and there are never
-/// this many merges during one read.
+/// How often a read retries its lookup because a merge moved the record. Each merge moves a record
+/// once, and there are never this many merges during one read.
 pub(crate) const MOVED_COUNT_MAX: usize = 64;
 
-/// Things counted since the store was opened.
+/// Merge metrics, counted since the store was opened.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) merges: AtomicU64,
@@ -57,24 +57,26 @@ pub(crate) struct Engine {
     pub(crate) damage: Ledger,
     pub(crate) merge_rate: RateLimit,
     pub(crate) background: Background,
-    /// When [tombstones](crate::merge::sweep) were swept.
+    /// When [tombstones](crate::merge::sweep) were last swept.
     pub(crate) last_sweep: LastRun,
-    /// When the growing file was sealed before its time.
+    /// When the active file was last sealed early.
     pub(crate) last_early_seal: LastRun,
     pub(crate) compactor: Compactor,
     pub(crate) trimmer: Trimmer,
     pub(crate) keeper: Keeper,
     pub(crate) observer: OnceLock<Arc<dyn Observer>>,
     pub(crate) memory_pressure: SharedPressure,
-    /// The number of the manifest's version, for appends, which do not take its lock.
+    /// The manifest's version number, cached for appends, which do not take the manifest's lock.
     pub(crate) version: AtomicU8,
-    /// A merge failed, and so did restoring its counts: counts of older values may be too low until the next opening.
+    /// Whether a merge failed and its counts could not be restored. The counts of older values may
+    /// then be too low until the next restart.
     pub(crate) counts_are_low: AtomicBool,
     /// Dropped slots whose bytes are not counted as dead yet.
     pub(crate) dropped_slots: Mutex<Vec<Slot>>,
     /// Large slots whose cleared entries are not removed yet.
     pub(crate) cleared_slots: Mutex<BTreeSet<SlotId>>,
-    /// Edits that are written with the next one to the manifest, so that nobody waits for them.
+    /// Edits that are written along with the manifest's next edit, so that no caller waits for
+    /// them.
     pub(crate) deferred_edits: DeferredEdits,
     pub(crate) manifest: Mutex<Manifest>,
     pub(crate) merging: Mutex<()>,
@@ -102,12 +104,13 @@ impl Engine {
         }
     }
 
-    /// Creates a data file that the manifest does not know yet.
+    /// Creates a data file that the manifest does not list yet.
     pub(crate) fn create_data_file(&self) -> Result<DataFile> {
         DataFile::create(&self.disk, self.id, self.files.next_id())
     }
 
-    /// Keeps the record of `key` at the front of `buf` in memory, if it is still the newest: it was read at `entry`.
+    /// Caches the record of `key` that was read from `entry` into the front of `buf`, if it is
+    /// still the key's newest record.
     pub(crate) fn cache_record(
         &self,
         slot: SlotId,
@@ -123,12 +126,14 @@ impl Engine {
         }
     }
 
-    /// Waits until a merge may go through `len` more bytes. Without background threads there is no clock, and no wait.
+    /// Waits until the rate limit allows a merge to process `len` more bytes. A store without
+    /// background threads does not wait.
     pub(crate) fn wait_for_merge_rate(&self, len: u64) -> Result<()> {
         if !self.config.has_background {
             return Ok(());
         }
-        // A merge can keep this thread for minutes, and cleared keys hold memory.
+        // A merge can occupy this thread for minutes, and cleared keys take memory until they are
+        // removed.
         self.remove_cleared();
         let rate = self.config.merge.rate.max(1) as f64 * self.merge_speedup();
         self.merge_rate.take(len, rate, &|| self.is_stopping())
@@ -138,14 +143,15 @@ impl Engine {
         self.background.is_stopping()
     }
 
-    /// Returns how many times the set rate merges may take: more the further dead bytes have passed the trigger, because a
-    /// full disk is worse than a busy one.
+    /// Returns the factor by which merges may exceed the configured rate. It grows as the dead
+    /// bytes rise above the trigger, because a full disk is worse than a busy one.
     pub(crate) fn merge_speedup(&self) -> f64 {
         let trigger = self.config.merge_trigger(self.background.is_busy(), self.log.is_tight());
         if self.log.is_full() { SPEEDUP_MAX } else { self.files.space_usage().speedup(trigger) }
     }
 
-    /// Reads a record where `entry` says it is; `None` when a merge took the file away meanwhile.
+    /// Reads the record that `entry` points to. Returns `None` if a merge has removed its file
+    /// meanwhile.
     pub(crate) fn read<'b>(
         &self,
         entry: &Entry,
@@ -155,7 +161,7 @@ impl Engine {
     }
 }
 
-/// Reads the record of a key where `entry` says it is in `file`.
+/// Reads the key's record that `entry` points to in `file`.
 #[inline]
 pub(crate) fn read_in<'b>(
     file: &DataFile,

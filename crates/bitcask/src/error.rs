@@ -2,19 +2,22 @@
 //!
 //! # Which failures are temporary
 //!
-//! A full disk, or a process without descriptors or memory, is temporary. The operation is refused, and the next one may succeed. But it
-//! can only be refused if certainly nothing was done, and that depends on the operation. This table decides it; [`Context`] and [`shortage`] apply it.
+//! A full disk is temporary, and so is a lack of descriptors or memory. The operation is then
+//! *refused*, and the next one may succeed. But an operation counts as refused only if it certainly
+//! had no effect, which depends on the operation. [`Context`] and [`shortage`] apply this table:
 //!
 //! | operation | `ENOSPC`, `EDQUOT` | `EMFILE`, `ENFILE`, `ENOMEM`, `EAGAIN` | anything else |
 //! |---|---|---|---|
 //! | create, open, list, link, start a thread | [`Error::Full`] | [`Error::Exhausted`] | [`Error::Io`] |
-//! | write behind the end of a file | the same, once what was written in part is cut off | the same | `Io` |
+//! | write past the end of a file | `Full`, once the partial write is truncated | `Exhausted`, likewise | `Io` |
 //! | sync | `Io` | `Io` | `Io` |
 //!
-//! After an `Io` that may have left something half done, the store takes no more writes ([`Health`](crate::health::Health)). **That is so after every
-//! failed sync, even if the disk was full** (R3): the kernel has marked the pages clean by then, so a second sync would report success. Some file systems
-//! notice only at the sync that the disk is full. So the store refuses puts earlier, while less than the reserve is free. It checks that after each
-//! mebibyte, and at each write once there was too little. ext4, XFS and tmpfs notice a full disk at the write.
+//! After an `Io` that may have left something half done, the store accepts no more writes
+//! ([`Health`](crate::health::Health)). **This includes every failed sync, even on a full disk**
+//! (R3): the kernel has marked the pages clean by then, so a second sync would report success. Some
+//! file systems notice a full disk only at the sync. So the store starts refusing puts earlier,
+//! when less than the reserve is free. It checks the free space after each mebibyte, and at each
+//! write while the space is too low. ext4, XFS and tmpfs notice a full disk at the write.
 
 use std::fmt;
 use std::io;
@@ -25,7 +28,7 @@ use crate::slot_id::SlotId;
 /// The result of a store's operations.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// What [`Error::Corrupt`] says of a whole manifest whose version is unknown.
+/// The `what` of an [`Error::Corrupt`] for an intact manifest of an unknown version.
 pub(crate) const LATER_VERSION: &str = "written by a later version";
 
 /// Why an operation failed.
@@ -36,25 +39,28 @@ pub enum Error {
         /// The store's folder.
         folder: PathBuf,
     },
-    /// The disk is full up to the reserve that deletes and merges need. Nothing was done; later it may work.
+    /// The disk is full, except for the reserve that deletes and merges need. Nothing was done, and
+    /// a retry may succeed later.
     Full {
         /// The store's folder.
         folder: PathBuf,
-        /// Bytes free on its disk when last seen.
+        /// The free bytes on the disk at the last check.
         free_len: u64,
     },
-    /// The process or the machine has no descriptors or no memory left for this. Nothing was done; later it may work.
+    /// The process or the machine is out of descriptors or memory. Nothing was done, and a retry
+    /// may succeed later.
     Exhausted {
-        /// What was tried.
+        /// The operation that failed.
         op: &'static str,
-        /// On which file or folder.
+        /// The file or folder.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// An earlier write or sync failed, so the store takes no writes until it is opened again. Nothing was done.
+    /// An earlier write or sync failed, so the store accepts no writes until it is reopened.
+    /// Nothing was done.
     Poisoned {
-        /// The failure that did it.
+        /// The earlier failure.
         cause: String,
     },
     /// The store was closed. Nothing was done.
@@ -63,9 +69,9 @@ pub enum Error {
     Limit {
         /// What is too long.
         what: &'static str,
-        /// How long it is, in bytes.
+        /// The actual length, in bytes.
         len: u64,
-        /// How long it may be, in bytes.
+        /// The maximum length, in bytes.
         max: u64,
     },
     /// The slot was not created, or was dropped. Nothing was done.
@@ -73,16 +79,16 @@ pub enum Error {
         /// The slot asked for.
         slot: SlotId,
     },
-    /// Bytes on disk are not what was written. The rest of the store stays readable.
+    /// Bytes on disk are corrupted. The rest of the store stays readable.
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// Where in it, in bytes from its start.
+        /// The offset of the damage in the file.
         offset: u64,
         /// What is wrong there.
         what: &'static str,
     },
-    /// A file that the store needs is not there, or is not one of this store's.
+    /// A file that the store needs is missing, or belongs to another store.
     Missing {
         /// The file.
         path: PathBuf,
@@ -91,23 +97,24 @@ pub enum Error {
     },
     /// The disk failed. A write may have happened in part.
     Io {
-        /// What was tried.
+        /// The operation that failed.
         op: &'static str,
-        /// On which file or folder.
+        /// The file or folder.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
 }
 
 impl Error {
-    /// Returns whether the folder is not damaged, but needs a later version of this library.
+    /// Returns whether the folder is intact, but needs a later version of this library.
     #[must_use]
     pub fn is_too_new(&self) -> bool {
         matches!(self, Self::Corrupt { what: LATER_VERSION, .. })
     }
 
-    /// Returns whether certainly nothing was done, so that the outcome is *refused*, not *unknown*.
+    /// Returns whether the operation certainly had no effect, so that its outcome is *refused*, not
+    /// *unknown*.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
         match self {
@@ -123,20 +130,20 @@ impl Error {
         }
     }
 
-    /// Returns whether the same call may succeed later without anybody's help but free space.
+    /// Returns whether the disk is full. The same call may succeed once there is free space.
     #[must_use]
     pub fn is_full(&self) -> bool {
         matches!(self, Self::Full { .. })
     }
 
-    /// Returns whether the cause passes by itself: the disk has no room, or the process no descriptors or memory. Nothing
-    /// was done, and the same call may succeed later.
+    /// Returns whether the error is transient: the disk is full, or the process is out of
+    /// descriptors or memory. Nothing was done, and the same call may succeed later.
     #[must_use]
     pub fn is_passing(&self) -> bool {
         matches!(self, Self::Full { .. } | Self::Exhausted { .. })
     }
 
-    /// Returns what a write, or the cut of one, lacked.
+    /// Returns the shortage that made a write or a truncation fail, if that was the cause.
     pub(crate) fn shortage(&self) -> Option<Shortage> {
         match self {
             Self::Io { op: "write" | "cut", source, .. } => shortage(source),
@@ -144,7 +151,7 @@ impl Error {
         }
     }
 
-    /// Returns the error of a write whose effects are undone by now: a refusal, if it lacked something.
+    /// Converts the error of a write that has been undone into a refusal, if a shortage caused it.
     pub(crate) fn into_refusal(self) -> Self {
         match (self.shortage(), self) {
             (Some(shortage), Self::Io { op, path, source }) => shortage.refuse(op, path, source),
@@ -193,9 +200,9 @@ impl std::error::Error for Error {
     }
 }
 
-/// Adds what was tried, and on what, to a failure of the disk.
+/// Adds the operation and its path to an I/O error.
 pub(crate) trait Context<T> {
-    /// Makes an [`Error`] of the failure: a refusal where the module's table says that it passes.
+    /// Converts the failure to an [`Error`]: a refusal if the module's table lists it as temporary.
     fn context(self, op: &'static str, path: impl FnOnce() -> PathBuf) -> Result<T>;
 }
 
@@ -208,22 +215,22 @@ impl<T> Context<T> for io::Result<T> {
     }
 }
 
-/// Operations that have done nothing when they fail for want of something.
+/// The operations that have no effect when they fail from a shortage.
 const NOTHING_DONE: [&str; 5] = ["create", "open", "list", "link", START_THREAD];
-/// Starting one of the store's threads.
+/// The name of the operation that starts one of the store's threads.
 pub(crate) const START_THREAD: &str = "start a thread for";
 
-/// What the operating system had too little of, for the moment.
+/// A resource that the operating system temporarily lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shortage {
-    /// Room on the disk, or in the user's quota.
+    /// Space on the disk, or in the user's quota.
     Space,
     /// Descriptors, memory or threads.
     Resources,
 }
 
 impl Shortage {
-    /// Returns the refusal of an operation that has done nothing, or was undone.
+    /// Returns the refusal for an operation that had no effect, or was undone.
     pub(crate) fn refuse(self, op: &'static str, path: PathBuf, source: io::Error) -> Error {
         match self {
             Self::Space => Error::Full { folder: path, free_len: 0 },
@@ -232,7 +239,7 @@ impl Shortage {
     }
 }
 
-/// Returns what the operating system lacked, if that is why it refused.
+/// Returns the shortage that `error` reports, if it reports one.
 pub(crate) fn shortage(error: &io::Error) -> Option<Shortage> {
     use rustix::io::Errno as E;
     match E::from_io_error(error)? {

@@ -12,8 +12,8 @@ use crate::merge::trigger::SpaceUsage;
 
 type Map = BTreeMap<FileId, Arc<DataFile>>;
 
-/// The table of open data files. Readers take a snapshot without a lock; a file that is taken out stays
-/// open, and its bytes stay, until the last reader lets go.
+/// The table of open data files. Readers take a snapshot of it without a lock. A removed file stays
+/// open and readable until the last reader drops it.
 #[derive(Debug, Default)]
 pub(crate) struct FileTable {
     map: ArcSwap<Map>,
@@ -21,7 +21,7 @@ pub(crate) struct FileTable {
 }
 
 impl FileTable {
-    /// Returns a table without files in which the next id is the one after `last`.
+    /// Returns an empty table whose next id follows `last`.
     pub(crate) fn new(last: FileId) -> Self {
         Self { map: ArcSwap::default(), last_id: AtomicU32::new(last.0) }
     }
@@ -52,12 +52,12 @@ impl FileTable {
         self.map.load().values().cloned().collect()
     }
 
-    /// Returns the bytes of all files.
+    /// Returns the total and dead bytes of all files.
     pub(crate) fn space_usage(&self) -> SpaceUsage {
         SpaceUsage::of(self.map.load().values().map(|file| (file.data_end(), file.dead_len())))
     }
 
-    /// Puts `added` in and takes `removed` out, in one step.
+    /// Atomically adds `added` and removes `removed`.
     pub(crate) fn change(&self, removed: &[FileId], added: &[Arc<DataFile>]) {
         self.map.rcu(|old| {
             let mut map = Map::clone(old);

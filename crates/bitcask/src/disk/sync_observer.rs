@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::OnceLock;
 
-/// A function that makes the sync call that it is given, on the calling thread.
+/// A wrapper around a sync call. It must run the given call on the calling thread.
 pub type SyncObserver = fn(&dyn Fn() -> io::Result<()>) -> io::Result<()>;
 
 static OBSERVER: OnceLock<SyncObserver> = OnceLock::new();
@@ -13,7 +13,7 @@ pub fn observe_syncs(observer: SyncObserver) {
     OBSERVER.get_or_init(|| observer);
 }
 
-/// Makes a sync call.
+/// Runs `sync`, through the observer if one is set.
 pub(super) fn observed(sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
     OBSERVER.get().map_or_else(sync, |observer| observer(sync))
 }

@@ -1,4 +1,5 @@
-//! Two ways to read a data file while looking for damage: past the page cache, and past bad sectors.
+//! Two views of a data file for finding damage: one bypasses the page cache, and the other
+//! tolerates bad sectors.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -11,11 +12,11 @@ use rustix::fs::OFlags;
 use super::DiskFile;
 use crate::format::codec::to_usize;
 
-/// The largest usual sector. Direct reads are aligned to it, and a disk fails in such pieces.
+/// The largest usual sector size. Direct reads are aligned to it, and disks fail by whole sectors.
 const SECTOR_LEN: usize = 4096;
 
-/// A file that is read from the medium. The page cache would hide its damage, and a scrub would push
-/// the clients' data out of that cache.
+/// A file that is read with direct I/O. The page cache would hide damage on the medium, and a scrub
+/// would evict the clients' data from that cache.
 #[derive(Debug)]
 pub(super) struct Uncached(File);
 
@@ -67,7 +68,8 @@ impl DiskFile for Uncached {
     }
 }
 
-/// A file whose unreadable sectors read as zeros, so that checksums show which records they hit.
+/// A file whose unreadable sectors read as zeros, so that checksums show which records are
+/// affected.
 #[derive(Debug)]
 pub(crate) struct Tolerant(pub(crate) Arc<dyn DiskFile>);
 

@@ -1,8 +1,8 @@
-//! Little-endian numbers in byte strings, read and written without a way to go out of bounds.
+//! Bounds-checked reading and writing of little-endian numbers in byte strings.
 //!
 //! All of the engine's files are **little-endian**.
 
-/// Reads numbers and byte strings one after the other; `None` from where the bytes end.
+/// Reads numbers and byte strings in sequence. Its methods return `None` if too few bytes are left.
 #[derive(Clone, Debug)]
 pub(crate) struct Reader<'a>(&'a [u8]);
 
@@ -48,7 +48,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Overwrites the bytes at `at`, which must be there.
+/// Copies `new` into `bytes` at offset `at`. Panics if it does not fit.
 pub(crate) fn put_at(bytes: &mut [u8], at: usize, new: &[u8]) {
     let place = bytes.get_mut(at..at + new.len());
     assert!(place.is_some(), "writing outside of a buffer");
@@ -57,7 +57,7 @@ pub(crate) fn put_at(bytes: &mut [u8], at: usize, new: &[u8]) {
     }
 }
 
-/// Returns `value` as a `usize`: files are bounded far below what does not fit.
+/// Converts `value` to a `usize`. The limits on files are far below `usize::MAX`.
 pub(crate) fn to_usize(value: u64) -> usize {
     usize::try_from(value).unwrap_or(usize::MAX)
 }

@@ -8,11 +8,13 @@
 //!         40 zero 4 | 44 crc of bytes 0..44, seeded by store, file and offset
 //! ```
 //!
-//! Names are `<id>.data`, the id in ten decimal digits; ids rise and are never used twice. Only the newest file
-//! grows. It is synced and sealed before the next one takes a write, so a later file never survives a
-//! power cut that an earlier one did not. A file without a footer was the growing one when its process
-//! ended; the next opening copies what is whole in it to a new, synced and sealed file, because after a
-//! failed sync the page cache may show bytes that the disk does not have.
+//! A file is named `<id>.data`, with the id in ten decimal digits. Ids rise and are never reused.
+//! Only the newest file, the *active* one, grows. It is synced and sealed before the next one
+//! receives a write, so a later file never survives a power cut that an earlier one did not.
+//!
+//! A file without a footer was active when its process ended. Recovery copies its intact records to
+//! a new file, which it syncs and seals, because after a failed sync the page cache may show bytes
+//! that are not on the disk.
 
 use std::fmt;
 use std::io;
@@ -40,7 +42,7 @@ pub(crate) const FOOTER_LEN: u64 = FOOTER_SIZE as u64;
 pub(crate) const HEADER_SIZE: usize = 32;
 const FOOTER_SIZE: usize = 48;
 
-/// What a footer says of its file.
+/// The contents of a data file's footer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Footer {
     pub(crate) record_count: u64,
@@ -51,7 +53,7 @@ pub(crate) struct Footer {
 }
 
 impl Footer {
-    /// Returns the footer of a file without records that begins at `data_end`.
+    /// Returns the footer of a file without records.
     pub(crate) fn empty() -> Self {
         Self { record_count: 0, lsn_min: Lsn(u64::MAX), lsn_max: Lsn(0), data_end: FILE_HEADER_LEN }
     }
@@ -89,7 +91,8 @@ impl Footer {
     }
 }
 
-/// Returns the header of the data file `id`, or of its hint file, with the `magic` of its kind.
+/// Returns the header of the data file `id`, or of its hint file. `magic` tells the two kinds
+/// apart.
 pub(crate) fn header(magic: &[u8; 8], store_id: u128, id: FileId) -> [u8; HEADER_SIZE] {
     let mut bytes = [0; HEADER_SIZE];
     put_at(&mut bytes, 0, magic);
@@ -100,30 +103,33 @@ pub(crate) fn header(magic: &[u8; 8], store_id: u128, id: FileId) -> [u8; HEADER
     bytes
 }
 
-/// An open data file and what is known of it.
+/// An open data file, with its counters and flags.
 pub(crate) struct DataFile {
     pub(crate) id: FileId,
     pub(crate) seed: Seed,
     file: Arc<dyn DiskFile>,
     folder: Arc<dyn Disk>,
-    /// Where its records end.
+    /// The offset at which the records end.
     data_end: AtomicU64,
-    /// Where its synced records end; zero if not even the header is known to be durable.
+    /// The offset at which the synced records end. Zero if not even the header is known to be
+    /// durable.
     synced_end: AtomicU64,
     /// Bytes of the records that the keydir points to.
     live_len: AtomicU64,
-    /// Of these, the records that end in time.
+    /// Counts of the live records that have an expiry time, for users' keys.
     expiry_counts: Mutex<ExpiryCounts>,
-    /// The same for the servers' own keys, which count as bytes but not as keys.
+    /// Counts of the live records that have an expiry time, for the servers' own keys. These count
+    /// as bytes but not as keys.
     internal_expiry_counts: Mutex<ExpiryCounts>,
-    /// Records appended and not yet published: while there are any, a merge must leave the file alone.
+    /// The number of records that are appended and not yet published. While there are any, a merge
+    /// must leave the file alone.
     unpublished_count: AtomicU64,
     is_sealed: AtomicBool,
-    /// Some of its bytes cannot be read: a merge must not delete it.
+    /// Whether some of the file's bytes are unreadable. If so, a merge must not delete the file.
     is_damaged: AtomicBool,
     /// A read has failed since the file was last inspected.
     is_suspect: AtomicBool,
-    /// The opening could not tell which records lay in its damaged bytes.
+    /// Whether recovery could not tell which records lay in the file's damaged bytes.
     has_unnamed_damage: AtomicBool,
     has_hint: AtomicBool,
 }
@@ -144,14 +150,15 @@ impl DataFile {
         Ok(this)
     }
 
-    /// Writes the header, which says nothing that the name and the manifest do not.
+    /// Writes the header. All its fields follow from the file's name and the manifest.
     pub(crate) fn write_header(&self, store_id: u128) -> Result<()> {
         self.write(&header(HEADER_MAGIC, store_id, self.id), 0)?;
         self.is_damaged.store(false, Ordering::Release);
         Ok(())
     }
 
-    /// Opens the file. A damaged header does no harm, since store and file id are known: it is noted.
+    /// Opens the file. A damaged header is noted as damage but is not an error, since the store id
+    /// and the file id are already known.
     pub(crate) fn open(folder: &Arc<dyn Disk>, store_id: u128, id: FileId) -> Result<Self> {
         let name = id.data_name();
         let file = folder.open(&name).context("open", || folder.path().join(&name))?;
@@ -171,17 +178,18 @@ impl DataFile {
         Ok(found == header(HEADER_MAGIC, store_id, self.id))
     }
 
-    /// Returns the file as it is now, to be read through another handle. What is noted in the result
-    /// is not noted here.
+    /// Returns a view of the file in its current state that reads through `handle`. Damage that is
+    /// noted in the view is not noted in `self`.
     pub(crate) fn through(&self, handle: Arc<dyn DiskFile>) -> Self {
         let view = Self::new(&self.folder, self.seed, self.id, handle);
-        // The end is final once the file is sealed, so the order matters.
+        // Read the sealed flag before the end, because the end is final only once the file is
+        // sealed.
         view.is_sealed.store(self.is_sealed(), Ordering::Release);
         view.set_data_end(self.data_end());
         view
     }
 
-    /// Returns the file with zeros in the place of its unreadable sectors.
+    /// Returns a view of the file in which unreadable sectors read as zeros.
     pub(crate) fn tolerant(&self) -> Self {
         self.through(Arc::new(Tolerant(self.handle())))
     }
@@ -218,7 +226,7 @@ impl DataFile {
         self.try_write(bytes, offset).context("write", || self.path())
     }
 
-    /// Has the disk begin to write what was written.
+    /// Starts writing back a range of the file, without waiting.
     pub(crate) fn begin_write_back(&self, offset: u64, len: u64) {
         self.file.begin_write_back(offset, len);
     }
@@ -235,7 +243,7 @@ impl DataFile {
         self.file.sync().context("sync", || self.path())
     }
 
-    /// Syncs the file, and remembers that the records which it had before are durable.
+    /// Syncs the file, and records that everything appended before the sync is durable.
     pub(crate) fn sync_records(&self) -> Result<()> {
         let end = self.data_end();
         self.sync()?;
@@ -251,7 +259,7 @@ impl DataFile {
         self.file.set_len(len).context("cut", || self.path())
     }
 
-    /// Reads the footer, if the file has one, and takes it for sealed.
+    /// Reads the footer. If there is one, marks the file as sealed.
     pub(crate) fn read_footer(&self) -> Result<Option<Footer>> {
         let len = self.file.file_len().context("read the length of", || self.path())?;
         let Some(offset) = len.checked_sub(FOOTER_LEN).filter(|at| *at >= FILE_HEADER_LEN) else {
@@ -264,17 +272,17 @@ impl DataFile {
         Ok(footer)
     }
 
-    /// Reads the footer at an offset, if there is a whole one.
+    /// Reads the footer at `offset`, if there is a valid one.
     pub(crate) fn footer_at(&self, offset: u64) -> Result<Option<Footer>> {
         let mut bytes = [0; FOOTER_SIZE];
         self.read(&mut bytes, offset)?;
         Ok(Footer::parse(&bytes, self.seed, offset))
     }
 
-    /// Appends the footer and syncs: the file's bytes are final.
+    /// Appends the footer and syncs. The file never changes afterwards.
     ///
-    /// The records are synced before the footer is written: a footer that a power cut or a failed sync left behind
-    /// alone would vouch for records that are not there.
+    /// The records are synced before the footer is written. Otherwise a power cut or a failed sync
+    /// could leave a footer that vouches for missing records.
     pub(crate) fn seal(&self, footer: &Footer) -> Result<()> {
         durable_writes::sync_to_seal(|| self.sync())?;
         self.write(&footer.encode(self.seed), footer.data_end)?;
@@ -283,8 +291,8 @@ impl DataFile {
         Ok(())
     }
 
-    /// Seals a file whose records are durable, and which may have a torn tail. The footer comes first and then the cut: so it takes
-    /// the tail's place where the disk has no other.
+    /// Seals a file whose records are durable, and which may have a torn tail. The footer is
+    /// written before the truncation, so that it can reuse the tail's space on a full disk.
     pub(crate) fn seal_in_place(&self, footer: &Footer) -> Result<()> {
         self.write(&footer.encode(self.seed), footer.data_end)?;
         self.set_len(footer.data_end + FOOTER_LEN)?;
@@ -325,7 +333,7 @@ impl DataFile {
         self.is_suspect.store(true, Ordering::Release);
     }
 
-    /// Returns whether the file is suspect, for an inspection that begins now.
+    /// Returns and clears the suspect flag, at the start of an inspection.
     pub(crate) fn take_suspect(&self) -> bool {
         self.is_suspect.swap(false, Ordering::AcqRel)
     }
@@ -363,20 +371,21 @@ impl DataFile {
         self.live_len.fetch_sub(len, Ordering::Relaxed);
     }
 
-    /// Counts a record to which the table points now.
+    /// Counts a record that the table now points to as live.
     pub(crate) fn count_newest(&self, entry: &Entry, expires_at_ms: Option<u64>) {
         self.add_live(entry.live_len());
         self.count_ending(entry, expires_at_ms);
     }
 
-    /// Counts a record that was counted as live already and is now one to which the table points.
+    /// Adds a record that the table now points to, and that is already counted as live, to the
+    /// expiry counts.
     pub(crate) fn count_ending(&self, entry: &Entry, expires_at_ms: Option<u64>) {
         if let Some(expires_at_ms) = expires_at_ms.filter(|_| entry.has_expiry) {
             self.expiry_counts(!entry.is_users()).add(expires_at_ms, entry.live_len());
         }
     }
 
-    /// Counts a record to which the table no longer points.
+    /// Removes a record that the table no longer points to from the live and expiry counts.
     pub(crate) fn uncount_newest(&self, entry: &Entry) {
         self.sub_live(entry.live_len());
         if entry.has_expiry {
@@ -384,14 +393,14 @@ impl DataFile {
         }
     }
 
-    /// Returns how many live records have certainly ended by `now_ms`, and their bytes.
+    /// Returns how many live records have certainly expired by `now_ms`, and their bytes.
     pub(crate) fn expired(&self, now_ms: u64) -> (usize, u64) {
         let mut ended = self.expiry_counts(false).expired(now_ms);
         ended.add(self.expiry_counts(true).expired(now_ms));
         (usize::try_from(ended.count).unwrap_or(0), ended.len.unsigned_abs())
     }
 
-    /// Returns how many of those are of users' keys.
+    /// Returns how many live records of users' keys have certainly expired by `now_ms`.
     pub(crate) fn expired_key_count(&self, now_ms: u64) -> usize {
         usize::try_from(self.expiry_counts(false).expired(now_ms).count).unwrap_or(0)
     }
@@ -404,7 +413,7 @@ impl DataFile {
 
     fn expiry_counts(&self, is_internal: bool) -> MutexGuard<'_, ExpiryCounts> {
         let counts = if is_internal { &self.internal_expiry_counts } else { &self.expiry_counts };
-        // Its changes are sums that cannot be left half done.
+        // Ignore poisoning: the updates are additions that cannot be left half done.
         counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -425,20 +434,20 @@ impl DataFile {
         self.unpublished_count.fetch_sub(count, Ordering::AcqRel);
     }
 
-    /// Returns the error for damage at `offset`, and notes it.
+    /// Marks the file as damaged, and returns the error for damage at `offset`.
     pub(crate) fn damaged(&self, offset: u64, what: &'static str) -> Error {
         self.note_damage();
         Error::Corrupt { path: self.path(), offset, what }
     }
 
-    /// Returns the error for a read that finds the note of a lost record at `offset`.
+    /// Returns the error for a read that finds the placeholder for a lost record at `offset`.
     pub(crate) fn lost(&self, offset: u64) -> Error {
         let what = "the newest record of this key was damaged";
         Error::Corrupt { path: self.path(), offset, what }
     }
 
-    /// Fills `buf` with the beginning of the record at `offset`. Returns its head if that is whole,
-    /// and the first bytes of its value, which are not checked.
+    /// Fills `buf` with the beginning of the record at `offset`. If the head is valid, returns it
+    /// with the first bytes of the value, which are not checked.
     pub(crate) fn read_head<'b>(
         &self,
         offset: u64,

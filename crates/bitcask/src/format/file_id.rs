@@ -1,4 +1,4 @@
-//! The numbers of data files, and the names that follow from them.
+//! The ids of data files, and the file names derived from them.
 
 /// The number of a data file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -13,7 +13,7 @@ impl FileId {
         format!("{:010}.hint", self.0)
     }
 
-    /// Returns the id in the file name `name`, if it ends with `suffix` and is one of ours.
+    /// Returns the id in the file name `name`, if the name is ten digits followed by `suffix`.
     pub(crate) fn from_name(name: &str, suffix: &str) -> Option<Self> {
         let digits = name.strip_suffix(suffix)?;
         let is_ours = digits.len() == 10 && digits.bytes().all(|byte| byte.is_ascii_digit());

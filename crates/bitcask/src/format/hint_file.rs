@@ -1,4 +1,5 @@
-//! Hint files: what the keydir needs to know of a sealed data file, so that an opening need not read the values.
+//! Hint files. A hint file lists the keydir entries of one sealed data file, so that recovery need
+//! not read the values.
 //!
 //! ```text
 //! | header 32 | block | block | … | end block |
@@ -11,10 +12,11 @@
 //! end block  payload: zero 8 | generation "none" 4 | entry count 8 | crc of the data file's footer 4
 //! ```
 //!
-//! Files of version 1 have no extensions. They are not used, and written again.
+//! Hint files of version 1 have no extensions. They are ignored and rewritten.
 //!
-//! A hint file is only a cache. It is used if all checksums are right and its end block names the footer of the data file. Otherwise it
-//! is written again from the data file: to a temporary name, synced and renamed.
+//! A hint file is only a cache. It is used if all its checksums are right and its end block matches
+//! the data file's footer. Otherwise it is rebuilt from the data file: written to a temporary name,
+//! synced and renamed.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -48,7 +50,7 @@ const EXPIRY: u32 = 1 << 30;
 const REQUEST: u32 = 1 << 29;
 const REQUEST_ONLY: u32 = 1 << 28;
 const RECORD_LEN: u32 = (1 << 28) - 1;
-/// The generation no slot has, which tells the end block.
+/// A generation that no slot has. It identifies the end block.
 const NO_GENERATION: u32 = 0;
 
 impl<'a> RecordInfo<'a> {
@@ -94,7 +96,7 @@ impl<'a> RecordInfo<'a> {
             (true, false) => Content::Request,
             (true, true) => Content::Remembered,
         };
-        // A request alone has a request, and nothing else.
+        // A request-only record has a request, and no key or expiry.
         if content != Content::Key && (request.is_none() || has(EXPIRY) || !key.is_empty()) {
             return None;
         }
@@ -106,7 +108,7 @@ impl<'a> RecordInfo<'a> {
     }
 }
 
-/// What can be wrong with a hint file; it is then built anew.
+/// The error for a hint file that cannot be used, and must be rebuilt.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Unusable;
 
@@ -166,16 +168,17 @@ fn block_crc(block: &[u8], seed: Seed, offset: u64) -> u32 {
     hasher.finalize()
 }
 
-/// What becomes of a hint file whose data file has bytes that are no record.
+/// What to do about the hint file if its data file contains bytes that are not a valid record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OnDamage {
-    /// It is not written, so that each opening looks at the damage itself and reports it.
+    /// Write no hint file, so that each recovery finds the damage again and reports it.
     Fail,
-    /// It names the other records, because an operator has accepted the loss.
+    /// List the intact records only, because an operator has accepted the loss.
     Skip,
 }
 
-/// Builds the hint file of a sealed data file from the file itself. `pace` is told the bytes read and written.
+/// Builds the hint file of a sealed data file by scanning the data file. Calls `pace` with the
+/// number of bytes processed, for rate limiting.
 pub(crate) fn write(
     folder: &Arc<dyn Disk>,
     store_id: u128,
@@ -232,7 +235,8 @@ fn fill(
     writer.finish(footer)
 }
 
-/// Returns a hint file of these payloads, with right checksums and an end that counts `footer`'s records.
+/// Returns a hint file made of `payloads`, with valid checksums and an end block that has
+/// `footer`'s record count.
 #[cfg(any(test, feature = "sim"))]
 pub(crate) fn compose(
     data: &DataFile,
@@ -293,7 +297,7 @@ impl Blocks<'_> {
     }
 }
 
-/// Returns the count and footer crc of `payload` if it is the end block's.
+/// Returns the entry count and the footer's checksum, if `payload` belongs to the end block.
 fn parse_end(payload: &[u8]) -> Option<(u64, u32)> {
     let mut reader = Reader::new(payload);
     reader.u64().filter(|zero| *zero == 0)?;
@@ -302,7 +306,7 @@ fn parse_end(payload: &[u8]) -> Option<(u64, u32)> {
     reader.is_empty().then_some(end)
 }
 
-/// Returns the length of a file's hint file; `None` when it has none that can be opened.
+/// Returns the length of a data file's hint file, or `None` if that cannot be opened.
 pub(crate) fn len(folder: &Arc<dyn Disk>, id: FileId) -> Option<u64> {
     folder.open(&id.hint_name()).and_then(|file| file.file_len()).ok()
 }
@@ -323,7 +327,7 @@ fn check(
     if is_whole { Ok(()) } else { Err(Unusable) }
 }
 
-/// Returns whether the medium has a usable hint file of `data`.
+/// Returns whether `data` has a usable hint file, read directly from the medium.
 pub(crate) fn is_whole(
     folder: &Arc<dyn Disk>,
     store_id: u128,
@@ -336,9 +340,10 @@ pub(crate) fn is_whole(
     })
 }
 
-/// Shows `visit` every entry of the hint file of `data`, whose footer is `footer`, after all of it was found whole.
+/// Calls `visit` for every entry in the hint file of `data`, whose footer is `footer`.
 ///
-/// The file is read twice, first for its checksums, so that no entry of a broken one is ever used.
+/// The file is read twice. The first pass verifies its checksums, so that no entry of a damaged
+/// file is ever used.
 pub(crate) fn read(
     folder: &Arc<dyn Disk>,
     store_id: u128,
@@ -364,7 +369,7 @@ fn is_inside(info: &RecordInfo<'_>, footer: &Footer) -> bool {
     end <= footer.data_end && info.entry.lsn <= footer.lsn_max
 }
 
-/// Shows `visit` each entry up to the end block, of which it returns count and footer crc.
+/// Calls `visit` for each entry, and returns the end block's entry count and footer checksum.
 fn each_entry(
     blocks: &mut Blocks<'_>,
     visit: &mut dyn FnMut(&RecordInfo<'_>) -> bool,

@@ -1,8 +1,9 @@
-//! A disk that lives in memory, loses power on command, and fails at any operation asked for.
+//! An in-memory disk for tests, which can lose power or fail at any chosen operation.
 //!
-//! [`SimWorld`] is a machine's storage: folders, files, locks, and a seed. [`SimDisk`] is one of its folders, as
-//! the engine sees it. Each file has a *volatile* and a *durable* image, each folder too; between them lie the
-//! changes that no sync has covered. A crash keeps some of those:
+//! [`SimWorld`] is a machine's storage: folders, files, locks, and a seed. [`SimDisk`] is one of
+//! its folders, as the engine sees it. Each file and each folder has a *volatile* and a *durable*
+//! image. They differ by the changes that are not synced yet, and the crash mode decides which of
+//! those changes survive:
 //!
 //! | mode | of the bytes not yet synced | of the names not yet synced |
 //! |---|---|---|
@@ -13,10 +14,12 @@
 //! | `Reordered` | any 4 KiB pages; zeros or old bytes where one is missing | any |
 //! | `Any` | one of the above, file by file | one of the above |
 //!
-//! After a crash the handles and folders of the life before give errors and the locks are free: a store left
-//! over from before the crash can do no harm. The same seed and the same calls give the same world.
+//! After a crash, the handles and folders from before it return errors, and all locks are released.
+//! So a store that is left over from before the crash can do no harm. The same seed and the same
+//! calls give the same world.
 //!
-//! Left out: torn 4 KiB pages at rest (the engine does not overwrite), sparse files, permissions, and time.
+//! Not simulated: torn 4 KiB pages at rest (the engine does not overwrite), sparse files,
+//! permissions, and time.
 //!
 //! **Owns** the simulated files and the planned faults.
 //!
@@ -41,10 +44,10 @@ use super::{Disk, DiskFile, DiskLock};
 pub use fault::{Fault, FaultKind, Operation};
 use state::{Handle, State};
 
-/// Bytes no simulated file may reach: 4 GiB, as it is all in memory.
+/// The limit on a simulated file's length: 4 GiB, because all of it is in memory.
 const FILE_LEN_MAX: usize = 1 << 32;
 
-/// What a crash leaves of what was not synced; see the module's table.
+/// Which unsynced changes survive a crash. See the module's table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrashMode {
     /// Everything: only the process died.
@@ -57,7 +60,7 @@ pub enum CrashMode {
     Zeroed,
     /// Any pages.
     Reordered,
-    /// One of the other power cuts, for each file by itself.
+    /// One of the other power-cut modes, chosen separately for each file.
     Any,
 }
 
@@ -66,7 +69,7 @@ impl CrashMode {
     pub const ALL: [Self; 6] =
         [Self::Kept, Self::Lost, Self::Cut, Self::Zeroed, Self::Reordered, Self::Any];
 
-    /// Returns the mode, or one of the power cuts in place of `Any`.
+    /// Resolves `Any` to a random power-cut mode. Other modes are returned unchanged.
     fn or_any(self, rng: &mut Rng) -> Self {
         match (self, rng.u8(..4)) {
             (Self::Any, 0) => Self::Lost,
@@ -78,38 +81,39 @@ impl CrashMode {
     }
 }
 
-/// One operation, as the trace remembers it.
+/// One operation in the trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Traced {
-    /// Its number, from 1.
+    /// The operation's number, from 1.
     pub number: u64,
-    /// What it was.
+    /// The kind of operation.
     pub operation: Operation,
     /// The file's name, as it was opened; empty for a folder.
     pub name: String,
     /// Where in the file, in bytes.
     pub offset: u64,
-    /// How it was made to fail, if it was.
+    /// The error that was injected, if any.
     pub failure: Option<FaultKind>,
 }
 
-/// A machine's storage. Clones are the same machine.
+/// A simulated machine's storage. Clones share it.
 #[derive(Clone, Debug)]
 pub struct SimWorld(Arc<Mutex<State>>);
 
 impl SimWorld {
-    /// Returns an empty world whose every chance is decided by `seed`.
+    /// Returns an empty world whose random choices all derive from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(Arc::new(Mutex::new(State::new(seed))))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A test that panicked while holding the lock left the state whole: no step of it can be seen half done.
+        // Ignore poisoning: a test that panicked under the lock cannot have left a step half done.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the folder `path`, made if need be, as a process of the present life sees it.
+    /// Returns the folder `path`, which is created if necessary. The handle is valid until the next
+    /// crash.
     #[must_use]
     pub fn folder(&self, path: impl AsRef<Path>) -> SimDisk {
         let mut state = self.state();
@@ -122,12 +126,13 @@ impl SimWorld {
         self.state().crash(mode);
     }
 
-    /// Makes the operation numbered `at`, or the next one if that is past, the last before a crash.
+    /// Plans a crash at the operation numbered `at`, or at the next operation if that number has
+    /// passed.
     pub fn crash_at(&self, at: u64) {
         self.state().crash_at = Some(at);
     }
 
-    /// Plans a failure, besides those planned already.
+    /// Adds a failure to those that are already planned.
     pub fn fail(&self, fault: Fault) {
         self.state().faults.push(fault);
     }
@@ -157,7 +162,7 @@ impl SimWorld {
     }
 }
 
-/// A folder of a [`SimWorld`], in one life of the machine.
+/// A folder of a [`SimWorld`]. The handle is valid until the world's next crash.
 #[derive(Clone, Debug)]
 pub struct SimDisk {
     world: SimWorld,
@@ -166,7 +171,7 @@ pub struct SimDisk {
 }
 
 impl SimDisk {
-    /// Returns the only folder of a new world; see [`SimWorld`] for more than that.
+    /// Returns the only folder of a new world. Use [`SimWorld`] for several folders.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         SimWorld::new(seed).folder("/sim")
@@ -178,30 +183,30 @@ impl SimDisk {
         &self.world
     }
 
-    /// Returns the names of the files, in order. Like all that follows, this is done past the store: it counts as
-    /// no operation and cannot fail.
+    /// Returns the sorted names of the files. This method and the following ones are for tests:
+    /// they do not count as operations, and cannot fail.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         self.world.state().names(&self.path)
     }
 
-    /// Returns what the file `name` holds, if there is one.
+    /// Returns the contents of the file `name`, if it exists.
     #[must_use]
     pub fn contents(&self, name: &str) -> Option<Vec<u8>> {
         self.world.state().contents(&self.path, name)
     }
 
-    /// Puts a file there, durable at once, in place of any of that name.
+    /// Creates or replaces the file `name`. It is durable at once.
     pub fn place(&self, name: &str, bytes: Vec<u8>) {
         self.world.state().place(&self.path, name, bytes);
     }
 
-    /// Takes the file `name` away for good.
+    /// Removes the file `name` durably.
     pub fn take(&self, name: &str) {
         self.world.state().take(&self.path, name);
     }
 
-    /// Flips bits of the byte at `offset`: those set in `mask`.
+    /// Flips the bits of `mask` in the byte at `offset`.
     pub fn flip(&self, name: &str, offset: usize, mask: u8) {
         self.world.state().tamper(&self.path, name, |bytes| {
             if let Some(byte) = bytes.get_mut(offset) {
@@ -210,12 +215,12 @@ impl SimDisk {
         });
     }
 
-    /// Cuts the file to `len` bytes.
+    /// Truncates the file to `len` bytes.
     pub fn cut(&self, name: &str, len: usize) {
         self.world.state().tamper(&self.path, name, |bytes| bytes.truncate(len));
     }
 
-    /// Overwrites `range` of the file with zeros, as far as it reaches.
+    /// Overwrites `range` of the file with zeros, stopping at the file's end.
     pub fn zero(&self, name: &str, range: Range<usize>) {
         self.world.state().tamper(&self.path, name, |bytes| {
             let end = range.end.min(bytes.len());
@@ -300,7 +305,7 @@ impl DiskFile for SimFile {
     }
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        // Past any end there is nothing to read, however far past.
+        // An offset that does not fit is past the end of any file, so the read returns nothing.
         let offset = usize::try_from(offset).unwrap_or(usize::MAX);
         self.world.state().read(&self.handle, buf, offset)
     }

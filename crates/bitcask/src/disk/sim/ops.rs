@@ -1,4 +1,5 @@
-//! The operations of the two traits, each one [`State::step`] of the simulated world.
+//! Implements the operations of `Disk` and `DiskFile`, each as one [`State::step`] of the simulated
+//! world.
 
 use std::io;
 use std::path::Path;

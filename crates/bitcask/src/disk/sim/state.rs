@@ -1,8 +1,8 @@
 //! The simulated world behind its lock: files, folders, locks, the count of operations and the planned faults.
 //!
-//! Every operation goes through [`State::step`], which counts it, notes it in the trace, and decides whether it
-//! is done whole, done in part with an error, or not done at all. Nothing here iterates a hash map or reads
-//! a clock, so the same calls with the same seed give the same world.
+//! Every operation goes through [`State::step`], which counts it, adds it to the trace, and decides
+//! whether it succeeds, fails with a partial effect, or fails without effect. Nothing here iterates
+//! a hash map or reads a clock, so the same calls with the same seed give the same world.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -15,7 +15,8 @@ use super::folder::{Folder, InodeId};
 use super::inode::Inode;
 use super::{CrashMode, Traced};
 
-/// Operations the trace remembers: enough for one history, little enough for thousands of them.
+/// The most operations that the trace holds: enough to debug one test run, and few enough to allow
+/// thousands of runs.
 const TRACE_COUNT_MAX: usize = 4096;
 
 /// Free bytes of a disk without a set capacity: 1 TiB, more than any test writes.
@@ -25,14 +26,14 @@ const ROOMY_LEN: u64 = 1 << 40;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Extent {
     Whole,
-    /// It fails, and has happened in part, or in whole where there are no parts.
+    /// The operation fails after a partial effect, or after its full effect if it is indivisible.
     Part,
 }
 
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) rng: Rng,
-    /// Rises at each crash; handles of earlier lives are dead.
+    /// The machine's incarnation, which rises at each crash. Handles of earlier incarnations fail.
     pub(super) life: u64,
     pub(super) op_count: u64,
     pub(super) faults: Vec<Fault>,
@@ -65,7 +66,8 @@ impl State {
         }
     }
 
-    /// Counts an operation and does as much of it as is fated to happen.
+    /// Counts an operation, and runs `act` fully, partly or not at all, as the planned faults
+    /// decide.
     pub(super) fn step<T>(
         &mut self,
         life: u64,
@@ -159,7 +161,7 @@ impl State {
         capacity.saturating_sub(held.map(|(_, inode)| inode.bytes().len() as u64).sum())
     }
 
-    // What tests do past the store.
+    // Direct access for tests, which bypasses counting and faults.
 
     pub(super) fn names(&self, path: &Path) -> Vec<String> {
         let folder = self.folders.get(path);
@@ -194,7 +196,7 @@ impl State {
     }
 }
 
-/// An open file: which, in which life, and by which name it was opened.
+/// An open file: its inode, and the incarnation in which and the name by which it was opened.
 #[derive(Debug)]
 pub(super) struct Handle {
     pub(super) life: u64,

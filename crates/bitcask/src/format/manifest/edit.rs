@@ -1,4 +1,4 @@
-//! Edits: the changes that a manifest lists, and their payloads.
+//! The manifest is a list of *edits*. This file defines them and encodes their payloads.
 //!
 //! | first byte | edit | then |
 //! |---|---|---|
@@ -22,10 +22,10 @@ use crate::format::file_id::FileId;
 use crate::lsn::Lsn;
 use crate::slot_id::Generation;
 
-/// The first byte of an edit that holds others.
+/// The first byte of an edit that contains other edits.
 const TOGETHER: u8 = 8;
 
-/// One change of the state.
+/// One change of the manifest's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Edit {
     Begun(FileId),
@@ -41,7 +41,7 @@ pub(crate) enum Edit {
     CommitPoints(Vec<(Generation, Lsn)>),
     RequestFloors(Vec<(Generation, Lsn)>),
     Server(u128),
-    /// Several of the others, none within another.
+    /// Several edits that apply atomically. They cannot be nested.
     Together(Vec<Edit>),
     End,
 }

@@ -1,4 +1,4 @@
-//! The bytes of a manifest.
+//! The file format of the manifest.
 //!
 //! ```text
 //! file    | header 28 | edit | edit | … | end |
@@ -9,10 +9,12 @@
 //! An edit's checksum covers its length and its payload. It also depends on the store's id and on the edit's offset, so an edit in the wrong place
 //! is not valid. The payloads are described in [`edit`](crate::format::manifest::edit).
 //!
-//! Each edit is synced before the next one is written. So only the last one can be cut short, and it never counted. It is ignored. An invalid
-//! edit with a valid one behind it is damage, and the manifest is not used: one wrong edit could bring deleted data back.
+//! Each edit is synced before the next one is written. So only the last edit can be torn, and it is
+//! ignored because it never took effect. An invalid edit that is followed by a valid one is
+//! corruption, and the manifest is rejected: one wrong edit could bring deleted data back.
 //!
-//! The *end* is a last edit without a meaning. It shows that the edit before it was written completely. The next edit overwrites it.
+//! The *end* is a final edit that changes nothing. It shows that the edit before it was written
+//! completely. The next edit overwrites it.
 //!
 //! | magic | version |
 //! |---|---|
@@ -28,8 +30,9 @@
 //! | `RCMANIA` | they may also have JSON documents, which earlier programs would take for damaged collections |
 //! | `RCMANIB` | the store's owner has [excluded older programs](crate::Store::exclude_older_programs) |
 //!
-//! Otherwise a folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
-//! first record that needs a higher one is appended. The version never falls.
+//! Unless older programs are excluded, a folder has the lowest [`Version`] that its records need.
+//! The manifest is rewritten and synced before the first record that needs a higher version is
+//! appended. The version never falls.
 
 use crate::error::LATER_VERSION;
 use crate::format::codec::{Reader, put_at, to_u32};
@@ -65,7 +68,7 @@ const PAYLOAD_LEN_MAX: usize = 1 << 20;
 /// The file id in the manifest's checksums. Data files begin at 1.
 const SEED_ID: u32 = 0;
 
-/// Returns what the checksums of a store's manifest begin with.
+/// Returns the seed of the checksums in a store's manifest.
 pub(super) fn seed_of(store_id: u128) -> Seed {
     Seed::new(store_id, SEED_ID)
 }
@@ -99,16 +102,16 @@ fn encode_header(magic: &[u8; 8], store_id: u128) -> [u8; HEADER_LEN] {
     bytes
 }
 
-/// What the bytes of a manifest say.
+/// A parsed manifest.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Parsed {
     pub(crate) store_id: u128,
     pub(crate) state: State,
-    /// Bytes at the end that are no whole edit.
+    /// The number of trailing bytes that are not a complete edit.
     pub(crate) tail_len: usize,
 }
 
-/// Reads the bytes of a manifest; the error is the offset and kind of damage.
+/// Parses a manifest. The error is the offset and the kind of the damage.
 pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'static str)> {
     let mut reader = Reader::new(bytes);
     let header = (|| {
@@ -118,7 +121,7 @@ pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'stati
         Some((magic, store_id))
     })();
     let (magic, store_id) = header.ok_or((0, "not a manifest of this version"))?;
-    // The checksum is right, so an unknown magic is no damage.
+    // The checksum is right, so an unknown magic means a later version, not damage.
     let version = match &magic {
         OLD_MAGIC | MAGIC => Version::Plain,
         MAGIC_WITH_GROUPS => Version::Groups,
@@ -160,8 +163,8 @@ fn parse_edit(bytes: &[u8], seed: Seed, offset: u64) -> Option<(Edit, usize)> {
     Some((Edit::parse(payload)?, len))
 }
 
-/// Returns whether a whole edit stands somewhere behind the broken one at the start of `bytes`: edits are
-/// synced one by one, so only the last can be torn, and anything else is corruption.
+/// Returns whether a valid edit follows the invalid one at the start of `bytes`. That means
+/// corruption: edits are synced one by one, so only the last can be torn.
 fn has_edit_after(bytes: &[u8], seed: Seed, offset: usize) -> bool {
     (1..bytes.len()).any(|skip| {
         let rest = bytes.get(skip..).unwrap_or_default();
@@ -169,7 +172,7 @@ fn has_edit_after(bytes: &[u8], seed: Seed, offset: usize) -> bool {
     })
 }
 
-/// Returns the manifest that says `state`, and where its next edit goes.
+/// Encodes `state` as a manifest. Returns its bytes, and the offset for the next edit.
 pub(crate) fn encode(store_id: u128, state: &State) -> (Vec<u8>, u64) {
     let seed = seed_of(store_id);
     let magic = match state.version {
@@ -194,7 +197,7 @@ pub(crate) fn encode(store_id: u128, state: &State) -> (Vec<u8>, u64) {
     (bytes, len)
 }
 
-/// Returns a manifest of these payloads, with right checksums.
+/// Returns a manifest made of `payloads`, with valid checksums.
 #[cfg(any(test, feature = "sim"))]
 pub(crate) fn compose(store_id: u128, payloads: &[&[u8]]) -> Vec<u8> {
     let mut bytes = encode_header(MAGIC, store_id).to_vec();
