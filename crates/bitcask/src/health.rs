@@ -1,6 +1,7 @@
-//! Whether a store still takes writes.
+//! Tracks whether a store still accepts writes.
 //!
-//! After a failed write or sync it takes none until it is opened again, because nobody knows what is on the disk (R3).
+//! After a failed write or sync, the store is *poisoned*: it accepts no writes until it is
+//! reopened, because the contents of the disk are unknown (R3).
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::error::{Error, Result};
 use crate::rules::durable_writes;
 
-/// The state that stops writes.
+/// Whether the store is poisoned or closed. Either stops writes.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     cause: OnceLock<String>,
@@ -16,7 +17,7 @@ pub(crate) struct Health {
 }
 
 impl Health {
-    /// Fails when the store takes no writes.
+    /// Fails if the store accepts no writes.
     pub(crate) fn check(&self) -> Result<()> {
         if let Some(cause) = self.cause.get() {
             return Err(Error::Poisoned { cause: cause.clone() });
@@ -29,7 +30,7 @@ impl Health {
         self.cause.get().map(String::as_str)
     }
 
-    /// Stops writes for good when `result` is a failure of the disk that may have left something half done (R3).
+    /// Poisons the store if `result` is a disk failure that may have left something half done (R3).
     /// A refusal leaves nothing half done.
     pub(crate) fn poison_on_failure<T>(&self, result: Result<T>) -> Result<T> {
         if let Err(error) = &result
@@ -40,7 +41,7 @@ impl Health {
         result
     }
 
-    /// Stops writes for good.
+    /// Poisons the store, which stops all writes until it is reopened.
     pub(crate) fn poison(&self, error: &Error) {
         durable_writes::stop_writes(&self.cause, error);
     }

@@ -1,11 +1,11 @@
-//! The files of a store, byte by byte. Each file here has a picture of its format.
+//! The formats of a store's files. Each format's source file has a picture of its layout.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `record`, `data_file`, `hint_file`, `manifest/`, `sync_note` | the formats |
-//! | `scan` | reads a data file from front to back, and goes on behind damage |
+//! | `scan` | reads a data file from front to back, and continues after damage |
 //! | `file_id`, `record_info`, `codec` | names of files, what the keydir needs of a record, and numbers |
-//! | `probe` | what must hold of the readers for any bytes, for fuzzers |
+//! | `probe` | fuzz targets: properties that the parsers must have for any input |
 //!
 //! **Owns** the open files, and the counts of their live and dead bytes.
 //!

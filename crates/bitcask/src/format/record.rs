@@ -5,10 +5,12 @@
 //! 28 extensions | key | value
 //! ```
 //!
-//! There are two extensions, in this order, and a flag for each says whether it is there: the expiry time (8 bytes, in milliseconds since 1970)
-//! and the request (17 bytes: client 8, number 8, outcome 1). Everything before the value is the *head*.
+//! There are two optional extensions, each announced by a flag. In order, they are the expiry time
+//! (8 bytes, in milliseconds since 1970) and the request (17 bytes: client 8, number 8, outcome 1).
+//! Everything before the value is the *head*.
 //!
-//! A third flag (4) says that the next record belongs to the same *group*. An opening finds a group whole or not at all.
+//! A third flag (4) says that the next record belongs to the same *atomic batch*. Recovery finds
+//! all records of such a batch, or none.
 //!
 //! | kind | what it says |
 //! |---|---|
@@ -23,16 +25,17 @@
 //!
 //! * The **header crc** covers the rest of the head. It also depends on the store's id, the file's id and the record's offset, so a record in the
 //!   wrong place is not valid.
-//! * The **value crc** covers the value. It is computed before the append lock is taken. Merges copy it and never compute it again, so a damaged value
-//!   stays recognisable.
+//! * The **value crc** covers the value. It is computed before the append lock is taken. Merges
+//!   copy it and never recompute it, so a damaged value stays detectable.
 //!
-//! If a value is damaged, its head still tells the key and the lsn. So a read of that key returns an error and never an older value. If a head is
-//! damaged, readers search for the next valid one.
+//! If a value is damaged, its head still gives the key and the lsn. So a read of that key returns
+//! an error and never an older value. If a head is damaged, readers search for the next valid one.
 //!
 //! # Marks
 //!
-//! The first record after a sync has a mark before it. Recovery needs marks to judge bad bytes: before the highest marked offset they are damage,
-//! and behind it they are a write that a crash cut short. The idea is from Alagappan et al., *Protocol-Aware Recovery*, FAST 2018.
+//! The first record after a sync is preceded by a mark. Recovery uses marks to classify bad bytes:
+//! before the highest marked offset they are corruption, and after it they are a write that a crash
+//! tore. The idea is from Alagappan et al., *Protocol-Aware Recovery*, FAST 2018.
 
 use crate::format::codec::{Reader, put_at, to_u32};
 use crate::lsn::Lsn;
@@ -46,18 +49,20 @@ const EXPIRY_FLAG: u8 = 1;
 const REQUEST_FLAG: u8 = 2;
 const MORE_FLAG: u8 = 4;
 const FLAGS: u8 = EXPIRY_FLAG | REQUEST_FLAG | MORE_FLAG;
-/// Where the flags stand.
+/// The offset of the flags in the header.
 const FLAGS_OFFSET: usize = 27;
 const EXPIRY_LEN: usize = 8;
 /// The checksum of no bytes.
 const EMPTY_CRC: u32 = 0;
-/// Length of a record that is a request id alone, in bytes.
+/// Length of a request-only record, in bytes.
 pub(crate) const REQUEST_RECORD_LEN: usize = HEADER_LEN + Request::LEN;
 /// The most bytes before a record's key: the fixed header and both extensions.
 pub(crate) const KEY_OFFSET_MAX: usize = HEADER_LEN + EXPIRY_LEN + Request::LEN;
-/// The longest head (fixed header, extensions, key), in bytes: what is read before a length can be trusted.
+/// The longest head (fixed header, extensions, key), in bytes. Up to this much must be read before
+/// a header's lengths can be verified.
 pub(crate) const HEAD_LEN_MAX: usize = KEY_OFFSET_MAX + u16::MAX as usize;
-/// The longest value a header may claim, in bytes; above [`Config::VALUE_LEN_CEILING`](crate::Config).
+/// The longest value that a header may claim, in bytes. It covers
+/// [`Config::VALUE_LEN_CEILING`](crate::Config).
 const VALUE_LEN_CEILING: u32 = 1 << 27;
 
 /// Returns when the record at the start of `bytes` expires, in milliseconds since 1970, without reading the rest of its head.
@@ -66,7 +71,7 @@ pub(crate) fn expiry_of(bytes: &[u8]) -> Option<u64> {
     Reader::new(bytes.get(HEADER_LEN..)?).u64()
 }
 
-/// What a record is.
+/// The kind of a record. See the module's table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Put = 1,
@@ -111,7 +116,8 @@ impl Seed {
     pub(crate) fn crc(self, offset: u64, bytes: &[u8]) -> u32 {
         let mut hasher = crc32fast::Hasher::new_with_initial(self.0);
         let offset = damage::covered_offset(offset).to_le_bytes();
-        // A short piece takes as long as the usual head, so they are joined.
+        // Hashing a short piece takes as long as hashing a typical head, so join the offset and the
+        // head, and hash them in one call.
         let mut joined = [0; 128];
         let (first, rest) = bytes.split_at(bytes.len().min(joined.len() - offset.len()));
         put_at(&mut joined, 0, &offset);
@@ -133,14 +139,15 @@ pub(crate) struct Head<'a> {
     pub(crate) key: &'a [u8],
     pub(crate) expires_at_ms: Option<u64>,
     pub(crate) request: Option<Request>,
-    /// Whether the next record belongs to the same group.
+    /// Whether the next record belongs to the same atomic batch.
     pub(crate) has_more: bool,
     pub(crate) value_len: u32,
     pub(crate) value_crc: u32,
 }
 
 impl<'a> Head<'a> {
-    /// Reads the head at the start of `bytes`, which stand at `offset`; `None` when it is damaged or cut off.
+    /// Parses and verifies the head at the start of `bytes`, which were read from the file offset
+    /// `offset`. Returns `None` if the head is damaged or incomplete.
     pub(crate) fn parse(bytes: &'a [u8], seed: Seed, offset: u64) -> Option<Self> {
         let (crc, covered) = bytes.split_first_chunk::<4>()?;
         let head = Self::decode(bytes)?;
@@ -148,7 +155,8 @@ impl<'a> Head<'a> {
         (u32::from_le_bytes(*crc) == seed.crc(offset, covered)).then_some(head)
     }
 
-    /// Reads the head at the start of `bytes` without a look at its checksum: of a record that proved whole before.
+    /// Decodes the head at the start of `bytes` without verifying its checksum. For records that
+    /// were verified before.
     #[inline(always)]
     pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
         let (fixed, rest) = bytes.split_first_chunk::<HEADER_LEN>()?;
@@ -196,12 +204,13 @@ impl<'a> Head<'a> {
         self.len() + self.value_len as usize
     }
 
-    /// Returns whether `value` is the one that was written.
+    /// Returns whether `value` matches the head's value checksum.
     pub(crate) fn is_value_whole(&self, value: &[u8]) -> bool {
         crc32fast::hash(value) == self.value_crc
     }
 
-    /// Returns the record's first bytes, its header crc left open until [`stamp`] knows the place.
+    /// Encodes the fixed header. Its crc stays zero until [`stamp`] fills it in, once the record's
+    /// offset is known.
     #[inline]
     pub(crate) fn fixed_header(&self) -> [u8; HEADER_LEN] {
         let mut fixed = [0; HEADER_LEN];
@@ -215,7 +224,7 @@ impl<'a> Head<'a> {
         fixed
     }
 
-    /// Appends the record to `out`, with an open header crc.
+    /// Appends the record to `out`, without its header crc.
     #[inline(always)]
     pub(crate) fn encode(&self, value: &[u8], out: &mut Vec<u8>) {
         out.reserve(self.record_len());
@@ -233,7 +242,7 @@ impl<'a> Head<'a> {
     /// Returns the head of `write` in its slot's `generation`, and the value.
     ///
     /// # Panics
-    /// When a write of a request id alone has none, or has a key or an end in time.
+    /// If a request-only write has no request, or has a key or an expiry time.
     pub(crate) fn of_write(write: &Write<'a>, generation: Generation) -> (Self, &'a [u8]) {
         let (kind, value) = match write.op {
             Op::Put(value) => (Kind::Put, value),
@@ -265,13 +274,14 @@ impl<'a> Head<'a> {
         Self::bare(Kind::Mark, Generation(0), Lsn(upto))
     }
 
-    /// Returns the head of what is left of a dropped record that carried a client's newest request.
+    /// Returns the head of a *remembered* record, which preserves a client's newest request after
+    /// the record that carried it was dropped.
     pub(crate) fn remembered(request: Request, generation: Generation, lsn: Lsn) -> Self {
         Self { request: Some(request), ..Self::bare(Kind::Remembered, generation, lsn) }
     }
 
-    /// Returns the head of the tombstone that takes the place of this record, whose value has ended: of the same key
-    /// and lsn.
+    /// Returns the head of the tombstone that replaces this expired record. It has the same key and
+    /// lsn.
     pub(crate) fn tombstone(&self) -> Self {
         Self {
             kind: Kind::Delete,
@@ -298,7 +308,8 @@ impl<'a> Head<'a> {
     }
 }
 
-/// Says in an encoded record that the next one belongs to the same group. Its header crc must still be open.
+/// Sets the flag in an encoded record which says that the next record belongs to the same atomic
+/// batch. Must be called before the header crc is filled in.
 pub(crate) fn mark_more(bytes: &mut [u8]) {
     if let Some(flags) = bytes.get_mut(FLAGS_OFFSET) {
         *flags |= MORE_FLAG;
@@ -312,13 +323,15 @@ pub(crate) fn head_len(flags: u8, key_len: usize) -> usize {
     HEADER_LEN + expiry_len + request_len + key_len
 }
 
-/// Returns whether `bytes` can begin a record at all: a cheap sieve before the checksum, for searches.
+/// Returns whether `bytes` could be the start of a record. Searches use this as a cheap filter
+/// before the checksum.
 pub(crate) fn is_plausible(bytes: &[u8]) -> bool {
     let kind_and_flags = bytes.get(HEADER_LEN - 2..HEADER_LEN);
     matches!(kind_and_flags, Some(&[kind @ 1..=6, flags]) if kind > 0 && flags & !FLAGS == 0)
 }
 
-/// Closes the header crc of the record at the start of `bytes`, whose head has `head_len` bytes, for `offset`.
+/// Fills in the header crc of the record at the start of `bytes`, for the file offset `offset`. The
+/// record's head has `head_len` bytes.
 pub(crate) fn stamp(bytes: &mut [u8], head_len: usize, seed: Seed, offset: u64) {
     let crc = bytes.get(4..head_len).map_or(0, |covered| seed.crc(offset, covered));
     put_at(bytes, 0, &crc.to_le_bytes());

@@ -1,6 +1,6 @@
-//! What the keydir needs to know of a record: its place, its key and its request.
+//! What the keydir needs to know about a record: its location, its key and its request.
 //!
-//! It comes from an append, from a hint file, or from the record itself.
+//! This information comes from an append, from a hint file, or from the record itself.
 
 use crate::format::codec::{to_u32, to_usize};
 use crate::format::file_id::FileId;
@@ -14,18 +14,18 @@ use crate::write::Request;
 pub(crate) enum Content {
     /// A key, with a value or as a tombstone.
     Key,
-    /// A request id alone.
+    /// Only a request id.
     Request,
-    /// A request id alone, of a published record that a merge removed.
+    /// Only the request id of a published record that a merge removed.
     Remembered,
 }
 
-/// Where a record that carries a request stands.
+/// The location of a record that carries a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Carrier {
     pub(crate) file: FileId,
     pub(crate) offset: u32,
-    /// Nothing but the request is in it.
+    /// Whether the record contains only the request.
     pub(crate) is_request_only: bool,
 }
 
@@ -65,7 +65,7 @@ impl<'a> RecordInfo<'a> {
         Some(Self { generation, content, entry, expires_at_ms, request, key, bytes: None })
     }
 
-    /// Returns where the record stands, as the carrier of its request.
+    /// Returns the record's location, as the carrier of its request.
     pub(crate) fn carrier(&self) -> Carrier {
         let Entry { file, offset, .. } = self.entry;
         Carrier { file, offset, is_request_only: self.content != Content::Key }

@@ -1,7 +1,8 @@
-//! Reads a data file from front to back, and goes on behind damage.
+//! Reads a data file from front to back, and continues after damage.
 //!
-//! A record with a valid head is returned even if its value is damaged, because the head says whose it was and how long it is. After a damaged head, every byte
-//! is tried until another valid head is found, however far away it is.
+//! A record with a valid head is returned even if its value is damaged, because the head gives its
+//! key and its length. After a damaged head, the scan tries every offset until it finds another
+//! valid head, however far away that is.
 
 use crate::error::Result;
 use crate::format::codec::to_usize;
@@ -12,16 +13,16 @@ use crate::rules::damage;
 /// Bytes read at once.
 const CHUNK_LEN: usize = 256 * 1024;
 
-/// What stands at a place of a data file.
+/// What a scan finds at an offset of a data file.
 #[derive(Debug)]
 pub(crate) enum Item<'a> {
-    /// A record with a good head.
+    /// A record with a valid head.
     Record(Head<'a>),
-    /// This many bytes that are no record.
+    /// A run of this many bytes that are not a valid record.
     Damage(u64),
 }
 
-/// Where a record's value stands, and the checksum that it was written with.
+/// The location of a record's value, and the checksum that it was written with.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ValuePlace {
     offset: u64,
@@ -30,7 +31,7 @@ pub(crate) struct ValuePlace {
 }
 
 impl ValuePlace {
-    /// Returns the place of the value whose record begins at `at`.
+    /// Returns the location of the value whose record begins at `at`.
     pub(crate) fn of(head: &Head<'_>, at: u64) -> Self {
         Self { offset: at + head.len() as u64, len: head.value_len as usize, crc: head.value_crc }
     }
@@ -41,12 +42,12 @@ impl ValuePlace {
 pub(crate) struct Scan<'f> {
     file: &'f DataFile,
     end: u64,
-    /// Where the next item stands.
+    /// The offset of the next item.
     offset: u64,
     window: Window,
 }
 
-/// The stretch of the file that is in memory.
+/// The part of the file that is buffered in memory.
 #[derive(Debug)]
 struct Window {
     buf: Vec<u8>,
@@ -55,7 +56,7 @@ struct Window {
 }
 
 impl Window {
-    /// Returns the bytes from `offset` on, `want_len` or more of them if `end` allows.
+    /// Returns the bytes from `offset` on: at least `want_len` of them, unless `end` comes first.
     fn bytes(&mut self, file: &DataFile, offset: u64, want_len: usize, end: u64) -> Result<&[u8]> {
         let left_len = to_usize(end.saturating_sub(offset));
         let want_len = want_len.min(left_len);
@@ -76,7 +77,7 @@ impl Window {
 }
 
 impl<'f> Scan<'f> {
-    /// Begins at the first record of `file` and ends at `end`.
+    /// Returns a scan from the first record of `file` to the offset `end`.
     pub(crate) fn new(file: &'f DataFile, end: u64) -> Self {
         let window = Window { buf: Vec::new(), start: 0, len: 0 };
         Self { file, end, offset: FILE_HEADER_LEN, window }
@@ -86,7 +87,7 @@ impl<'f> Scan<'f> {
         self.offset
     }
 
-    /// Returns the next item and where it stands; `None` at the end.
+    /// Returns the next item with its offset, or `None` at the end.
     pub(crate) fn next(&mut self) -> Result<Option<(u64, Item<'_>)>> {
         let at = self.offset;
         if at >= self.end {
@@ -102,12 +103,13 @@ impl<'f> Scan<'f> {
         let (offset, file) = (&mut self.offset, self.file);
         let bytes = self.window.bytes(file, at, HEADER_LEN, end)?;
         let Some(head) = Head::decode(bytes) else { unreachable!("it was just read") };
-        // A value that reaches past the end is cut off; the head still tells whose it was.
+        // A value that extends past the end is incomplete, but its head still gives the key.
         *offset = (at + head.record_len() as u64).min(end);
         Ok(Some((at, Item::Record(head))))
     }
 
-    /// Returns the heads that follow, as far as they are in memory. They are not checked, and serve as hints.
+    /// Returns the upcoming heads that are already in memory. They are not verified, so they serve
+    /// only as hints.
     pub(crate) fn peek(&self) -> impl Iterator<Item = Head<'_>> {
         let Window { buf, start, len } = &self.window;
         let mut at = to_usize(self.offset.saturating_sub(*start));
@@ -116,7 +118,8 @@ impl<'f> Scan<'f> {
         })
     }
 
-    /// Returns the head at `at`; a first look with few bytes spares a read for each large value.
+    /// Returns `Some` if there is a valid head at `at`. Asking for few bytes first saves a read for
+    /// each large value.
     fn head_at(&mut self, at: u64, seed: Seed) -> Result<Option<()>> {
         for want_len in [HEADER_LEN, HEAD_LEN_MAX] {
             let bytes = self.window.bytes(self.file, at, want_len, self.end)?;
@@ -127,7 +130,7 @@ impl<'f> Scan<'f> {
         Ok(None)
     }
 
-    /// Returns where the next good head at or after `from` stands, or the end.
+    /// Returns the offset of the next valid head at or after `from`, or else the scan's end.
     fn search(&mut self, from: u64, seed: Seed) -> Result<u64> {
         let mut at = from;
         while at < self.end {
@@ -140,10 +143,10 @@ impl<'f> Scan<'f> {
         Ok(self.end)
     }
 
-    /// Gives a value to `visit` in pieces, and then returns whether it is the one that was written.
+    /// Passes a value to `visit` in pieces, and then returns whether it matches its checksum.
     ///
-    /// Merges and the scrub run beside clients, who may have all the spare memory (R78). So they
-    /// never hold a large value whole.
+    /// Merges and the scrub run alongside clients, which may be using all the spare memory (R78).
+    /// So they never load a large value all at once.
     pub(crate) fn read_value(
         &mut self,
         value: ValuePlace,
@@ -162,12 +165,12 @@ impl<'f> Scan<'f> {
         Ok(hasher.finalize() == value.crc)
     }
 
-    /// Returns whether a value is the one that was written.
+    /// Returns whether a value matches its checksum.
     pub(crate) fn check_value(&mut self, value: ValuePlace) -> Result<bool> {
         self.read_value(value, |_| Ok(()))
     }
 
-    /// Returns the `len` bytes at `at`; fewer when the file ends before.
+    /// Returns the `len` bytes at `at`, or fewer if the file ends first.
     pub(crate) fn bytes_at(&mut self, at: u64, len: usize) -> Result<&[u8]> {
         let bytes = self.window.bytes(self.file, at, len, self.end)?;
         Ok(bytes.get(..len).unwrap_or(bytes))

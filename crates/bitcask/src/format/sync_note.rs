@@ -1,16 +1,17 @@
-//! The sync note: a small file that says how much of the store was durable at some moment (R99).
+//! The sync note: a small file that records how much of the store was durable when the note was
+//! written (R99).
 //!
-//! A file cannot show that it has lost its end, because it then looks like one that a crash has
-//! torn. The note is the witness from outside.
+//! A file that has lost its end looks like one that a crash has torn, so the file alone cannot
+//! reveal the loss. The note provides the outside evidence.
 //!
 //! ```text
 //! 0 magic "RCSYNC1\n" | 8 store id 16 | 24 server id 16 | 40 slot changes 8 | 48 sum of points 16
 //! 64 count of files 1 | 65 for each file: id 4, synced end 8 | zeros | 508 crc of bytes 0..508
 //! ```
 //!
-//! All that a note says stays true: synced records are never cut off, file ids are never used twice,
-//! and the manifest's [progress](Progress) never falls. So a stale note is only a weaker witness,
-//! also after an older version has run on the folder. A torn note is ignored.
+//! Everything in a note stays true: synced records are never truncated, file ids are never reused,
+//! and the manifest's [progress](Progress) never falls. So a stale note is only weaker evidence,
+//! even after an older version has run on the folder. A torn note is ignored.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,7 @@ use crate::format::codec::{Reader, put_at};
 use crate::format::file_id::FileId;
 use crate::format::manifest::{Progress, State};
 
-/// The file's name. Older versions pass over it.
+/// The file's name. Older versions ignore this file.
 pub(crate) const NAME: &str = "SYNCED";
 
 const MAGIC: &[u8; 8] = b"RCSYNC1\n";
@@ -34,18 +35,19 @@ const BODY_LEN: usize = NOTE_LEN - 4;
 /// The most files that fit into a note. There is more than one only after a crash in a merge.
 const FILE_COUNT_MAX: u8 = 36;
 
-/// What was durable at some moment.
+/// What was durable when the note was written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SyncNote {
     pub(crate) store_id: u128,
     pub(crate) server_id: u128,
     pub(crate) progress: Progress,
-    /// Where the synced records end, in the files that the manifest allows a torn tail.
+    /// The offset at which the synced records end, for each file that may have a torn tail
+    /// according to the manifest.
     pub(crate) ends: BTreeMap<FileId, u64>,
 }
 
 impl SyncNote {
-    /// Returns the folder's note, if it has a whole one about this manifest's store and server.
+    /// Returns the folder's note, if it is valid and belongs to this manifest's store and server.
     ///
     /// # Errors
     /// A lack of descriptors or memory. Any other failure counts as a missing note.
@@ -58,7 +60,8 @@ impl SyncNote {
             }
             Err(_) => return Ok(None),
         }
-        // A backup has another server id. Restored over this folder, it uses file ids again.
+        // A backup has a different server id. If it is restored over this folder it reuses file
+        // ids, so the old note does not apply.
         let is_own = |note: &Self| {
             let is_same_server = state.server.is_none_or(|id| id == note.server_id);
             note.store_id == store_id && (is_same_server || mutant!("note of another server used"))

@@ -1,19 +1,19 @@
-//! A value for each database that is in use.
+//! A compact map from database numbers to values, with entries only for the databases in use.
 //!
-//! Every slot has several such maps. If they had a place for each number up to the highest, one
-//! spread database 63 would take 32 MiB of empty entries (R120).
+//! Every slot has several such maps. If they were arrays up to the highest number, a single spread
+//! database with number 63 would cost 32 MiB of empty entries (R120).
 //!
-//! A slot that has had a clearing of database n keeps 8 (n + 1) bytes, so at most 2 MiB on a
+//! A slot in which database n was cleared keeps 8 (n + 1) bytes, which makes at most 2 MiB per
 //! server.
 
 use smallvec::SmallVec;
 
-/// The values with the numbers of their databases, in rising order. The first needs no allocation.
+/// Pairs of database number and value, sorted by number. A single pair needs no allocation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ByDatabase<T>(SmallVec<(u8, T), 1>);
 
 impl<T: Copy + Default> ByDatabase<T> {
-    /// Returns a copy of what [`as_slice`](Self::as_slice) has returned.
+    /// Builds a map from a slice that [`as_slice`](Self::as_slice) has returned.
     pub(crate) fn from_slice(values: &[(u8, T)]) -> Self {
         Self(SmallVec::from(values))
     }
@@ -38,7 +38,7 @@ impl<T: Copy + Default> ByDatabase<T> {
         found.map_or_else(T::default, |(_, value)| *value)
     }
 
-    /// Returns a database's value, which begins as the default.
+    /// Returns a database's value, inserting the default if it has none.
     #[inline]
     pub(crate) fn get_mut(&mut self, database: u8) -> &mut T {
         let index = self.search(database).unwrap_or_else(|index| self.insert(index, database));
@@ -58,13 +58,14 @@ impl<T: Copy + Default> ByDatabase<T> {
         self.search(database).map_or_else(|_| T::default(), |index| self.0.remove(index).1)
     }
 
-    /// Returns the bytes that it has allocated.
+    /// Returns the bytes that the map has allocated on the heap.
     pub(crate) fn memory_len(&self) -> usize {
         if self.0.spilled() { self.0.capacity() * size_of::<(u8, T)>() } else { 0 }
     }
 }
 
-/// Returns a database's place in sums that have one for each number, and grow to have it.
+/// Returns a database's element of `sums`, which is indexed by database number. Grows `sums` if
+/// necessary.
 pub(super) fn sum_of<T: Clone + Default>(sums: &mut Vec<T>, database: u8) -> &mut T {
     let index = usize::from(database);
     if sums.len() <= index {

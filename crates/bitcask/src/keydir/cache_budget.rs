@@ -1,18 +1,19 @@
 //! The memory that the caches of all slots share.
 //!
-//! A cache asks the budget only when it changes its size, so a get that finds its record never touches it. A cache that is refused
-//! overwrites its own oldest records, and the budget notes the shortage. [`trim`](crate::background::trim) then takes memory from all caches in turn.
+//! A cache consults the budget only when it changes size, so a cache hit never touches the budget.
+//! A cache that is refused memory overwrites its own oldest records, and the budget notes the
+//! shortage. [`trim`](crate::background::trim) then takes memory from all caches in turn.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// At most this part of the budget is freed at a time, so that the caches stay nearly full.
+/// At most an eighth of the budget is freed at a time, so that the caches stay nearly full.
 const FREED_PART: usize = 8;
 
 /// The bytes that all caches may hold together.
 #[derive(Debug)]
 pub(crate) struct CacheBudget {
-    /// It falls when keys need the memory (R78), and may then be less than what is held.
+    /// The limit. It falls when keys need the memory (R78), and may then be below `held_len`.
     len_max: AtomicUsize,
     held_len: AtomicUsize,
     /// Bytes that were refused since the last [`take_shortage`](Self::take_shortage).
@@ -50,7 +51,7 @@ impl CacheBudget {
         let len_max = self.len_max.load(Relaxed);
         let grown = |held_len: usize| held_len.checked_add(len).filter(|sum| *sum <= len_max);
         let taken = self.held_len.try_update(Relaxed, Relaxed, grown);
-        // Once the shortage is at its limit, refusals write nothing that processors share.
+        // Once the shortage is at its limit, refusals stop writing to this shared counter.
         if taken.is_err() && self.refused_len.load(Relaxed) < len_max / FREED_PART {
             self.refused_len.fetch_add(len, Relaxed);
         }
@@ -58,7 +59,7 @@ impl CacheBudget {
     }
 }
 
-/// What one cache holds of the budget. Dropping it gives that back.
+/// The part of the budget that one cache holds. Dropping this value releases it.
 #[derive(Debug, Default)]
 pub(crate) struct Share {
     budget: Option<Arc<CacheBudget>>,
@@ -66,7 +67,7 @@ pub(crate) struct Share {
 }
 
 impl Share {
-    /// Raises the share to at least `len` bytes. Returns whether the budget had them.
+    /// Grows this part to at least `len` bytes. Returns `false` if the budget has too little left.
     pub(crate) fn grow_to(&mut self, len: usize, budget: &Arc<CacheBudget>) -> bool {
         if len > self.len && budget.take(len - self.len) {
             self.budget.get_or_insert_with(|| Arc::clone(budget));
@@ -75,7 +76,7 @@ impl Share {
         len <= self.len
     }
 
-    /// Gives back what the share has above `len` bytes.
+    /// Shrinks this part to at most `len` bytes, and returns the rest to the budget.
     pub(crate) fn shrink_to(&mut self, len: usize) {
         if let Some(budget) = self.budget.as_ref().filter(|_| len < self.len) {
             budget.held_len.fetch_sub(self.len - len, Relaxed);

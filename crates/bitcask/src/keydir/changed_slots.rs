@@ -1,7 +1,7 @@
-//! Notes which slots have changed, so that totals need not look at the others.
+//! Tracks which slots have changed, so that totals are updated from those slots only.
 //!
-//! Whoever takes a locked slot as mutable marks it. So no change can be missed, and a read marks
-//! nothing unless it fills the cache.
+//! Borrowing a locked slot mutably marks it as changed. So no change can be missed, and a read
+//! marks nothing unless it fills the cache.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::MutexGuard;
@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::{ScanHash, Slot, Table};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
-/// The slots in one word of a set, and the words of a set.
+/// The number of slots per word of a bit set, and the number of words per set.
 pub(super) const WORD_LEN: usize = u64::BITS as usize;
 pub(super) const WORD_COUNT: usize = SLOT_COUNT as usize / WORD_LEN;
 
-/// Returns the slots whose bits are set in the word at this position of a set.
+/// Returns the slots whose bits are set in `word`, which is at `position` in its bit set.
 pub(super) fn slots_in(position: usize, mut word: u64) -> impl Iterator<Item = SlotId> {
     std::iter::from_fn(move || {
         if word == 0 {
@@ -26,7 +26,8 @@ pub(super) fn slots_in(position: usize, mut word: u64) -> impl Iterator<Item = S
     })
 }
 
-/// The slots that have changed since one reader of totals last looked. At first these are all.
+/// The slots that have changed since one consumer of totals last checked. Initially all slots count
+/// as changed.
 #[derive(Debug)]
 pub(super) struct ChangedSlots([AtomicU64; WORD_COUNT]);
 
@@ -36,12 +37,12 @@ impl Default for ChangedSlots {
     }
 }
 
-/// The changed slots of each reader.
+/// One set of changed slots for each consumer of totals.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     pub(super) totals: ChangedSlots,
     pub(super) key_counts: ChangedSlots,
-    /// The slots whose ledgers may lack something.
+    /// The slots whose usage ledgers may be out of date.
     pub(super) ledgers: ChangedSlots,
     pub(super) usage: ChangedSlots,
 }
@@ -60,8 +61,8 @@ impl ChangedSlots {
         }
     }
 
-    /// Empties the set, and gives each slot to `visit`. That must lock the slot and clear its
-    /// `is_marked`, so that the next change marks it again.
+    /// Empties the set, and calls `visit` for each slot that was in it. `visit` must lock the slot
+    /// and clear its `is_marked`, so that the next change marks it again.
     pub(super) fn drain(&self, mut visit: impl FnMut(SlotId)) {
         for (position, word) in self.0.iter().enumerate() {
             // Most words are empty, and a load costs far less than a swap.
@@ -81,7 +82,8 @@ pub(crate) struct SlotGuard<'a> {
 }
 
 impl SlotGuard<'_> {
-    /// Returns the table for a change on which no total depends, or only by a few bytes.
+    /// Returns the table without marking the slot. Only for changes that affect no total, or only
+    /// by a few bytes.
     #[inline]
     pub(crate) fn unmarked_table(&mut self) -> &mut Table {
         &mut self.slot.table
@@ -91,8 +93,8 @@ impl SlotGuard<'_> {
         self.id
     }
 
-    /// Calls `change`, and marks the slot only if the memory that it holds is another afterwards. No
-    /// other total may depend on the change.
+    /// Calls `change`, and marks the slot only if its memory use changed. No other total may depend
+    /// on the change.
     pub(crate) fn change_memory<T>(&mut self, change: impl FnOnce(&mut Slot) -> T) -> T {
         let lens = |slot: &Slot| (slot.memory_len(), slot.table.cache_len());
         let old = lens(&self.slot);
@@ -103,7 +105,8 @@ impl SlotGuard<'_> {
         result
     }
 
-    /// Gives back the memory that a part no longer needs, and with the last part the slot's own.
+    /// Frees the memory that the table's part at `at` no longer needs. If `is_last`, also frees the
+    /// slot's own unused memory.
     pub(crate) fn trim(&mut self, at: ScanHash, is_last: bool, now_ms: u64) {
         let has_part_shrunk = self.slot.table.trim(at, now_ms);
         if (is_last && self.slot.trim()) || has_part_shrunk {

@@ -1,10 +1,10 @@
-//! What the keydir says of a record.
+//! A keydir entry: the location and metadata of one record.
 
 use crate::format::file_id::FileId;
 use crate::lsn::Lsn;
 use crate::reserved::Space;
 
-/// Where a record is, and what must be known of it without reading it.
+/// A record's location, and the metadata that is needed without reading the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) lsn: Lsn,
@@ -17,17 +17,18 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// Returns whether `other` is the same record in the same place, whether its value has expired or not.
+    /// Returns whether `other` is the same record at the same location, whether or not its value
+    /// has expired.
     pub(crate) fn is_at(&self, other: &Self) -> bool {
         (self.lsn, self.file, self.offset) == (other.lsn, other.file, other.offset)
     }
 
-    /// Returns whether its key is a user's, in any database.
+    /// Returns whether the entry's key belongs to a user, in any database.
     pub(crate) fn is_users(&self) -> bool {
         matches!(self.space, Space::Database(_))
     }
 
-    /// Returns the record's length, as `live_len` counts it.
+    /// Returns the record's length, for the files' counts of live bytes.
     pub(crate) fn live_len(&self) -> u64 {
         u64::from(self.record_len)
     }
@@ -36,9 +37,9 @@ impl Entry {
 /// What the keydir knows of a key's newest published record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryInfo {
-    /// Its place in the slot's order.
+    /// The record's place in the slot's order.
     pub lsn: Lsn,
-    /// Whether it is a tombstone.
+    /// Whether the record is a tombstone.
     pub is_tombstone: bool,
     /// Whether the value expires. Only reading the record tells when.
     pub has_expiry: bool,

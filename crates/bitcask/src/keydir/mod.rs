@@ -1,10 +1,11 @@
-//! The keydir: where the newest record of each key is.
+//! The keydir: the in-memory index from each key to the location of its newest record.
 //!
 //! Each of the 4,096 slots has a small table and a lock of its own. So threads seldom wait for each other, a slot is dropped by
 //! removing its table, and no large table ever has to double. A table that grows large is divided into parts.
 //!
-//! Each life of a slot has a number, its *generation*. It stands in every record, and the manifest names the current one. So the
-//! records of a dropped slot are dead at once, even if the slot is created again (R6).
+//! Each incarnation of a slot has a number, its *generation*. Every record contains it, and the
+//! manifest stores the current one. So the records of a dropped slot are dead at once, even if the
+//! slot is created again (R6).
 //!
 //! **Owns** each slot's entries, pending records, requests and cache, and the totals of all slots.
 //!
@@ -55,7 +56,8 @@ pub(crate) use usage_sums::Measuring;
 pub use usage_sums::UsageSums;
 pub(crate) use walk::Walk;
 
-/// The most entries of a part. A walk over them, or their rehash, takes about a millisecond.
+/// The most entries in one part of a table. Walking or rehashing that many takes about a
+/// millisecond.
 const PART_COUNT_MAX: usize = 1 << 14;
 
 /// The most parts that are sorted by lsn under one lock, which takes a few milliseconds.
@@ -65,7 +67,7 @@ thread_local! {
     static NEXT_PART_COUNT_MAX: Cell<usize> = const { Cell::new(PART_COUNT_MAX) };
 }
 
-/// Gives the stores that this thread opens from now on parts of at most so many entries.
+/// Limits table parts to `count_max` entries, in the stores that this thread opens from now on.
 #[cfg(any(test, feature = "sim"))]
 pub fn limit_parts(count_max: usize) {
     NEXT_PART_COUNT_MAX.set(count_max.min(PART_COUNT_MAX));
@@ -73,48 +75,50 @@ pub fn limit_parts(count_max: usize) {
 
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
-    /// The slot's current generation; `None`: the store does not have the slot.
+    /// The slot's current generation. `None` if the store does not have the slot.
     pub(crate) generation: Option<Generation>,
-    /// The lsn below which no record will arrive any more, so that tombstones may go (R5).
+    /// The lsn below which no more records will arrive, so that tombstones may be removed (R5).
     pub(crate) tombstone_floor: Lsn,
-    /// How far records are known to be committed; `None`: the slot is kept by this server alone.
+    /// The lsn up to which records are known to be committed. `None` if only this server holds the
+    /// slot.
     pub(crate) commit_point: Option<CommitPoint>,
     pub(crate) table: Table,
     /// Records that are in the log and not published.
     pub(crate) pending: PendingTable,
     /// The newest published request of each client.
     pub(crate) requests: RequestTable,
-    /// Below which lsn the last sweep looked for tombstones that nobody needs.
+    /// The lsn below which the last sweep looked for unneeded tombstones.
     pub(crate) swept_below: Lsn,
-    /// Whether all readers of totals know that the slot has changed.
+    /// Whether the slot is already in every consumer's set of changed slots.
     pub(crate) is_marked: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CommitPoint {
-    /// As it was told.
+    /// The highest commit point that the store was told.
     pub(crate) noted: Lsn,
-    /// As the manifest has it, if it has one.
+    /// The commit point that is stored in the manifest, if any.
     pub(crate) kept: Option<Lsn>,
 }
 
 impl CommitPoint {
-    /// Returns the commit point that the manifest has.
+    /// Returns a commit point that is already stored in the manifest.
     pub(crate) fn kept(lsn: Lsn) -> Self {
         Self { noted: lsn, kept: Some(lsn) }
     }
 }
 
 impl Slot {
-    /// Returns the lsn below which a tombstone may go, once no file has an older value of its key (R5).
+    /// Returns the lsn below which a tombstone may be removed, once no file has an older value of
+    /// its key (R5).
     pub(crate) fn unneeded_below(&self) -> Lsn {
         let above = |point: CommitPoint| Lsn(point.kept.map_or(0, |lsn| lsn.0 + 1));
         let reported_from = self.commit_point.map(above);
         tombstones::unneeded_below(self.tombstone_floor, self.pending.lowest(), reported_from)
     }
 
-    /// Returns below which lsn a sweep may find tombstones that nobody needs; `None` when it would find none that the last
-    /// one did not.
+    /// Begins a sweep, and returns the lsn below which it may find unneeded tombstones. Returns
+    /// `None` if it would find none that the last sweep did not.
     pub(crate) fn begin_sweep(&mut self) -> Option<Lsn> {
         let below = self.unneeded_below();
         let has_risen = below > std::mem::replace(&mut self.swept_below, below);
@@ -122,24 +126,27 @@ impl Slot {
         (is_due && self.table.tombstone_count() > 0).then_some(below)
     }
 
-    /// Returns the commit point if that is higher than the manifest has it.
+    /// Returns the commit point, if it is higher than the one in the manifest.
     pub(crate) fn risen_commit_point(&self) -> Option<Lsn> {
         let point = self.commit_point?;
         if Some(point.noted) > point.kept { Some(point.noted) } else { None }
     }
 
-    /// Returns whether a record found at opening is to wait for its commit.
+    /// Returns whether a record with this lsn that recovery finds must stay pending until its
+    /// commit.
     pub(crate) fn is_above_commit_point(&self, lsn: Lsn) -> bool {
         self.commit_point
             .is_some_and(|point| commit_points::is_pending_at_opening(lsn, point.noted))
     }
 
-    /// Returns the highest lsn of all records published, pending or found at opening.
+    /// Returns the highest lsn of all records that are published, pending, or were found by
+    /// recovery.
     pub(crate) fn highest(&self) -> Lsn {
         self.table.highest().max(self.pending.highest().unwrap_or_default())
     }
 
-    /// Gives back the memory of pending records and requests that are gone. Returns whether there was any.
+    /// Frees the unused memory of the pending table and the request table. Returns whether any was
+    /// freed.
     fn trim(&mut self) -> bool {
         let len = |slot: &Self| slot.pending.memory_len() + slot.requests.memory_len();
         let old_len = len(self);
@@ -174,17 +181,18 @@ pub(crate) struct Keydir {
     /// The most entries of a table's part.
     pub(crate) part_count_max: usize,
     cache_budget: Arc<CacheBudget>,
-    /// The slots whose shares in the sums below are outdated.
+    /// The slots whose contributions to the sums below are outdated.
     changed: Changes,
     totals: Mutex<KeptTotals>,
     key_counts: Mutex<KeptKeyCounts>,
     usage: Mutex<KeptUsage>,
-    /// The seconds since the opening, by which uses of keys are stamped.
+    /// The clock that stamps each use of a key, in seconds since the store was opened.
     use_time_s: AtomicU32,
 }
 
-/// Hashes decide which records stay in the cache, and so which are read from a file. Where the disk
-/// may be simulated they follow from the thread's generator, so that a seed repeats.
+/// Returns the hasher for keys. Hashes decide which records stay in the cache, and therefore which
+/// are read from a file. In builds with the simulated disk, the hasher is seeded from the thread's
+/// random generator, so that a test run is reproducible.
 fn new_hasher() -> SeedableRandomState {
     if cfg!(feature = "sim") {
         SeedableRandomState::with_seed(fastrand::get_seed(), SharedSeed::global_fixed())
@@ -215,7 +223,7 @@ impl Keydir {
         self.use_time_s.load(Ordering::Relaxed)
     }
 
-    /// Lets the time of uses advance, and returns what it was.
+    /// Advances the clock that stamps uses of keys, and returns its previous time.
     pub(crate) fn advance_use_time(&self, now_s: u32) -> u32 {
         self.use_time_s.fetch_max(now_s, Ordering::Relaxed)
     }
@@ -230,7 +238,8 @@ impl Keydir {
         found.unwrap_or_else(|| unreachable!("a slot id is below SLOT_COUNT"))
     }
 
-    /// Locks a slot. A panic while it was held leaves it usable: tables are changed in steps that each keep them whole.
+    /// Locks a slot. Lock poisoning is ignored, because each step that changes a table leaves it
+    /// consistent.
     #[inline]
     pub(crate) fn lock(&self, id: SlotId) -> SlotGuard<'_> {
         let slot = self.mutex(id).lock().unwrap_or_else(PoisonError::into_inner);
@@ -245,7 +254,7 @@ impl Keydir {
         Ok((generation, locked))
     }
 
-    /// Locks the slot of a generation. Returns `None` if the slot was dropped since then.
+    /// Locks the slot of `generation`. Returns `None` if that generation has been dropped.
     #[inline]
     pub(crate) fn lock_current(&self, generation: Generation) -> Option<SlotGuard<'_>> {
         let slot = self.lock(generation.slot());
@@ -256,13 +265,13 @@ impl Keydir {
         self.lock(slot).generation
     }
 
-    /// Makes room in every living slot for its even share of `count` keys whose entries have `len` bytes in all, and a
-    /// little more: tables that grow key by key are copied many times over.
+    /// Reserves capacity for `count` keys whose entries total `len` bytes, plus a margin, divided
+    /// evenly among the live slots. A table that grows key by key would be copied many times.
     pub(crate) fn reserve(&self, count: u64, len: u64) {
         let is_here = |slot: &SlotId| self.generation(*slot).is_some();
         let slot_count = SlotId::all().filter(is_here).count().max(1) as u64;
         let share = |total: u64| to_usize(total.div_ceil(slot_count) * 17 / 16);
-        // A table that will split gains nothing from room for more than one part.
+        // A table that will split gains nothing from capacity for more than one part.
         let part_count = share(count).div_ceil(self.part_count_max).max(1);
         for slot in SlotId::all().filter(is_here) {
             let table = &mut self.lock(slot).table;
@@ -270,7 +279,7 @@ impl Keydir {
         }
     }
 
-    /// Frees a slot's vacant places sooner than usual, because memory is full.
+    /// Compacts a slot's table sooner than usual, because memory is full.
     pub(crate) fn compact_early(&self, slot: SlotId) {
         let mut walk = Walk::new(slot);
         while let Some((mut locked, at)) = walk.step(self) {
@@ -285,7 +294,8 @@ impl Keydir {
         self.lock(slot).table.shrink(&self.hasher);
     }
 
-    /// Forgets a slot's expired keys. Loading meets values that were replaced long before their expiry.
+    /// Resets a slot's count of expired keys. Recovery inflates that count, because it loads values
+    /// that were replaced long before they expired.
     pub(crate) fn reset_expired_count(&self, slot: SlotId) {
         self.lock(slot).unmarked_table().reset_expired_count();
     }
@@ -298,7 +308,8 @@ impl Keydir {
         &self.hasher
     }
 
-    /// Returns where the newest record of `key` is; the outer `None`: the slot is not here.
+    /// Returns the entry of the newest record of `key`. The outer `None` means that the store does
+    /// not have the slot.
     pub(crate) fn find(&self, slot: SlotId, key: &[u8]) -> Option<Option<Entry>> {
         let hash = self.hash(key);
         let slot = self.lock(slot);

@@ -1,13 +1,16 @@
-//! One slot's pending records: in the log, and not visible before they are published (R2).
+//! One slot's pending records: those that are in the log, but invisible until they are published
+//! (R2).
 //!
 //! The table is sorted by lsn and key, and shares the lock of the slot's other tables. So a record moves from here to the keydir in one step, and
 //! a merge always finds it in one of them.
 //!
-//! A slot usually has a handful of pending records, for the milliseconds of a commit. They are in a sorted queue, whose memory is
-//! reused until the slot is trimmed. If more than [`FEW_COUNT_MAX`] come or go out of order, they move to a tree until the table is empty again.
+//! A slot usually has a handful of pending records, for the few milliseconds of a commit. They are
+//! kept in a sorted queue, whose memory is reused until the slot is trimmed. If a record is added
+//! or removed out of order among more than [`FEW_COUNT_MAX`] others, the records move to a tree
+//! until the table is empty again.
 //!
-//! A record that was appended twice is here once, with the number of its other copies in data files. The keydir counts them as older values when the
-//! record is published.
+//! A record that was appended twice is listed once, with the number of its other copies in data
+//! files. When the record is published, the keydir counts those copies as older values.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,13 +23,14 @@ use crate::lsn::Lsn;
 use crate::rules::pending_records;
 use crate::write::Request;
 
-/// Bytes of memory of a record besides its key: the map's nodes are about two thirds full.
+/// The memory per record in a tree besides its key, in bytes. The tree's nodes are about two thirds
+/// full.
 const MEMORY_LEN: usize = (size_of::<Key>() + size_of::<Pending>()) * 3 / 2;
 
-/// Records that are moved faster than a node of a tree is made.
+/// Shifting up to this many records in the queue is faster than allocating a tree node.
 const FEW_COUNT_MAX: usize = 16;
 
-/// A record's key. Most need no allocation, those of pages included.
+/// A record's key. Most keys fit inline, including those of pages.
 type Name = SmallVec<u8, 36>;
 
 type Key = (Lsn, Name);
@@ -37,7 +41,7 @@ pub(crate) struct Pending {
     pub(crate) content: Content,
     pub(crate) expires_at_ms: Option<u64>,
     pub(crate) request: Option<Request>,
-    /// Other records of the same lsn and key in data files.
+    /// The number of other records with the same lsn and key in data files.
     pub(crate) copy_count: u32,
 }
 
@@ -49,7 +53,7 @@ pub(crate) struct PendingTable {
     key_len: usize,
 }
 
-/// Records in the order of their keys.
+/// Records sorted by lsn and key.
 #[derive(Debug)]
 enum Map {
     Queue(VecDeque<(Key, Pending)>),
@@ -62,7 +66,8 @@ impl Default for Map {
     }
 }
 
-/// Returns where a record is in the queue, or belongs. Most are added at the end and taken from the front.
+/// Returns a record's index in the queue, or as `Err` the index at which it belongs. Most records
+/// are added at the end and taken from the front.
 fn place(queue: &VecDeque<(Key, Pending)>, lsn: Lsn, key: &[u8]) -> Result<usize, usize> {
     let order = |((at, name), _): &(Key, Pending)| at.cmp(&lsn).then_with(|| (**name).cmp(key));
     match queue.front() {
@@ -113,7 +118,7 @@ impl Map {
         }
     }
 
-    /// Takes in a record that is not here.
+    /// Inserts a record that is not in the map yet.
     fn insert(&mut self, lsn: Lsn, key: &[u8], new: Pending) {
         let at = (lsn, Name::from(key));
         match self {
@@ -127,7 +132,7 @@ impl Map {
         }
     }
 
-    /// Moves the records to a tree, unless they are in one.
+    /// Converts the map to a tree if it is a queue, and returns the tree.
     fn tree(&mut self) -> &mut BTreeMap<Key, Pending> {
         if let Self::Queue(queue) = self {
             *self = Self::Tree(std::mem::take(queue).into_iter().collect());
@@ -177,7 +182,8 @@ impl Map {
 }
 
 impl PendingTable {
-    /// Returns whether a record of this lsn can be here at all: most that are asked for are older.
+    /// Returns whether the table could contain a record with this lsn. Most lookups are for older
+    /// records.
     fn may_have(&self, lsn: Lsn) -> bool {
         self.lowest().is_some_and(|lowest| lsn >= lowest)
     }
@@ -198,7 +204,8 @@ impl PendingTable {
         self.may_have(lsn).then(|| self.map.get_mut(lsn, key))?
     }
 
-    /// Takes a record in; returns whether it is new, and not another copy of one that is here.
+    /// Inserts a record. Returns `false` if it is another copy of a record in the table, which is
+    /// then only counted.
     pub(crate) fn insert(&mut self, key: &[u8], new: Pending) -> bool {
         let lsn = new.entry.lsn;
         if let Some(known) = self.map.get_mut(lsn, key) {
@@ -217,7 +224,7 @@ impl PendingTable {
         Some(pending)
     }
 
-    /// Takes the record with the lowest lsn out, if that is not above `upto`.
+    /// Removes and returns the record with the lowest lsn, if that lsn is at most `upto`.
     pub(crate) fn pop_up_to(&mut self, upto: Lsn) -> Option<(Name, Pending)> {
         self.lowest().filter(|lowest| *lowest <= upto)?;
         let ((_, key), pending) = self.map.pop_first()?;
@@ -230,7 +237,7 @@ impl PendingTable {
         self.key_len -= key.len();
     }
 
-    /// Points a record from one of the files `from` to its copy at `new`; returns where it pointed.
+    /// Points a record in one of the files `from` to its copy at `new`. Returns the old entry.
     pub(crate) fn relocate(&mut self, key: &[u8], from: &[FileId], new: &Entry) -> Option<Entry> {
         let pending =
             self.find_mut(new.lsn, key).filter(|known| from.contains(&known.entry.file))?;
@@ -239,13 +246,14 @@ impl PendingTable {
         Some(old)
     }
 
-    /// Notes that one more copy of a record is in no data file any more; returns whether there was one to note.
+    /// Decrements a record's count of other copies, because one is gone from the data files.
+    /// Returns `false` if no copy was counted.
     pub(crate) fn forget_copy(&mut self, lsn: Lsn, key: &[u8]) -> bool {
         let pending = self.find_mut(lsn, key).filter(|pending| pending.copy_count > 0);
         pending.map(|pending| pending.copy_count -= 1).is_some()
     }
 
-    /// Notes one more copy of a record.
+    /// Increments a record's count of other copies.
     pub(crate) fn add_copy(&mut self, lsn: Lsn, key: &[u8]) {
         if let Some(pending) = self.find_mut(lsn, key) {
             pending.copy_count += 1;
@@ -266,7 +274,7 @@ impl PendingTable {
         self.record_len
     }
 
-    /// Gives back the memory of an empty table.
+    /// Frees the table's memory if it is empty.
     pub(crate) fn trim(&mut self) {
         self.map.free_if_empty();
     }

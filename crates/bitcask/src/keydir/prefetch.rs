@@ -1,8 +1,9 @@
-//! Brings what memory knows of several keys into the processor's cache.
+//! Prefetches the keydir entries and cached records of several keys into the CPU cache.
 //!
-//! Finding a key takes three or four reads from memory, each of which needs the result of the one before. A processor can wait
-//! for many reads at once, so each step is taken for all keys before the next. Taking or releasing a lock waits for all earlier reads.
-//! Therefore the slots stay locked through the steps. A slot that is locked already is left out, so there is no deadlock.
+//! Finding a key takes three or four dependent memory reads. A CPU can wait for many independent
+//! reads at once, so each step is done for all keys before the next step. Taking or releasing a
+//! lock waits for all earlier reads, so the slots stay locked through all steps. A slot that is
+//! already locked is skipped, which rules out deadlock.
 
 use std::hint::black_box;
 use std::sync::MutexGuard;
@@ -10,21 +11,22 @@ use std::sync::MutexGuard;
 use crate::keydir::{Keydir, Slot};
 use crate::slot_id::SlotId;
 
-/// Keys that are fetched together: about as many reads as a processor can wait for.
+/// The number of keys that are prefetched together: about as many reads as a CPU can have in
+/// flight.
 pub(crate) const PREFETCH_COUNT: usize = 16;
 
 /// What the caller of [`Store::prefetch`](crate::Store::prefetch) is about to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Intent {
-    /// It reads the keys' values.
+    /// Read the keys' values.
     Read,
-    /// It writes the keys.
+    /// Write the keys.
     Write,
-    /// It moves the keys' records to other files, which changes nothing in the cache.
+    /// Move the keys' records to other files, which changes nothing in the record cache.
     Merge,
 }
 
-/// A key that is being fetched.
+/// The state of one key's prefetch.
 struct Lookup<'a> {
     slot: MutexGuard<'a, Slot>,
     hash: u64,

@@ -1,13 +1,16 @@
-//! The manifest: the file that names a store's data files and slots.
+//! The manifest: the file that lists a store's data files and slots.
 //!
-//! It is a log of [edits](edit). Together they give the present [state]. [`format`](mod@format) describes its bytes.
+//! It is a log of [edits](edit), which add up to the current [state]. [`format`](mod@format)
+//! describes the file format.
 //!
-//! * **An edit counts once it is synced**, as a whole or not at all. Changes that belong together are one edit, such as the removed and the added
-//!   files of a merge. As several edits, a power cut could keep a later one and lose an earlier one, because a disk writes in any order.
-//! * **The log stays short.** At every opening, and when it has grown long, the state is written as a new log under a temporary name, synced
-//!   and renamed.
-//! * **A full disk does not stop it.** If there is no room for a new log, the old one is used on. At an opening its edits are first written
-//!   again in place, because after a failed sync the kernel may show bytes that the disk does not have.
+//! * **An edit takes effect atomically, once it is synced.** Changes that belong together form one
+//!   edit, such as the removed and the added files of a merge. If they were separate edits, a power
+//!   cut could keep a later one and lose an earlier one, because a disk writes in any order.
+//! * **The log stays short.** At every start, and when the log has grown long, the state is written
+//!   as a new log under a temporary name, synced and renamed.
+//! * **It works on a full disk.** If there is no space for a new log, the old one stays in use. At
+//!   a start, its edits are then first rewritten in place, because after a failed sync the kernel
+//!   may show bytes that are not on the disk.
 //!
 //! **Owns** the file `MANIFEST`, and the state that it describes.
 //!
@@ -31,15 +34,16 @@ pub(crate) use format::{compose, encode, parse};
 pub(crate) use state::{Progress, State, Version};
 
 pub(crate) const NAME: &str = "MANIFEST";
-/// The name under which a new one is written.
+/// The temporary name under which a new manifest is written.
 const TEMPORARY_NAME: &str = "MANIFEST.new";
-/// A log longer than this, in bytes, is written anew.
+/// The length in bytes above which the log is rewritten.
 const LOG_LEN_MAX: u64 = 1 << 20;
 /// The longest manifest that is read, in bytes.
 const FILE_LEN_MAX: u64 = 1 << 30;
 
-/// Edits that have taken effect, and that are written together with the next edit, before it. So the manifest on the disk is always one that was
-/// true at some moment, and no file is deleted because of an edit that a crash undoes.
+/// Edits that have taken effect in memory, and are written along with the next edit, ahead of it.
+/// So the manifest on disk always describes a state that once existed, and no file is deleted
+/// because of an edit that a crash undoes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeferredEdits(Arc<Mutex<Vec<Edit>>>);
 
@@ -58,7 +62,7 @@ impl DeferredEdits {
     }
 }
 
-/// The open manifest: the state, and the log that it is read from.
+/// The open manifest: its state, and the log file that stores it.
 #[derive(Debug)]
 pub(crate) struct Manifest {
     pub(crate) deferred: DeferredEdits,
@@ -67,7 +71,7 @@ pub(crate) struct Manifest {
     folder: Arc<dyn Disk>,
     file: Arc<dyn DiskFile>,
     len: u64,
-    /// Length from which on it is written anew.
+    /// The length above which the log is next rewritten.
     long_len: u64,
 }
 
@@ -76,8 +80,9 @@ fn path(folder: &Arc<dyn Disk>) -> PathBuf {
 }
 
 impl Manifest {
-    /// Reads the folder's manifest. In a folder without data files it may be missing: then it is created, for the store `new_store_id`.
-    /// Returns it, and the length of an incomplete edit that was cut off.
+    /// Reads the folder's manifest. If the folder has neither a manifest nor data files, creates a
+    /// manifest for the store `new_store_id`. Also returns the length of a torn last edit that was
+    /// dropped.
     pub(crate) fn open(folder: &Arc<dyn Disk>, new_store_id: u128) -> Result<(Self, usize)> {
         let names = folder.list().context("list", || folder.path().to_owned())?;
         let is_there = names.iter().any(|name| name == NAME);
@@ -99,10 +104,12 @@ impl Manifest {
         Ok((Self { deferred, store_id, state, folder, file, len, long_len: LOG_LEN_MAX }, tail_len))
     }
 
-    /// Writes and syncs `edits`, behind the deferred ones, and then changes the state. On a full disk nothing is done.
+    /// Writes and syncs the deferred edits and then `edits`, and applies them to the state. On a
+    /// full disk nothing is done.
     ///
     /// # Errors
-    /// `Full`: nothing happened. `Io`: it may have happened, and the store must be poisoned.
+    /// `Full`: nothing was written. `Io`: the edits may have been written, and the store must be
+    /// poisoned.
     pub(crate) fn commit(&mut self, edits: &[Edit]) -> Result<()> {
         let waiting = std::mem::take(&mut *self.deferred.lock());
         let written = self.write(&[&waiting, edits].concat());
@@ -112,10 +119,11 @@ impl Manifest {
         written
     }
 
-    /// Writes the manifest anew, in `version`, unless it has that or a higher one.
+    /// Rewrites the manifest with `version`, unless its version is already that high.
     ///
     /// # Errors
-    /// `Full`: nothing happened. `Io`: it may have happened, and the store must be poisoned.
+    /// `Full`: nothing changed. `Io`: the manifest may have been replaced, and the store must be
+    /// poisoned.
     pub(crate) fn raise_version(&mut self, version: Version) -> Result<()> {
         if self.state.version >= version {
             return Ok(());
@@ -126,7 +134,7 @@ impl Manifest {
         Ok(())
     }
 
-    /// Writes the manifest anew from memory.
+    /// Rewrites the manifest from the state in memory.
     ///
     /// # Errors
     /// As [`raise_version`](Self::raise_version).
@@ -147,7 +155,7 @@ impl Manifest {
         };
         format::push_edit(&edit, seed, self.len, &mut bytes);
         if let Err(error) = self.file.write_at(&bytes, self.len) {
-            // The cut must be durable too, or a power cut brings back what was refused.
+            // The truncation must be durable too, or a power cut could bring the refused edit back.
             let is_undone = shortage(&error).is_some()
                 && self.file.set_len(self.len).and_then(|()| self.file.sync()).is_ok();
             let failed = Err(error).context("write", || path(&self.folder));
@@ -158,11 +166,12 @@ impl Manifest {
         self.state.apply(&edit);
         let mut end = Vec::new();
         format::push_edit(&Edit::End, seed, self.len, &mut end);
-        // Nothing depends on it, and a disk that is failing will say so at the next edit.
+        // Ignore errors: nothing depends on the end edit, and a failing disk also fails the next
+        // edit.
         drop(self.file.write_at(&end, self.len));
         if self.len > self.long_len {
             match write_new(&self.folder, self.store_id, &self.state) {
-                // The edits are durable where they are: a long log does no harm.
+                // The edits are durable in the old log, and a long log does no harm.
                 Err(error) if error.is_passing() => self.long_len = self.len + LOG_LEN_MAX,
                 written => {
                     (self.file, self.len) = written?;
@@ -179,7 +188,7 @@ pub(crate) fn load(folder: &Arc<dyn Disk>) -> Result<Parsed> {
     read(folder, &*folder.open(NAME).context("open", || path(folder))?)
 }
 
-/// Does the same past the page cache.
+/// Reads and checks the manifest of `folder`, bypassing the page cache.
 pub(crate) fn load_uncached(folder: &Arc<dyn Disk>) -> Result<Parsed> {
     read(folder, &*folder.open_uncached(NAME).context("open", || path(folder))?)
 }
@@ -199,8 +208,8 @@ fn read(folder: &Arc<dyn Disk>, file: &dyn DiskFile) -> Result<Parsed> {
     })
 }
 
-/// Writes `state` as a new manifest into `folder`, in place of an old one; returns the file and where its
-/// next edit goes.
+/// Writes `state` as a new manifest into `folder`, replacing any old one. Returns the file, and the
+/// offset for its next edit.
 pub(crate) fn write_new(
     folder: &Arc<dyn Disk>,
     store_id: u128,
@@ -214,7 +223,7 @@ pub(crate) fn write_new(
     }
     let file = folder.create(TEMPORARY_NAME).context("create", temporary)?;
     if let Err(error) = file.write_at(&bytes, 0) {
-        // What stands under the temporary name counts for nothing.
+        // The temporary file is never read, so a failed removal does no harm.
         drop(folder.remove(TEMPORARY_NAME));
         return Err(error).context("write", temporary).map_err(Error::into_refusal);
     }
@@ -224,8 +233,9 @@ pub(crate) fn write_new(
     Ok((file, len))
 }
 
-/// Writes the whole edits of the folder's manifest again as they stand, and cuts `tail_len` bytes off its end; returns the file and
-/// where its next edit goes. A power cut at any moment leaves the same edits.
+/// Rewrites the complete edits of the folder's manifest in place, and truncates the last `tail_len`
+/// bytes. Returns the file, and the offset for its next edit. A power cut at any point leaves the
+/// same edits.
 fn write_again(folder: &Arc<dyn Disk>, tail_len: usize) -> Result<(Arc<dyn DiskFile>, u64)> {
     let file = folder.open(NAME).context("open", || path(folder))?;
     let len = file.file_len().context("read the length of", || path(folder))?;
@@ -235,7 +245,8 @@ fn write_again(folder: &Arc<dyn Disk>, tail_len: usize) -> Result<(Arc<dyn DiskF
     file.write_at(&bytes, 0).context("write", || path(folder))?;
     file.set_len(read_len as u64).context("cut", || path(folder))?;
     file.sync().context("sync", || path(folder))?;
-    // The last process may have left names that are not durable. The next edits rely on them.
+    // The previous process may have left file names that are not durable yet. The next edits rely
+    // on them.
     folder.sync_folder().context("sync", || folder.path().to_owned())?;
     Ok((file, read_len as u64))
 }

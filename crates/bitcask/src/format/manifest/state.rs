@@ -7,20 +7,21 @@ use crate::format::manifest::edit::Edit;
 use crate::lsn::Lsn;
 use crate::slot_id::{Generation, SlotId};
 
-/// One slot, as the manifest knows it.
+/// The manifest's record of one slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SlotState {
     /// The latest generation.
     pub(crate) generation: Generation,
     pub(crate) is_live: bool,
     pub(crate) tombstone_floor: Lsn,
-    /// How far records are known to be committed; `None`: the slot is kept by this server alone.
+    /// The lsn up to which records are known to be committed. `None` if only this server holds the
+    /// slot.
     pub(crate) commit_point: Option<Lsn>,
     pub(crate) request_floor: Lsn,
 }
 
 impl SlotState {
-    /// Returns the slot as it begins, or ends.
+    /// Returns the state of a slot that was just created or dropped.
     fn new(generation: Generation, is_live: bool) -> Self {
         let (tombstone_floor, commit_point, request_floor) = (Lsn(0), None, Lsn(0));
         Self { generation, is_live, tombstone_floor, commit_point, request_floor }
@@ -52,9 +53,9 @@ pub(crate) enum Version {
     ReservedKeys = 4,
     /// Keys of further databases, and collections.
     Collections = 5,
-    /// Hashes whose fields have deadlines.
+    /// Hashes whose fields expire.
     ExpiringFields = 6,
-    /// Strings that lie in pages.
+    /// Strings that are stored in pages.
     PagedStrings = 7,
     /// Keys of pinned databases.
     PinnedDatabases = 8,
@@ -62,40 +63,43 @@ pub(crate) enum Version {
     HighDatabases = 9,
     /// JSON documents.
     Documents = 10,
-    /// Whatever a server stores at format level 10.
+    /// Everything that a server stores at format level 10.
     LevelTen = 11,
 }
 
-/// How far a manifest has come. No edit lowers it, and it does not depend on how the edits are
-/// written, so a manifest with less progress than before has lost edits (R99).
+/// A monotonic measure of a manifest's state. No edit lowers it, and it does not depend on how the
+/// edits are written. So a manifest with less progress than before has lost edits (R99).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Progress {
     /// Rises when a slot is created, gets its first commit point, or is dropped.
     pub(crate) slot_changes: u64,
-    /// The sum of the commit points and floors of copied slots. It falls only when a slot changes.
+    /// The sum of the commit points and floors of replicated slots. It falls only when
+    /// `slot_changes` rises.
     pub(crate) point_sum: u128,
 }
 
 impl Progress {
-    /// Counts a slot's `new` progress in place of its `old` one.
+    /// Replaces a slot's `old` contribution with its `new` one.
     fn exchange(&mut self, old: Self, new: Self) {
         self.slot_changes = self.slot_changes - old.slot_changes + new.slot_changes;
         self.point_sum = self.point_sum - old.point_sum + new.point_sum;
     }
 }
 
-/// What is alive.
+/// A store's current data files and slots, according to its manifest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct State {
     pub(crate) files: BTreeSet<FileId>,
-    /// Of these, the ones that may rightly end in a torn record: all others were sealed before a later one began.
+    /// The files that may legitimately end in a torn record. All others were sealed before a later
+    /// file began.
     pub(crate) growing: BTreeSet<FileId>,
     pub(crate) slots: BTreeMap<SlotId, SlotState>,
     pub(crate) last_file: FileId,
-    /// The id of the server that this store is; `None`: the store's own.
+    /// The id of the server that uses this store. `None` if it equals the store's id.
     pub(crate) server: Option<u128>,
     pub(crate) version: Version,
-    /// The sum over `slots`. It is kept, because even an idle store reads it every second.
+    /// The sum of the progress of all `slots`. Cached, because even an idle store reads it every
+    /// second.
     pub(crate) progress: Progress,
 }
 
@@ -143,7 +147,7 @@ impl State {
         }
     }
 
-    /// Forgets the slots that are not `is_kept`.
+    /// Removes the slots for which `is_kept` returns `false`.
     pub(crate) fn retain_slots(&mut self, is_kept: impl Fn(&SlotId) -> bool) {
         self.progress = Progress::default();
         let slots = std::mem::take(&mut self.slots);
@@ -152,7 +156,7 @@ impl State {
         }
     }
 
-    /// Sets a slot's commit point, also to a lower one. This is only for a backup.
+    /// Sets a slot's commit point, even to a lower one. Only backups use this.
     pub(crate) fn rewind(&mut self, slot: SlotId, commit: Lsn) {
         if let Some(state) = self.slots.get(&slot) {
             self.put(SlotState { commit_point: Some(commit), ..*state });
@@ -164,7 +168,8 @@ impl State {
         self.progress.exchange(old.map(|old| old.progress()).unwrap_or_default(), slot.progress());
     }
 
-    /// Changes the slot of a living generation; an edit that names another comes too late and changes nothing.
+    /// Applies `change` to the slot, if `generation` is its live generation. An edit for any other
+    /// generation is outdated, and changes nothing.
     fn of(&mut self, generation: Generation, change: impl FnOnce(&mut SlotState)) {
         let slot = self.slots.get_mut(&generation.slot());
         if let Some(slot) = slot.filter(|slot| slot.generation == generation && slot.is_live) {
@@ -179,7 +184,7 @@ impl State {
         self.last_file = self.last_file.max(id);
     }
 
-    /// Returns the edits that make this state from nothing.
+    /// Returns the edits that rebuild this state from an empty one.
     pub(super) fn edits(&self) -> Vec<Edit> {
         let mut edits = vec![Edit::LastFile(self.last_file)];
         let added = self.files.difference(&self.growing).copied().collect();
