@@ -1,4 +1,5 @@
-//! A cache of the records of one slot, or of one part of a large slot. A get that finds its record here makes no system call.
+//! Caches the records of one slot, or of one part of a large slot, in a ring buffer with a
+//! set-associative index. A cache hit makes no system call.
 //!
 //! ```text
 //! ring   | record | dead | record | … | free  |     records are appended
@@ -6,22 +7,25 @@
 //! place  position 51 bits | length 13 bits          0: free
 //! ```
 //!
-//! The cache has only the newest published records. When a key gets another record, the table overwrites or removes the old one in the same
-//! step. So a get that finds its record here need not look into the table. A merge moves records in files and changes nothing here.
+//! The cache holds only the newest published records. When a key gets a new record, the table
+//! overwrites or removes the cached one in the same step. So a cache hit need not consult the
+//! table. A merge moves records between files, and does not affect the cache.
 //!
-//! Memory follows the live records, and comes from a [budget](CacheBudget) that all slots share:
+//! The cache's size follows its live records. Its memory comes from a [budget](CacheBudget) that
+//! all slots share:
 //!
 //! | when | what happens |
 //! |---|---|
 //! | the ring is full | it grows; if records are dead or expired, the others move to a new ring |
-//! | the budget refuses that | the ring is written round, so the oldest records go |
+//! | the budget refuses that | the ring wraps around, and overwrites the oldest records |
 //! | three quarters of the ring are dead or free | the live records move to a shorter ring |
-//! | other slots need memory | the older half of the records goes |
+//! | other slots need memory | the older half of the records is evicted |
 //!
-//! Positions count all bytes that were ever written to a ring. A place whose position is further back than the ring is long was overwritten.
-//! Reads add keys, with records whose checksums were right. A write adds its key only if that was
-//! deleted before, and the ring has unused space. Records longer than [`CACHED_LEN_MAX`] are left out,
-//! because copying them costs more than the system call.
+//! A *position* counts all bytes ever written to a ring, and a *place* is a record's position and
+//! length. A record whose position is more than one ring length back has been overwritten. Reads
+//! add records, after verifying their checksums. A write adds its record only if the key was
+//! deleted before and the ring has unused space. Records longer than [`CACHED_LEN_MAX`] are not
+//! cached, because copying them costs more than the system call.
 
 use std::hint::black_box;
 use std::ops::Range;
@@ -37,20 +41,21 @@ use crate::reserved::is_reserved;
 pub const CACHED_LEN_MAX: usize = 4096;
 /// The longest ring, in bytes. Its records are moved under the slot's lock, which takes some tens of milliseconds at this length.
 const RING_LEN_MAX: usize = 32 << 20;
-/// A shorter ring shrinks only when it is [trimmed](RecordCache::trim), so that a key that is read and written in turn allocates nothing.
+/// A ring shorter than this shrinks only when it is [trimmed](RecordCache::trim), so that
+/// alternating reads and writes of a key allocate nothing.
 const SHRUNK_LEN_MIN: usize = 512;
-/// Entries of one set: 64 bytes, which a processor fetches at once.
+/// The entries per set. They take 64 bytes, one CPU cache line.
 const SET_COUNT: usize = 4;
-/// Fewer sets than this, 8 KiB, double whenever one is full. Among more, some set is full long before the others, so they double
-/// at three records for two sets.
+/// Below this many sets (8 KiB), their number doubles whenever one set is full. In a larger index
+/// some set fills long before the others, so it doubles only at three records per two sets.
 const FEW_SETS_COUNT: usize = 128;
-/// Bits of a place that are the record's length.
+/// The number of bits in a place that hold the record's length.
 const LEN_BITS: u32 = 13;
 
 /// The hash of a key, and the place of its record.
 type CachedAt = (u64, u64);
 
-/// The entries for some hashes.
+/// One set of the index: the entries of the hashes that map to it.
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(align(64))]
 struct Set([CachedAt; SET_COUNT]);
@@ -60,13 +65,15 @@ struct Set([CachedAt; SET_COUNT]);
 pub(crate) struct RecordCache {
     ring: Box<[u8]>,
     sets: Box<[Set]>,
-    /// Bytes that ever went into the ring.
+    /// The total bytes ever written to the ring.
     position: u64,
-    /// The records that the sets point to. Those that the ring has overwritten count until it is full again.
+    /// The number of records that the sets point to. Overwritten records still count until the ring
+    /// is next full.
     live_count: usize,
-    /// Their bytes.
+    /// The bytes of the records in `live_count`.
     live_len: usize,
-    /// No record expires earlier, in milliseconds since 1970; `None`: none expires.
+    /// A lower bound on the records' expiry times, in milliseconds since 1970. `None` if no record
+    /// expires.
     first_expiry_ms: Option<u64>,
     share: Share,
 }
@@ -84,7 +91,8 @@ fn len_of(place: u64) -> usize {
 }
 
 impl RecordCache {
-    /// Returns the index of the set for `hash`. The low bits choose a bucket of the table; these are others.
+    /// Returns the index of the set for `hash`. It skips the hash's low bits, which choose the
+    /// bucket in the table.
     fn set_index(&self, hash: u64) -> usize {
         to_usize((((hash >> 24) & u64::from(u32::MAX)) * self.sets.len() as u64) >> u32::BITS)
     }
@@ -100,12 +108,13 @@ impl RecordCache {
         self.sets.get_mut(index)
     }
 
-    /// Returns whether a place has a record, which is among the last `len` bytes that were written.
+    /// Returns whether `place` holds a record that lies within the last `len` bytes written.
     fn is_within(&self, place: u64, len: usize) -> bool {
         place != 0 && self.position - (place >> LEN_BITS) <= len as u64
     }
 
-    /// Returns the bytes of the ring that a place means, unless it is free or they were overwritten.
+    /// Returns the range of the ring that `place` refers to, unless the place is free or was
+    /// overwritten.
     fn range(&self, place: u64) -> Option<Range<usize>> {
         let start = to_usize((place >> LEN_BITS).checked_rem(self.ring.len() as u64)?);
         self.is_within(place, self.ring.len()).then(|| start..start + len_of(place))
@@ -117,22 +126,23 @@ impl RecordCache {
         set.0.get(set.index_of(hash)?).map(|(_, place)| *place)
     }
 
-    /// Returns the record kept under `hash`, which may be that of another key.
+    /// Returns the record cached under `hash`, which may belong to another key.
     #[inline]
     pub(crate) fn find(&self, hash: u64) -> Option<&[u8]> {
         self.ring.get(self.range(self.place(hash)?)?)
     }
 
-    /// Makes the processor fetch the set for `hash`.
+    /// Prefetches the set for `hash` into the CPU cache.
     pub(crate) fn prefetch_set(&self, hash: u64) {
         black_box(self.set(hash).map(|Set([first, ..])| *first));
     }
 
-    /// Removes the record kept under `hash`, if there is one.
+    /// Removes the record cached under `hash`, if there is one.
     #[inline]
     pub(crate) fn forget(&mut self, hash: u64) {
         if let Some(place) = self.place(hash) {
-            // The head of a queue comes back with the next job. Its ring stays until the next trim.
+            // A queue's head is cached again with its next job, so keep the ring until the next
+            // trim.
             let is_ring_kept = 2 * len_of(place) >= self.ring.len() && self.is_collection(hash);
             self.remove(hash, place);
             if !is_ring_kept {
@@ -147,8 +157,8 @@ impl RecordCache {
         value.is_some_and(is_reserved)
     }
 
-    /// Removes the record at a place. If that is the last of a ring that never went round, its bytes
-    /// count as unused again.
+    /// Removes the record at `place`. If it is the last record of a ring that never wrapped, its
+    /// bytes become unused again.
     fn remove(&mut self, hash: u64, place: u64) {
         self.point(hash, 0);
         let start = place >> LEN_BITS;
@@ -164,12 +174,14 @@ impl RecordCache {
         }
     }
 
-    /// Overwrites the record kept under `hash`, if there is one, or forgets it if `record` fits neither into its place
-    /// nor into space that the ring has never used. So writes never push out what is read.
+    /// Replaces the record cached under `hash`, if there is one. If `record` fits neither into the
+    /// old place nor into space that the ring has never used, the key is evicted instead. So writes
+    /// never evict other keys' records.
     pub(crate) fn overwrite(&mut self, hash: u64, record: &[u8]) {
         let Some(place) = self.place(hash) else { return };
         let Some(old) = self.range(place).filter(|old| record.len() <= old.len()) else {
-            // A leaf grows with each push, and the next push reads it under the server's lock.
+            // Try to keep the longer record: a list's leaf grows with each push, and the next push
+            // reads it under the server's lock.
             self.remove(hash, place);
             if self.has_unused_space(record) {
                 return self.append(hash, record);
@@ -183,8 +195,8 @@ impl RecordCache {
         }
     }
 
-    /// Keeps the record of a key that was deleted, if that pushes nothing out. A queue that runs empty
-    /// is deleted, and its next pop would otherwise read a file.
+    /// Caches the new record of a key that was deleted, if that evicts nothing. A queue is deleted
+    /// when it runs empty, and its next pop would otherwise read a file.
     pub(crate) fn keep_if_free(&mut self, hash: u64, record: &[u8]) {
         let has_free_entry = |set: &Set| set.0.iter().any(|(_, place)| *place == 0);
         if self.has_unused_space(record) && self.set(hash).is_some_and(has_free_entry) {
@@ -199,7 +211,8 @@ impl RecordCache {
             && record.len() <= CACHED_LEN_MAX
     }
 
-    /// Keeps a record under `hash`, if the budget or the slot's older records have room for it.
+    /// Caches a record under `hash`, if the budget allows it or older records can be evicted for
+    /// it.
     pub(crate) fn keep(
         &mut self,
         hash: u64,
@@ -221,7 +234,7 @@ impl RecordCache {
         self.append(hash, record);
     }
 
-    /// Removes the records that have expired by `now_ms`, and gives back memory that is not needed.
+    /// Removes the records that have expired by `now_ms`, and frees unneeded memory.
     pub(crate) fn trim(&mut self, now_ms: u64) {
         if self.first_expiry_ms.is_some_and(|first_ms| first_ms <= now_ms) {
             self.remove_expired(now_ms);
@@ -229,7 +242,7 @@ impl RecordCache {
         self.shrink_if_sparse();
     }
 
-    /// Removes the older half of the records, and gives back all memory that the others do not fill.
+    /// Evicts the older half of the records, and frees all memory that the rest does not fill.
     pub(crate) fn halve(&mut self) {
         self.keep_newest(self.ring.len().min(to_usize(self.position)) / 2);
         self.move_to_ring(self.live_len);
@@ -239,7 +252,8 @@ impl RecordCache {
         self.ring.len() + size_of_val(&*self.sets)
     }
 
-    /// Returns where in the ring the next record goes. A ring that was filled to its last byte has its length here, not 0.
+    /// Returns the ring offset of the next record. For a ring that is filled to its last byte, that
+    /// is the ring's length, not 0.
     fn offset(&self) -> usize {
         let last = self.position.checked_sub(1);
         last.and_then(|last| last.checked_rem(self.ring.len() as u64))
@@ -250,7 +264,7 @@ impl RecordCache {
         self.offset() + len <= self.ring.len()
     }
 
-    /// Makes room for `len` bytes in a full ring. Returns whether it could.
+    /// Makes space for `len` bytes in a full ring. Returns whether that succeeded.
     fn make_room(&mut self, len: usize, budget: &Arc<CacheBudget>, clock: &Clock) -> bool {
         if let Some(first_ms) = self.first_expiry_ms
             && let now_ms = clock.now_ms()
@@ -261,7 +275,8 @@ impl RecordCache {
         if self.position > self.ring.len() as u64 {
             self.keep_newest(self.ring.len());
         }
-        // The more records have died, the more free space, or the others would be moved all the time.
+        // Leave more free space the more records have died. Otherwise the live records would be
+        // moved constantly.
         let (needed_len, dead_len) = (self.live_len + len, self.ring.len() - self.live_len);
         let free_len = (2 * dead_len).clamp(needed_len / 4, needed_len);
         let wanted_len = (needed_len + free_len).min(RING_LEN_MAX);
@@ -279,13 +294,14 @@ impl RecordCache {
         len <= self.ring.len()
     }
 
-    /// Returns whether the ring has records, never went round, and has too few dead ones to be worth a move.
+    /// Returns whether the ring has records, never wrapped, and has too few dead records to be
+    /// worth compacting.
     fn is_dense(&self) -> bool {
         let len_max = self.ring.len().min(self.live_len + self.live_len / 16);
         (1..=len_max as u64).contains(&self.position)
     }
 
-    /// Adds free space to a ring that never went round. The records keep their places.
+    /// Adds free space to a ring that never wrapped. The records keep their places.
     fn lengthen_ring(&mut self, len: usize) {
         let mut ring = std::mem::take(&mut self.ring).into_vec();
         ring.reserve_exact(len - ring.len());
@@ -293,7 +309,7 @@ impl RecordCache {
         self.ring = ring.into();
     }
 
-    /// Writes a record at the position. The caller has made room for it.
+    /// Writes a record at the current position. The caller has made space for it.
     fn append(&mut self, hash: u64, record: &[u8]) {
         let Some(start) = self.position.checked_rem(self.ring.len() as u64) else { return };
         put_at(&mut self.ring, to_usize(start), record);
@@ -308,7 +324,8 @@ impl RecordCache {
         }
     }
 
-    /// Notes a place in the hash's own entry if there is one, else in the oldest. A free one is older than all.
+    /// Stores `place` in the hash's own entry if there is one, and otherwise in the set's oldest
+    /// entry. A free entry counts as the oldest.
     fn point(&mut self, hash: u64, place: u64) {
         let Some(set) = self.set_mut(hash) else { return };
         let entry = match set.index_of(hash) {
@@ -324,7 +341,7 @@ impl RecordCache {
     fn needs_more_sets(&self, hash: u64) -> bool {
         let is_taken =
             |(known, place): &CachedAt| *known != hash && self.is_within(*place, self.ring.len());
-        // In a ring that goes round, the count is up to twice too high.
+        // In a ring that has wrapped, `live_count` can be twice too high.
         let lap_count = if self.position > self.ring.len() as u64 { 2 } else { 1 };
         let is_crowded = 2 * self.live_count > 3 * lap_count * self.sets.len();
         (is_crowded || self.sets.len() < FEW_SETS_COUNT)
@@ -376,7 +393,8 @@ impl RecordCache {
         }
     }
 
-    /// Moves the live records to a new ring of `len` bytes, which they fit into and which the share covers.
+    /// Moves the live records to a new ring of `len` bytes. They must fit into it, and `share` must
+    /// cover it.
     fn move_to_ring(&mut self, len: usize) {
         let set_count = match len {
             0 => 0,

@@ -1,18 +1,21 @@
-//! The newest published request of each client of a slot, so that a repeated request is done once (R24).
+//! Remembers the newest published request of each client of a slot, so that a retried request is
+//! executed only once (R24).
 //!
 //! ```text
 //! entries   a hash table by client, 40 bytes each: client 8 | number 8 | lsn 8 | file 4 | offset 4 | outcome, kind
 //! floor     entries below this lsn are removed
 //! ```
 //!
-//! Of two requests of a client, the one with the **higher lsn** stays, whatever their numbers. A write that was never finished may have a higher
-//! number than the request that replaced it.
+//! Of two requests of a client, the one with the **higher lsn** stays, whatever their numbers. A
+//! write that never finished may have a higher number than the request that replaced it.
 //!
-//! The table is rebuilt at each opening, from all records in data files, overwritten ones too. The record with the request is its *carrier*. When a merge
-//! removes a carrier, it writes a record of the request alone, and the entry points to that.
+//! Recovery rebuilds the table from all records in the data files, including overwritten ones. The
+//! record that contains a request is its *carrier*. When a merge removes a carrier, it writes a
+//! request-only record, which becomes the new carrier.
 //!
-//! Records have no time. To forget old requests, a caller notes the newest lsn of the slot now and then, and makes it the *request floor* an hour
-//! later. The table has no limit of its own, because a client whose entry is gone may have its write done twice.
+//! Records have no timestamp. To forget old requests, a caller periodically notes the slot's newest
+//! lsn, and makes it the *request floor* an hour later. The table has no size limit of its own,
+//! because a client whose entry is gone may have its write executed twice.
 
 use std::hash::BuildHasher as _;
 
@@ -25,7 +28,7 @@ use crate::write::Request;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
-/// The newest request of a client, and where its carrier is.
+/// The newest request of a client, and the location of its carrier.
 #[derive(Clone, Copy, Debug)]
 struct LastRequest {
     client: u64,
@@ -34,7 +37,7 @@ struct LastRequest {
     file: FileId,
     offset: u32,
     outcome: u8,
-    /// The carrier holds nothing but the request, so it is alive only for this entry.
+    /// Whether the carrier holds only the request, so that only this entry keeps it live.
     is_request_only: bool,
 }
 
@@ -49,7 +52,7 @@ impl LastRequest {
         Request { client: self.client, number: self.number, outcome: self.outcome }
     }
 
-    /// Returns the file that lost a live record with this entry, if it did.
+    /// Returns the carrier's file, if the carrier dies when this entry is removed.
     fn freed_in(&self) -> Option<FileId> {
         self.is_request_only.then_some(self.file)
     }
@@ -58,9 +61,9 @@ impl LastRequest {
 /// What adding a request changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RequestChange {
-    /// It is in the table.
+    /// Whether the request was stored in the table.
     pub(crate) is_kept: bool,
-    /// The file in which a record of a request alone died for it.
+    /// The file of the request-only record that the new request made dead.
     pub(crate) freed_in: Option<FileId>,
 }
 
@@ -83,14 +86,14 @@ impl RequestTable {
         self.entries.find_mut(self.hasher.hash_one(client), |entry| entry.client == client)
     }
 
-    /// Returns the entries that are `is_wanted`, by client.
+    /// Returns the entries for which `is_wanted` holds, sorted by client.
     fn sorted(&self, is_wanted: impl Fn(&LastRequest) -> bool) -> Vec<&LastRequest> {
         let mut entries: Vec<_> = self.entries.iter().filter(|entry| is_wanted(entry)).collect();
         entries.sort_unstable_by_key(|entry| entry.client);
         entries
     }
 
-    /// Notes the request of a published record, which stands at `place`.
+    /// Notes the request of a published record, whose location is `carrier`.
     pub(crate) fn note(&mut self, request: &Request, lsn: Lsn, carrier: Carrier) -> RequestChange {
         if requests::is_forgotten(lsn, self.floor) {
             return RequestChange::default();
@@ -117,7 +120,7 @@ impl RequestTable {
         Some((entry.request(), entry.lsn))
     }
 
-    /// Returns all entries, by client.
+    /// Returns all entries, sorted by client.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Request, Lsn)> {
         self.sorted(|_| true).into_iter().map(|entry| (entry.request(), entry.lsn))
     }
@@ -128,7 +131,8 @@ impl RequestTable {
         entries.map(|entry| (entry.request(), entry.lsn, entry.offset.into()))
     }
 
-    /// Returns whether the record at `place` is the carrier of its client's newest request.
+    /// Returns whether the record at `offset` in `file` is the carrier of its client's newest
+    /// request.
     pub(crate) fn is_carrier(
         &self,
         request: &Request,
@@ -142,8 +146,8 @@ impl RequestTable {
         })
     }
 
-    /// Points the entry of `request` from its carrier in one of the files `from` to `place`; returns where it pointed,
-    /// `None` when it has moved on meanwhile.
+    /// Points the entry of `request` from its carrier in one of the files `from` to `carrier`.
+    /// Returns the old carrier, or `None` if the entry has changed meanwhile.
     pub(crate) fn relocate(
         &mut self,
         request: &Request,
@@ -162,7 +166,8 @@ impl RequestTable {
         Some(Carrier { file, offset, is_request_only })
     }
 
-    /// Removes the entry of a client; returns the file in which a record of a request alone died with it.
+    /// Removes a client's entry. If its carrier was request-only and is now dead, returns the
+    /// carrier's file.
     pub(crate) fn forget(&mut self, client: u64) -> Option<FileId> {
         let hash = self.hasher.hash_one(client);
         let (gone, _) =
@@ -175,7 +180,8 @@ impl RequestTable {
         self.floor
     }
 
-    /// Raises the floor and removes what is below; returns the files in which records died.
+    /// Raises the floor, and removes the entries below it. Returns the file of each request-only
+    /// record that is now dead.
     pub(crate) fn raise_floor(&mut self, floor: Lsn) -> Vec<FileId> {
         self.floor = self.floor.max(floor);
         let (floor, mut freed_in) = (self.floor, Vec::new());
@@ -190,7 +196,7 @@ impl RequestTable {
         freed_in
     }
 
-    /// Returns the files of all records of requests alone that entries point to.
+    /// Returns the file of each request-only record that an entry points to.
     pub(crate) fn request_only_files(&self) -> impl Iterator<Item = FileId> {
         self.entries.iter().filter_map(LastRequest::freed_in)
     }
@@ -199,12 +205,12 @@ impl RequestTable {
         self.entries.len()
     }
 
-    /// Returns the bytes of the records of requests alone that entries point to.
+    /// Returns the bytes of the request-only records that entries point to.
     pub(crate) fn record_len(&self) -> u64 {
         (self.request_only_count * REQUEST_RECORD_LEN) as u64
     }
 
-    /// Gives back the memory of removed entries, if it is more than growing leaves spare.
+    /// Frees the memory of removed entries, if more is unused than normal growth would leave.
     pub(crate) fn trim(&mut self) {
         if self.entries.capacity() > 4 * self.entries.len() {
             self.entries.shrink_to_fit(|entry| self.hasher.hash_one(entry.client));

@@ -1,21 +1,21 @@
-//! Which slots have keys, tombstones, anchors and so on, so that a search for these visits no others.
-//! The index is brought up to date together with the totals.
+//! Indexes the slots by what they contain (keys, tombstones, anchors and so on), so that a search
+//! visits only the relevant slots. The index is updated together with the totals.
 
 use super::Slot;
 use super::by_database::ByDatabase;
 use super::changed_slots::{WORD_COUNT, WORD_LEN, slots_in};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
-/// The sets of the index: five, and one for each of the 64 databases that servers use.
+/// The number of sets in the index: five, plus one for each of the 64 databases that servers use.
 const SET_COUNT: u32 = 5 + 64;
 
-/// What a slot may have.
+/// A kind of content by which slots are indexed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Holding {
     Anchors,
     Tombstones,
     Requests,
-    /// A commit point that is higher than the manifest has it.
+    /// A commit point that is higher than the one in the manifest.
     RisenCommitPoint,
     ExpiringValues,
     /// Values in this database, expired or not.
@@ -23,7 +23,8 @@ pub(crate) enum Holding {
 }
 
 impl Holding {
-    /// Returns the number of its set. Databases above 63 share the last, which only adds slots.
+    /// Returns the number of the set for this kind. Databases above 63 share the last set, which
+    /// only makes searches visit extra slots.
     fn number(self) -> u32 {
         match self {
             Self::Anchors => 0,
@@ -39,11 +40,11 @@ impl Holding {
 /// What the index knows of a slot.
 #[derive(Clone, Debug, Default)]
 struct Known {
-    /// A bit for each set that has the slot.
+    /// A bit for each set that contains the slot.
     sets: u128,
-    /// None of its values expires before this time.
+    /// None of the slot's values expires before this time.
     unexpired_until_ms: u64,
-    /// Its values, expired or not.
+    /// The slot's number of values per database, expired or not.
     value_counts: ByDatabase<usize>,
 }
 
@@ -68,17 +69,17 @@ impl Known {
     }
 }
 
-/// A set of slots for each [`Holding`]. The sets are made at the first update.
+/// A set of slots for each [`Holding`]. The sets are allocated at the first update.
 #[derive(Debug, Default)]
 pub(super) struct SlotIndex {
     known: Vec<Known>,
     sets: Vec<[u64; WORD_COUNT]>,
-    /// The values of all slots, expired or not.
+    /// The number of values per database in all slots, expired or not.
     value_counts: ByDatabase<usize>,
 }
 
 impl SlotIndex {
-    /// Notes what a slot has now.
+    /// Updates the index from a slot's current contents.
     pub(super) fn update(&mut self, id: SlotId, slot: &Slot) {
         if self.known.is_empty() {
             self.known = vec![Known::default(); SLOT_COUNT.into()];
@@ -112,8 +113,8 @@ impl SlotIndex {
         self.value_counts.get(database)
     }
 
-    /// Returns the wanted slots that have values of a database, each with its count of live ones.
-    /// That is `None` if any value of the slot may have expired.
+    /// Returns the wanted slots that have values in `database`, each with its count of unexpired
+    /// values. The count is `None` if any value of the slot may have expired.
     pub(super) fn live_counts(
         &self,
         database: u8,

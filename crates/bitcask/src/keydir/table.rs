@@ -1,4 +1,4 @@
-//! One slot's table: where the newest record of each key is.
+//! One slot's table, which maps each key to the location of its newest record.
 //!
 //! | file | job |
 //! |---|---|
@@ -9,12 +9,14 @@
 //! | [`removals`] | removes cleared entries and old tombstones |
 //! | [`ledger`], [`usage`], [`uses`] | what eviction needs |
 //!
-//! A method with the parameter `at` works on the one part that has this scan hash. A
-//! [`Walk`](super::Walk) calls it for all parts, and releases the slot's lock in between.
+//! A method with the parameter `at` works only on the part that contains this scan hash. A
+//! [`Walk`](super::Walk) calls such a method for all parts, and releases the slot's lock in
+//! between.
 //!
-//! *Older values* counts the older values of the key that are still in data files. A tombstone is needed as long as there is one, since it hides
-//! them. Older tombstones are not counted: they hide nothing, so one that was [swept](Table::sweep) may stay in its file. A counter that has reached its top
-//! means "many" until the next opening counts again.
+//! Each entry counts its key's *older values* that are still in data files. A tombstone is needed
+//! as long as there is an older value for it to hide. Older tombstones are not counted: they hide
+//! nothing, so a [swept](Table::sweep) tombstone may stay in its file. A saturated counter means
+//! "many", until the next recovery counts again.
 //!
 //! The table also has a cache of records. **Whatever changes a key's entry also overwrites or removes its record in the cache**, so the cache always agrees with
 //! the files.
@@ -58,27 +60,28 @@ pub use parts::ScanHash;
 pub use usage::Usage;
 pub use uses::Sampled;
 
-/// An arena of this many bytes takes no more appends: places have 32 bits, and what was appended
-/// before the refusal must still find room. Only keys with one scan hash can fill it.
+/// A slot accepts no more appends once an arena has this many bytes. Places have 32 bits, and
+/// records that were appended before the refusal must still fit. Only keys that share one scan hash
+/// can fill an arena.
 const ARENA_FULL_LEN: usize = 3 << 30;
 
-/// An arena is compacted when one in so many of its bytes is vacant.
+/// An arena is compacted when one in this many of its bytes is vacant.
 const VACANT_SHARE: usize = 4;
 
 /// Bytes of memory for an anchor's id: the set's nodes are about two thirds full.
 const ANCHOR_MEMORY_LEN: usize = size_of::<u128>() * 3 / 2;
 
-/// What became of a record that was offered to a table.
+/// The result of publishing a record in a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Published {
     Inserted,
-    /// The record is newer than this one, which is dead now.
+    /// The record replaced this older entry, whose record is dead now.
     Replaced(Entry),
-    /// The same, and that one was the value of a user's key with this expiry time.
+    /// Like `Replaced`, where the old entry was the value of a user's key with this expiry time.
     ReplacedExpiring(Entry, u64),
-    /// The table has a newer record: the offered bytes are dead.
+    /// The table has a newer record, so the new bytes are dead.
     Outdated,
-    /// The table has this record of the same lsn: the offered bytes are dead.
+    /// The table already has this entry with the same lsn, so the new bytes are dead.
     Twin(Entry),
 }
 
@@ -90,7 +93,7 @@ pub(crate) struct Table {
     highest: Lsn,
     /// The lsn of each database's newest published clearing; zero if there is none.
     clearings: SmallVec<Lsn, 1>,
-    /// The state of the dice for stamps that count uses.
+    /// The random generator's state, for the probabilistic counters of key uses.
     dice: u32,
     /// How many keys were overwritten, deleted or merged away after they had expired.
     expired_count: u64,
@@ -113,24 +116,26 @@ impl Table {
         self.parts.of(key).find(hash, key, &self.clearings).map(|(_, placed)| placed)
     }
 
-    /// Returns the newest record of `key`, a tombstone among them.
+    /// Returns the entry of the newest record of `key`, which may be a tombstone.
     pub(crate) fn find(&self, hash: u64, key: &[u8]) -> Option<Entry> {
         self.placed(hash, key).map(|placed| placed.entry)
     }
 
-    /// Returns the newest record of `key` if that is a value, and when that expires.
+    /// Returns the entry and the expiry time of the newest record of `key`, unless that is a
+    /// tombstone.
     pub(crate) fn find_value(&self, hash: u64, key: &[u8]) -> Option<(Entry, Option<u64>)> {
         let placed = self.placed(hash, key)?;
         let until_ms = placed.lives_until_ms()?;
         Some((placed.entry, if placed.entry.has_expiry { Some(until_ms) } else { None }))
     }
 
-    /// Returns when the value of `key` expires, or `u64::MAX` for never; `None` if there is none.
+    /// Returns when the value of `key` expires, or `u64::MAX` for never. Returns `None` if the key
+    /// has no value.
     pub(crate) fn lives_until_ms(&self, hash: u64, key: &[u8]) -> Option<u64> {
         self.placed(hash, key)?.lives_until_ms()
     }
 
-    /// Returns the record kept under `hash`, which may be that of another key.
+    /// Returns the record cached under `hash`, which may belong to another key.
     #[inline]
     pub(crate) fn cached(&self, hash: u64, key: &[u8]) -> Option<&[u8]> {
         self.parts.of(key).cache.find(hash)
@@ -145,19 +150,19 @@ impl Table {
         Some((head, value))
     }
 
-    /// Makes the processor fetch the part of the cache's index for a key.
+    /// Prefetches the set of the cache's index that belongs to a key.
     #[inline]
     pub(crate) fn prefetch_cache_set(&self, hash: u64, key: &[u8]) {
         self.parts.of(key).cache.prefetch_set(hash);
     }
 
-    /// Returns where a key's entry probably is, without a look at it.
+    /// Returns the probable place of a key's entry, without reading the entry.
     #[inline]
     pub(crate) fn guess_place(&self, hash: u64, key: &[u8]) -> Option<u32> {
         self.parts.of(key).index.find(hash, |_| true).copied()
     }
 
-    /// Makes the processor fetch a key's entry at `place`, and the count that changes with it.
+    /// Prefetches a key's entry at `place`, and the count that changes with it.
     #[inline]
     pub(crate) fn prefetch_entry(&self, place: u32, key: &[u8]) {
         let arena = &self.parts.of(key).arena;
@@ -165,14 +170,14 @@ impl Table {
         black_box((byte(0), byte(ENTRY_LEN + key.len() - 1), self.sums.live_len));
     }
 
-    /// Makes the processor fetch what a new key changes.
+    /// Prefetches the memory that inserting a new key changes.
     pub(crate) fn prefetch_insert(&self, hash: u64, key: &[u8]) {
         let part = self.parts.of(key);
         black_box((part.arena.last().copied(), part.neighbour_of(hash), self.sums.live_len));
     }
 
-    /// Keeps the record of `key`, which was read at `entry`, if that is still the newest. What was merged meanwhile is kept by
-    /// the next read.
+    /// Caches the record of `key` that was read at `entry`, if `entry` is still current. If a merge
+    /// has moved the record meanwhile, the next read caches it.
     pub(crate) fn cache_record(
         &mut self,
         hash: u64,
@@ -187,9 +192,9 @@ impl Table {
         }
     }
 
-    /// Removes the records that have expired by `now_ms` from a part's cache, and gives back its
-    /// spare memory, and that of a copy that may have been given up. Returns whether the cache's
-    /// size has changed.
+    /// Removes the records that have expired by `now_ms` from a part's cache, and frees the cache's
+    /// spare memory. Also drops the part's unused orders, such as that of an abandoned slot copy.
+    /// Returns whether the cache's size has changed.
     pub(crate) fn trim(&mut self, at: ScanHash, now_ms: u64) -> bool {
         let part = self.parts.at_mut(at);
         let len = part.cache.memory_len();
@@ -209,19 +214,20 @@ impl Table {
         len - cache.memory_len()
     }
 
-    /// Returns the bytes of memory that records read lately hold.
+    /// Returns the bytes of memory that the record caches hold.
     pub(crate) fn cache_len(&self) -> usize {
         self.parts.all().iter().map(|part| part.cache.memory_len()).sum()
     }
 
-    /// Makes room in a table of one part for `count` keys whose entries have `len` bytes in all.
+    /// Reserves capacity for `count` keys whose entries total `len` bytes, if the table has only
+    /// one part.
     pub(crate) fn reserve(&mut self, count: usize, len: usize, hasher: &SeedableRandomState) {
         if let Parts::Whole(part) = &mut self.parts {
             part.reserve(count, len, hasher);
         }
     }
 
-    /// Gives back the room that is not needed, where it is more than growing leaves spare.
+    /// Frees unused capacity, where there is more than normal growth would leave.
     pub(crate) fn shrink(&mut self, hasher: &SeedableRandomState) {
         for part in self.parts.all_mut() {
             part.shrink(hasher);
@@ -233,7 +239,8 @@ impl Table {
         self.highest = self.highest.max(lsn);
     }
 
-    /// Offers a record; the highest lsn wins (R1). Its `bytes` are for the cache, if the caller has them.
+    /// Publishes a record, unless its key has one with a higher lsn (R1). `bytes` is the whole
+    /// record for the cache, if the caller has it.
     pub(crate) fn publish(
         &mut self,
         hash: u64,
@@ -262,14 +269,14 @@ impl Table {
             _ => Published::Replaced(old),
         };
 
-        // A cleared key begins anew: the clearing hides its older values.
+        // A cleared key starts afresh, because the clearing hides its older values.
         if editor.part.is_cleared(&old, editor.clearings) {
             editor.remove(hash, at);
             editor.insert(hash, key, (new, expires_at_ms), 0, hasher);
             return Published::Replaced(old);
         }
 
-        // An entry moves to the end to get space for an expiry time.
+        // An entry without space for an expiry time moves to the end of the arena to get it.
         let is_newer = newest_wins::replaces(new.lsn, old.lsn);
         let (winner, loser) = if is_newer { (new, &old) } else { (&old, new) };
         let older_count = older_count.saturating_add(u16::from(!loser.is_tombstone));
@@ -281,7 +288,7 @@ impl Table {
             return replaced();
         }
 
-        // Any other is changed in place.
+        // Any other entry is changed in place.
         editor.change(at, winner, older_count);
         if !is_newer {
             return if new.lsn == old.lsn { Published::Twin(old) } else { Published::Outdated };
@@ -297,22 +304,22 @@ impl Table {
         replaced()
     }
 
-    /// Notes that the value which a record has replaced had expired.
+    /// Counts a replaced value that had already expired.
     pub(crate) fn note_expired(&mut self) {
         self.expired_count += 1;
     }
 
-    /// Returns how many keys have expired, and are no longer here as values.
+    /// Returns how many keys were overwritten, deleted or merged away after they had expired.
     pub(crate) fn expired_count(&self) -> u64 {
         self.expired_count
     }
 
-    /// Lets that count begin anew.
+    /// Resets `expired_count` to zero.
     pub(crate) fn reset_expired_count(&mut self) {
         self.expired_count = 0;
     }
 
-    /// Splits the part of a new key, if that has over `count_max` entries.
+    /// Splits the part that contains `key`, if it has over `count_max` entries.
     #[inline]
     pub(crate) fn split_if_large(
         &mut self,
@@ -326,8 +333,8 @@ impl Table {
         }
     }
 
-    /// Points `key` to `new`, if its newest record has the same lsn. Returns that record, which counts
-    /// as an older one from now on.
+    /// Points `key` to `new`, if its newest record has the same lsn. Returns the old entry, whose
+    /// record counts as an older one from now on.
     pub(crate) fn replace_twin(
         &mut self,
         hash: u64,
@@ -350,7 +357,7 @@ impl Table {
         Some(old)
     }
 
-    /// Returns whether a published clearing has ended the record.
+    /// Returns whether a published clearing has deleted the record.
     pub(crate) fn is_cleared(&self, entry: &Entry) -> bool {
         clearings::ends(&self.clearings, entry)
     }
@@ -360,8 +367,8 @@ impl Table {
         self.clearings.iter().copied().max().unwrap_or_default()
     }
 
-    /// Points `key` from its record in one of the files `from` to the copy at `new`, and returns where it pointed;
-    /// `None` when the key has moved on meanwhile.
+    /// Points `key` from its record in one of the files `from` to the copy at `new`. Returns the
+    /// old entry, or `None` if the key's entry has changed meanwhile.
     pub(crate) fn relocate(
         &mut self,
         hash: u64,
@@ -378,7 +385,8 @@ impl Table {
         Some(old)
     }
 
-    /// Turns the newest record of `key`, an expired value, into a tombstone, because a merge writes one in its place.
+    /// Turns the entry of `key`, whose value has expired, into a tombstone, because a merge writes
+    /// a tombstone in the value's place.
     pub(crate) fn expire(&mut self, hash: u64, key: &[u8]) {
         let mut editor = self.editor(key);
         let Some((at, Placed { entry, older_count, .. })) = editor.find(hash, key) else { return };
@@ -399,7 +407,7 @@ impl Table {
         self.expired_count = self.expired_count.saturating_sub(was_counted.into());
     }
 
-    /// Notes that `count` more values of `key`, which are not its newest record, are in data files.
+    /// Adds `count` to the number of older values of `key` in data files.
     pub(crate) fn add_older_value_count(&mut self, hash: u64, key: &[u8], count: u32) {
         let mut editor = self.editor(key);
         let Some((at, Placed { entry, older_count, .. })) = editor.find(hash, key) else { return };
@@ -432,13 +440,14 @@ impl Table {
         entry_count - self.sums.tombstone_count
     }
 
-    /// Returns how many tombstones there are, without those of clearings, which never go.
+    /// Returns the number of tombstones, without those of clearings, which are never removed.
     pub(crate) fn tombstone_count(&self) -> usize {
         let clearing_count = self.clearings.iter().filter(|lsn| **lsn > Lsn(0)).count();
         self.sums.tombstone_count.saturating_sub(clearing_count)
     }
 
-    /// Returns how many tombstones hide a value that is still in a file: only a merge lets them go.
+    /// Returns how many tombstones hide a value that is still in a file. They can be removed only
+    /// after a merge.
     pub(crate) fn hiding_count(&self) -> usize {
         self.sums.hiding_count
     }
@@ -462,12 +471,12 @@ impl Table {
         self.sums.live_len
     }
 
-    /// Returns the highest lsn ever offered.
+    /// Returns the highest lsn that the table has seen.
     pub(crate) fn highest(&self) -> Lsn {
         self.highest
     }
 
-    /// Returns the bytes of its entries, with an average share of the index for each.
+    /// Returns the bytes of the table's entries, plus the average index space of each.
     pub(crate) fn keys_len(&self) -> usize {
         let len_of = |part: &Part| {
             part.arena.len() + part.index.len() * INDEX_ENTRY_LEN + part.bookkeeping_len()

@@ -1,13 +1,15 @@
-//! Finds the entries that have changed since a recorder's position, without a walk (R130).
+//! Finds the entries that have changed since a recorder's position, without walking the whole table
+//! (R130).
 //!
-//! Each part lists the places of its records above that position, in the order of their lsns. An
+//! Each part keeps a *change list*: the places of its records above that position, in lsn order. An
 //! entry that has changed again is skipped, because its new lsn comes later. The list is dropped
-//! when entries move, when a record arrives in its middle, and when it has grown by half the part's
-//! entries. The next read then walks the part, which costs about as much as those changes did.
+//! when entries move, when a record arrives out of order, and when the list has grown by half the
+//! part's entry count. The next read then walks the part, which costs about as much as those
+//! changes did.
 //!
-//! The lists count as memory of keys. A server chooses entries under the slots' locks at the usual
-//! priority, and reads them without a lock at a low one. Otherwise a write would wait for a thread
-//! that gets no processor.
+//! The lists count as key memory. A server selects entries under the slots' locks at normal
+//! priority, and reads their records without a lock at low priority. Otherwise a write could wait
+//! for a lock whose holder gets no CPU time.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -19,10 +21,10 @@ use crate::format::codec::to_u32;
 use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
 
-/// A list may grow by so many records, however small its part is.
+/// A change list may grow by this many records, however small its part is.
 const GROWTH_COUNT_MIN: usize = 64;
 
-/// The lsns and places of a part's records above an lsn, sorted.
+/// A part's change list: the lsns and places of its records above `above`, sorted.
 #[derive(Debug)]
 pub(super) struct Changes {
     above: Lsn,
@@ -30,13 +32,13 @@ pub(super) struct Changes {
     count_max: usize,
 }
 
-/// The first entries of a range of lsns.
+/// The first entries in a range of lsns.
 #[derive(Debug, Default)]
 pub(crate) struct Changed {
     pub(crate) entries: Vec<(Vec<u8>, Entry)>,
-    /// The lsn up to which these are all.
+    /// The lsn up to which `entries` is complete.
     pub(crate) upto: Lsn,
-    /// How many entries were looked at.
+    /// How many entries were examined.
     pub(crate) visited_count: usize,
 }
 
@@ -53,7 +55,8 @@ impl Changes {
         self.places.get(start..).unwrap_or_default()
     }
 
-    /// Returns what a half of a split part inherits. Its entries have moved, so that is nothing.
+    /// Returns the list for one half of a split part. That is `None`, because the entries have
+    /// moved.
     pub(super) fn after_split(&self) -> Option<Box<Self>> {
         if mutant!("an order that misses a record over a split") {
             return Some(Self::new(self.above, Vec::new(), 0));
@@ -88,7 +91,8 @@ impl Part {
 }
 
 impl Table {
-    /// Lists only the changes above `above` from now on, or none at all. It walks no part.
+    /// Restricts the change lists to lsns above `above`, or drops them if it is `None`. Walks no
+    /// part.
     pub(crate) fn follow_changes(&mut self, above: Option<Lsn>) {
         for part in self.parts.all_mut() {
             let Some(above) = above else {
@@ -101,8 +105,9 @@ impl Table {
         }
     }
 
-    /// Prepares [`changed`](Self::changed) by walks over at most `part_count_max` parts, and adds
-    /// their entries to `visited_count`. Returns whether no other part needs a walk.
+    /// Builds the change lists that [`changed`](Self::changed) needs, by walking at most
+    /// `part_count_max` parts. Adds their entry counts to `visited_count`. Returns whether all
+    /// lists are ready.
     pub(crate) fn prepare_changes(
         &mut self,
         above: Lsn,
@@ -121,9 +126,9 @@ impl Table {
         unlisted.next().is_none()
     }
 
-    /// Returns the first entries above `above` and up to `upto`, in the order of their lsns. It
-    /// looks at about `count_max`, and stops once their records have `len_max` bytes. Entries of
-    /// one lsn stay together.
+    /// Returns the first entries above `above` and up to `upto`, in lsn order. Stops after
+    /// examining about `count_max` entries, or once their records total `len_max` bytes. Entries
+    /// with the same lsn stay together.
     pub(crate) fn changed(
         &self,
         above: Lsn,

@@ -7,17 +7,17 @@ use crate::keydir::totals::SlotKeyCounts;
 use crate::reserved::Space;
 use crate::stats::KeyCounts;
 
-/// A part's values by the number of their database. Cleared ones are not counted.
+/// A part's value counts, by database number. Cleared values are not counted.
 #[derive(Debug, Default)]
 pub(super) struct DatabaseCounts(ByDatabase<Database>);
 
-/// A part's values in one database.
+/// The counts of a part's values in one database.
 #[derive(Clone, Copy, Debug, Default)]
 struct Database {
     value_count: usize,
-    /// The bytes of their records.
+    /// The bytes of the values' records.
     len: u64,
-    /// Those that have an expiry time, and a time before which none of them expires.
+    /// The number of values that have an expiry time, and a time before which none of them expires.
     expiring_count: usize,
     unexpired_until_ms: u64,
 }
@@ -32,7 +32,7 @@ impl DatabaseCounts {
         self.0.get_mut(number)
     }
 
-    /// Returns the database that has this index among those in use.
+    /// Returns the number and the counts of the `index`-th database in use.
     fn at(&self, index: usize) -> Option<(u8, Database)> {
         self.0.as_slice().get(index).copied()
     }
@@ -88,8 +88,9 @@ impl DatabaseCounts {
 }
 
 impl Table {
-    /// Counts a database's values that have not expired, in one part from a scan hash on. Also returns
-    /// a time before which none of them expires. It looks at all, unless it knows that none has.
+    /// Counts a database's unexpired values in one part, from the scan hash `from` on. Also returns
+    /// a time before which none of them expires. Visits every entry, unless it is known that no
+    /// value has expired.
     pub(crate) fn count_live(
         &mut self,
         from: ScanHash,
@@ -120,7 +121,7 @@ impl Table {
         (counts, next_ms)
     }
 
-    /// Adds the same counts of all databases to `all`.
+    /// Adds the result of `count_live` for every database to `all`.
     pub(in crate::keydir) fn count_all_live(
         &mut self,
         from: ScanHash,
@@ -137,8 +138,8 @@ impl Table {
         }
     }
 
-    /// Adds the keys of any database whose values have expired to `keys`, until that has `count_max`.
-    /// It looks at one part from a scan hash on, and only at the databases that may have some.
+    /// Adds expired keys of any database to `keys`, until it holds `count_max` keys. Searches one
+    /// part from the scan hash `from` on, and only the databases that may have expired keys.
     pub(crate) fn find_expired(
         &mut self,
         from: ScanHash,
@@ -165,7 +166,7 @@ impl Table {
         }
     }
 
-    /// Keeps what a look at a part's entries has found, if it has covered all of them.
+    /// Caches the earliest expiry time that a scan found, if the scan covered the whole part.
     fn note_earliest_expiry(&mut self, from: ScanHash, database: u8, at_ms: u64) {
         if self.parts.is_start(from) {
             self.parts.at_mut(from).databases.get_mut(database).unexpired_until_ms = at_ms;
@@ -178,7 +179,8 @@ impl Table {
         expiring.map(|(_, it)| it.unexpired_until_ms).min()
     }
 
-    /// Adds the bytes of each database's records to `lens`, by its number. Pages are left out.
+    /// Adds the bytes of each database's records to `lens`, which is indexed by database number.
+    /// Pages are not included.
     pub(crate) fn add_database_lens(&self, lens: &mut [u64]) {
         for (number, database) in self.database_counts() {
             if let Some(sum) = lens.get_mut(usize::from(*number)) {
@@ -192,7 +194,7 @@ impl Table {
         self.parts.all().iter().flat_map(|part| part.databases.0.as_slice())
     }
 
-    /// Returns the mean bytes of a page.
+    /// Returns the mean length of a page, in bytes.
     pub(crate) fn mean_page_len(&self) -> u64 {
         self.sums.pages_len.checked_div(self.sums.page_count as u64).unwrap_or(0)
     }

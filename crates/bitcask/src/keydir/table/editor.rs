@@ -16,27 +16,28 @@ use crate::lsn::Lsn;
 use crate::reserved::Space;
 use crate::rules::newest_wins;
 
-/// What all parts of a table hold together.
+/// The totals over all parts of a table.
 #[derive(Debug, Default)]
 pub(super) struct Sums {
-    /// The users' keys that have a value. A clearing lowers it at once, and the other sums follow
-    /// when its entries are removed.
+    /// The number of users' keys that have a value. A clearing lowers it at once. The other sums
+    /// follow when the cleared entries are removed.
     pub(super) key_count: usize,
     pub(super) page_count: usize,
     pub(super) pages_len: u64,
-    /// Kept apart, so that nobody walks over a million pages to find them.
+    /// The anchors' ids. Listed separately, so that finding them needs no walk over a million
+    /// pages.
     pub(super) anchors: BTreeSet<u128>,
     pub(super) tombstone_count: usize,
-    /// Tombstones that hide a value.
+    /// The number of tombstones that hide a value.
     pub(super) hiding_count: usize,
     pub(super) live_len: u64,
-    /// What each database takes, while somebody asks for that.
+    /// The usage of each database. Present only while usage is being measured.
     pub(super) ledger: Option<Box<Ledger>>,
-    /// Since the last sweep, there is a new tombstone that hides nothing.
+    /// Whether a tombstone that hides nothing has appeared since the last sweep.
     pub(super) has_unneeded: bool,
 }
 
-/// One part, with what its changes need of the table.
+/// Changes one part, and updates the table's totals to match.
 pub(super) struct Editor<'t> {
     pub(super) part: &'t mut Part,
     pub(super) sums: &'t mut Sums,
@@ -83,7 +84,7 @@ impl Editor<'_> {
         at
     }
 
-    /// Notes that the entry at a place has another record.
+    /// Notes that the entry at `at` now points to a record with `lsn`.
     #[inline]
     pub(super) fn note_record(&mut self, at: usize, lsn: Lsn) {
         self.part.highest = self.part.highest.max(lsn);
@@ -106,7 +107,7 @@ impl Editor<'_> {
         }
     }
 
-    /// Writes what an entry says now, its key aside.
+    /// Overwrites all fields of the entry at `at` except its key.
     #[inline(always)]
     pub(super) fn change(&mut self, at: usize, new: &Entry, older_count: u16) {
         let Some(old) = read_entry(&self.part.arena, at) else { return };
@@ -114,7 +115,7 @@ impl Editor<'_> {
         let Placed { entry, older_count: old_count, .. } = old;
         put_at(&mut self.part.arena, at, &encode(new, is_wide));
         put_at(&mut self.part.arena, at + OLDER_COUNT_AT, &older_count.to_le_bytes());
-        // Most changes replace a value by one of its kind, and need not fetch the counts.
+        // Most changes replace a value with a similar one, and need not touch the counts.
         let is_in_ledger = self.part.progress.is_in_ledger
             && (entry.lsn, entry.record_len) != (new.lsn, new.record_len);
         if entry.is_tombstone
@@ -129,7 +130,7 @@ impl Editor<'_> {
         }
     }
 
-    /// Counts a value that differs from the old one only by its length.
+    /// Updates the counts for a value that differs from the old one only in length.
     fn resize(&mut self, old: &Entry, new: &Entry) {
         let resized = |len: u64| len - old.live_len() + new.live_len();
         self.sums.live_len = resized(self.sums.live_len);
@@ -208,8 +209,8 @@ impl Editor<'_> {
         self.vacate(at);
     }
 
-    /// Takes an entry out of the arena and the counts. The caller takes it out of the index and the
-    /// cache.
+    /// Marks an entry as vacant in the arena, and removes it from the counts. The caller removes it
+    /// from the index and the cache.
     pub(super) fn vacate(&mut self, at: usize) {
         let Some(placed) = read_entry(&self.part.arena, at) else { return };
         let len = placed.len();

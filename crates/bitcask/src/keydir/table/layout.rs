@@ -1,11 +1,11 @@
-//! How an entry lies in an arena.
+//! The byte layout of a keydir entry in a part's arena, the buffer that holds all its entries.
 //!
 //! ```text
 //! 0 lsn 8 | 8 file 4 | 12 offset 4 | 16 record length and flags 4 | 20 older values 2 | 22 use 2 | 24 key length 2 | 26 key | [expiry 8]
 //! ```
 //!
-//! A key takes 26 bytes and its length in the arena, and 5.7 to 11.4 bytes in the index (5 bytes a
-//! bucket, 7/16 to 7/8 full). A key whose value has ever had an expiry time takes 8 bytes more.
+//! A key takes 26 bytes plus its length in the arena, and 5.7 to 11.4 bytes in the index (5 bytes
+//! per bucket, 7/16 to 7/8 full). A key whose value has ever had an expiry time takes 8 bytes more.
 
 use crate::format::codec::{Reader, put_at};
 use crate::format::file_id::FileId;
@@ -43,7 +43,7 @@ pub(super) fn encode(entry: &Entry, is_wide: bool) -> [u8; OLDER_COUNT_AT] {
     bytes
 }
 
-/// An entry as it lies in the arena.
+/// An entry that is decoded from the arena.
 #[derive(Clone, Copy)]
 pub(super) struct Placed<'a> {
     pub(super) entry: Entry,
@@ -52,7 +52,7 @@ pub(super) struct Placed<'a> {
     pub(super) stamp: u16,
     pub(super) is_vacant: bool,
     pub(super) key: &'a [u8],
-    /// The space for the expiry time, if it has any.
+    /// The bytes for the expiry time. Empty if the entry has no space for one.
     expiry: &'a [u8],
 }
 
@@ -65,13 +65,15 @@ impl Placed<'_> {
         !self.expiry.is_empty()
     }
 
-    /// Returns when its value expires, or `u64::MAX` for never; `None` if there is no value.
+    /// Returns when the value expires, or `u64::MAX` for never. Returns `None` if there is no
+    /// value.
     pub(super) fn lives_until_ms(&self) -> Option<u64> {
         let expiry = Reader::new(self.expiry).u64().filter(|_| self.entry.has_expiry);
         (!self.is_vacant && !self.entry.is_tombstone).then(|| expiry.unwrap_or(u64::MAX))
     }
 
-    /// Returns whether nobody needs the record: it is a tombstone below `floor`, and no file has an older value of its key.
+    /// Returns whether the entry is a tombstone that can be removed: it is below `floor`, and no
+    /// file has an older value of its key.
     pub(super) fn is_unneeded(&self, floor: Lsn) -> bool {
         self.entry.is_tombstone
             && !self.is_vacant

@@ -1,5 +1,5 @@
 //! The ledger: the bytes and keys that each database uses in a slot, including the live pages of
-//! its collections. Eviction goes by these figures (R93).
+//! its collections. Eviction is based on these numbers (R93).
 //!
 //! A page's name has the id of its collection, but not the collection's key, the *owner*. The owner
 //! is stored in the value of the collection's anchor. Only the owner's head shows whether the pages
@@ -258,7 +258,7 @@ impl Ledger {
 }
 
 impl Table {
-    /// Adds the part that has `at` to the ledger, and creates the ledger if there is none.
+    /// Adds the part that contains `at` to the ledger, and creates the ledger if there is none.
     pub(crate) fn add_to_ledger(&mut self, at: ScanHash) {
         let ledger = self.sums.ledger.get_or_insert_default();
         let part = self.parts.at_mut(at);

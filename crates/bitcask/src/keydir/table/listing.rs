@@ -8,13 +8,13 @@ use crate::lsn::Lsn;
 use crate::reserved::Space;
 
 impl Table {
-    /// Returns the start of the part after that of a scan hash.
+    /// Returns the first scan hash of the part after the one that contains `at`.
     pub(crate) fn after(&self, at: ScanHash) -> Option<ScanHash> {
         self.parts.after(at)
     }
 
-    /// Returns the entries of one part from a scan hash on, with their places. A walk is in the
-    /// middle of a part if parts were joined meanwhile.
+    /// Returns the entries of one part from the scan hash `from` on, with their places. `from` can
+    /// be in the middle of a part if parts were joined during a walk.
     pub(super) fn placed_from(&self, from: ScanHash) -> impl Iterator<Item = (usize, Placed<'_>)> {
         let is_start = self.parts.is_start(from);
         let entries = self.parts.at(from).entries(&self.clearings);
@@ -26,14 +26,14 @@ impl Table {
         self.placed_from(from).map(|(_, placed)| (placed.key, placed.entry))
     }
 
-    /// Returns the key, lsn and deadline of each value that has a deadline, in one part from a scan
-    /// hash on.
+    /// Returns the key, lsn and expiry time of each expiring value in one part, from the scan hash
+    /// `from` on.
     pub(crate) fn expiring(&self, from: ScanHash) -> impl Iterator<Item = (&[u8], Lsn, u64)> {
         let expiring = self.placed_from(from).filter(|(_, placed)| placed.entry.has_expiry);
         expiring.filter_map(|(_, it)| Some((it.key, it.entry.lsn, it.lives_until_ms()?)))
     }
 
-    /// Returns all entries that files count as live, cleared ones too.
+    /// Returns all entries that files count as live, including cleared ones.
     pub(crate) fn all_stored(&self) -> impl Iterator<Item = Entry> {
         self.parts.all().iter().flat_map(|part| part.stored().map(|(_, placed)| placed.entry))
     }
@@ -52,9 +52,9 @@ impl Table {
             .take(self.parts.at(from).databases.value_count(database))
     }
 
-    /// Gives `visit` about `count` wanted entries of one part: those with the lowest scan hashes from
-    /// `from` on. `is_wanted` also gets the time at which an entry's value expires. Returns where the
-    /// next page begins, unless the table ends.
+    /// Lists one page of a scan: calls `visit` for about `count` wanted entries of one part, those
+    /// with the lowest scan hashes from `from` on. `is_wanted` also receives the entry's expiry
+    /// time. Returns the cursor of the next page, or `None` at the table's end.
     pub(crate) fn page(
         &mut self,
         from: ScanHash,
@@ -70,7 +70,8 @@ impl Table {
             return self.after(from);
         }
 
-        // Only a cursor from before a split or from another copy points into so small a part.
+        // A cursor points into the middle of such a small part only if it is from before a split,
+        // or from another copy of the slot.
         if is_small && mutant!("a scan that skips the rest of a part") {
             return self.after(from);
         }
@@ -95,8 +96,8 @@ impl Table {
     }
 }
 
-/// Returns the first `count` of some places with rising scan hashes, and all whose hashes equal the
-/// last. A cursor before the others comes with them, if there are any.
+/// Returns the first `count` of `places`, which are sorted by scan hash, plus any with the same
+/// hash as the last. If more remain, also returns a cursor that precedes them.
 fn take_page(
     places: impl Iterator<Item = (ScanHash, usize)>,
     count: usize,
@@ -105,8 +106,8 @@ fn take_page(
     let mut last = ScanHash::FIRST;
     for (hash, at) in places {
         if page.len() >= count.max(1) && hash > last {
-            // A cursor must not show the hash of a key that its user may not read, so it is as
-            // round as possible.
+            // A cursor must not reveal the hash of a key that its user may not read, so zero as
+            // many of its low bits as possible.
             let spare_bits = (last.0 ^ hash.0).ilog2();
             return (page, Some(ScanHash(hash.0 >> spare_bits << spare_bits)));
         }

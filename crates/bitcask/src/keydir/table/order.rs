@@ -1,9 +1,9 @@
-//! Finds a slot's entries in the order of their lsns, for those who copy or compare it (R55, R108).
+//! Lists a slot's entries in lsn order, for readers that copy or compare the slot (R55, R108).
 //!
-//! One walk over a part sorts the places of its next entries into an *order*. A page is a k-way
-//! merge of the parts' orders, and a part is walked again only when its order is used up. An entry
-//! that has changed since the walk is skipped: its new lsn comes later. An order is dropped if a
-//! record arrives in its middle, and when entries move.
+//! One walk over a part sorts the places of its next entries into a list, called an *order*. A page
+//! of results is a k-way merge of the parts' orders, and a part is walked again only when its order
+//! is used up. An entry that has changed since the walk is skipped, because its new lsn comes
+//! later. An order is dropped when a record arrives out of order, and when entries move.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -15,17 +15,19 @@ use crate::format::codec::to_u32;
 use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
 
-/// About the most entries in one reader's orders of all parts. They take 8 MiB.
+/// The approximate limit on the entries in one reader's orders, over all parts. That many take 8
+/// MiB.
 const ORDERED_COUNT_MAX: usize = 1 << 19;
 
-/// The longest order may have this many entries, however many parts there are. So a reader walks a
-/// part 16 times at most.
+/// The longest order may have at least this many entries, however many parts there are. So a reader
+/// walks a part at most 16 times.
 const ORDER_COUNT_MIN: usize = 2048;
 
-/// The most orders of one part. Replicas and learners read at different places, and each needs one.
+/// The most orders per part. Replicas and learners read at different lsns, and each needs its own
+/// order.
 const READER_COUNT_MAX: usize = 8;
 
-/// The end of an order that has all later entries too.
+/// The `upto` of an order that also includes all later entries.
 const OPEN_END: Lsn = Lsn(u64::MAX);
 
 /// The entries of a part whose lsns are above `above` and up to `upto`.
@@ -33,15 +35,15 @@ const OPEN_END: Lsn = Lsn(u64::MAX);
 struct Order {
     above: Lsn,
     upto: Lsn,
-    /// Their lsns and places, sorted.
+    /// The entries' lsns and places, sorted.
     places: Vec<(Lsn, u32)>,
-    /// New records are appended until it has so many.
+    /// New records are appended until `places` has this many.
     count_max: usize,
-    /// Whether it was read since the last trim.
+    /// Whether the order was read since the last trim.
     was_used: bool,
 }
 
-/// The orders of a part, the one that was read last at the end.
+/// The orders of a part. The most recently read one is last.
 #[derive(Debug, Default)]
 pub(super) struct Orders(Vec<Order>);
 
@@ -67,7 +69,8 @@ impl Order {
         (self.above..self.upto).contains(&above)
     }
 
-    /// Adds a new record, if it belongs here. Returns `false` if it belongs into the middle.
+    /// Adds a new record, if it is in this order's range. Returns `false` if the record is out of
+    /// order, which invalidates the order.
     fn note(&mut self, lsn: Lsn, place: u32) -> bool {
         if lsn <= self.above || lsn > self.upto {
             return true;
@@ -96,7 +99,7 @@ impl Orders {
         self.0.retain_mut(|order| order.note(lsn, place));
     }
 
-    /// Drops the orders that nobody has read since the last call.
+    /// Drops the orders that were not read since the last call.
     pub(super) fn drop_unused(&mut self) {
         self.0.retain_mut(|order| std::mem::take(&mut order.was_used));
         self.0.shrink_to_fit();
@@ -104,7 +107,8 @@ impl Orders {
 }
 
 impl Part {
-    /// Makes the last order one that goes on above an lsn. Returns whether that took a walk.
+    /// Finds or builds an order that continues above `above`, and makes it the last order. Returns
+    /// whether that took a walk.
     fn order_above(&mut self, above: Lsn, count_max: usize) -> bool {
         let orders = &mut self.orders.0;
         if let Some(index) = orders.iter().rposition(|order| order.covers(above)) {
@@ -120,8 +124,8 @@ impl Part {
         true
     }
 
-    /// Returns the lsn of the last order's next entry above `above`. If that order is used up, it is
-    /// the lowest lsn that the next one can have.
+    /// Returns the lsn of the last order's next entry above `above`. If that order is used up,
+    /// returns the lowest lsn that the following order can have.
     fn next_lsn(&self, above: Lsn) -> Option<Lsn> {
         let order = self.orders.0.last()?;
         match order.places.get(order.places.partition_point(|(lsn, _)| *lsn <= above)) {
@@ -132,16 +136,16 @@ impl Part {
     }
 }
 
-/// Returns how many entries an order of a part may have. The parts differ in that, so that their
-/// orders are not all used up within a few pages.
+/// Returns how many entries an order of the part `index` may have. The limit differs between parts,
+/// so that their orders are not all used up within a few pages.
 fn order_count_max(index: usize, part_count: usize) -> usize {
     let half = (ORDERED_COUNT_MAX / part_count).max(ORDER_COUNT_MIN) / 2;
     half + half * index / part_count
 }
 
 impl Table {
-    /// Prepares [`lowest_above`](Self::lowest_above) by walks over at most `part_count_max` parts.
-    /// Returns whether no other needs one.
+    /// Builds the orders that [`lowest_above`](Self::lowest_above) needs, by walking at most
+    /// `part_count_max` parts. Returns whether all orders are ready.
     pub(crate) fn prepare_order(&mut self, above: Lsn, part_count_max: usize) -> bool {
         let parts = self.parts.all_mut();
         let part_count = parts.len();
@@ -157,8 +161,9 @@ impl Table {
         true
     }
 
-    /// Returns the entries with the lowest lsns above `above`, in their order: about `count_max`, and
-    /// no more once their records have `len_max` bytes. Entries of one lsn stay together.
+    /// Returns the entries with the lowest lsns above `above`, in lsn order. `limits` holds the
+    /// approximate maximum of entries, and of bytes in their records. Entries with the same lsn
+    /// stay together.
     pub(crate) fn lowest_above(
         &mut self,
         above: Lsn,
@@ -167,7 +172,7 @@ impl Table {
         self.lowest_above_within(above, limits, usize::MAX)
     }
 
-    /// Does the same, but may return fewer once it has walked `part_count_max` parts.
+    /// Like `lowest_above`, but may return fewer entries once it has walked `part_count_max` parts.
     pub(crate) fn lowest_above_within(
         &mut self,
         above: Lsn,
