@@ -18,12 +18,13 @@
 //!
 //! * **Durable.** A write is on the disk when [`put`](Database::put) returns. Threads that write at the same time share one sync.
 //! * **Fast reads.** All keys are in memory, so a [`get`](Database::get) reads the disk once at most.
-//! * **Crash-safe.** After a crash or a power cut, the next opening finds every finished write.
-//! * **Honest about damage.** Every record has checksums. A damaged value is an error and never an older value.
+//! * **Crash-safe.** After a crash or a power cut, recovery finds every finished write.
+//! * **Detects damage.** Every record has checksums. Reading a damaged value returns an error,
+//!   never an older value.
 //! * **No `unsafe` code** and no other process.
 //!
-//! Left out: keys in sorted order, transactions over several keys, and data sets whose keys do not fit into memory. A key takes
-//! about 35 bytes and its own length.
+//! Not supported: keys in sorted order, transactions over several keys, and data sets whose keys do
+//! not fit into memory. A key takes about 35 bytes of memory plus its own length.
 //!
 //! # What survives
 //!
@@ -38,10 +39,11 @@
 //! [`Store`] is the interface below [`Database`]. Ringcask's servers use it to replicate data.
 //!
 //! * Keys live in [slots](SlotId): up to [`SLOT_COUNT`] separate key spaces, each created and dropped as a whole.
-//! * Each write has a log sequence number, its [`Lsn`], which the caller gives. **The highest lsn of a key wins**, in whatever order records arrive.
+//! * The caller gives each write a log sequence number, its [`Lsn`]. **The highest lsn of a key
+//!   wins**, in whatever order records arrive.
 //! * Writing has three steps: [append](Store::append) to the log, [sync](Store::sync), and [publish](Store::publish) to readers.
 //! * Records can wait as [pending](Store::keep_pending) until every server has them. A slot's
-//!   [commit point](Store::set_commit_points) tells the next opening which records were committed.
+//!   [commit point](Store::set_commit_points) tells recovery which records were committed.
 //! * The newest [request](Store::request) of each client is kept, so that a server recognises a repeated request.
 //!
 //! # How it works
@@ -54,9 +56,10 @@
 //!          key → place
 //! ```
 //!
-//! The log is a row of data files. Only the newest one grows. The *keydir*, a table in memory, knows where the newest record of
-//! each key is. Overwritten and deleted records stay in their files as dead bytes, until a [merge](Store::merge) copies the live
-//! records to a new file and removes the old ones.
+//! The log is a sequence of data files, of which only the newest grows. The *keydir*, a table in
+//! memory, maps each key to its newest record. Overwritten and deleted records stay in their files
+//! as dead bytes, until a [merge](Store::merge) copies the live records to a new file and removes
+//! the old files.
 //!
 //! | where | what it does |
 //! |---|---|

@@ -1,8 +1,8 @@
-//! Lsns: the place of a record in the order of its slot.
+//! Log sequence numbers (lsns), which order the records of a slot.
 
 use std::fmt;
 
-/// A log sequence number: the place of a record in the order of its slot. The caller gives it.
+/// A log sequence number: a record's position in the order of its slot. The caller assigns it.
 ///
 /// The high 24 bits are an epoch, the low 40 a counter. To the store it is one number: of two records with the same key, **the one
 /// with the higher lsn wins** (R1), in whatever order they arrive.
@@ -19,7 +19,7 @@ impl Lsn {
     /// Returns the lsn of `counter` in `epoch`.
     ///
     /// # Panics
-    /// If one of them has more bits: such an lsn would be in the wrong place for ever.
+    /// If `epoch` or `counter` is out of range. Such an lsn would be misordered permanently.
     #[must_use]
     pub fn new(epoch: u32, counter: u64) -> Self {
         assert!(epoch <= Self::EPOCH_MAX && counter <= Self::COUNTER_MAX, "lsn out of range");

@@ -1,5 +1,6 @@
-//! Sums over all slots. Each keeps the share of every slot, and replaces those of the slots that
-//! have changed. So a question costs as much as has happened since the last.
+//! Cached sums over all slots. Each sum remembers every slot's contribution, and replaces only
+//! those of the slots that have changed. So the cost of a query depends on how much has changed
+//! since the last one.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,7 +11,8 @@ use super::{Keydir, Slot, Walk};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 use crate::stats::KeyCounts;
 
-/// What the slots hold. The fields are named as in [`Stats`](crate::Stats) and in `Table`.
+/// Totals of what the slots hold. The fields are named as in [`Stats`](crate::Stats) and in
+/// `Table`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Totals {
     pub(crate) slot_count: u64,
@@ -68,7 +70,7 @@ impl Totals {
         ]
     }
 
-    /// Counts a slot's new share in place of its old one.
+    /// Replaces a slot's `old` contribution with its `new` one.
     fn exchange(&mut self, mut old: Self, mut new: Self) {
         for ((sum, old), new) in self.fields().into_iter().zip(old.fields()).zip(new.fields()) {
             *sum = *sum - *old + *new;
@@ -76,7 +78,7 @@ impl Totals {
     }
 }
 
-/// The totals, and each slot's share. The shares are made at the first question.
+/// The totals, and each slot's contribution. The contributions are allocated at the first query.
 #[derive(Debug, Default)]
 pub(super) struct KeptTotals {
     sum: Totals,
@@ -84,15 +86,15 @@ pub(super) struct KeptTotals {
     index: SlotIndex,
 }
 
-/// The live keys of each database, and each slot's share.
+/// The live keys of each database, and each slot's contribution.
 #[derive(Debug, Default)]
 pub(super) struct KeptKeyCounts {
     sums: Vec<KeyCounts>,
     shares: Vec<SlotKeyCounts>,
     counted_at_ms: u64,
-    /// No share ends before this time.
+    /// All contributions stay valid until this time.
     until_ms: u64,
-    /// How many keys of each slot have expired since they were last taken.
+    /// How many keys of each slot have expired since the last `take_expired_counts`.
     newly_expired: BTreeMap<SlotId, u64>,
 }
 
@@ -100,10 +102,10 @@ pub(super) struct KeptKeyCounts {
 #[derive(Clone, Debug, Default)]
 pub(super) struct SlotKeyCounts {
     pub(super) databases: ByDatabase<KeyCounts>,
-    /// None of them expires before this time.
+    /// None of the counted keys expires before this time.
     pub(super) until_ms: u64,
-    /// The keys that have expired, whether they are still in the table or not. It falls if some that
-    /// are still there are cleared.
+    /// The number of keys that have expired, whether or not they are still in the table. It falls
+    /// if expired keys in the table are cleared.
     pub(super) expired_count: u64,
 }
 
@@ -160,23 +162,23 @@ impl Keydir {
         kept
     }
 
-    /// Returns what all slots hold. The caller must have no slot locked.
+    /// Returns the totals of all slots. The caller must not hold any slot's lock.
     pub(crate) fn totals(&self) -> Totals {
         self.present_totals().sum
     }
 
-    /// Returns the slots that have something, in order. The caller must have no slot locked.
+    /// Returns the slots that hold `wanted`, in order. The caller must not hold any slot's lock.
     pub(crate) fn slots_with(&self, wanted: Holding) -> Vec<SlotId> {
         self.present_totals().index.slots_with(wanted)
     }
 
-    /// Counts a database's values, expired or not. The caller must have no slot locked.
+    /// Counts a database's values, expired or not. The caller must not hold any slot's lock.
     pub(crate) fn value_count(&self, database: u8) -> usize {
         self.present_totals().index.value_count(database)
     }
 
-    /// Returns the counts of a database's live values that the index knows, and `None` for the slots
-    /// that must be visited. The caller must have no slot locked.
+    /// Returns each wanted slot's count of a database's live values, from the index. The count is
+    /// `None` for a slot that must be visited instead. The caller must not hold any slot's lock.
     pub(crate) fn live_counts(
         &self,
         database: u8,
@@ -186,7 +188,8 @@ impl Keydir {
         self.present_totals().index.live_counts(database, now_ms, is_wanted)
     }
 
-    /// Returns the slots in which a value may have expired. The caller must have no slot locked.
+    /// Returns the slots in which a value may have expired. The caller must not hold any slot's
+    /// lock.
     pub(crate) fn slots_expired_by(&self, now_ms: u64) -> Vec<SlotId> {
         self.present_totals().index.slots_expired_by(now_ms)
     }
@@ -196,7 +199,7 @@ impl Keydir {
         let mut kept = lock(&self.key_counts);
         let KeptKeyCounts { sums, shares, counted_at_ms, until_ms, newly_expired } = &mut *kept;
         shares.resize(SLOT_COUNT.into(), SlotKeyCounts::default());
-        // Under a clock that has gone back, expired keys are live again.
+        // If the clock was set back, expired keys are live again.
         let has_gone_back = now_ms < std::mem::replace(counted_at_ms, now_ms);
         if has_gone_back || now_ms >= *until_ms {
             *until_ms = u64::MAX;
@@ -234,17 +237,17 @@ impl Keydir {
         counts
     }
 
-    /// Counts the keys that have not expired, by database, up to the highest that was used.
+    /// Counts the unexpired keys of each database, up to the highest database that was used.
     pub(crate) fn all_key_counts(&self, now_ms: u64) -> Vec<KeyCounts> {
         self.present_key_counts(now_ms).sums.clone()
     }
 
-    /// Returns how many keys of each slot the counts since the last call have found expired.
+    /// Returns how many keys of each slot were found expired by the counts since the last call.
     pub(crate) fn take_expired_counts(&self) -> BTreeMap<SlotId, u64> {
         std::mem::take(&mut lock(&self.key_counts).newly_expired)
     }
 
-    /// Counts the keys of some slots that have not expired, by database.
+    /// Counts the unexpired keys of each database in `slots`.
     pub(crate) fn key_counts_of(
         &self,
         slots: impl Iterator<Item = SlotId>,

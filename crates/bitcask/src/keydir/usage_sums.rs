@@ -1,17 +1,17 @@
-//! Sums of the slots' ledgers. Eviction asks for them many times a second, so they are kept as the
-//! other [totals](super::totals) are, and only the slots that have changed are visited (R98).
+//! Sums of the slots' ledgers. Eviction asks for them many times a second, so they are cached like
+//! the other [totals](super::totals), and only the slots that have changed are visited (R98).
 
 use super::by_database::{ByDatabase, sum_of};
 use super::totals::lock;
 use super::{Keydir, Usage};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
-/// What each database takes, up to the highest that was used.
+/// The usage of each database, up to the highest database that was used.
 #[derive(Clone, Debug, Default)]
 pub struct UsageSums {
-    /// In all slots.
+    /// The usage in all slots.
     pub all: Vec<Usage>,
-    /// In the slots that the caller has selected.
+    /// The usage in the slots that the caller has selected.
     pub selected: Vec<Usage>,
 }
 
@@ -23,7 +23,7 @@ pub(crate) struct Measuring {
     pub(crate) is_memory_short: bool,
 }
 
-/// The sums, and each slot's share. The shares are made at the first question.
+/// The sums, and each slot's contribution. The contributions are allocated at the first query.
 #[derive(Debug, Default)]
 pub(super) struct KeptUsage {
     sums: UsageSums,
@@ -39,7 +39,8 @@ struct Share {
 }
 
 impl UsageSums {
-    /// Adds a share to the sums that it belongs to, or subtracts it.
+    /// Applies `operation`, an addition or a subtraction, to the sums that include a slot's
+    /// contribution.
     fn apply(&mut self, share: &Share, operation: fn(&mut Usage, Usage)) {
         let apply_to = |sums: &mut Vec<Usage>| {
             for (database, usage) in share.databases.as_slice() {
@@ -54,8 +55,8 @@ impl UsageSums {
 }
 
 impl Keydir {
-    /// Gives `measure` the slots that have changed since the last call, or all if the settings have.
-    /// `measure` may change a slot's ledger without marking the slot.
+    /// Calls `measure` for each slot that has changed since the last call, or for all slots if the
+    /// settings have changed. `measure` may change a slot's ledger without marking the slot.
     pub(crate) fn measure_changed(&self, measuring: Measuring, mut measure: impl FnMut(SlotId)) {
         if lock(&self.usage).measuring.replace(measuring) != Some(measuring) {
             self.changed.ledgers.insert_all();
@@ -67,12 +68,12 @@ impl Keydir {
         });
     }
 
-    /// Frees the sums. The next measurement and the next question visit all slots.
+    /// Frees the sums. The next measurement and the next query visit all slots.
     pub(crate) fn forget_usage(&self) {
         *lock(&self.usage) = KeptUsage::default();
     }
 
-    /// Implements [`Store::usage`](crate::Store::usage). The caller must have no slot locked.
+    /// Implements [`Store::usage`](crate::Store::usage). The caller must not hold any slot's lock.
     pub(crate) fn usage(&self, version: u64, is_selected: impl Fn(SlotId) -> bool) -> UsageSums {
         let mut kept = lock(&self.usage);
         let KeptUsage { sums, shares, selection_version, .. } = &mut *kept;

@@ -1,19 +1,19 @@
-//! Visits a slot's table part by part, and lets other threads have its lock in between (R108).
+//! Visits a slot's table part by part, and releases the slot's lock in between (R108).
 
 use std::time::{Duration, Instant};
 
 use super::{Keydir, ScanHash, SlotGuard};
 use crate::slot_id::{Generation, SlotId};
 
-/// A walk pauses after it has run for so long.
+/// A walk pauses after it has run for this long.
 const PAUSE_EVERY: Duration = Duration::from_millis(1);
 
-/// Long enough for a waiting thread to wake up. The lock is not fair, so without a pause the walk
-/// would take it again first.
+/// The length of a pause: enough for a waiting thread to wake up. The lock is not fair, so without
+/// a pause the walk would win it again.
 const PAUSE: Duration = Duration::from_micros(50);
 
-/// A walk over one slot. It meets each key once that exists all the time, whatever is written, split
-/// or joined meanwhile. It ends early if the slot is dropped.
+/// A walk over one slot. It visits each key that exists throughout the walk exactly once, despite
+/// concurrent writes, splits and joins. It ends early if the slot is dropped.
 #[derive(Debug)]
 pub(crate) struct Walk {
     slot: SlotId,
@@ -39,7 +39,8 @@ impl Walk {
         Self { generation: Some(generation), ..Self::new(generation.slot()) }
     }
 
-    /// Locks the slot for its next part. The caller drops the lock before the next step.
+    /// Locks the slot, and returns it with the scan hash of the next part to visit. The caller
+    /// drops the lock before the next step.
     #[inline]
     pub(crate) fn step<'k>(&mut self, keydir: &'k Keydir) -> Option<(SlotGuard<'k>, ScanHash)> {
         let at = self.next.take()?;

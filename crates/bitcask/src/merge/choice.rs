@@ -1,16 +1,17 @@
-//! Which data files a merge takes.
+//! Chooses the data files that a merge takes.
 //!
-//! After Rosenblum and Ousterhout, *The Design and Implementation of a Log-Structured File System*,
-//! SOSP 1991, section 3.6 (greedy cleaning; the keys of a hash ring have no locality to exploit).
+//! The policy is greedy cleaning, from Rosenblum and Ousterhout, *The Design and Implementation of
+//! a Log-Structured File System*, SOSP 1991, section 3.6. The keys of a hash ring have no locality
+//! that another policy could exploit.
 
 use crate::format::file_id::FileId;
 use crate::merge::trigger::{SpaceUsage, Trigger, merge_len};
 
-/// Files merged at once, at most, so that a merge ends within sensible time.
+/// The most files in one merge, so that a merge ends in reasonable time.
 const INPUT_COUNT_MAX: usize = 16;
-/// The share of dead bytes, in percent, from which a file is worth a merge by itself.
+/// The percentage of dead bytes at which a file is worth merging by itself.
 pub(crate) const INPUT_DEAD_PERCENT: u64 = 20;
-/// A file below this part of a full one counts as small.
+/// A file counts as small below an eighth of a full file.
 const SMALL_PART: u64 = 8;
 
 /// A data file that could be merged.
@@ -27,13 +28,14 @@ impl Candidate {
     }
 }
 
-/// When a merge is worth its cost.
+/// The thresholds at which a merge is worth its cost.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MergePolicy {
-    /// The dead bytes in all files from which merges run.
+    /// The amount of dead bytes, over all files, at which merges run.
     pub(crate) trigger: Trigger,
-    /// Above zero: merges run whatever the trigger says, and take files with this many times fewer dead bytes.
-    /// It comes from [tombstones](crate::merge::sweep), or from a disk that is nearly full.
+    /// If above zero, merges ignore the trigger, and a file needs this many times fewer dead bytes
+    /// to be merged. Pressure comes from [tombstones](crate::merge::sweep), or from a disk that is
+    /// nearly full.
     pub(crate) pressure: u64,
     pub(crate) small_file_count: usize,
 }
@@ -55,16 +57,18 @@ impl MergePolicy {
 
 /// Returns the files to merge, or none when it would gain too little.
 ///
-/// Files without live records are always chosen. If there are enough dead bytes, the files with the largest share of them are chosen too, up to
-/// [`merge_len`] of live bytes. If nothing was chosen and there are many small files, those are.
+/// Files without live records are always chosen. If there are enough dead bytes, the files with the
+/// highest fraction of dead bytes are chosen too, up to [`merge_len`] of live bytes. If that
+/// chooses nothing and there are many small files, the small files are chosen.
 pub(crate) fn choose(
     candidates: &[Candidate],
     file_len_max: u64,
     policy: &MergePolicy,
 ) -> Vec<FileId> {
     let mut sorted = candidates.to_vec();
-    // dead/len of a against b, without division; ids settle ties so that the choice is deterministic. A file without
-    // records has no share, and a zero for its length would make it the equal of all others.
+    // Compare the dead fractions by cross-multiplying. Ids break ties, so that the choice is
+    // deterministic. An empty file counts as one byte long, or it would compare equal to all
+    // others.
     let share = |a: &Candidate, b: &Candidate| {
         let left = u128::from(a.dead_len()) * u128::from(b.len.max(1));
         let right = u128::from(b.dead_len()) * u128::from(a.len.max(1));
@@ -91,7 +95,7 @@ pub(crate) fn choose(
     take_up_to(&mut small.into_iter(), live_len_max)
 }
 
-/// Returns the first of `files` that one merge can take.
+/// Returns the longest prefix of `files` that one merge can take.
 pub(super) fn take_up_to(
     files: &mut dyn Iterator<Item = &Candidate>,
     live_len_max: u64,
@@ -99,7 +103,8 @@ pub(super) fn take_up_to(
     let (mut live_len, mut chosen) = (0, Vec::new());
     for file in files.take(INPUT_COUNT_MAX) {
         live_len += file.live_len;
-        // The first is taken whatever its size: one long record can make a file longer than a full one.
+        // The first file is taken whatever its size: one long record can make a file longer than a
+        // full one.
         if live_len > live_len_max && !chosen.is_empty() {
             break;
         }

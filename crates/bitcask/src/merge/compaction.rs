@@ -1,16 +1,17 @@
 //! A compaction merges all data files, however few of their bytes are dead (R187).
 //!
-//! 1. **Begin**: note below which lsn each slot's tombstones may go, and seal the growing file.
-//! 2. **Remove values**: merge every file that exists now. The counts of dead bytes play no part,
-//!    because they can be too low, as those of expired values are.
-//! 3. **Remove tombstones**: those below the noted lsns now hide no value. Sweep them, and merge the
-//!    files that have dead bytes again, because a tombstone has the name of its key.
+//! 1. **Begin**: note the lsn below which each slot's tombstones may be removed, and seal the
+//!    active file.
+//! 2. **Remove values**: merge every file that exists now. The counts of dead bytes are ignored,
+//!    because they can be too low, for example for expired values.
+//! 3. **Remove tombstones**: those below the noted lsns now hide no value. Sweep them, and merge
+//!    the files that have dead bytes again, because a tombstone contains its key.
 //!
-//! The thread for merges takes one step at a time, between its other work. An ordinary merge may
-//! take a file first, and does as well. A crash ends the compaction, and harms nothing (R7).
+//! The merge thread runs one step at a time, between its other work. If an ordinary merge takes a
+//! file first, that serves equally well. A crash ends the compaction, and harms nothing (R7).
 //!
-//! A compaction never uses the disk's reserve. If a file cannot be merged, the others still are,
-//! but step 3 is left out: the tombstones may hide values in that file (R5).
+//! A compaction never uses the disk's reserve. If one file cannot be merged, the others still are,
+//! but step 3 is skipped: the tombstones may hide values in that file (R5).
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -27,32 +28,32 @@ use crate::merge::copy::Salvage;
 use crate::merge::run::{can_be_merged, merge_if_it_fits};
 use crate::slot_id::{Generation, SlotId};
 
-/// One merge takes at most half of the free space beside the reserve. The rest is for the writes
+/// One merge takes at most half of the free space beyond the reserve. The rest is for the writes
 /// that arrive meanwhile.
 const FREE_PART: u64 = 2;
 
-/// The ends of the names of the files that have keys.
+/// The name suffixes of the files that contain keys.
 const SUFFIXES: [&str; 3] = [".data", ".hint", ".hint.new"];
 
-/// How far the last compaction is.
+/// The progress of the latest compaction.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct CompactionStatus {
     /// Whether the compaction has work left.
     pub is_running: bool,
-    /// The bytes of the files that its present pass has yet to merge.
+    /// The bytes of the files that the current pass has yet to merge.
     pub left_len: u64,
     /// The first reason why a file was not compacted.
     pub failure: Option<Arc<Error>>,
 }
 
-/// A store's compaction.
+/// The state of a store's compaction.
 #[derive(Debug, Default)]
 pub(crate) struct Compactor(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// Whether a new compaction must begin, in place of a running one.
+    /// Whether a new compaction must begin, replacing any running one.
     is_requested: bool,
     /// The running pass. A step takes it out while it works.
     pass: Option<Pass>,
@@ -64,7 +65,8 @@ struct State {
 struct Pass {
     /// The files that the pass has yet to merge.
     files: BTreeSet<FileId>,
-    /// Each slot with the lsn below which its tombstones go after this pass; `None` in the last pass.
+    /// Each slot with the lsn below which its tombstones are removed after this pass. `None` in the
+    /// last pass.
     floors: Option<Vec<(Generation, Lsn)>>,
     failure: Option<Arc<Error>>,
 }
@@ -93,7 +95,7 @@ impl Compactor {
     }
 }
 
-/// Takes the next step of the compaction. Returns whether another step can follow at once.
+/// Runs the next step of the compaction. Returns whether another step can follow at once.
 pub(crate) fn step(engine: &Engine) -> bool {
     let _no_other_merge = engine.lock_merging();
     let mut state = engine.compactor.lock();
@@ -118,10 +120,10 @@ pub(crate) fn step(engine: &Engine) -> bool {
 }
 
 impl Pass {
-    /// Begins a compaction. The caller keeps other merges out.
+    /// Begins a compaction. The caller keeps other merges from running.
     fn first(engine: &Engine) -> Self {
-        // Note the floors before the seal, so that all records below them are in sealed files.
-        // After unnamed damage, a repair may still bring such records (R81).
+        // Note the floors before sealing, so that all records below them are in sealed files. Skip
+        // that after unnamed damage, because a repair may still add such records (R81).
         let floor_of = |slot| {
             let slot = engine.keydir.lock(slot);
             Some((slot.generation?, slot.unneeded_below()))
@@ -138,7 +140,7 @@ impl Pass {
     }
 
     /// Merges the next files: those with the fewest live bytes, which free the most space. Returns
-    /// whether any file was ready for that.
+    /// `false` if no file was ready to be merged.
     fn merge_next(&mut self, engine: &Engine) -> bool {
         let mut files = engine.files.all();
         files.retain(|file| self.files.contains(&file.id));
@@ -152,7 +154,7 @@ impl Pass {
             return false;
         }
 
-        // A disk that does not tell its free space counts as full.
+        // If the free space cannot be read, the disk counts as full.
         let free_len = engine.disk.free_len().unwrap_or(0);
         let copy_len_max = free_len.saturating_sub(engine.config.reserve_len) / FREE_PART;
         let inputs = smallest(files, copy_len_max.min(engine.config.file_len_max));
@@ -173,7 +175,7 @@ impl Pass {
         true
     }
 
-    /// Ends a pass that has no file left. After the first pass, this becomes the second.
+    /// Ends a pass that has no file left. The first pass turns into the second.
     fn finish(&mut self, engine: &Engine) {
         // Otherwise a power cut could bring the removed files back.
         if let Err(error) = engine.disk.sync_folder().context("sync", || folder(engine)) {
@@ -193,8 +195,8 @@ fn folder(engine: &Engine) -> std::path::PathBuf {
     engine.disk.path().to_owned()
 }
 
-/// Seals the growing file, and checks that the store knows every file with keys in its folder. A
-/// file stays behind if its removal fails.
+/// Seals the active file, and checks that the folder has no data or hint file that the store does
+/// not know. Such a file is left behind when a removal fails.
 fn seal(engine: &Engine) -> Result<()> {
     engine.health.check()?;
     // List first: a file that the log is creating now is in the table after the seal.
@@ -210,7 +212,8 @@ fn seal(engine: &Engine) -> Result<()> {
     })
 }
 
-/// Returns the files with the fewest live bytes, up to `live_len_max` of them, and at least one.
+/// Returns the files with the fewest live bytes, up to a total of `live_len_max`, but at least one
+/// file.
 fn smallest(mut files: Vec<Arc<DataFile>>, live_len_max: u64) -> Vec<Arc<DataFile>> {
     let candidate = |file: &Arc<DataFile>| Candidate {
         id: file.id,
@@ -224,8 +227,8 @@ fn smallest(mut files: Vec<Arc<DataFile>>, live_len_max: u64) -> Vec<Arc<DataFil
     files
 }
 
-/// Takes a slot's tombstones below `floor` out of the keydir. No file has a value that they hide,
-/// whatever their counts of older values say: a count that has overflowed never falls.
+/// Removes a slot's tombstones below `floor` from the keydir. No file has a value that they hide,
+/// so their counts of older values are ignored: a saturated count never falls.
 fn remove_tombstones(engine: &Engine, generation: Generation, floor: Lsn) {
     let keydir = &engine.keydir;
     let mut walk = Walk::of(generation);

@@ -4,18 +4,19 @@
 //! |---|---|
 //! | is pending | copies it: it may still be published (R2) |
 //! | is the newest published one of its key | copies it |
-//! | is such a one, and its value expired a minute ago | writes a tombstone with the same lsn |
+//! | is the newest of its key, and expired over a minute ago | writes a tombstone with the same lsn |
 //! | is older | leaves it out, and lowers the count of the key's older values |
 //! | is older than the slot's clearing | leaves it out: no count includes it (R50) |
-//! | is left out, but holds the newest request of its client | writes a record of the request alone, so that a retry is still recognised (R24) |
+//! | is left out, but holds the newest request of its client | writes a request-only record, so that a retry is still recognised (R24) |
 //! | belongs to a dropped slot | leaves it out |
-//! | is damaged | fails, unless a [`Salvage`] says that nobody needs it |
+//! | is damaged | fails, unless a [`Salvage`] says that it is not needed |
 //!
-//! If the merge fails, the records that it left out are still in their files. Then their counts are
-//! [restored](MergeCopier::restore_counts). Until that is done, no [sweep](crate::merge::sweep) runs.
+//! If the merge fails, the records that it left out are still in their files, so their counts are
+//! [restored](MergeCopier::restore_counts). Until that is done, no [sweep](crate::merge::sweep)
+//! runs.
 //!
-//! Records can be published or overwritten while a merge runs. So at its end, [`relocate`] asks the tables again, for each copied record,
-//! whether they still point to an input file.
+//! Records can be published or overwritten while a merge runs. So at the end, [`relocate`] checks
+//! again for each copied record whether the tables still point to an input file.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -38,12 +39,12 @@ use crate::write::Request;
 /// Bytes that are copied before the merge checks its rate.
 const PACED_LEN: u64 = 1 << 16;
 
-/// What the merge of a damaged file needs to know of bytes that it cannot read.
+/// Describes the unreadable bytes of a damaged file, so that a merge can skip them.
 #[derive(Debug, Default)]
 pub(crate) struct Salvage {
     /// The damaged ranges, in order. No record in them is needed any more.
     pub(crate) ranges: Vec<Range<u64>>,
-    /// The newest requests of clients that records in these ranges carried.
+    /// The clients' newest requests whose carriers were in the damaged ranges.
     pub(crate) requests: Vec<(Request, Generation, Lsn)>,
 }
 
@@ -54,7 +55,7 @@ impl Salvage {
         self.ranges.get(index).is_some_and(|range| range.contains(&offset))
     }
 
-    /// Returns whether one damaged range has all of these bytes.
+    /// Returns whether one damaged range contains all `len` bytes at `offset`.
     fn covers_all(&self, offset: u64, len: u64) -> bool {
         let index = self.ranges.partition_point(|range| range.end <= offset);
         self.ranges.get(index).is_some_and(|it| it.start <= offset && offset + len <= it.end)
@@ -75,9 +76,9 @@ pub(crate) struct MergeCopier<'a> {
 /// What the merge does with a record.
 enum Decision {
     Copied(Copied),
-    /// Its value has expired: a tombstone takes its place.
+    /// The value has expired, so a tombstone replaces the record.
     Tombstone,
-    /// Only its request is written.
+    /// Only the record's request is written.
     Remembered(Request, Generation, Lsn),
     LeftOut,
 }
@@ -85,7 +86,7 @@ enum Decision {
 /// How much of a record the tables still need.
 enum Needed {
     Whole,
-    /// Its key and lsn: the value has expired.
+    /// Only the key and lsn, because the value has expired.
     Tombstone,
     Nothing,
 }
@@ -227,8 +228,9 @@ impl<'a> MergeCopier<'a> {
         }
     }
 
-    /// Restores the counts of older values after a merge failed: everything that it read is still in its file. A value that
-    /// was overwritten meanwhile may be counted twice. Then its key's tombstone stays until the next opening.
+    /// Restores the counts of older values after a failed merge, because every record that the
+    /// merge read is still in its file. A value that was overwritten meanwhile may be counted
+    /// twice. Its key's tombstone then stays until the next recovery.
     pub(crate) fn restore_counts(self) -> Result<()> {
         for (input, last) in &self.scanned {
             let mut scan = Scan::new(input, input.data_end());
@@ -263,8 +265,8 @@ impl<'a> MergeCopier<'a> {
     }
 }
 
-/// Returns a scan's next item. The keydir's entries for the records ahead are fetched together;
-/// `fetched_count` says how many of them are left.
+/// Returns a scan's next item, and prefetches the keydir entries of upcoming records in batches.
+/// `fetched_count` is the number of prefetched records that are left.
 fn next_fetched<'s>(
     engine: &Engine,
     scan: &'s mut Scan<'_>,
@@ -294,7 +296,8 @@ fn relocate_one(engine: &Engine, output: &DataFile, inputs: &[FileId], info: &Re
     let RecordInfo { entry, key, .. } = info;
     let Some(mut slot) = engine.keydir.lock_current(info.generation) else { return };
     let (mut was_pending, mut was_newest) = (None, None);
-    // The requests of one atomic batch have one name, and only one of them can be pending.
+    // The requests of one atomic batch share their lsn and key, and only one of them can be
+    // pending.
     let is_other_request = info.content != Content::Key
         && slot.pending.find(entry.lsn, key).is_some_and(|twin| twin.request != info.request);
     if pending_records::must_relocate(info.content != Content::Remembered) && !is_other_request {

@@ -15,7 +15,7 @@ use crate::format::record::{Head, stamp};
 use crate::lsn::Lsn;
 use crate::rules::durable_writes;
 
-/// Bytes gathered before they are written.
+/// Bytes that are buffered before they are written.
 const CHUNK_LEN: usize = 1 << 20;
 
 pub(crate) struct DataFileWriter<'a> {
@@ -28,7 +28,7 @@ pub(crate) struct DataFileWriter<'a> {
 /// The file that copies are written to.
 pub(crate) struct OpenFile {
     file: DataFile,
-    /// What the footer will say; its end counts the gathered bytes too.
+    /// The file's future footer. Its `data_end` includes the buffered bytes.
     footer: Footer,
     buffer: Vec<u8>,
     written_to: u64,
@@ -47,7 +47,7 @@ impl OpenFile {
 
     fn flush(&mut self) -> Result<()> {
         self.file.write(&self.buffer, self.written_to)?;
-        // Else the sync at the end would have the log's syncs wait behind all of it.
+        // Otherwise the log's syncs would queue behind the final sync of this whole file.
         self.file.begin_write_back(self.written_to, self.buffer.len() as u64);
         self.written_to += self.buffer.len() as u64;
         self.buffer.clear();
@@ -56,14 +56,15 @@ impl OpenFile {
 }
 
 impl<'a> DataFileWriter<'a> {
-    /// Begins with no file; a file that reaches `file_len_max` bytes is followed by another.
+    /// Returns a writer with no file yet. It begins a new file whenever one reaches `file_len_max`
+    /// bytes.
     pub(crate) fn new(engine: &'a Engine, file_len_max: u64) -> Self {
         Self { engine, file_len_max, finished: Vec::new(), current: None }
     }
 
     /// Copies the head of a record of `record_len` bytes, and returns the file to which the caller
-    /// must append the whole value. The head gets the checksum of its new place; the value's
-    /// checksum stays the one it was written with.
+    /// must append the whole value. The head's checksum is recomputed for its new location. The
+    /// value's checksum is kept.
     pub(crate) fn begin_copy(
         &mut self,
         head: &[u8],
@@ -81,13 +82,13 @@ impl<'a> DataFileWriter<'a> {
         Ok(current)
     }
 
-    /// Copies a whole record, whose value was found whole.
+    /// Copies a complete record whose value has been verified.
     pub(crate) fn copy(&mut self, record: &[u8], head_len: usize, lsn: Lsn) -> Result<()> {
         let (head, value) = record.split_at(head_len);
         self.begin_copy(head, record.len(), lsn)?.append(value)
     }
 
-    /// Writes a record that was not there before.
+    /// Writes a new record, as opposed to a copy.
     pub(crate) fn write(&mut self, head: &Head<'_>, value: &[u8]) -> Result<()> {
         let mut record = Vec::with_capacity(head.record_len());
         head.encode(value, &mut record);
@@ -129,7 +130,8 @@ impl<'a> DataFileWriter<'a> {
         Ok(std::mem::take(&mut self.finished))
     }
 
-    /// Deletes the files. Any that cannot be deleted now are removed at the next opening, since the manifest does not name them.
+    /// Deletes the files. Any that cannot be deleted now are removed at the next start, since the
+    /// manifest does not list them.
     pub(crate) fn discard(&mut self) {
         let current = self.current.take().map(|current| current.file.id);
         for id in self.finished.drain(..).map(|file| file.id).chain(current) {
@@ -150,13 +152,14 @@ pub(crate) fn remove_file(disk: &dyn Disk, id: FileId) -> Result<()> {
     Ok(())
 }
 
-/// Deletes a merge's input and its hint file. Readers that have the input open can read on.
+/// Deletes a merge's input file and its hint file. Readers that have the input open can keep
+/// reading.
 pub(crate) fn remove_input(disk: &dyn Disk, file: Arc<DataFile>) -> Result<()> {
     let id = file.id;
     if !file.handle().pin() {
         return remove_file(disk, id);
     }
-    // Readers share this handle, so the pin ends here unless there is one.
+    // Readers share this handle, so dropping it ends the pin unless a reader still has the file.
     drop(file);
     // A snapshot may have opened the hint file, without a pin.
     let name = id.hint_name();

@@ -1,16 +1,18 @@
-//! Counts the expired values of a data file, so that merges know how many bytes they can win back.
+//! Counts the expired values of a data file, so that merges know how many bytes they can reclaim.
 //!
-//! A file joins expiry times that are close, so it cannot tell which one an overwritten value was counted for.
-//! It keeps two sums instead:
+//! A file groups close expiry times together, so it cannot tell under which time an overwritten
+//! value was counted. It keeps two sums instead:
 //!
 //! * for each expiry time, all records that were ever counted for it;
 //! * all records with an expiry time that the keydir points to now.
 //!
-//! The second sum minus everything that expires later is the least that has expired and is still there. It may be too low until
-//! overwritten values expire too, and it is never too high. So no merge runs for nothing.
+//! The second sum minus everything that expires later is a lower bound on the expired records that
+//! the keydir still points to. It may be too low until overwritten values expire too, but it is
+//! never too high. So no merge runs for nothing.
 //!
-//! Expiry times are rounded up to minutes. A file keeps [`TIME_COUNT_MAX`] of them in 2 KiB; when there are more, the two closest become
-//! the later one. So values that expire within a month are noticed at most half a day late.
+//! Expiry times are rounded up to minutes. A file keeps [`TIME_COUNT_MAX`] of them in 2 KiB. When
+//! there are more, the two closest are combined into the later one. So values that expire within a
+//! month are noticed at most half a day late.
 
 use crate::rules::expired_values::counts_as_live;
 
@@ -20,7 +22,8 @@ const TIME_COUNT_MAX: usize = 64;
 /// Expiry times are rounded up to this many milliseconds. Values are kept that much longer anyway.
 const GRAIN_MS: u64 = 60_000;
 
-/// A number of records and their bytes. Below zero for a moment when a thread counts a removal before another counts the record.
+/// A number of records and their bytes. Both can briefly be negative, when one thread counts a
+/// record's removal before another has counted the record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Total {
     pub(crate) count: i64,
@@ -33,10 +36,11 @@ impl Total {
     }
 }
 
-/// The records of a data file that expire.
+/// Counts the records of a data file that have an expiry time.
 #[derive(Debug, Default)]
 pub(crate) struct ExpiryCounts {
-    /// Expiry times in milliseconds since 1970, rising, each with all records that were ever counted for it.
+    /// Expiry times in milliseconds since 1970, in ascending order, each with all records that were
+    /// ever counted for it.
     by_time: Vec<(u64, Total)>,
     /// The records that the keydir points to.
     current: Total,

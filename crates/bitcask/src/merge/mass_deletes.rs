@@ -1,28 +1,30 @@
-//! Lets background merges wait while a large share of the keys is being deleted.
+//! Delays background merges while a large fraction of the keys is being deleted.
 //!
 //! A merge would copy values that are deleted a moment later, and then copy the tombstones again
-//! and again. That takes as much processor time as the deletes. Waiting costs no memory, because
-//! each tombstone takes the place of a key. It ends by itself, because it needs fewer keys at each
-//! look. Merges never wait when the disk has little free space.
+//! and again. That takes as much CPU time as the deletes. Waiting costs no memory, because each
+//! tombstone replaces a key. The wait cannot last forever, because it continues only while the
+//! number of keys falls. Merges never wait when the disk has little free space.
 
 use crate::engine::Engine;
 use crate::merge::sweep;
 
-/// A mass delete removes one in this many keys between two looks, which are about a second apart.
+/// A mass delete removes at least one in this many keys between two checks, which are about a
+/// second apart.
 const DELETED_PART: usize = 64;
 
-/// It removes at least this many. Smaller stores are merged in milliseconds.
+/// A mass delete removes at least this many keys between two checks. Smaller stores are merged in
+/// milliseconds.
 const DELETED_COUNT_MIN: usize = 4096;
 
 /// Recognises a mass delete by the falling number of keys.
 #[derive(Debug, Default)]
 pub(crate) struct MassDeletes {
-    /// The keys that had a value at the last look.
+    /// The number of keys that had a value at the last check.
     key_count: usize,
 }
 
 impl MassDeletes {
-    /// Counts the keys, and returns whether merges must wait for the next look.
+    /// Counts the keys, and returns whether merges must wait until the next check.
     pub(crate) fn must_merges_wait(&mut self, engine: &Engine) -> bool {
         let (_, key_count) = sweep::counts(engine, engine.config.clock.merge_ms());
         self.look(key_count) && !engine.log.is_tight()

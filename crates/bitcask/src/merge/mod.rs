@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `trigger`, `mass_deletes` | when a merge is due |
 //! | `choice` | which files it takes |
-//! | `run` | its steps, in the order that a crash cannot harm (R7) |
+//! | `run` | its steps, in a crash-safe order (R7) |
 //! | `copy`, `data_file_writer` | copy the records, and point the keydir to the copies |
 //! | `compaction` | merges all files on request, so that deleted bytes leave the disk (R187) |
 //! | `expiry`, `sweep` | count expired values, and remove tombstones that nobody needs |

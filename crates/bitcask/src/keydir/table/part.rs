@@ -1,12 +1,14 @@
-//! A *part* of a table: an arena with entries, an index of their places, and a cache of records.
+//! A *part* of a slot's table: an arena that holds the entries, an index of their *places* (offsets
+//! in the arena), and a cache of records.
 //!
 //! ```text
 //! arena  | entry | entry | vacant | entry | …    new keys are appended, and changed in place
 //! index  a raw hash table of 32-bit places in the arena
 //! ```
 //!
-//! The arena grows by an eighth. When a quarter of it is vacant, it is compacted in place. Entries
-//! stay in the order in which their keys came, so a walk does not depend on the hash table.
+//! The arena grows by an eighth at a time, and is compacted in place when a quarter of it is
+//! vacant. Entries stay in insertion order, so the order of a walk does not depend on the hash
+//! table.
 
 use std::hash::BuildHasher as _;
 
@@ -24,7 +26,7 @@ use crate::keydir::record_cache::RecordCache;
 use crate::lsn::Lsn;
 use crate::rules::clearings;
 
-/// So many buckets share a line of the processor's cache, however the index is aligned.
+/// This many buckets share a CPU cache line, however the index is aligned.
 const NEIGHBOUR_COUNT: usize = 4;
 
 /// The entries of one range of scan hashes.
@@ -33,37 +35,37 @@ pub(super) struct Part {
     pub(super) arena: Vec<u8>,
     pub(super) index: HashTable<u32>,
     pub(super) vacant_len: usize,
-    /// No entry has a higher lsn.
+    /// An upper bound on the entries' lsns.
     pub(super) highest: Lsn,
     pub(super) databases: DatabaseCounts,
     pub(super) orders: Orders,
     pub(super) scan_order: ScanOrder,
-    /// The newest records, while a recorder follows the table.
+    /// The list of recent changes, while a recorder follows the table.
     pub(super) changes: Option<Box<Changes>>,
     pub(super) cache: RecordCache,
     pub(super) progress: Progress,
 }
 
-/// Which changes of the whole table have reached a part. Walks apply them part by part.
+/// Tracks which table-wide changes have been applied to a part. Walks apply them part by part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Progress {
-    /// Whether entries that a clearing has ended may still be in the arena.
+    /// Whether entries that a clearing has deleted may still be in the arena.
     pub(super) has_cleared: bool,
-    /// Whether the table's ledger counts the entries.
+    /// Whether the table's ledger counts this part's entries.
     pub(super) is_in_ledger: bool,
     /// A bit for each database whose stamps count uses.
     pub(super) counted_databases: u64,
 }
 
 impl Part {
-    /// Returns where a key's entry is, also if it is cleared.
+    /// Returns the place of a key's entry, even if the entry is cleared.
     #[inline]
     pub(super) fn place(&self, hash: u64, key: &[u8]) -> Option<usize> {
         let found = self.index.find(hash, |place| key_at(&self.arena, *place) == key);
         found.map(|place| *place as usize)
     }
 
-    /// Returns whether an entry only waits for its removal.
+    /// Returns whether a clearing has deleted the entry, so that it only awaits removal.
     #[inline]
     pub(super) fn is_cleared(&self, entry: &Entry, clearings: &[Lsn]) -> bool {
         self.progress.has_cleared && clearings::ends(clearings, entry)
@@ -82,7 +84,7 @@ impl Part {
         if self.is_cleared(&placed.entry, clearings) { None } else { Some((at, placed)) }
     }
 
-    /// Returns all entries with their places, cleared ones too.
+    /// Returns all entries with their places, including cleared ones.
     pub(super) fn stored(&self) -> impl Iterator<Item = (usize, Placed<'_>)> {
         let mut next = 0;
         let all = std::iter::from_fn(move || {
@@ -102,20 +104,22 @@ impl Part {
         self.stored().filter(|(_, placed)| !self.is_cleared(&placed.entry, clearings))
     }
 
-    /// Returns a place that lies near the bucket of this hash. Empty buckets cannot be read.
+    /// Returns the place in an occupied bucket next to the bucket of `hash`, for prefetching. Empty
+    /// buckets cannot be read.
     pub(super) fn neighbour_of(&self, hash: u64) -> Option<u32> {
         let bucket = to_usize(hash & (self.index.num_buckets() as u64).saturating_sub(1));
         (0..NEIGHBOUR_COUNT).find_map(|step| self.index.get_bucket(bucket ^ step).copied())
     }
 
-    /// Returns all places in an order that has nothing to do with their age. It begins anywhere.
+    /// Returns all places in hash order, which is unrelated to their age, starting at a random
+    /// bucket.
     pub(super) fn shuffled(&self, random: u64) -> impl Iterator<Item = u32> {
         let count = self.index.num_buckets();
         let first = to_usize(random % count.max(1) as u64);
         (first..count).chain(0..first).filter_map(|bucket| self.index.get_bucket(bucket).copied())
     }
 
-    /// Makes room for an entry of `len` bytes at the end of the arena.
+    /// Reserves capacity for an entry of `len` bytes at the end of the arena.
     #[inline]
     pub(super) fn grow_for(&mut self, len: usize) {
         if self.arena.capacity() < self.arena.len() + len {
@@ -150,14 +154,14 @@ impl Part {
         }
     }
 
-    /// Makes room for `count` keys whose entries have `len` bytes in all.
+    /// Reserves capacity for `count` keys whose entries total `len` bytes.
     pub(super) fn reserve(&mut self, count: usize, len: usize, hasher: &SeedableRandomState) {
         self.arena.reserve_exact(len);
         let arena = &self.arena;
         self.index.reserve(count, |place| hasher.hash_one(key_at(arena, *place)));
     }
 
-    /// Gives back the room that is not needed, where it is more than growing leaves spare.
+    /// Frees unused capacity, where there is more than normal growth would leave.
     pub(super) fn shrink(&mut self, hasher: &SeedableRandomState) {
         let arena_len = self.arena.len();
         if self.arena.capacity() > arena_len + arena_len / 4 {
@@ -201,7 +205,7 @@ impl Part {
         self.arena.capacity() + self.index.allocation_size() + self.bookkeeping_len()
     }
 
-    /// Returns the bytes of its counts, and of its list of changes.
+    /// Returns the memory of the part's database counts and change list, in bytes.
     pub(super) fn bookkeeping_len(&self) -> usize {
         self.databases.memory_len() + self.changes.as_deref().map_or(0, Changes::memory_len)
     }

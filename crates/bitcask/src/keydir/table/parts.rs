@@ -1,26 +1,28 @@
 //! Divides a large table into parts, so that no job holds its lock for long (R108).
 //!
-//! Each key has a *scan hash*, which is the same on every server. A part has the keys of one range
-//! of them, and is halved when it has too many entries. So a scan hash is also a cursor: it stays
-//! valid while parts split and join, and at a copy that has split at other times.
+//! Each key has a *scan hash*, which is the same on every server. A part holds the keys of one
+//! range of scan hashes, and is split in half when it has too many entries. So a scan hash also
+//! works as a cursor: it stays valid while parts split and join, and on another copy of the slot
+//! that has split at different times.
 //!
-//! Limits: a start within a memory limit divides its work only by slots (R79), and a new epoch
-//! walks each part that has a record which some member lacks.
+//! Limits: recovery under a memory limit divides its work only by slots (R79), and a new epoch
+//! walks every part with a record that some member lacks.
 
 use foldhash::fast::SeedableRandomState;
 
 use super::part::Part;
 use crate::lsn::Lsn;
 
-/// A key's place in the order in which a slot is walked and scanned.
+/// A key's position in the order in which a slot is walked and scanned.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ScanHash(pub u32);
 
 impl ScanHash {
-    /// The lowest one, at which a walk begins.
+    /// The lowest scan hash, at which a walk begins.
     pub const FIRST: Self = Self(0);
 
-    /// Returns the scan hash of a key. Clients keep cursors over upgrades, so it must never change.
+    /// Returns the scan hash of a key. Clients keep cursors across upgrades, so this function must
+    /// never change.
     #[must_use]
     pub fn of(key: &[u8]) -> Self {
         // Multiply and fold, eight bytes at a time. The factor is 2^64 divided by the golden ratio.
@@ -42,7 +44,7 @@ impl ScanHash {
 pub(super) enum Parts {
     Whole(Part),
     Split {
-        /// The lowest scan hash of each part, rising.
+        /// The lowest scan hash of each part, in ascending order.
         starts: Vec<ScanHash>,
         parts: Vec<Part>,
     },
@@ -80,7 +82,7 @@ impl Parts {
         self.starts().partition_point(|start| *start <= hash) - 1
     }
 
-    /// Returns the part whose range has a scan hash.
+    /// Returns the part whose range contains `hash`.
     pub(super) fn at(&self, hash: ScanHash) -> &Part {
         let part = self.all().get(self.index_at(hash));
         part.unwrap_or_else(|| unreachable!("each start has a part"))
@@ -108,17 +110,18 @@ impl Parts {
         }
     }
 
-    /// Returns whether a part begins at a scan hash.
+    /// Returns whether `hash` is the first scan hash of a part.
     pub(super) fn is_start(&self, hash: ScanHash) -> bool {
         self.starts().binary_search(&hash).is_ok()
     }
 
-    /// Returns the start of the part after that of a scan hash.
+    /// Returns the first scan hash of the part after the one that contains `hash`.
     pub(super) fn after(&self, hash: ScanHash) -> Option<ScanHash> {
         self.starts().get(self.index_at(hash) + 1).copied()
     }
 
-    /// Halves the range of the part at a scan hash, unless that has only one. Its cache is dropped.
+    /// Splits the part that contains `hash` into two halves, unless its range is a single scan
+    /// hash. The part's cache is dropped.
     pub(super) fn split(
         &mut self,
         hash: ScanHash,
@@ -153,7 +156,8 @@ impl Parts {
         }
     }
 
-    /// Makes one part of all, if they have at most `count_max` entries and the same progress.
+    /// Joins all parts into one, if they total at most `count_max` entries and have the same
+    /// `Progress`.
     pub(super) fn join(
         &mut self,
         count_max: usize,

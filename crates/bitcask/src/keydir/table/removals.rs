@@ -1,9 +1,10 @@
-//! Removes many entries at once: those that a clearing has ended, and tombstones that nobody needs.
+//! Removes entries in bulk: those that a clearing has deleted, and unneeded tombstones.
 //!
 //! A [clearing](crate::reserved::CLEARING) takes effect at once, however large the table is: its
-//! entries are no longer found, listed or counted as keys. They are removed afterwards, part by part,
-//! and with them their counts of older values. If a clearing is published after a later record of a
-//! key, that key's count stays too high until the next opening, which only keeps a tombstone longer.
+//! entries are no longer found, listed or counted as keys. They are removed afterwards, part by
+//! part, along with their counts of older values. If a clearing is published after a later record
+//! of a key, that key's count stays too high until the next recovery. That only keeps a tombstone
+//! longer.
 
 use std::hash::BuildHasher as _;
 
@@ -16,15 +17,16 @@ use crate::keydir::record_cache::RecordCache;
 use crate::lsn::Lsn;
 use crate::reserved::Space;
 
-/// While memory is full, an arena is compacted when one in so many of its bytes is vacant.
+/// While memory is full, an arena is compacted when one in this many of its bytes is vacant.
 const EARLY_VACANT_SHARE: usize = 64;
 
-/// A table becomes one part again when it would fill one in so many of a part's entries. So a
-/// table near the limit does not split and join all the time.
+/// A table's parts are joined when all its entries would fill only a quarter of one part. So a
+/// table near the limit does not keep splitting and joining.
 const JOINED_SHARE: usize = 4;
 
 impl Table {
-    /// Ends a database's entries below an lsn. [`remove_cleared`](Self::remove_cleared) must follow.
+    /// Hides a database's entries below `lsn`. [`remove_cleared`](Self::remove_cleared) must
+    /// follow.
     pub(crate) fn clear(&mut self, database: u8, lsn: Lsn) {
         let index = usize::from(database);
         self.clearings.resize(self.clearings.len().max(index + 1), Lsn(0));
@@ -35,7 +37,8 @@ impl Table {
             part.progress.has_cleared = true;
             part.cache = RecordCache::default();
             self.sums.key_count -= part.databases.reset(database);
-            // Later records come before their clearing only at an opening, or on a learner.
+            // Recount the entries that are newer than the clearing. They can arrive before it only
+            // during recovery, or on a learner.
             if part.highest >= lsn {
                 let mut counts = std::mem::take(&mut part.databases);
                 for (_, placed) in part.entries(&self.clearings) {
@@ -50,7 +53,7 @@ impl Table {
         }
     }
 
-    /// Returns whether cleared entries may wait for their removal.
+    /// Returns whether cleared entries may still await removal.
     pub(crate) fn has_cleared(&self) -> bool {
         self.parts.all().iter().any(|part| part.progress.has_cleared)
     }
@@ -84,8 +87,8 @@ impl Table {
         ended
     }
 
-    /// Removes a part's tombstones that nobody needs (R5), and returns them. Their records may stay
-    /// in their files, where they are dead.
+    /// Removes and returns a part's unneeded tombstones (R5). Their records may stay in their
+    /// files, as dead bytes.
     pub(crate) fn sweep(
         &mut self,
         at: ScanHash,
@@ -107,7 +110,8 @@ impl Table {
         swept
     }
 
-    /// Notes that no data file has a value which a part's tombstones below `floor` hide.
+    /// Resets the count of older values to zero for a part's tombstones below `floor`. No data file
+    /// may contain a value that they hide.
     pub(crate) fn forget_hidden_values(&mut self, at: ScanHash, floor: Lsn) {
         let mut editor = self.editor_at(at);
         let mut place = 0;
@@ -122,18 +126,18 @@ impl Table {
         }
     }
 
-    /// Returns whether, since this was last asked, there is a tombstone more that hides nothing.
+    /// Returns whether a tombstone that hides nothing has appeared since the last call.
     pub(crate) fn take_has_unneeded(&mut self) -> bool {
         std::mem::take(&mut self.sums.has_unneeded)
     }
 
-    /// Frees a part's vacant places sooner than usual, because memory is full. Returns whether it
-    /// had enough of them.
+    /// Compacts a part's arena sooner than usual, because memory is full. Returns whether enough of
+    /// it was vacant to do so.
     pub(crate) fn compact_early(&mut self, at: ScanHash, hasher: &SeedableRandomState) -> bool {
         self.parts.at_mut(at).compact_beyond(EARLY_VACANT_SHARE, hasher)
     }
 
-    /// Makes one part of a table that has become small. A part may have `count_max` entries.
+    /// Joins the parts of a table that has become small. `count_max` is the most entries per part.
     pub(crate) fn join_if_small(&mut self, count_max: usize, hasher: &SeedableRandomState) {
         self.parts.join(count_max / JOINED_SHARE, &self.clearings, hasher);
         self.is_full &= self.parts.all().iter().any(|part| part.arena.len() >= ARENA_FULL_LEN);

@@ -1,26 +1,27 @@
 //! Keeps a part's entries sorted by their scan hashes, while a scan is inside the part (R108).
 //!
 //! Otherwise each page of a scan would hash all keys of the part, to return a few hundred. An arena
-//! only grows at its end until it is compacted, so writes need not tell the order anything: the
-//! next page adds the entries behind those that it has.
+//! only grows at its end until it is compacted, so writes need not update the order: the next page
+//! adds the entries that were appended since.
 
 use super::layout::read_entry;
 use super::parts::ScanHash;
 use crate::format::codec::to_u32;
 
-/// The places of a part's entries, in the order of a scan. It takes 8 bytes for each.
+/// The places of a part's entries, in scan order. Takes 8 bytes per entry.
 #[derive(Debug, Default)]
 pub(super) struct ScanOrder {
-    /// Sorted. A place may have become vacant.
+    /// Sorted by scan hash. A place may have become vacant.
     places: Vec<(ScanHash, u32)>,
-    /// The entries before this offset of the arena are among the places.
+    /// The arena offset up to which the entries are included in `places`.
     arena_len: usize,
-    /// Whether it was read since the last trim.
+    /// Whether the order was read since the last trim.
     was_used: bool,
 }
 
 impl ScanOrder {
-    /// Adds the entries that the arena has gained. Returns how many keys that has hashed.
+    /// Adds the entries that were appended to the arena since the last call. Returns how many keys
+    /// were hashed.
     pub(super) fn update(&mut self, arena: &[u8]) -> usize {
         let old_count = self.places.len();
         while let Some(placed) = read_entry(arena, self.arena_len) {
@@ -30,7 +31,7 @@ impl ScanOrder {
             self.arena_len += placed.len();
         }
         if self.places.len() > old_count {
-            // The stable sort takes the old places as one sorted run.
+            // The stable sort treats the old places as one sorted run, which makes it fast.
             self.places.sort_by_key(|(hash, _)| *hash);
         }
         self.was_used = true;
@@ -43,7 +44,7 @@ impl ScanOrder {
         later.iter().map(|(hash, place)| (*hash, *place as usize))
     }
 
-    /// Frees the memory, unless a scan has come since the last call.
+    /// Frees the memory, unless a scan has used the order since the last call.
     pub(super) fn drop_unused(&mut self) {
         if !std::mem::take(&mut self.was_used) {
             *self = Self::default();

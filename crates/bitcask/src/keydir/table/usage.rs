@@ -1,27 +1,27 @@
-//! What some records take.
+//! Counts the keys, disk bytes and memory that a set of records uses.
 
 use super::{ENTRY_LEN, INDEX_ENTRY_LEN};
 use crate::keydir::entry::Entry;
 
-/// What the values of a database take.
+/// The keys, disk bytes and memory that a database's values use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// The keys that have a value. One that has expired counts until it is removed.
+    /// The number of keys that have a value. An expired key counts until it is removed.
     pub key_count: u64,
-    /// The bytes of their records and pages.
+    /// The disk bytes of the keys' records and pages.
     pub len: u64,
-    /// The bytes of memory for both.
+    /// The keydir memory for the keys and their pages, in bytes.
     pub memory_len: u64,
-    /// The keys with a time to live.
+    /// The number of keys with a time to live.
     pub expiring_count: u64,
-    /// Their part of `len`.
+    /// The part of `len` that belongs to keys with a time to live.
     pub expiring_len: u64,
-    /// Their part of `memory_len`.
+    /// The part of `memory_len` that belongs to keys with a time to live.
     pub expiring_memory_len: u64,
 }
 
 impl Usage {
-    /// Returns what one record takes, as if it never expired.
+    /// Returns the usage of one record, as if it never expired.
     pub(super) fn of(entry: &Entry, key: &[u8]) -> Self {
         Self {
             key_count: entry.is_users().into(),
@@ -31,7 +31,7 @@ impl Usage {
         }
     }
 
-    /// Returns the same, with all of it expiring if `is_expiring`.
+    /// Returns this usage, counted entirely as expiring if `is_expiring`.
     pub(super) fn expiring_if(self, is_expiring: bool) -> Self {
         if !is_expiring {
             return self;
@@ -45,7 +45,7 @@ impl Usage {
         }
     }
 
-    /// Returns what `part` of `all` equal pages take.
+    /// Returns the fraction `part / all` of this usage, assuming pages of equal size.
     pub(super) fn share(self, part: u64, all: u64) -> Self {
         if part >= all {
             return self;

@@ -1,4 +1,5 @@
-//! When each key was last used, or how often, in the two bytes of its *stamp* (R94).
+//! Tracks when each key was last used (LRU) or how often (LFU), for eviction. The data is a
+//! two-byte *stamp* in the key's entry (R94).
 //!
 //! | a stamp | high bit or byte | the rest |
 //! |---|---|---|
@@ -7,7 +8,8 @@
 //! | counted | a logarithmic count of uses | the minute of the last use |
 //!
 //! Times count from the opening of the store, and wrap around. [`Table::age_stamps`] rewrites a
-//! stamp before that makes it look new. Only an old one can wrap, after 22 months without a use.
+//! stamp before wrapping would make it look new. Only an *old* stamp can wrap, after 22 months
+//! without a use.
 //!
 //! A count rises and falls as in Redis with its default settings.
 //!
@@ -32,32 +34,32 @@ const OLD: u16 = 1 << 15;
 /// The unit of an old stamp's time, in seconds.
 const OLD_UNIT_S: u32 = 1800;
 
-/// A recent stamp becomes old after so many seconds, long before it wraps around.
+/// A recent stamp becomes old after this many seconds, long before it wraps around.
 const RECENT_MAX_S: u32 = 4 * 3600;
 
-/// The count of a new key, so that it is not the first to go.
+/// The use count of a new key, so that it is not the first to be evicted.
 const FIRST_COUNT: u8 = 5;
 
 /// Each step above the first count takes this many more uses than the one before.
 const COUNT_FACTOR: u32 = 10;
 
-/// A sample looks at so many entries for each that it should find. The others are tombstones, pages
-/// and keys of other databases.
+/// Sampling examines up to this many entries per requested key, because many entries are
+/// tombstones, pages or keys of other databases.
 const LOOKS_PER_KEY: usize = 256;
 
-/// The most entries that one sample looks at, which takes a few milliseconds.
+/// The most entries that one sample examines, which takes a few milliseconds.
 const LOOK_COUNT_MAX: usize = 1 << 16;
 
 /// A key of a random sample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sampled {
-    /// The key, with the prefix of its database. Most need no allocation.
+    /// The key, with the prefix of its database. Most keys fit inline.
     pub key: SmallVec<u8, 64>,
-    /// The lsn of its record.
+    /// The lsn of the key's record.
     pub lsn: Lsn,
-    /// The bytes of that record, and of its pages if the table has a ledger.
+    /// The bytes of the key's record, and of its pages if the table has a ledger.
     pub len: u64,
-    /// When its value expires, or `u64::MAX` for never.
+    /// When the key's value expires, or `u64::MAX` for never.
     pub lives_until_ms: u64,
     /// As in [`Store::coldness`](crate::Store::coldness).
     pub coldness: u32,
@@ -78,7 +80,7 @@ fn idle_s(stamp: u16, now_s: u32) -> u32 {
     if stamp & OLD == 0 { since(now_s) } else { since(now_s / OLD_UNIT_S) * OLD_UNIT_S }
 }
 
-/// Returns the count in a stamp, less one for each minute without a use.
+/// Returns the count in a stamp, minus one for each minute without a use.
 fn count_in(stamp: u16, now_s: u32) -> u8 {
     let [count, minute] = stamp.to_be_bytes();
     count.saturating_sub(minute_of(now_s).wrapping_sub(minute))
@@ -100,7 +102,8 @@ impl Part {
     fn count_use(&mut self, at: usize, now_s: u32, count_min: u8, dice: &mut u32) {
         let Some(Placed { entry, stamp, .. }) = read_entry(&self.arena, at) else { return };
         let count = count_in(stamp, now_s);
-        // The constants are those of Numerical Recipes. The high bits are the good ones.
+        // A linear congruential generator with the constants from Numerical Recipes. Its high bits
+        // are the most random.
         *dice = dice.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
         let odds = u32::from(count.saturating_sub(FIRST_COUNT)) * COUNT_FACTOR + 1;
         let count = if entry.is_tombstone {
@@ -138,8 +141,8 @@ impl Table {
         self.note_use(hash, key, now_s, 0);
     }
 
-    /// Notes that a user's key is written. The opening of a store writes all keys at time 0, which is
-    /// what their stamps say already.
+    /// Notes that a user's key is written. Recovery writes all keys at time 0, which their stamps
+    /// already say, so it is skipped.
     #[inline]
     pub(crate) fn note_write(&mut self, hash: u64, key: &[u8], now_s: u32) {
         if now_s > 0 {
@@ -159,14 +162,15 @@ impl Table {
         }
     }
 
-    /// Returns how little a key is used, if it has a value.
+    /// Returns a key's coldness, which is higher the less the key is used. Returns `None` if the
+    /// key has no value.
     pub(crate) fn coldness(&self, hash: u64, key: &[u8], now_s: u32) -> Option<u32> {
         let placed = self.placed(hash, key)?;
         placed.lives_until_ms().map(|_| self.parts.of(key).coldness_of(&placed, now_s))
     }
 
-    /// Lets a part's stamps of these databases count uses, and those of all others tell the last
-    /// one. Where that is a change, all keys start again as new ones.
+    /// Makes a part's stamps count uses for the databases in the bit set `databases`, and record
+    /// the last use for all others. The keys of a database whose mode changes are stamped as new.
     pub(crate) fn count_uses_of(&mut self, at: ScanHash, databases: u64, now_s: u32) {
         let part = self.parts.at_mut(at);
         let changed =
@@ -201,8 +205,8 @@ impl Table {
         });
     }
 
-    /// Returns up to `count` random keys that have a value, and that `is_wanted` accepts by their
-    /// database and by whether they have a time to live.
+    /// Returns up to `count` random keys that have a value and that `is_wanted` accepts.
+    /// `is_wanted` receives the key's database, and whether the key has a time to live.
     pub(crate) fn sample(
         &self,
         count: usize,
@@ -220,7 +224,7 @@ impl Table {
             turned.flat_map(|part| part.shuffled(random).map(move |at| (part, at as usize)));
         let mut places = places.take(look_count);
 
-        // Each entry misses the processor's cache, so several are fetched together.
+        // Each entry is a CPU cache miss, so prefetch several together.
         let fetched = std::iter::from_fn(move || {
             let next: SmallVec<(&Part, usize), PREFETCH_COUNT> =
                 places.by_ref().take(PREFETCH_COUNT).collect();
@@ -233,7 +237,8 @@ impl Table {
         let mut sample = Vec::with_capacity(count.min(self.key_count()));
         sample.extend(fetched.flatten().filter_map(sampled_at).take(count));
 
-        // The pages of a large collection hide the slot's few keys, but the ledger knows its owner.
+        // The pages of a large collection can outnumber the slot's few keys, so that sampling
+        // misses them. Add the collections' owners from the ledger.
         if sample.len() < count && look_count < self.value_count() + self.sums.tombstone_count {
             let keys = self.sums.ledger.iter().flat_map(|it| it.owner_keys()).take(look_count);
             let owners = keys.filter_map(|key| {
