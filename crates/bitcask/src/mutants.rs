@@ -1,6 +1,7 @@
 //! The defects that tests can plant in the engine. Each was seen in another engine, or in this one.
 //!
-//! A defect is planted in one thread, so an engine under such a test has no threads of its own.
+//! A planted defect is active in one thread only, so an engine under such a test runs without
+//! background threads.
 
 /// Every defect that can be planted.
 pub const MUTANTS: [&str; 60] = [

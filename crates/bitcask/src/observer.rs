@@ -1,4 +1,4 @@
-//! Tells a store's user which keys change, so that it can keep something that is made from them.
+//! Notifies a store's user of changed keys, so that it can maintain data derived from them.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::slot_id::SlotId;
 use crate::store::Store;
 
-/// Hears of the changes that readers see. It is called under the store's locks, so it must be quick
-/// and must not use the store. It does not hear that a value expires.
+/// Receives the changes that become visible to readers. Its methods are called under the store's
+/// locks, so they must be quick and must not use the store. Expiry of a value is not reported.
 pub trait Observer: Debug + Send + Sync {
     /// A key has a new record. That may be a tombstone, or the [clearing](crate::reserved::CLEARING)
     /// of a database.
@@ -18,8 +18,8 @@ pub trait Observer: Debug + Send + Sync {
 }
 
 impl Store {
-    /// Sets the store's observer, unless it has one. A change that the observer does not hear of is
-    /// visible to any read that follows this call.
+    /// Sets the store's observer, unless it already has one. Any change that the observer misses is
+    /// visible to every read that follows this call.
     pub fn observe(&self, observer: Arc<dyn Observer>) {
         self.engine.observer.get_or_init(|| observer);
     }

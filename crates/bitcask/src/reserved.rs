@@ -1,28 +1,31 @@
-//! Keys that servers keep for themselves, such as the votes of transactions.
+//! Reserved keys, which servers use for their own data, such as the votes of transactions.
 //!
-//! Users' keys are any bytes, so no short prefix is free. A reserved key begins with 96 random bits,
-//! which a stored key has only by intent. Its record is appended, replicated, merged and backed up
-//! like any other. No client may use it. Only the ceilings of the format limit its length and that
-//! of its value. The first one raises the folder's version to `RCMANI4`, which earlier programs refuse.
+//! Users' keys can be any bytes, so no short prefix is free. A reserved key therefore begins with
+//! 96 random bits, which no key contains by accident. Its record is appended, replicated, merged
+//! and backed up like any other, but no client may use the key. Only the format's ceilings limit
+//! the lengths of the key and its value. The first reserved key raises the folder's version to
+//! `RCMANI4`, which earlier programs refuse.
 //!
-//! The byte after the prefix tells the keys of further databases, and the pages and anchors of
-//! collections, from the rest. The engine counts these, and lists them on request. A *value* with the
-//! prefix is the head of a collection, and has only the ceiling too. All four need `RCMANI5`.
+//! The byte after the prefix identifies three special kinds of reserved key: keys of databases
+//! other than 0, and the pages and anchors of collections. The engine counts these, and lists them
+//! on request. A *value* with the prefix is the head of a collection, and is also limited only by
+//! the ceiling. All four need `RCMANI5`.
 
 use std::sync::LazyLock;
 
-/// The first bytes of every reserved key. The first one is in no UTF-8 text.
+/// The first bytes of every reserved key. The first byte never occurs in UTF-8 text.
 pub const PREFIX: [u8; 12] = *b"\xff\x9c\xd3\x47\xb1\x6e\xe8\x2a\x95\xc4\x7b\xf6";
 
-/// The key of a slot's *clearing*: [`PREFIX`] and `x`. Its tombstone acts as one for every unreserved
-/// key of the slot, so publishing it ends all their records with lower lsns (R50). It is never swept.
+/// The key of a slot's *clearing*: [`PREFIX`] and `x`. Its tombstone acts as a tombstone for every
+/// unreserved key of the slot, so publishing it deletes all their records with lower lsns (R50). It
+/// is never swept.
 pub const CLEARING: &[u8] = b"\xff\x9c\xd3\x47\xb1\x6e\xe8\x2a\x95\xc4\x7b\xf6x";
 
-/// [`CLEARING`] with the number of each database behind it. These keys need `RCMANI7`.
+/// [`CLEARING`] followed by the number of each database. These keys need `RCMANI7`.
 static NUMBERED_CLEARINGS: LazyLock<Vec<Vec<u8>>> =
     LazyLock::new(|| (0..=u8::MAX).map(|database| [CLEARING, &[database]].concat()).collect());
 
-/// Returns the key of the clearing that ends the keys of a database.
+/// Returns the key of the clearing that deletes the keys of `database`.
 #[must_use]
 pub fn clearing_of(database: u8) -> &'static [u8] {
     match NUMBERED_CLEARINGS.get(usize::from(database)) {
@@ -31,7 +34,7 @@ pub fn clearing_of(database: u8) -> &'static [u8] {
     }
 }
 
-/// Returns the key of the clearing that ends a key, if that is a user's.
+/// Returns the key of the clearing that covers `key`, if `key` belongs to a user.
 #[must_use]
 pub fn clearing_over(key: &[u8]) -> Option<&'static [u8]> {
     match Space::of(key) {
@@ -40,7 +43,7 @@ pub fn clearing_over(key: &[u8]) -> Option<&'static [u8]> {
     }
 }
 
-/// Returns the database that a key clears, if it is the key of a clearing.
+/// Returns the database that `key` clears, if it is the key of a clearing.
 #[must_use]
 #[inline]
 pub fn cleared_database(key: &[u8]) -> Option<u8> {
@@ -65,26 +68,26 @@ pub fn is_reserved(key: &[u8]) -> bool {
     key.first_chunk() == Some(&PREFIX)
 }
 
-/// The byte after the prefix in a key of a further database. The database's number follows.
+/// The byte after the prefix in a key of a database other than 0. The database's number follows.
 pub const DATABASE: u8 = b'd';
-/// The database in which servers keep what holds for a whole cluster. Its keys count as no user's.
+/// The database in which servers keep cluster-wide data. Its keys do not count as users' keys.
 pub const SYSTEM_DATABASE: u8 = u8::MAX;
-/// A key of a *pinned* database has this number added to its database's, which needs `RCMANI8`.
-/// The engine counts, lists and clears it like any other key of that database.
+/// The key of a *pinned* database stores the database's number plus this offset, which needs
+/// `RCMANI8`. The engine counts, lists and clears it like any other key of that database.
 pub const PINNED: u8 = 128;
 /// The stored number of the last database that can be pinned.
 const PINNED_LAST: u8 = PINNED + 63;
 /// The keys and clearings of this database and of all higher ones need `RCMANI9`.
 pub(crate) const FIRST_HIGH_DATABASE: u8 = 16;
 
-/// Returns the database of a stored number, if that is the number of a pinned one.
+/// Returns the database that a stored number refers to, if the number marks it as pinned.
 #[must_use]
 #[inline]
 pub fn pinned_database(stored: u8) -> Option<u8> {
     if (PINNED..=PINNED_LAST).contains(&stored) { Some(stored - PINNED) } else { None }
 }
 
-/// Returns whether a key is that of a pinned database.
+/// Returns whether a key belongs to a pinned database.
 pub(crate) fn is_pinned(key: &[u8]) -> bool {
     matches!(key.strip_prefix(&PREFIX), Some([DATABASE, PINNED..=PINNED_LAST, ..]))
 }
@@ -101,18 +104,19 @@ pub(crate) fn has_expiring_fields(value: &[u8]) -> bool {
     matches!(value.strip_prefix(&PREFIX), Some([EXPIRING_HASH, ..]))
 }
 
-/// The byte after the prefix in the head of a string that lies in pages, which needs `RCMANI7`.
+/// The byte after the prefix in the head of a string that is stored in pages, which needs
+/// `RCMANI7`.
 pub const PAGED_STRING: u8 = 7;
 
-/// Returns whether a value is the head of a string that lies in pages.
+/// Returns whether a value is the head of a string that is stored in pages.
 #[must_use]
 #[inline]
 pub fn is_paged_string(value: &[u8]) -> bool {
     is_reserved(value) && value.get(PREFIX.len()) == Some(&PAGED_STRING)
 }
 
-/// The byte after the prefix in the head of a list that has elements beside its tree, which needs
-/// `RCMANI7`.
+/// The byte after the prefix in the head of a list that buffers elements outside its tree, which
+/// needs `RCMANI7`.
 pub const BUFFERED_LIST: u8 = 8;
 
 pub(crate) fn is_buffered_list(value: &[u8]) -> bool {
@@ -129,8 +133,9 @@ pub fn is_document(value: &[u8]) -> bool {
     is_reserved(value) && value.get(PREFIX.len()) == Some(&DOCUMENT)
 }
 
-/// The byte after the prefix in an *outline*: what a reader gets in place of a long string if it needs
-/// only the length. That follows in 4 bytes, the lowest first. No record has an outline as its value.
+/// The byte after the prefix in an *outline*, which a reader gets instead of a long string if it
+/// needs only the length. The length follows as 4 little-endian bytes. An outline is never stored
+/// as a record's value.
 const OUTLINE: u8 = 0x7f;
 
 /// Returns the outline of a string of `len` bytes.
@@ -138,7 +143,7 @@ pub(crate) fn outline_of(len: u32) -> Vec<u8> {
     [&PREFIX[..], &[OUTLINE], &len.to_le_bytes()].concat()
 }
 
-/// Returns the length of the string that a value stands for, if that is an outline.
+/// Returns the string length in `value`, if `value` is an outline.
 #[must_use]
 #[inline]
 pub fn outlined_len(value: &[u8]) -> Option<usize> {
@@ -146,14 +151,14 @@ pub fn outlined_len(value: &[u8]) -> Option<usize> {
     Some(u32::from_le_bytes(len.try_into().ok()?) as usize)
 }
 
-/// Bytes before the user's key in a key of a further database.
+/// The bytes before the user's key, in a key of a database other than 0.
 pub const DATABASE_PREFIX_LEN: usize = PREFIX.len() + 2;
 
-/// What a key names.
+/// The kind of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Space {
-    /// A user's key in this database. Only those of database 0 are not reserved, unless they are
-    /// pinned or empty.
+    /// A user's key in this database. All of these are reserved keys, except those of database 0
+    /// that are neither pinned nor empty.
     Database(u8),
     Page,
     Anchor,

@@ -1,4 +1,4 @@
-//! Slots, and the generations that tell a slot's lives apart.
+//! Slot ids, and the generations that distinguish a slot's incarnations.
 
 /// Number of slots a store can hold.
 pub const SLOT_COUNT: u16 = 4096;
@@ -26,13 +26,14 @@ impl SlotId {
     }
 }
 
-/// One life of one slot: the slot's number in the high 12 bits, the number of its life, from 1, in the low 20.
+/// Identifies one incarnation of a slot. The high 12 bits are the slot's number, and the low 20
+/// count its incarnations from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Generation(pub(crate) u32);
 
 impl Generation {
     const LIFE_BITS: u32 = 20;
-    /// The last life a slot can have: a million drops.
+    /// The highest incarnation number, which allows a slot to be dropped a million times.
     pub(crate) const LIFE_MAX: u32 = (1 << Self::LIFE_BITS) - 1;
 
     pub(crate) fn new(slot: SlotId, life: u32) -> Self {

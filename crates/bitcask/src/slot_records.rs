@@ -14,7 +14,7 @@ use crate::reserved::{Space, is_reserved};
 use crate::slot_id::{Generation, SlotId};
 use crate::write::Request;
 
-/// About the most keys that a walk holds in memory.
+/// The approximate limit on the keys that a walk holds in memory.
 const CHUNK_COUNT: usize = 1024;
 
 /// A record with its value.
@@ -22,19 +22,21 @@ const CHUNK_COUNT: usize = 1024;
 pub struct Record {
     /// The key.
     pub key: Vec<u8>,
-    /// Its place in the slot's order.
+    /// The record's position in the slot's order.
     pub lsn: Lsn,
     /// The value; `None` for a tombstone.
     pub value: Option<Vec<u8>>,
-    /// When the value ends, in milliseconds since 1970-01-01 UTC; `None`: never. Records past their end are given too.
+    /// When the value expires, in milliseconds since 1970-01-01 UTC. `None` if it never does.
+    /// Expired records are returned too.
     pub expires_at_ms: Option<u64>,
-    /// Who wrote it, if that was kept.
+    /// The client request that wrote the record, if it was stored.
     pub request: Option<Request>,
 }
 
 /// The records of a slot, from [`Store::records`](crate::Store::records).
 ///
-/// The iterator ends early when the slot is dropped. A record that cannot be read is returned as an error, and the next one follows.
+/// The iterator ends early if the slot is dropped. An unreadable record yields an error, and the
+/// iteration continues after it.
 #[derive(Debug)]
 pub struct Records {
     engine: Arc<Engine>,
@@ -64,22 +66,24 @@ impl Records {
         })
     }
 
-    /// Leaves out the records of reserved keys, without reading them. Call it before the first record is taken.
+    /// Skips the records of reserved keys, without reading them. Call this before taking the first
+    /// record.
     #[must_use]
     pub fn without_reserved(mut self) -> Self {
         self.has_reserved = false;
         self
     }
 
-    /// Leaves out all records but those of one database's keys, in the same way.
+    /// Skips all records except those of one database's keys, without reading them. Call this
+    /// before taking the first record.
     #[must_use]
     pub fn of_database(mut self, database: u8) -> Self {
         self.database = Some(database);
         self
     }
 
-    /// Walks over the next part of the slot without reading a record, and shows `visit` the keys of
-    /// the collections' pages in it. It holds the slot's lock. Returns whether there may be more.
+    /// Calls `visit` with the key of each collection page in the slot's next part, under the slot's
+    /// lock. Reads no records. Returns whether more parts may follow.
     pub fn visit_pages(&mut self, mut visit: impl FnMut(&[u8])) -> bool {
         if let Some((slot, at)) = self.walk.step(&self.engine.keydir) {
             for (key, entry) in slot.table.entries(at) {
@@ -91,7 +95,7 @@ impl Records {
         self.walk.next.is_some()
     }
 
-    /// Fills the chunk; leaves it empty at the end.
+    /// Fills `chunk` with the next keys. It stays empty at the end of the slot.
     fn fill(&mut self) {
         let is_wanted = |key: &[u8], entry: &Entry, _| {
             entry.lsn > self.above
@@ -107,8 +111,8 @@ impl Records {
     }
 }
 
-/// Reads the newest record of `key`, which `entry` told of; `None` when it is gone, with its slot or as a tombstone
-/// that was dropped.
+/// Reads the newest record of `key`, starting from `entry`. Returns `None` if the record is gone,
+/// because its slot was dropped or its tombstone was swept.
 fn read(
     engine: &Engine,
     generation: Generation,
@@ -122,13 +126,14 @@ fn read(
             let note = |cause: &_| engine.note_unreadable(generation, key, &entry, cause);
             return Some(read.inspect_err(note));
         }
-        // A merge moved it.
+        // A merge has moved the record, so look it up again.
         let hash = engine.keydir.hash(key);
         entry = engine.keydir.lock_current(generation)?.table.find(hash, key)?;
     }
 }
 
-/// Returns the record that was read at `entry`, if it is the one of this key and lsn.
+/// Converts what was read at `entry` to a `Record`. Fails if its key or lsn is not the expected
+/// one.
 pub(crate) fn record_of(
     engine: &Engine,
     key: &[u8],
@@ -150,7 +155,7 @@ pub(crate) fn record_of(
     })
 }
 
-/// Reads the newest published record of `key`, a tombstone among them, whether its time is over or not.
+/// Reads the newest published record of `key`, even if it is a tombstone or has expired.
 pub(crate) fn newest(engine: &Engine, slot: SlotId, key: &[u8]) -> Result<Option<Record>> {
     let hash = engine.keydir.hash(key);
     let (generation, locked) = engine.keydir.lock_living(slot)?;
@@ -159,8 +164,8 @@ pub(crate) fn newest(engine: &Engine, slot: SlotId, key: &[u8]) -> Result<Option
     read(engine, generation, key, entry, &mut Vec::new()).transpose()
 }
 
-/// How long a reader pauses while it sorts a large slot. A write needs the slot's lock several times,
-/// and would wait for some parts each time if the pause were shorter.
+/// How long a reader pauses between steps while it sorts a large slot. A write takes the slot's
+/// lock several times, and with a shorter pause it would wait for a sorting step each time.
 pub(crate) const ORDERING_PAUSE: Duration = Duration::from_millis(3);
 
 /// A page of a slot's records, in the order of their lsns.
@@ -168,14 +173,15 @@ pub(crate) const ORDERING_PAUSE: Duration = Duration::from_millis(3);
 pub struct Page {
     /// The records.
     pub records: Vec<Record>,
-    /// Why records that belong here could not be read.
+    /// The errors of records on this page that could not be read.
     pub unreadable: Vec<Error>,
-    /// The lsn to go on above; `None` at the end.
+    /// The lsn above which the next page begins. `None` at the end.
     pub next: Option<Lsn>,
 }
 
-/// Reads the page above `above`: about `count_max` records, and no more after `len_max` bytes. Records of one lsn are on one page, so
-/// that the next page can begin above it.
+/// Reads the page of records above the lsn `above`: about `count_max` records, stopping after
+/// `len_max` bytes. Records with the same lsn are on one page, so that the next page can begin
+/// above that lsn.
 pub(crate) fn page(
     engine: &Engine,
     slot: SlotId,
@@ -206,8 +212,9 @@ pub(crate) fn page(
         }
         page.next = Some(entry.lsn);
     }
-    // Where a record was overwritten meanwhile and merged away, the newer one stands in its place. Above the page's end it
-    // comes again; below, it would be missed, and takes its own place in the order.
+    // If a record was overwritten and merged away meanwhile, the newer record was read instead.
+    // Drop it if it is above the page's end, since a later page returns it. Otherwise it would be
+    // missed, so sort it into place.
     page.records.retain(|record| Some(record.lsn) <= page.next);
     page.records.sort_by_key(|record| record.lsn);
     Ok(page)

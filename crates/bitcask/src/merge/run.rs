@@ -1,15 +1,18 @@
 //! Merges copy the live records of files with many dead bytes to new files, and remove the old files.
 //!
-//! 1. **Choose** sealed files with enough dead bytes ([`merge_choice`](crate::merge::choice)). If the growing file has enough, it is sealed first.
+//! 1. **Choose** sealed files with enough dead bytes ([`merge_choice`](crate::merge::choice)). If
+//!    the active file has enough, it is sealed first.
 //! 2. **Copy** the live records to new files ([`merge_copy`](crate::merge::copy)). Nothing points to the copies yet. If this fails, they are deleted and
 //!    nothing has changed.
-//! 3. **Commit**: seal and sync the new files. Sync the log too, because it has the records that replaced the dead ones. Then one edit of
-//!    the manifest replaces the old files by the new ones.
-//! 4. **Relocate**: point each key to its copy, unless it was written meanwhile. If this fails, the store takes no more writes, because the next
-//!    merge would take the copies for dead.
-//! 5. **Remove** the old files. Readers that have them open can read on.
+//! 3. **Commit**: seal and sync the new files. Sync the log too, because it contains the records
+//!    that replaced the dead ones. Then one edit of the manifest replaces the old files with the
+//!    new ones.
+//! 4. **Relocate**: point each key to its copy, unless it was written meanwhile. If this fails, the
+//!    store accepts no more writes, because the next merge would treat the copies as dead.
+//! 5. **Remove** the old files. Readers that have them open can keep reading.
 //!
-//! After a crash before step 3 the old files count, and later the new ones. Merges never block readers or writers (R7).
+//! After a crash before step 3, recovery uses the old files; after step 3, the new ones. Merges
+//! never block readers or writers (R7).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,7 +28,8 @@ use crate::merge::data_file_writer::{remove_file, remove_input};
 use crate::merge::sweep;
 use crate::rules::merges;
 
-/// Dead bytes for which the growing file is sealed before its time, unless tombstones crowd the keydir.
+/// The fewest dead bytes for which the active file is sealed early, unless tombstones crowd the
+/// keydir.
 const SEAL_DEAD_LEN_MIN: u64 = 64 << 10;
 
 /// On a full disk with few writes, a file is merged when a fiftieth of it is dead.
@@ -34,19 +38,19 @@ const FULL_PRESSURE: u64 = 10;
 /// What a merge did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MergeReport {
-    /// Data files merged away.
+    /// The number of data files removed.
     pub removed_count: usize,
-    /// Data files written.
+    /// The number of data files written.
     pub added_count: usize,
-    /// Bytes of data files won back.
+    /// The bytes of data files reclaimed.
     pub freed_len: u64,
     /// Bytes copied.
     pub copied_len: u64,
 }
 
-/// Merges the files that are worth it most, if any are.
+/// Merges the files that gain the most, if any are worth merging.
 ///
-/// Who asks for it `now` does not wait for as many dead bytes as the background does.
+/// `now` is for an explicit request, which needs fewer dead bytes than a background merge.
 pub(crate) fn run(engine: &Engine, now: bool) -> Result<Option<MergeReport>> {
     let _one_at_a_time = engine.lock_merging();
     let now_ms = engine.config.clock.merge_ms();
@@ -63,7 +67,7 @@ pub(crate) fn run(engine: &Engine, now: bool) -> Result<Option<MergeReport>> {
     let dead_len_min = if tombstone_pressure > 0 { 0 } else { SEAL_DEAD_LEN_MIN };
     seal_growing_if_worth(engine, &policy, dead_len_min, now_ms)?;
     let files = engine.files.all();
-    // A file that is too large for the free space must not keep smaller ones from their merges.
+    // A file that is too large for the free space must not block the merges of smaller files.
     let fits = |file: &DataFile| file.live_len() <= space.merge_len_max();
     let candidates = files
         .iter()
@@ -77,8 +81,8 @@ pub(crate) fn run(engine: &Engine, now: bool) -> Result<Option<MergeReport>> {
     merge_if_it_fits(engine, inputs, live_len, Salvage::default())
 }
 
-/// Merges a damaged file, if its live records fit on the disk. Returns whether the file is gone. The
-/// caller keeps other merges out.
+/// Merges a damaged file, if its live records fit on the disk. Returns whether the file was
+/// removed. The caller keeps other merges from running.
 pub(crate) fn salvage(engine: &Engine, file: &DataFile, salvage: Salvage) -> Result<bool> {
     if file.has_unpublished() {
         return Ok(false);
@@ -106,8 +110,8 @@ pub(super) fn merge_if_it_fits(
     merged.map(Some)
 }
 
-/// Returns the [pressure](MergePolicy::pressure) of a disk that is nearly full. Its reserve would be
-/// used up long before the usual share of a large store is dead (R65).
+/// Returns the merge [pressure](MergePolicy::pressure) from a disk that is nearly full. Without it,
+/// the reserve would be used up long before the usual fraction of a large store is dead (R65).
 fn space_pressure(engine: &Engine, space: &FreeSpace) -> u64 {
     if !space.is_nearly_full || mutant!("merges wait for their trigger on a full disk") {
         0
@@ -154,7 +158,7 @@ fn has_space(engine: &Engine, live_len: u64) -> bool {
     live_len == 0 || engine.disk.free_len().is_ok_and(|free_len| free_len > live_len)
 }
 
-/// Copies what lives in `inputs`, and has the manifest name the copies instead.
+/// Copies the live records of `inputs`, and commits the copies to the manifest in their place.
 fn copy(
     engine: &Engine,
     inputs: &[Arc<DataFile>],
@@ -170,7 +174,8 @@ fn copy(
     Ok(outputs)
 }
 
-/// Removes copies that nothing names. What cannot be removed now is cleared away at the next opening.
+/// Deletes output files that the manifest does not list. Any that cannot be deleted now are removed
+/// at the next start.
 fn remove(engine: &Engine, outputs: &[Arc<DataFile>]) {
     outputs.iter().for_each(|file| drop(remove_file(&*engine.disk, file.id)));
 }
@@ -199,7 +204,7 @@ fn merge(engine: &Engine, inputs: Vec<Arc<DataFile>>, salvage: Salvage) -> Resul
         freed_len: len(&inputs).saturating_sub(len(&outputs)),
         copied_len: copier.copied_len,
     };
-    // The copier has the inputs open, and would count as their reader.
+    // The copier has the inputs open, and would count as a reader that pins them.
     drop(copier);
     for input in inputs {
         remove_input(&*engine.disk, input)?;

@@ -1,4 +1,4 @@
-//! Sweeps remove tombstones that nobody needs from memory.
+//! Sweeps remove unneeded tombstones from memory.
 //!
 //! | a tombstone | is kept until |
 //! |---|---|
@@ -6,14 +6,18 @@
 //! | that hides nothing | its slot's tombstone floor rises above it: no older record can arrive any more (R5) |
 //! | that hides nothing and is below the floor | the next sweep removes it from the keydir |
 //!
-//! The record of a removed tombstone stays in its file as dead bytes. If the store is opened again, the keydir has it until the next sweep.
+//! The record of a swept tombstone stays in its file as dead bytes. After a restart, it is in the
+//! keydir again until the next sweep.
 //!
-//! Merges are started by dead *bytes*. So in a store with large values, millions of small tombstones could wait for ever. When tombstones that wait
-//! for a merge are many, compared with the keys, merges also take files with fewer dead bytes: see [`tombstone_pressure`]. Merges take sealed files
-//! only, so the growing file may be sealed early for them, at most once in [`SEAL_EVERY_MS`].
+//! Merges are triggered by dead *bytes*. So in a store with large values, millions of small
+//! tombstones could wait forever. When many tombstones wait for a merge, relative to the number of
+//! keys, merges also take files with fewer dead bytes: see [`tombstone_pressure`]. Merges take
+//! sealed files only, so the active file may be sealed early for them, at most once in
+//! [`SEAL_EVERY_MS`].
 //!
-//! While memory is full, all of this happens sooner and for fewer tombstones, because clients wait for their memory (R79). So it does
-//! for a caller that evicts keys, and lacks memory or disk (R93).
+//! While memory is full, sweeps and these merges run sooner and for fewer tombstones, because
+//! clients are waiting for that memory (R79). They also do so while the caller evicts keys for lack
+//! of memory or disk space (R93).
 
 use std::sync::atomic::Ordering;
 
@@ -22,25 +26,27 @@ use crate::format::codec::to_usize;
 use crate::keydir::{Holding, Slot, Walk};
 use crate::slot_id::SlotId;
 
-/// Time between two sweeps, in milliseconds: each may look at all entries of the slots where something changed.
+/// Time between two sweeps, in milliseconds. A sweep may visit all entries of the slots that have
+/// changed.
 const SWEEP_EVERY_MS: u64 = 20_000;
-/// Time between two files that are sealed before their time, in milliseconds.
+/// The minimum time between two early seals of the active file, in milliseconds.
 const SEAL_EVERY_MS: u64 = 30_000;
-/// Both times are divided by this while memory is full.
+/// `SWEEP_EVERY_MS` and `SEAL_EVERY_MS` are divided by this while memory is full.
 const FULL_SPEEDUP: u64 = 10;
-/// While writes wait for evicted keys, both are at most a millisecond for so many keys. A small store has little memory to spare, and is swept quickly.
+/// While writes wait for evictions, sweeps and early seals are at most one millisecond apart for
+/// every this many keys. A small store has little memory to spare, and is swept quickly.
 const KEYS_PER_MS: u64 = 500;
-/// While memory is full, one waiting tombstone for this many keys is worth any merge.
+/// While memory is full, one waiting tombstone per this many keys causes the maximum pressure.
 const FULL_PRESSURE_PART: usize = 64;
-/// Waiting tombstones are many when there is one for this many keys.
+/// Waiting tombstones cause pressure when there is more than one per this many keys.
 const PRESSURE_PART: usize = 4;
-/// So many waiting tombstones, 3 MB or so, are no reason to copy more for each than usual.
+/// This many waiting tombstones (about 3 MB) do not justify more copying per dead byte than usual.
 const FEW_COUNT: usize = 1 << 16;
-/// The most pressure: a file is merged when a five-hundredth of it is dead.
+/// The maximum pressure, at which a file is merged when a five-hundredth of it is dead.
 const PRESSURE_MAX: usize = 100;
 
-/// Returns how many times fewer dead bytes than usual are worth a merge, because many tombstones and expired values wait for one.
-/// 0: they are few.
+/// Returns the merge pressure from tombstones and expired values that wait for a merge: the factor
+/// by which a file needs fewer dead bytes than usual. Returns 0 if few are waiting.
 fn tombstone_pressure(waiting_count: usize, key_count: usize) -> u64 {
     match waiting_count > key_count / PRESSURE_PART {
         true => {
@@ -50,8 +56,9 @@ fn tombstone_pressure(waiting_count: usize, key_count: usize) -> u64 {
     }
 }
 
-/// Sweeps the slots where something changed, if it is time. Returns the [pressure](tombstone_pressure) of the tombstones that are left. No merge
-/// may run meanwhile, because it has counted values as removed that are still in their files.
+/// Sweeps the slots that have changed, if a sweep is due. Returns the
+/// [pressure](tombstone_pressure) of the remaining tombstones. No merge may run meanwhile, because
+/// a running merge counts values as removed that are still in their files.
 pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
     let is_due = !engine.config.has_background
         || engine.last_sweep.is_due(pause_ms(engine, SWEEP_EVERY_MS), engine.config.clock.now_ms());
@@ -93,12 +100,13 @@ pub(crate) fn counts(engine: &Engine, now_ms: u64) -> (usize, usize) {
     (ended + to_usize(totals.hiding_count), to_usize(totals.value_count).saturating_sub(ended))
 }
 
-/// Returns whether the growing file may be sealed before its time again. If so, it counts as sealed.
+/// Returns whether the active file may be sealed early again. If so, the interval until the next
+/// early seal starts now.
 pub(crate) fn may_seal_early(engine: &Engine) -> bool {
     engine.last_early_seal.is_due(pause_ms(engine, SEAL_EVERY_MS), engine.config.clock.now_ms())
 }
 
-/// Takes the tombstones that nobody needs out of a slot, if there may be new ones.
+/// Removes a slot's unneeded tombstones, if there may be new ones.
 pub(crate) fn sweep(engine: &Engine, slot: SlotId) {
     let mut locked = engine.keydir.lock(slot);
     let Some(generation) = locked.generation else { return };

@@ -1,19 +1,21 @@
-//! When dead bytes are worth a merge, how much one merge takes, and how fast merges go.
+//! Decides when dead bytes are worth a merge, how much one merge takes, and how fast merges run.
 
 /// How many dead bytes start a merge.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Trigger {
-    /// The share of dead bytes in all data files, in percent.
+    /// The percentage of dead bytes in all data files.
     pub(crate) dead_percent: u8,
     /// The least number of dead bytes.
     pub(crate) dead_len_min: u64,
 }
 
-/// How many times faster than [`rate`](crate::MergeConfig::rate) merges run when there are half as many dead bytes again as the trigger asks for.
+/// How many times faster than [`rate`](crate::MergeConfig::rate) merges run when the dead bytes are
+/// at 1.5 times the trigger.
 const SPEEDUP: f64 = 4.0;
-/// The same for twice as many dead bytes. That is as fast as a disk can write.
+/// The speedup when the dead bytes are at twice the trigger. That is as fast as a disk can write.
 pub(crate) const SPEEDUP_MAX: f64 = SPEEDUP * SPEEDUP;
-/// The largest trigger that the speed depends on, in percent. There can never be twice as many dead bytes as a larger one asks for.
+/// The speedup treats higher triggers as this percentage, because the dead bytes could never reach
+/// twice such a trigger.
 const SPEEDUP_TRIGGER_MAX: u8 = 45;
 
 /// How many bytes there are in all data files, and how many of them are dead.
@@ -24,7 +26,7 @@ pub(crate) struct SpaceUsage {
 }
 
 impl SpaceUsage {
-    /// Adds up files, given as their bytes and their dead bytes.
+    /// Adds up files, each given as its length and its dead bytes.
     pub(crate) fn of(files: impl Iterator<Item = (u64, u64)>) -> Self {
         files.fold(Self::default(), |sum, (len, dead_len)| Self {
             len: sum.len + len,
@@ -57,14 +59,16 @@ impl SpaceUsage {
     }
 }
 
-/// One merge copies at most an eighth of all live bytes, because its copies need room beside the old files. The growing file is
-/// sealed at the same length when there are enough dead bytes for a merge.
+/// One merge copies at most an eighth of all live bytes, because its copies need space beside the
+/// old files. The active file is sealed at the same length when there are enough dead bytes for a
+/// merge.
 const LIVE_PART: u64 = 8;
-/// The least that one merge may copy, in bytes: a sync and an edit of the manifest for each 4 MiB cost little.
+/// The lower limit on the bytes that one merge may copy. A sync and a manifest edit per 4 MiB cost
+/// little.
 const MERGE_LEN_MIN: u64 = 4 << 20;
 
-/// Returns how long files are to be, and how many live bytes one merge takes, in a store with `live_len` live bytes whose
-/// dead bytes have passed the trigger.
+/// Returns the target length of data files, which is also the most live bytes that one merge takes.
+/// It applies to a store with `live_len` live bytes whose dead bytes have passed the trigger.
 pub(crate) fn merge_len(live_len: u64, file_len_max: u64) -> u64 {
     (live_len / LIVE_PART).max(MERGE_LEN_MIN).min(file_len_max)
 }

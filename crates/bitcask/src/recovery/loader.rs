@@ -1,8 +1,8 @@
 //! Loads a file's records into the keydir, a few at a time.
 //!
-//! Each record has another slot than the one before, so it misses the processor's cache several
-//! times. These misses are most of a restart, and [prefetching](crate::keydir::Keydir::prefetch)
-//! lets those of several records overlap.
+//! Consecutive records belong to different slots, so loading each one causes several CPU cache
+//! misses. These misses take most of a restart's time, and
+//! [prefetching](crate::keydir::Keydir::prefetch) overlaps those of several records.
 
 use std::ops::Range;
 
@@ -11,13 +11,13 @@ use crate::format::data_file::DataFile;
 use crate::format::record_info::RecordInfo;
 use crate::keydir::{Intent, PREFETCH_COUNT};
 
-/// A record whose key is kept apart.
+/// A buffered record. Its key is stored in the loader's `keys`.
 struct Waiting {
     info: RecordInfo<'static>,
     key: Range<usize>,
 }
 
-/// The records of a file that are read and not loaded yet.
+/// Buffers the records of a file that were read and are not loaded yet.
 pub(super) struct Loader<'e> {
     engine: &'e Engine,
     file: &'e DataFile,
@@ -30,7 +30,7 @@ impl<'e> Loader<'e> {
         Self { engine, file, waiting: Vec::new(), keys: Vec::new() }
     }
 
-    /// Takes the next record. A [`flush`](Self::flush) must follow the last.
+    /// Buffers the next record. Call [`flush`](Self::flush) after the last one.
     pub(super) fn push(&mut self, info: &RecordInfo<'_>) {
         let key = self.keys.len()..self.keys.len() + info.key.len();
         self.keys.extend_from_slice(info.key);
@@ -40,7 +40,7 @@ impl<'e> Loader<'e> {
         }
     }
 
-    /// Loads the records that wait, in their order.
+    /// Loads the buffered records, in order.
     pub(super) fn flush(&mut self) {
         let key_of = |record: &Waiting| self.keys.get(record.key.clone()).unwrap_or_default();
         let keys = self.waiting.iter().map(|it| (it.info.generation.slot(), key_of(it)));

@@ -1,19 +1,20 @@
-//! Holds a folder against its [sync note](crate::format::sync_note), to find synced bytes that are
-//! gone (R99).
+//! Compares a folder with its [sync note](crate::format::sync_note), to detect synced bytes that
+//! have disappeared (R99).
 //!
 //! | gone | result |
 //! |---|---|
 //! | records at the end of a data file | unnamed damage |
-//! | commit points or floors of copied slots, at the end of the manifest | unnamed damage |
+//! | commit points or floors of replicated slots, at the end of the manifest | unnamed damage |
 //! | edits that created or dropped a slot, or named the server | the store does not open |
 //! | a data file, with the edit that named it | the store does not open |
 //!
-//! Without the edits of slots, old and new copies of a slot would mix (R6).
+//! If edits that created or dropped a slot were lost, old and new copies of the slot would mix
+//! (R6).
 //!
 //! A sealed file without its footer is unnamed damage even without a note, if a later file has
-//! begun. A note counts only for the files that the manifest names, and for its own server id. The
-//! file `UNVERIFIED` is durable before the note is replaced, so that a second restart remembers the
-//! loss.
+//! begun. A note applies only to the files that the manifest lists, and only to its own server id.
+//! The file `UNVERIFIED` is made durable before the note is replaced, so that a second restart
+//! still knows of the loss.
 
 use crate::disk::Disk;
 use crate::error::{Context, Error, Result};
@@ -22,7 +23,7 @@ use crate::format::manifest::{self, State};
 use crate::format::sync_note::SyncNote;
 use crate::recovery::survey::Damage;
 
-/// What a folder's note demands of it.
+/// What a folder must contain according to its sync note.
 #[derive(Debug, Default)]
 pub(super) struct Expected {
     note: SyncNote,

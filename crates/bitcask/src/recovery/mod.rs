@@ -3,7 +3,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `open` | builds the keydir from the files in a folder |
-//! | `passes` | plans that within a limit of memory |
+//! | `passes` | splits the loading into passes that fit a memory limit |
 //! | `loader` | puts one file's records into the keydir |
 //! | `survey` | checks a data file, and tells damage from a torn tail |
 //! | `losses` | finds synced bytes that are gone |

@@ -1,21 +1,27 @@
-//! Opening a store: from the files in its folder to the keydir.
+//! Recovery: opens a store by rebuilding the keydir from the files in its folder.
 //!
-//! * The manifest names the data files. If one is missing, the store does not open. Other data files are leftovers of a merge, and are removed at the end.
+//! * The manifest lists the data files. If one is missing, the store does not open. Other data
+//!   files are leftovers of a merge, and are removed at the end.
 //! * Sealed files are read through their hint files, or record by record if there is none.
 //! * The order of the records does not matter, because the highest lsn of a key wins (R1).
 //! * If a slot has a commit point, records above it become pending and not visible (R2).
 //!
-//! A file without a footer was growing when its process ended. Its whole records are copied to a new file, which is synced before anything is
-//! served. Damaged bytes in it can mean two things:
+//! A file without a footer was active when its process ended. Its complete records are copied to a
+//! new file, which is synced before anything is served. Bad bytes in such a file can mean two
+//! things:
 //!
-//! * **Before an offset that a mark or the sync note proves durable**, the disk has changed them. The records behind them are kept, the damage is reported, and the old file stays as
-//!   `….damaged`. A key whose newest value was hit gets an error and never an older value.
-//! * **Behind all such offsets**, the log is torn: the write was never finished. The log ends there. Zeros at the end, which ext4 leaves after a power cut, are such a tear.
+//! * **Before an offset that a mark or the sync note proves durable**, they are corruption. The
+//!   records after them are kept, the damage is reported, and the old file stays as `….damaged`.
+//!   Reading a key whose newest value is damaged returns an error, never an older value.
+//! * **After all such offsets**, they are a torn write, and the log ends there. This includes the
+//!   trailing zeros that ext4 leaves after a power cut.
 //!
-//! A file that ends before the offset in the sync note has [lost records](super::losses). That is damage too, and nothing names it.
+//! A file that ends before the offset in the sync note has [lost records](super::losses). That is
+//! unnamed damage: the lost keys are unknown.
 //!
-//! If there is no room for the copy and nothing is damaged, the same bytes are written again in place, so that a store opens on a full disk. If not even a
-//! footer fits, the next write waits until it does.
+//! If there is no space for the copy and nothing is damaged, the file's bytes are rewritten in
+//! place, so that a store can open on a full disk. If not even a footer fits, the next write waits
+//! until it does.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -45,29 +51,29 @@ use crate::recovery::survey::{
 };
 use crate::rules;
 
-/// Threads that read data files at opening, at most; more only wait for the same disk.
+/// The most threads that read data files during recovery. More would only wait for the same disk.
 const THREAD_COUNT_MAX: usize = 4;
 
-/// Bytes written again in one go when a file is sealed in place.
+/// Bytes rewritten at a time when a file is sealed in place.
 const REWRITE_LEN: usize = 1 << 20;
 
 /// A data file with its footer.
 type SealedFile = (Arc<DataFile>, Footer);
 
-/// What opening a store found.
+/// A report of what recovery found when the store was opened.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovery {
-    /// Data files read.
+    /// The number of data files read.
     pub file_count: usize,
-    /// Of these, read through their hint files.
+    /// The number of data files that were read through their hint files.
     pub hint_count: usize,
-    /// Records met, dead ones among them.
+    /// The number of records found, including dead ones.
     pub record_count: u64,
-    /// Bytes of a torn tail that were cut off: writes that were never acknowledged as durable.
+    /// The bytes of a torn tail that were dropped: writes that were never acknowledged as durable.
     pub torn_len: u64,
-    /// Damage in what was durable.
+    /// Damage to bytes that were durable.
     pub damage: Vec<Damage>,
-    /// Leftover files that were removed.
+    /// The number of leftover files that were removed.
     pub leftover_count: usize,
 }
 
@@ -82,7 +88,7 @@ impl Recovery {
     }
 }
 
-/// Fills the keydir and the file table of `store` from its folder.
+/// Fills the engine's keydir and file table from its folder.
 pub(crate) fn run(engine: &Engine, loading: Loading<'_>) -> Result<Recovery> {
     let mut recovery = Recovery::default();
     let mut expected = Expected::load(&*engine.disk, engine.id, &engine.lock_manifest().state)?;
@@ -101,8 +107,9 @@ pub(crate) fn run(engine: &Engine, loading: Loading<'_>) -> Result<Recovery> {
         match file.read_footer()? {
             Some(footer) => {
                 if growing.contains(&id) {
-                    // Its last sync may have failed: the footer is perhaps in the page cache only, and once another
-                    // file has begun, a missing footer is damage.
+                    // Seal the file again. Its last sync may have failed, leaving the footer only
+                    // in the page cache, and once another file has begun, a missing footer counts
+                    // as damage.
                     file.seal(&footer)?;
                 }
                 recovery.damage.extend(lost_end(&file, footer.data_end, expected.synced_end(id)));
@@ -126,7 +133,7 @@ pub(crate) fn run(engine: &Engine, loading: Loading<'_>) -> Result<Recovery> {
         let path = || engine.disk.path().join(&name);
         engine.disk.remove(&name).context("remove", path)?;
     }
-    // The old note may go only now that its losses are marked. It must not report them again.
+    // Replace the old note only now that its losses are marked. It must not report them again.
     engine.write_sync_note(if recovery.damage.is_empty() { Flush::Begin } else { Flush::Wait });
     if has_space(engine, 0) {
         log::hold_room(&engine.log_context());
@@ -134,11 +141,12 @@ pub(crate) fn run(engine: &Engine, loading: Loading<'_>) -> Result<Recovery> {
     Ok(recovery)
 }
 
-/// Sorts the folder's names: leftovers to remove, and data files that the manifest does not know yet.
+/// Classifies the folder's files. Returns the leftovers to remove, and edits that adopt the data
+/// files which the manifest does not list yet.
 ///
-/// Those have higher ids than any it knows. They hold nothing that was acknowledged, or copies of what other files
-/// hold too, so taking them in is always right; removing them would not be, if the manifest's last edit
-/// was lost to damage.
+/// Adopted files have higher ids than any in the manifest. They hold either unacknowledged writes
+/// or copies of records in other files, so adopting them is always safe. Removing them would be
+/// wrong if the manifest's last edit was lost to damage.
 fn sort_names(engine: &Engine) -> Result<(Vec<String>, Vec<Edit>)> {
     let mut names = engine.disk.list().context("list", || engine.disk.path().to_owned())?;
     names.sort();
@@ -163,14 +171,15 @@ fn sort_names(engine: &Engine) -> Result<(Vec<String>, Vec<Edit>)> {
             }
             Some(_) => leftovers.push(name),
             None if name.ends_with(".hint.new") => leftovers.push(name),
-            // Not the engine's: somebody's notes, or damaged files that were set aside.
+            // Leave other files alone, such as an operator's notes or damaged files that were set
+            // aside.
             None => {}
         }
     }
     Ok((leftovers, adopted))
 }
 
-/// Loads the keydir from sealed files, in as many passes as its memory needs.
+/// Loads the keydir from sealed files, in as many passes as the memory limit requires.
 fn load_in_passes(
     engine: &Engine,
     sealed: &[SealedFile],
@@ -181,8 +190,9 @@ fn load_in_passes(
     let mut recovery = Recovery::default();
     for pass in estimate.passes(keys_len_max) {
         let records = pass.records(engine, loading);
-        // Tables that grow key by key are copied many times over. But the room is divided evenly,
-        // and is wasted if one slot has most of the keys, or a filter leaves most of them out.
+        // Reserve capacity, because tables that grow key by key are copied many times. But the
+        // capacity is divided evenly, so it is wasted if one slot has most of the keys, or a filter
+        // skips most of them.
         if matches!(loading, Loading::All { .. }) && estimate.fits(keys_len_max / 2) {
             engine.keydir.reserve(estimate.count, estimate.entries_len);
         }
@@ -203,7 +213,7 @@ fn load_in_passes(
     Ok(recovery)
 }
 
-/// Loads all sealed files, on several threads where the store has threads.
+/// Loads all sealed files. Uses several threads if the store is configured with background threads.
 fn load_all(
     engine: &Engine,
     sealed: &[SealedFile],
@@ -230,7 +240,7 @@ fn load_all(
     };
     thread::scope(|scope| {
         for _ in 1..thread_count.min(sealed.len()) {
-            // Without another thread it takes longer, and that is all.
+            // If no thread can be started, loading just takes longer.
             if thread::Builder::new().spawn_scoped(scope, work).is_err() {
                 break;
             }
@@ -288,10 +298,11 @@ fn load(
     Ok(recovery)
 }
 
-/// Reads an unsealed file, and replaces it by a new file with its whole records. Adds the
-/// result to `sealed`, from where it is loaded and counted.
+/// Reads an unsealed file, and replaces it with a new file that contains its complete records. Adds
+/// the result to `sealed`, whose files are loaded and counted later.
 ///
-/// A file that was sealed once, and whose footer is damaged now, cannot have torn: all damage in it is corruption.
+/// A file that was once sealed, and whose footer is now damaged, cannot have a torn tail: all bad
+/// bytes in it are corruption.
 fn salvage(
     engine: &Engine,
     file: &Arc<DataFile>,
@@ -316,8 +327,8 @@ fn salvage(
         sealed.push((Arc::clone(file), footer));
         return Ok(recovery);
     }
-    // One file, however long: of two, a power cut could keep the second alone, which the next opening would take in,
-    // and there would be a hole in the log.
+    // Write a single file, however long. With two, a power cut could keep only the second. The next
+    // recovery would adopt it, and the log would have a hole.
     let mut output = DataFileWriter::new(engine, u64::MAX);
     let mut scan = Scan::new(file, end);
     while let Some((at, item)) = scan.next()? {
@@ -337,7 +348,7 @@ fn salvage(
     let outputs = output.finish()?;
     if !recovery.damage.is_empty() {
         removal::mark_unnamed(engine)?;
-        // An inspection finds the notes of lost records.
+        // An inspection finds the placeholders for lost records.
         outputs.iter().for_each(|file| file.note_suspect());
     }
     let added = outputs.iter().map(|file| file.id).collect();
@@ -358,12 +369,12 @@ fn has_space(engine: &Engine, len: u64) -> bool {
     engine.disk.free_len().is_ok_and(|free_len| free_len > needed_len)
 }
 
-/// Prepares an unsealed file that is whole up to `end` for its footer, for want of space for a copy: every byte is
-/// written again as it stands, so that the sync that follows really writes it, whatever an earlier sync
-/// failed to do. Broken off at any moment, it can be done again.
+/// Rewrites an unsealed file in place up to `end`, when there is no space for a copy, and returns
+/// its footer. Rewriting every byte makes the following sync write it to disk, even if an earlier
+/// sync failed. The operation can be interrupted at any point and repeated.
 fn write_again(file: &DataFile, store_id: u128, end: u64) -> Result<Footer> {
     let mut chunk = vec![0; REWRITE_LEN];
-    // A header that nothing durable stood behind may have torn with the rest.
+    // The header may be torn too, if no record after it was ever durable.
     file.write_header(store_id)?;
     let (mut at, upto) = (FILE_HEADER_LEN, rules::opening::written_again_upto(end));
     while at < upto {
@@ -388,7 +399,7 @@ fn write_again(file: &DataFile, store_id: u128, end: u64) -> Result<Footer> {
     Ok(footer)
 }
 
-/// Writes a record which says that the newest record of a key was damaged.
+/// Writes a placeholder which says that the newest record of a key was damaged.
 fn write_lost(
     file: &DataFile,
     at: u64,
@@ -405,7 +416,8 @@ fn write_lost(
     output.write(&lost, note.as_bytes())
 }
 
-/// Takes an unsealed file's name away: for good, or to `….damaged` when there is something in it to look at.
+/// Deletes an unsealed file, or renames it to `….damaged` if `is_kept`, so that its damage can be
+/// examined.
 fn set_aside(engine: &Engine, file: &DataFile, is_kept: bool) -> Result<()> {
     if !is_kept {
         return remove_file(&*engine.disk, file.id);

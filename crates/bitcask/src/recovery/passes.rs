@@ -1,9 +1,9 @@
 //! Plans the loading of the keydir, so that a full server restarts within its memory (R79).
 //!
-//! Data files also have tombstones that were swept from memory long ago, and they can be many times
-//! as many as the keys. None may be dropped before all files are read, because a later file may
-//! have a value that it hides. So if the records might not fit, the files are read in several
-//! *passes*. Each pass loads some of the slots, and sweeps them before the next one begins.
+//! Data files also contain tombstones that were swept from memory long ago, and these can far
+//! outnumber the keys. No tombstone may be dropped before all files are read, because a later file
+//! may have a value that it hides. So if the records might not fit, the files are read in several
+//! *passes*. Each pass loads some of the slots, and sweeps them before the next pass begins.
 
 use std::sync::Arc;
 
@@ -13,24 +13,24 @@ use crate::format::hint_file;
 use crate::keydir::{ENTRY_LEN, INDEX_ENTRY_LEN};
 use crate::slot_id::SlotId;
 
-/// The dead records of one pass may take this part of the memory for keys.
+/// The dead records of one pass may take an eighth of the memory for keys.
 const DEAD_PART: u64 = 8;
 
-/// Each pass reads all hint files again, so their number has a limit.
+/// The most passes. Limited because each pass reads all hint files again.
 const PASS_COUNT_MAX: u64 = 32;
 
-/// What keys are taken to have at most where no hint file tells: the default limit of a server.
+/// The maximum key length that is assumed for files without a hint file: a server's default limit.
 const USUAL_KEY_LEN_MAX: u64 = 1024;
 
-/// Returns whether a record with this key is loaded into its slot.
+/// A filter that returns whether to load a record with the given slot and key.
 pub(crate) type KeyFilter<'f> = &'f (dyn Fn(SlotId, &[u8]) -> bool + Sync);
 
-/// Which records an opening loads.
+/// Which records recovery loads.
 #[derive(Clone, Copy)]
 pub(crate) enum Loading<'f> {
-    /// All of them. The live keys are expected to take at most so many bytes.
+    /// All records. The live keys are expected to take at most `keys_len_max` bytes.
     All { keys_len_max: u64 },
-    /// Those that the filter accepts, for a store that is only read.
+    /// The records that the filter accepts, for a store that is only read.
     Filtered(KeyFilter<'f>),
 }
 
@@ -43,7 +43,7 @@ impl Loading<'_> {
     }
 }
 
-/// One reading of all files.
+/// One pass over all files.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pass {
     index: u64,
@@ -70,9 +70,10 @@ impl Pass {
     }
 }
 
-/// The records that a pass loads. A pass of a backup loads few of those in its files.
+/// Selects the records that a pass loads. A pass over a backup loads only a few of the records in
+/// its files.
 pub(super) struct LoadedRecords<'f> {
-    /// Whether each slot belongs to the pass, and the store holds it.
+    /// For each slot, whether it belongs to the pass and the store holds it.
     slots: Vec<bool>,
     loading: Loading<'f>,
 }
@@ -88,19 +89,20 @@ impl LoadedRecords<'_> {
     }
 }
 
-/// The records of all files, dead ones included.
+/// An estimate of the keydir memory for the records of all files, including dead ones.
 #[derive(Debug, Default)]
 pub(super) struct Estimate {
-    /// The records in files with hint files.
+    /// The number of records in files that have hint files.
     pub(super) count: u64,
-    /// The bytes of their entries in the keydir.
+    /// The bytes of those records' entries in the keydir.
     pub(super) entries_len: u64,
-    /// The most memory that the records of the other files take.
+    /// An upper bound on the memory for the records of files without hint files.
     unhinted_len: u64,
 }
 
 impl Estimate {
-    /// Adds up the files. The length of a hint file tells how long the keys are.
+    /// Computes the estimate for `files`. The length of a hint file reveals the total length of its
+    /// keys.
     pub(super) fn of(engine: &Engine, files: &[(Arc<DataFile>, Footer)]) -> Self {
         let mut all = Self::default();
         for (file, footer) in files {
@@ -117,7 +119,7 @@ impl Estimate {
         all
     }
 
-    /// Returns whether the keydir has at most `keys_len_max` bytes even if no record is dead.
+    /// Returns whether the keydir takes at most `keys_len_max` bytes, even if every record is live.
     pub(super) fn fits(&self, keys_len_max: u64) -> bool {
         self.keys_len() <= keys_len_max
     }

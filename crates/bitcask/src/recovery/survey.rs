@@ -1,4 +1,5 @@
-//! Checks every record of a data file, and tells damage from a torn tail: a write that a crash cut short.
+//! Checks every record of a data file, and distinguishes corruption from a torn tail (a write that
+//! a crash cut short).
 
 use std::path::PathBuf;
 
@@ -8,14 +9,14 @@ use crate::format::record::Kind;
 use crate::format::scan::{Item, Scan, ValuePlace};
 use crate::rules;
 
-/// Bytes that are not what was written.
+/// A range of corrupted bytes in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
     /// The file.
     pub path: PathBuf,
-    /// Where in it, in bytes from its start.
+    /// The offset of the damage in the file.
     pub offset: u64,
-    /// How many bytes.
+    /// The length of the damage, in bytes.
     pub len: u64,
     /// What is wrong there.
     pub what: &'static str,
@@ -25,11 +26,11 @@ pub(crate) fn damage(file: &DataFile, offset: u64, len: u64, what: &'static str)
     Damage { path: file.path(), offset, len, what }
 }
 
-/// What checking every record of a file found.
+/// The result of checking every record of a file.
 pub(crate) struct Survey {
-    /// Where the log ends: at its tear, or at the file's end.
+    /// The offset at which the log ends: the start of the torn tail, or else the file's end.
     pub(crate) end: u64,
-    /// Records with good checksums, those behind a tear among them.
+    /// The number of records with valid checksums, including those after a tear.
     pub(crate) record_count: u64,
     pub(crate) torn_len: u64,
     pub(crate) corruption: Vec<Damage>,
@@ -38,9 +39,9 @@ pub(crate) struct Survey {
 /// What is known of a file's end.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Ending {
-    /// The file was sealed, so each record stands for itself.
+    /// The file was sealed, so each record is judged on its own.
     Sealed,
-    /// The file may have been growing, so it ends with a whole atomic batch.
+    /// The file may have been active, so it must end with a complete atomic batch.
     Open,
 }
 
@@ -49,8 +50,8 @@ pub(crate) fn survey_sealed(file: &DataFile) -> Result<Survey> {
     survey(file, file.data_end(), Ending::Sealed)
 }
 
-/// Checks every record of a file that may have been growing, and had synced records up to
-/// `synced_end`. What is missing of those is damage, and no tear (R99).
+/// Checks every record of a file that may have been active, and whose records were synced up to
+/// `synced_end`. Missing synced records are damage, not a torn tail (R99).
 pub(crate) fn survey_growing(file: &DataFile, synced_end: u64) -> Result<Survey> {
     let mut found = survey(file, synced_end, Ending::Open)?;
     if let Some(loss) = lost_end(file, found.end, synced_end) {
@@ -60,7 +61,8 @@ pub(crate) fn survey_growing(file: &DataFile, synced_end: u64) -> Result<Survey>
     Ok(found)
 }
 
-/// Returns the damage of a file whose records end at `end`, if they were synced further.
+/// Returns the damage if a file's records end at `end`, although they were synced up to a later
+/// `synced_end`.
 pub(crate) fn lost_end(file: &DataFile, end: u64, synced_end: u64) -> Option<Damage> {
     (end < synced_end).then(|| damage(file, end, synced_end - end, "synced records are missing"))
 }
@@ -72,7 +74,8 @@ fn survey(file: &DataFile, durable_min: u64, ending: Ending) -> Result<Survey> {
     let (mut durable_upto, mut bad) = (durable_min, Vec::new());
     let mut record_count = 0;
     let mut ends_in_garbage = false;
-    // Nobody may see half of a group. So a log that is torn within a group ends before it: for each bad place, that is here.
+    // Half an atomic batch must never be visible, so a log that is torn within a batch ends before
+    // that batch. For each bad range, `ends` holds the offset at which the log would end.
     let (mut group_start, mut ends) = (None, Vec::new());
     while let Some((at, item)) = scan.next()? {
         ends_in_garbage = matches!(item, Item::Damage(_));
@@ -99,7 +102,7 @@ fn survey(file: &DataFile, durable_min: u64, ending: Ending) -> Result<Survey> {
         }
     }
     let corruption_end = rules::damage::corruption_end(durable_upto, file_end);
-    // A log that has lost its synced end also ends before the batch that was hit.
+    // A log that has lost its synced end also ends before the affected batch.
     let has_lost_end = ending == Ending::Open
         && (file_end < durable_min || ends_in_garbage && durable_min > 0)
         && !mutant!("half a batch kept before a cut");
@@ -118,8 +121,8 @@ fn survey(file: &DataFile, durable_min: u64, ending: Ending) -> Result<Survey> {
     Ok(Survey { end, record_count, torn_len: file_end - end, corruption: bad })
 }
 
-/// Checks every record of `file`, which was sealed once and has no footer any more: something is wrong with its end,
-/// if nowhere else.
+/// Checks every record of `file`, which was once sealed but has lost its footer. If no other damage
+/// is found, the file's end is reported as damaged.
 pub(crate) fn survey_once_sealed(file: &DataFile) -> Result<Survey> {
     let mut found = survey_sealed(file)?;
     if found.corruption.is_empty() {

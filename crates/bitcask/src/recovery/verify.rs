@@ -1,4 +1,4 @@
-//! Checks a store that is not open: every checksum of every file, without changing a byte.
+//! Verifies every checksum in every file of a store that is not open, without changing anything.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::recovery::survey::{
     Damage, lost_end, survey_growing, survey_once_sealed, survey_sealed,
 };
 
-/// How far a check has come.
+/// The progress of a verification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// The file being read.
@@ -27,39 +27,40 @@ pub struct Progress {
     pub total_len: u64,
 }
 
-/// What a check found.
+/// The result of a verification.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VerifyReport {
-    /// Data files read.
+    /// The number of data files read.
     pub file_count: usize,
-    /// Records with good checksums.
+    /// The number of records with valid checksums.
     pub record_count: u64,
     /// Bytes read.
     pub len: u64,
-    /// Bytes at the end of a file that was growing when its process ended, and which the next opening cuts off.
+    /// The bytes of a torn tail, in a file that was active when its process ended. The next
+    /// recovery drops them.
     pub torn_len: u64,
     /// What is damaged.
     pub damage: Vec<Damage>,
-    /// Hint files that cannot be used; the next opening does without and builds them again.
+    /// Hint files that cannot be used. The next start ignores and rebuilds them.
     pub unusable_hints: Vec<PathBuf>,
-    /// Data files that the manifest names and that are not there.
+    /// Data files that the manifest lists but that do not exist.
     pub missing: Vec<PathBuf>,
 }
 
 impl VerifyReport {
-    /// Returns whether nothing is lost: a torn tail and a broken hint file lose nothing.
+    /// Returns whether no data is lost. A torn tail or an unusable hint file loses nothing.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.damage.is_empty() && self.missing.is_empty()
     }
 }
 
-/// Checks the store in the folder `path`, which must not be open, and tells `progress` after each file.
+/// Checks the store in the folder `path`, which must not be open. Calls `progress` after each file.
 ///
 /// # Errors
 /// `Missing` when there is no store, or its manifest has lost edits of slots; `Busy` when it is open; `Corrupt` when its manifest is not readable; `Io`.
 pub fn verify(path: &Path, progress: &mut dyn FnMut(&Progress)) -> Result<VerifyReport> {
-    // Any other error is reported below: the folder may be another user's.
+    // Any other error is reported below: the folder may belong to another user.
     if path.join(manifest::NAME).try_exists().is_ok_and(|is_there| !is_there) {
         let what = "no manifest here: this is no store's folder";
         return Err(Error::Missing { path: path.to_owned(), what });
@@ -115,7 +116,7 @@ fn verify_file(
 ) -> Result<()> {
     report.file_count += 1;
     let footer = file.read_footer()?;
-    // In a file that was sealed all damage is damage; a growing one may have torn.
+    // A bad record in a sealed file is corruption. The active file may end in a torn write.
     let found = match footer {
         Some(_) => survey_sealed(file)?,
         None if manifest.state.growing.contains(&file.id) => survey_growing(file, synced_end)?,

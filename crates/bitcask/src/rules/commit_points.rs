@@ -1,22 +1,24 @@
-//! Commit points: up to which lsn the records of a slot are committed (R2).
+//! Rules for commit points. A commit point is the lsn up to which a slot's records are committed
+//! (R2).
 
 use crate::error::Result;
 use crate::lsn::Lsn;
 
-/// Returns a slot's commit point after the caller has named `told`: it never falls, because what is committed stays so.
+/// Returns a slot's commit point after the caller has reported `told`. It never falls, because a
+/// commit is final.
 pub(crate) fn raised(noted: Lsn, told: Lsn) -> Lsn {
     if mutant!("commit point falls") { told } else { noted.max(told) }
 }
 
-/// Returns whether a record that is found at an opening becomes pending: if it is above the commit point. A failover may have undone it
-/// (R2).
+/// Returns whether a record that recovery finds becomes pending. It does if it is above the commit
+/// point, because a failover may have undone it (R2).
 #[inline]
 pub(crate) fn is_pending_at_opening(lsn: Lsn, commit_point: Lsn) -> bool {
     lsn > commit_point && !mutant!("pending record published at opening")
 }
 
-/// Returns whether the log must be synced before the manifest is written: if commit points are written with it. After a power cut, a commit
-/// point would otherwise claim records that are gone (R3).
+/// Returns whether the log must be synced before the manifest is written. It must if the write
+/// includes commit points, which could otherwise claim records that a power cut has lost (R3).
 pub(crate) fn must_sync_log_first(has_points: bool) -> bool {
     has_points && !mutant!("commit point before its records")
 }

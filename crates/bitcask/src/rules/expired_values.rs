@@ -1,4 +1,4 @@
-//! Expired values: when a merge may replace them by tombstones.
+//! Rules for expired values: when a merge may replace them with tombstones.
 
 /// How long an expired value is kept, in milliseconds, because the clocks of servers differ a little.
 const EXPIRY_GRACE_MS: u64 = 60_000;
@@ -13,8 +13,8 @@ pub(crate) fn has_expired_everywhere(expires_at_ms: u64, now_ms: u64) -> bool {
     removable_from_ms(expires_at_ms) <= now_ms
 }
 
-/// Returns whether a value counts as live when dead bytes are counted: until it has expired everywhere. Otherwise merges run that gain
-/// nothing.
+/// Returns whether a value counts as live in the counts of dead bytes. It does until it has expired
+/// by all servers' clocks. Otherwise merges would run that gain nothing.
 pub(crate) fn counts_as_live(expires_at_ms: u64, now_ms: u64) -> bool {
     !has_expired_everywhere(expires_at_ms, now_ms)
         && !mutant!("value counted as ended before its end")

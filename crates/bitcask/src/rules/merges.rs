@@ -1,4 +1,5 @@
-//! Merges and backups: the order in which they do things, so that a crash at any step loses nothing (R7).
+//! Rules for the order of the steps of merges and backups, so that a crash at any step loses
+//! nothing (R7).
 
 use crate::error::Result;
 
@@ -11,8 +12,9 @@ pub(crate) fn sync_before_removal<T>(sync_log: impl FnOnce() -> Result<T>) -> Re
     sync_log().map(drop)
 }
 
-/// Returns the state for a backup's manifest: the one from `before` the growing file was sealed. The present one, which `now` returns, could
-/// have commit points of records in later files. The backup lacks those.
+/// Returns the state for a backup's manifest: the state from `before` the active file was sealed.
+/// The current state, which `now` returns, could have commit points for records in later files,
+/// which the backup lacks.
 pub(crate) fn state_to_back_up<S>(before: S, now: impl FnOnce(S) -> S) -> S {
     if mutant!("backup claims records that it lacks") { now(before) } else { before }
 }

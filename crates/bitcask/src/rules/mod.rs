@@ -1,7 +1,8 @@
 //! The storage rules of `docs/internals/storage.md`, each as a small function that the engine calls.
 //!
-//! A function is named for what it decides, and its comment says the rule in words. A `mutant!` inside a function breaks its rule on
-//! purpose, so that the tests can prove that they would notice (see `mutants.rs`). It is false in every ordinary build.
+//! A function is named for what it decides, and its comment states the rule in words. A `mutant!`
+//! inside a function breaks the rule on purpose, so that the tests can prove that they would notice
+//! (see `mutants.rs`). The macro is `false` in every ordinary build.
 //!
 //! | file | what it decides | rules |
 //! |---|---|---|
@@ -11,8 +12,8 @@
 //! | `durable_writes` | what is synced, and what a failed sync means | R3 |
 //! | `damage` | what counts as damage, and what becomes of it | R4 |
 //! | `tombstones` | how long a tombstone is needed | R5 |
-//! | `clearings` | which records the clearing of a slot ends | R50 |
-//! | `expired_values` | when an expired value may go | R5 |
+//! | `clearings` | which records the clearing of a slot deletes | R50 |
+//! | `expired_values` | when an expired value may be removed | R5 |
 //! | `merges` | what merges and backups keep | R7 |
 //! | `requests` | which requests are remembered | R24 |
 //! | `opening` | who may open a store, and how its last file is sealed | R3 |
