@@ -1,7 +1,7 @@
-//! A snapshot: the sealed files of a backup, held open instead of linked.
+//! Snapshots: like a backup, but the sealed files are held open instead of linked into a folder.
 //!
-//! It has no name on the disk, so it ends with its process. Merges go on, but the space of the files
-//! that they remove stays in use until the snapshot is dropped.
+//! A snapshot has no name on the disk, so it ends with its process. Merges continue, but the space
+//! of the files that they remove stays in use until the snapshot is dropped.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -21,19 +21,19 @@ use crate::recovery::survey::Damage;
 use crate::slot_id::SlotId;
 use crate::store::Store;
 
-/// A store's data at one moment.
+/// A store's data at one point in time.
 #[derive(Debug)]
 pub struct Snapshot {
     folder: PathBuf,
     store_id: u128,
     state: manifest::State,
     files: Vec<(FileId, Arc<dyn DiskFile>)>,
-    /// Keeps damaged files and their hint files in the folder.
+    /// Keeps damaged files and their hint files from being removed.
     _hold: Arc<()>,
 }
 
 impl Snapshot {
-    /// Holds the files that `state` names. They must be sealed.
+    /// Holds open the files that `state` lists. They must be sealed.
     pub(crate) fn new(engine: &Engine, mut state: manifest::State) -> Self {
         state.growing.clear();
         let named = engine.files.all().into_iter().filter(|file| state.files.contains(&file.id));
@@ -43,8 +43,9 @@ impl Snapshot {
         Self { folder, store_id: engine.id, state, files, _hold: hold }
     }
 
-    /// Makes a slot's records above a commit point pending in every store that is opened from now
-    /// on. No merge may have run since the slot had that commit point (R128).
+    /// Sets a slot's commit point back to `commit`, so that the records above it are pending in
+    /// every store that is opened from this snapshot afterwards. No merge may have run since the
+    /// slot had that commit point (R128).
     pub fn rewind(&mut self, slot: SlotId, commit: Lsn) {
         self.state.rewind(slot, commit);
     }
@@ -58,7 +59,7 @@ impl Snapshot {
         self.open_filtered(slots, config, &|_, _| true)
     }
 
-    /// Opens a store that has only those keys of these slots that `filter` accepts. The filter must
+    /// Opens a store that contains only the keys of `slots` that `filter` accepts. The filter must
     /// accept the clearings, or cleared keys come back.
     ///
     /// # Errors
@@ -91,8 +92,8 @@ impl Snapshot {
         Ok(store)
     }
 
-    /// Returns the most memory that the keys of each of these slots take while it is opened. Dead
-    /// records count too, because an opening meets them before it knows that they are dead.
+    /// Returns the peak memory that the keys of each of `slots` take while the slot is loaded. Dead
+    /// records count too, because recovery loads them before it knows that they are dead.
     ///
     /// # Errors
     /// As [`open`](Self::open).

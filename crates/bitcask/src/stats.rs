@@ -11,23 +11,23 @@ use crate::slot_id::SlotId;
 /// Statistics of a store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Slots that are here.
+    /// The number of slots that the store has.
     pub slot_count: usize,
-    /// Keys that have a value. One that has ended counts for up to two minutes more.
+    /// The number of keys that have a value. An expired key counts for up to two more minutes.
     pub key_count: usize,
     /// Tombstones in the keydir.
     pub tombstone_count: usize,
-    /// Bytes of the records that the keydir points to, without those of values that have ended.
+    /// Bytes of the records that the keydir points to, without expired values.
     pub live_len: u64,
-    /// Records that are in the log and not published, and kept as pending.
+    /// The number of pending records: those in the log that await publication.
     pub pending_count: usize,
-    /// Their bytes.
+    /// Bytes of the pending records.
     pub pending_len: u64,
     /// Clients whose newest request is remembered, in all slots.
     pub request_count: usize,
     /// Bytes of records that hold a request and nothing else.
     pub request_len: u64,
-    /// Bytes of records that nothing points to any more, and of values that have ended.
+    /// Bytes of expired values, and of records that nothing points to any more.
     pub dead_len: u64,
     /// Bytes of all data files.
     pub disk_len: u64,
@@ -35,19 +35,19 @@ pub struct Stats {
     pub file_count: usize,
     /// Data files with bytes that cannot be read.
     pub damaged_file_count: usize,
-    /// Bytes of memory that the keydir holds, pending records and requests among it.
+    /// Bytes of memory that the keydir holds, including pending records and requests.
     pub keydir_len: usize,
-    /// Bytes of memory that records read lately hold.
+    /// Bytes of memory that the record cache holds.
     pub cache_len: usize,
     /// Merges since the store was opened.
     pub merge_count: u64,
-    /// Merges given up since the store was opened.
+    /// Merges that failed since the store was opened.
     pub merge_failed_count: u64,
     /// Bytes that merges copied since the store was opened.
     pub merged_len: u64,
     /// Syncs of the log since the store was opened.
     pub sync_count: u64,
-    /// The time that these syncs took.
+    /// The total time of the syncs in `sync_count`.
     pub sync_time: Duration,
     /// Whether puts are refused because the disk is full.
     pub is_full: bool,
@@ -93,9 +93,9 @@ impl Stats {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyCounts {
-    /// All of them.
+    /// All unexpired keys.
     pub live: usize,
-    /// Those with a time to live.
+    /// The unexpired keys that have a time to live.
     pub expiring: usize,
 }
 

@@ -4,22 +4,23 @@ use crate::format::codec::{Reader, put_at};
 use crate::lsn::Lsn;
 use crate::slot_id::SlotId;
 
-/// Who asked for a write. It is stored with the record, so that a repeated request is recognised.
+/// Identifies the client request behind a write. It is stored with the record, so that a retried
+/// request is recognised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Request {
     /// The client's id.
     pub client: u64,
     /// The client's number for this request.
     pub number: u64,
-    /// What the client was told, in the caller's own code.
+    /// The outcome that the client was told, in an encoding of the caller's choice.
     pub outcome: u8,
 }
 
 impl Request {
-    /// Length of the bytes of a request id.
+    /// The length of an encoded request, in bytes.
     pub(crate) const LEN: usize = 17;
 
-    /// Returns the request as it stands in files: client 8, number 8, outcome 1.
+    /// Encodes the request as it is stored in files: client 8, number 8, outcome 1.
     pub(crate) fn encode(&self) -> [u8; Self::LEN] {
         let mut bytes = [0; Self::LEN];
         put_at(&mut bytes, 0, &self.client.to_le_bytes());
@@ -40,7 +41,8 @@ pub enum Op<'a> {
     Put(&'a [u8]),
     /// Leaves a tombstone.
     Delete,
-    /// Changes no key and only remembers the request, so that a repetition is recognised (R24). The write has an empty key and no expiry.
+    /// Changes no key and only remembers the request, so that a retry is recognised (R24). The
+    /// write has an empty key and no expiry.
     Request,
 }
 
@@ -49,15 +51,15 @@ pub enum Op<'a> {
 pub struct Write<'a> {
     /// The slot, which must exist.
     pub slot: SlotId,
-    /// Its place in the slot's order.
+    /// The write's position in the slot's order.
     pub lsn: Lsn,
-    /// The key, 1 byte or more; empty for a request alone.
+    /// The key, of at least one byte. Empty for a request-only write.
     pub key: &'a [u8],
-    /// What happens to it.
+    /// What the write does to the key.
     pub op: Op<'a>,
     /// When the value expires, in milliseconds since 1970-01-01 UTC; `None`: never.
     pub expires_at_ms: Option<u64>,
-    /// Who asked for it, if that is to be stored.
+    /// The client request behind the write, if it is to be stored.
     pub request: Option<Request>,
 }
 

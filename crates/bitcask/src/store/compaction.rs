@@ -1,4 +1,5 @@
-//! Compactions, and what a caller must wait for so that one leaves nothing behind (R187).
+//! Starts compactions, and tells a caller what to wait for so that a compaction leaves no deleted
+//! data behind (R187).
 
 use crate::keydir::Walk;
 use crate::lsn::Lsn;
@@ -9,22 +10,23 @@ use crate::slot_id::SlotId;
 use crate::store::Store;
 
 impl Store {
-    /// Has the background, or [`maintain`](Self::maintain), merge all data files. Afterwards no file
-    /// has a record that is dead now, nor a tombstone that [may go](Self::may_remove_tombstone) now.
-    /// A running compaction begins anew.
+    /// Asks the background thread, or [`maintain`](Self::maintain), to merge all data files.
+    /// Afterwards no file contains a record that is dead now, or a tombstone that [may
+    /// go](Self::may_remove_tombstone) now. A running compaction starts over.
     pub fn begin_compaction(&self) {
         self.engine.compactor.request();
         self.engine.background.wake();
     }
 
-    /// Returns how far the last compaction is.
+    /// Returns the progress of the latest compaction.
     #[must_use]
     pub fn compaction_status(&self) -> CompactionStatus {
         self.engine.compactor.status()
     }
 
     /// Returns the time from which merges remove all of a slot's expiring values for which
-    /// `is_wanted` holds, or zero if there is none. `is_wanted` gets a key and its deadline.
+    /// `is_wanted` holds, or zero if there are none. `is_wanted` receives a key and its expiry
+    /// time.
     pub fn removable_from_ms(&self, slot: SlotId, is_wanted: impl Fn(&[u8], u64) -> bool) -> u64 {
         let mut latest_ms = None;
         let mut walk = Walk::new(slot);
@@ -35,8 +37,9 @@ impl Store {
         latest_ms.map_or(0, expired_values::removable_from_ms)
     }
 
-    /// Returns the highest lsn of a slot's tombstones, and of its values that have expired by
-    /// `now_ms`, which merges turn into tombstones. Clearings do not count, because they name no key.
+    /// Returns the highest lsn among a slot's tombstones and its values that have expired by
+    /// `now_ms`, which merges turn into tombstones. Clearings do not count, because they contain no
+    /// user's key.
     #[must_use]
     pub fn newest_tombstone(&self, slot: SlotId, now_ms: u64) -> Option<Lsn> {
         let mut newest = None;
@@ -51,7 +54,7 @@ impl Store {
         newest
     }
 
-    /// Returns whether a slot's tombstone with this lsn may go once it hides no value (R5).
+    /// Returns whether a slot's tombstone with this lsn may be removed once it hides no value (R5).
     #[must_use]
     pub fn may_remove_tombstone(&self, slot: SlotId, lsn: Lsn) -> bool {
         let slot = self.engine.keydir.lock(slot);

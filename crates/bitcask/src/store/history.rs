@@ -1,5 +1,5 @@
-//! Reads a slot's records for a recorder: those of an increment as they were at its moment, or those
-//! of a base (R130).
+//! Reads a slot's records for the recorder of a history (a continuous backup): for an increment, as
+//! they were at its snapshot, or for a base (R130).
 //!
 //! A read has two steps. The first *chooses* entries under the slot's lock, and opens their files.
 //! The second reads the records and takes no lock, so it may run at a low priority.
@@ -15,54 +15,55 @@ use crate::lsn::Lsn;
 use crate::slot_id::{Generation, SlotId};
 use crate::slot_records::{ORDERING_PAUSE, Record, record_of};
 
-/// About the most entries that are looked at under one lock.
+/// The approximate limit on the entries that are examined per acquisition of the slot's lock.
 const CHOSEN_COUNT_MAX: usize = 4096;
 
-/// The records of a slot whose lsns are above `above`, and up to `upto`.
+/// A request for the records of a slot whose lsns are above `above`, and up to `upto`.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted {
     /// The slot.
     pub slot: SlotId,
-    /// The reader has the records up to this lsn.
+    /// The reader already has the records up to this lsn.
     pub above: Lsn,
     /// A commit point of the slot.
     pub upto: Lsn,
-    /// The moment of an increment; `None` for a base.
+    /// The id of the increment's snapshot. `None` for a base.
     pub moment: Option<u64>,
-    /// About the most bytes of records.
+    /// The approximate limit on the bytes of records.
     pub len_max: usize,
 }
 
-/// The first entries of a range, in the order of their lsns.
+/// The first entries of a wanted range, in lsn order.
 #[derive(Debug)]
 pub struct Chosen {
     generation: Generation,
     entries: Vec<(Vec<u8>, Located)>,
-    /// The lsn up to which these are all.
+    /// The lsn up to which the entries are complete.
     pub upto: Lsn,
-    /// The bytes of their records.
+    /// The bytes of the entries' records.
     pub len: usize,
-    /// The slot's tombstone floor when they were chosen.
+    /// The slot's tombstone floor when the entries were chosen.
     pub tombstone_floor: Lsn,
-    /// Whether they are the entries of the moment. Otherwise replaced ones may be missing.
+    /// Whether the entries match the snapshot exactly. If not, replaced entries may be missing.
     pub is_exact: bool,
-    /// How many entries of an increment were looked at.
+    /// How many entries were examined, for an increment.
     pub visited_count: usize,
 }
 
 impl Store {
-    /// Keeps the entries that a moment needs when they are replaced, up to `len_max` bytes of
-    /// memory. This ends the moment before.
+    /// Begins a snapshot: entries that it needs are kept when they are replaced, in up to `len_max`
+    /// bytes of memory. Ends the previous snapshot.
     pub fn begin_moment(&self, id: u64, ranges: &[KeptRange], len_max: usize) {
         self.engine.keeper.begin(id, ranges, len_max);
     }
 
-    /// Frees the kept entries.
+    /// Ends the current snapshot, and frees its kept entries.
     pub fn end_moment(&self) {
         self.engine.keeper.begin(0, &[], 0);
     }
 
-    /// Lists a slot's changes above a recorder's position from now on, or none if there is none.
+    /// Tracks a slot's changes above a recorder's `position` from now on. `None` stops the
+    /// tracking.
     pub fn follow_changes(&self, slot: SlotId, position: Option<Lsn>) {
         self.engine.keydir.lock(slot).change_memory(|locked| {
             if locked.generation.is_some() {
@@ -71,7 +72,7 @@ impl Store {
         });
     }
 
-    /// Returns a number that is another whenever the slot is dropped or created.
+    /// Returns a number that changes whenever the slot is dropped or created.
     #[must_use]
     pub fn generation_of(&self, slot: SlotId) -> Option<u64> {
         self.engine.keydir.generation(slot).map(|generation| generation.life().into())
@@ -80,7 +81,8 @@ impl Store {
     /// Chooses the first entries of a range.
     ///
     /// # Errors
-    /// `NoSlot` if the store lacks the slot, or some of its records up to the range's end.
+    /// `NoSlot` if the store does not have the slot, or has not published all its records up to the
+    /// range's end.
     pub fn choose(&self, wanted: &Wanted) -> Result<Chosen> {
         let Wanted { slot, above, upto, moment, len_max } = *wanted;
         let engine = &self.engine;
@@ -125,7 +127,7 @@ impl Store {
     /// Reads the chosen records whose keys are wanted.
     ///
     /// # Errors
-    /// One is damaged or cannot be read. The store then lists it for a repair.
+    /// A record is damaged or cannot be read. The store then lists it for repair.
     pub fn read_chosen(
         &self,
         chosen: &Chosen,
@@ -136,10 +138,11 @@ impl Store {
         wanted.map(|(key, it)| self.read_located(chosen.generation, key, it, &mut buf)).collect()
     }
 
-    /// Returns the value that an internal key, such as a vote, had at a moment.
+    /// Returns the value that an internal key, such as a vote, had in the snapshot `id`.
     ///
     /// # Errors
-    /// `NoSlot` if the moment is void; the record is damaged or cannot be read.
+    /// `NoSlot` if the snapshot is incomplete. Also fails if the record is damaged or cannot be
+    /// read.
     pub fn internal_value_at(&self, id: u64, slot: SlotId, key: &[u8]) -> Result<Option<Vec<u8>>> {
         let engine = &self.engine;
         let (generation, locked) = engine.keydir.lock_living(slot)?;
@@ -193,7 +196,7 @@ fn first_entries(table: &mut Table, wanted: &Wanted, visited_count: &mut usize) 
         }
         return Some(table.changed(above, upto, CHOSEN_COUNT_MAX, len_max));
     }
-    // A base reads like a learner's copy, whose orders have a limit.
+    // A base is read like a learner's copy, through orders of limited size.
     if !table.prepare_order(above, ORDERED_PART_COUNT_MAX) {
         return None;
     }

@@ -8,11 +8,11 @@ use crate::slot_id::SlotId;
 use crate::stats::KeyCounts;
 use crate::store::Store;
 
-/// A page of keys ends after so many parts, however few of their keys are live.
+/// A page of keys ends after this many parts, however few of their keys are live.
 const PAGE_PART_COUNT_MAX: usize = 16;
 
 impl Store {
-    /// Returns a slot's keys of a database whose values have not expired, in no order. They have
+    /// Returns a database's unexpired keys in a slot, in no particular order. The keys include
     /// their [prefix](crate::reserved::DATABASE).
     #[must_use]
     pub fn keys_in(&self, database: u8, slot: SlotId) -> Vec<Vec<u8>> {
@@ -21,7 +21,8 @@ impl Store {
         keys
     }
 
-    /// Gives the same keys to `visit`, which must be quick because the slot is locked.
+    /// Calls `visit` for each of a database's unexpired keys in a slot. `visit` must be quick,
+    /// because the slot is locked.
     pub fn visit_keys_in(&self, database: u8, slot: SlotId, mut visit: impl FnMut(&[u8])) {
         let now_ms = self.engine.config.clock.now_ms();
         let mut walk = Walk::new(slot);
@@ -31,8 +32,8 @@ impl Store {
         }
     }
 
-    /// Returns about `count` of the same keys, from a scan hash on, and where the next ones begin. Its
-    /// time does not grow with the slot.
+    /// Returns about `count` of a database's unexpired keys in a slot, from the scan hash `from`
+    /// on, and the cursor for the next ones. Its cost does not grow with the slot's size.
     #[must_use]
     pub fn keys_from(
         &self,
@@ -46,8 +47,8 @@ impl Store {
         (keys, next)
     }
 
-    /// Gives the keys of [`keys_from`](Self::keys_from) to `visit`, which must be quick because the
-    /// slot is locked. Returns where the next ones begin.
+    /// Passes the keys of [`keys_from`](Self::keys_from) to `visit`, which must be quick because
+    /// the slot is locked. Returns the cursor for the next keys.
     pub fn visit_keys_from(
         &self,
         database: u8,
@@ -92,27 +93,27 @@ impl Store {
         keys
     }
 
-    /// Adds the bytes of each database's records in a slot to `lens`, by its number. Those of expired
-    /// values count, and the pages of collections do not.
+    /// Adds the bytes of each database's records in a slot to `lens`, which is indexed by database
+    /// number. Expired values are included, and the pages of collections are not.
     pub fn add_database_lens(&self, slot: SlotId, lens: &mut [u64]) {
         self.engine.keydir.lock(slot).table.add_database_lens(lens);
     }
 
-    /// Returns the mean bytes of the pages in a slot.
+    /// Returns the mean length of the pages in a slot, in bytes.
     #[must_use]
     pub fn mean_page_len(&self, slot: SlotId) -> u64 {
         self.engine.keydir.lock(slot).table.mean_page_len()
     }
 
-    /// Counts a database's values in all slots, expired ones too. It looks only at the slots that
+    /// Counts a database's values in all slots, including expired ones. Visits only the slots that
     /// have changed.
     #[must_use]
     pub fn value_count(&self, database: u8) -> usize {
         self.engine.keydir.value_count(database)
     }
 
-    /// Counts a database's live keys in each wanted slot that may have any. It looks only at the
-    /// slots that have changed, or in which a value may have expired.
+    /// Counts a database's live keys in each wanted slot that may have any. Visits only the slots
+    /// that have changed, or in which a value may have expired.
     pub fn live_counts(
         &self,
         database: u8,
@@ -124,7 +125,7 @@ impl Store {
         known.map(|(slot, count)| (slot, count.unwrap_or_else(|| visit(slot)))).collect()
     }
 
-    /// Counts a database's keys in these slots whose values have not expired.
+    /// Counts a database's unexpired keys in `slots`.
     pub fn key_counts_in(
         &self,
         database: u8,

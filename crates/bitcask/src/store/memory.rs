@@ -1,13 +1,14 @@
-//! What a store does for a process whose memory has a limit (R78).
+//! Support for a process with a memory limit (R78).
 //!
-//! The store only counts its keys. The caller knows the limit, and tells the store how tight memory
-//! is. While it is full, the store frees the memory of deleted keys as soon as it may.
+//! The store only measures the memory of its keys. The caller knows the limit, and tells the store
+//! how tight memory is. While memory is full, the store frees the memory of deleted keys as soon as
+//! it may.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 
 use crate::store::Store;
 
-/// How tight the memory for keys is. Each case includes those before it.
+/// How tight the memory for keys is. Each level includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemoryPressure {
     /// Keys may be added.
@@ -15,9 +16,9 @@ pub enum MemoryPressure {
     None,
     /// Clients may add no more keys.
     Full,
-    /// The share of drains is used up too.
+    /// The quota for drains, such as pops, is used up too.
     NoDrains,
-    /// So is the share of the copies that the server regains.
+    /// The quota for the slot copies that the server regains is used up too.
     NoCopies,
 }
 
@@ -25,7 +26,7 @@ pub enum MemoryPressure {
 #[derive(Debug, Default)]
 pub(crate) struct SharedPressure {
     level: AtomicU8,
-    /// Whether the caller evicts keys, and will soon lack the space that they leave.
+    /// Whether the caller is evicting keys, and will soon need the space that they free.
     lacks_memory: AtomicBool,
     lacks_disk: AtomicBool,
 }
@@ -45,7 +46,7 @@ impl SharedPressure {
         self.lacks_memory.load(Relaxed)
     }
 
-    /// Returns whether their space on the disk must.
+    /// Returns whether the disk space of deleted keys must be freed as soon as possible.
     pub(crate) fn wants_disk(&self) -> bool {
         self.lacks_disk.load(Relaxed)
     }
@@ -65,7 +66,7 @@ impl Store {
         self.engine.keydir.totals().keys_len
     }
 
-    /// Returns about the bytes of that memory which tombstones take.
+    /// Returns an estimate of the key memory that tombstones take, in bytes.
     #[must_use]
     pub fn tombstones_len(&self) -> u64 {
         let stats = self.stats();
@@ -79,17 +80,17 @@ impl Store {
         self.engine.keydir.cache_budget().held_len() as u64
     }
 
-    /// Notes how tight memory is. The store refuses nothing for that reason.
+    /// Tells the store how tight memory is. The store itself refuses nothing because of it.
     pub fn set_memory_pressure(&self, pressure: MemoryPressure) {
         self.engine.memory_pressure.level.store(pressure as u8, Relaxed);
     }
 
-    /// Says whether the memory of deleted keys must be freed as on a full server.
+    /// Sets whether the memory of deleted keys must be freed as quickly as on a full server.
     pub fn hurry_for_memory(&self, is_hurried: bool) {
         self.engine.memory_pressure.lacks_memory.store(is_hurried, Relaxed);
     }
 
-    /// Says whether merges must take files with few dead bytes, too.
+    /// Sets whether merges must also take files with few dead bytes.
     pub fn hurry_for_disk(&self, is_hurried: bool) {
         self.engine.memory_pressure.lacks_disk.store(is_hurried, Relaxed);
     }
@@ -107,7 +108,8 @@ impl Store {
         self.engine.memory_pressure.has_reached(pressure)
     }
 
-    /// Limits the cache to `len` bytes, or to its setting if that is less, and frees the rest.
+    /// Limits the cache to `len` bytes, or to its configured size if that is less, and frees the
+    /// excess.
     pub fn limit_cache(&self, len: usize) {
         let keydir = &self.engine.keydir;
         keydir.cache_budget().set_len_max(len.min(self.engine.config.cache_len));

@@ -6,12 +6,12 @@
 //! | `slots` | creating and dropping slots |
 //! | `writing`, `pending`, `slot_commit_points` | the steps of a write |
 //! | `reading`, `client_requests` | what is stored |
-//! | `history` | records as they were at a recorder's moment |
+//! | `history` | records as they were at a recorder's snapshot |
 //! | `repairs` | scrubs, and the repair of damaged records |
-//! | `upkeep` | merges, backups and room on the disk |
+//! | `upkeep` | merges, backups and free disk space |
 //! | `compaction` | merges of all files, which erase what was deleted |
-//! | `memory` | what keys take, and how tight memory is |
-//! | `uses` | what databases take, and which keys are used least |
+//! | `memory` | the memory that keys use, and how tight it is |
+//! | `uses` | the usage of databases, and which keys are used least |
 //!
 //! **Owns** the engine and its threads.
 //!
@@ -70,8 +70,8 @@ pub use uses::counting_uses;
 
 /// An open store: slots of keys, whose records have lsns. [`Database`](crate::Database) is simpler.
 ///
-/// Clones are handles to the same store. When the last handle is dropped, the background threads end. Call [`close`](Store::close) before
-/// that if the next opening should be fast.
+/// Clones are handles to the same store. When the last handle is dropped, the background threads
+/// end. Call [`close`](Store::close) before that to make the next start fast.
 #[derive(Clone, Debug)]
 pub struct Store {
     pub(crate) engine: Arc<Engine>,
@@ -79,7 +79,8 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store in the folder `path`, or creates one, and returns it with a report of what was found.
+    /// Opens the store in the folder `path`, or creates one. Returns it with the report of its
+    /// recovery.
     ///
     /// # Errors
     /// `Busy` when another process has it open; `Corrupt` and `Missing` when the manifest or a file it names is not
@@ -88,8 +89,8 @@ impl Store {
         Self::open_within(path, config, u64::MAX)
     }
 
-    /// Opens a store whose keys need at most about `keys_len_max` bytes of memory. Its dead records
-    /// then take little more while it opens. A store with more keys opens too.
+    /// Opens a store whose keys need at most about `keys_len_max` bytes of memory. Recovery then
+    /// takes little more than that, despite dead records. A store with more keys also opens.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -118,7 +119,7 @@ impl Store {
         Self::load(disk, config, Loading::All { keys_len_max })
     }
 
-    /// Opens the store on `disk` with the records that `loading` names.
+    /// Opens the store on `disk` with the records that `loading` selects.
     pub(crate) fn load(
         disk: Arc<dyn Disk>,
         config: Config,
@@ -178,8 +179,9 @@ impl Store {
         self.engine.id
     }
 
-    /// Returns the id of the server that this store belongs to. It is stored in the folder, and it is another one in each copy that
-    /// [`backup`](Self::backup) makes or [`renew_server_id`](crate::renew_server_id) is called for.
+    /// Returns the id of the server that this store belongs to, which is stored in the folder. A
+    /// copy gets a new id from [`backup`](Self::backup) or
+    /// [`renew_server_id`](crate::renew_server_id).
     #[must_use]
     pub fn server_id(&self) -> u128 {
         self.engine.server_id
@@ -197,7 +199,8 @@ impl Store {
         Stats::of(&self.engine)
     }
 
-    /// Returns how many values have a time to live. An expired one counts for up to two minutes more.
+    /// Returns how many values have a time to live. An expired value counts for up to two more
+    /// minutes.
     #[must_use]
     pub fn expiring_count(&self) -> usize {
         let now_ms = self.engine.config.clock.now_ms();
@@ -210,16 +213,17 @@ impl Store {
         SlotStats::of(&self.engine, slot)
     }
 
-    /// Returns why the store takes no more writes, if a write or sync has failed.
+    /// Returns why the store accepts no more writes, if a write or sync has failed.
     #[must_use]
     pub fn poison_cause(&self) -> Option<String> {
         self.engine.health.cause().map(str::to_owned)
     }
 
-    /// Syncs and seals the growing file, and refuses writes from now on. Reads still work.
+    /// Syncs and seals the active file, and refuses writes from now on. Reads still work.
     ///
     /// # Errors
-    /// `Io`, `Poisoned`, `Full`: the store is as after a crash, which the next opening puts right.
+    /// `Io`, `Poisoned`, `Full`: the store is left as after a crash, and the next start recovers
+    /// it.
     pub fn close(&self) -> Result<()> {
         if !self.engine.health.close() {
             return Ok(());

@@ -21,17 +21,17 @@ use crate::write::{Request, Write};
 /// A pending record without its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingInfo {
-    /// The key; empty for a request alone.
+    /// The key. Empty for a request-only record.
     pub key: Vec<u8>,
-    /// Its place in the slot's order.
+    /// The record's position in the slot's order.
     pub lsn: Lsn,
-    /// Whether it is a tombstone.
+    /// Whether the record is a tombstone.
     pub is_tombstone: bool,
-    /// Whether it is a request id and nothing else.
+    /// Whether the record contains only a request id.
     pub is_request_only: bool,
-    /// When the value ends, in milliseconds since 1970-01-01 UTC; `None`: never.
+    /// When the value expires, in milliseconds since 1970-01-01 UTC. `None` if it never does.
     pub expires_at_ms: Option<u64>,
-    /// Who asked for it, if that is kept.
+    /// The client request that wrote the record, if it is stored.
     pub request: Option<Request>,
     /// Length of the whole record on disk, in bytes.
     pub record_len: u32,
@@ -55,14 +55,14 @@ impl Store {
     /// Keeps appended records as pending. They can be read with [`read_pending`](Self::read_pending), and be published one by one or up to
     /// an lsn, in any order. After a restart, the records above the slot's commit point are pending again.
     ///
-    /// A record that is pending already, by lsn and key, stays as it is.
+    /// If a record with the same lsn and key is already pending, that record stays.
     pub fn keep_pending(&self, appended: Appended) -> Position {
         self.keep_all_pending(&appended);
         appended.position
     }
 
-    /// Keeps appended records as [pending](Self::keep_pending), and returns their memory for
-    /// [`prepare_behind`](Self::prepare_behind).
+    /// Keeps appended records as [pending](Self::keep_pending), and returns their buffers for reuse
+    /// by [`prepare_behind`](Self::prepare_behind).
     pub fn keep_pending_and_reuse(&self, appended: Appended) -> Prepared {
         self.keep_all_pending(&appended);
         appended.into_empty()
@@ -83,8 +83,8 @@ impl Store {
         self.append(writes).map(|appended| self.keep_pending(appended))
     }
 
-    /// Appends `writes` as [`append_pending`](Self::append_pending) does, and may use the reserve of a full disk. This is for writes that
-    /// another server accepted while there was room.
+    /// Appends `writes` as [`append_pending`](Self::append_pending) does, but may use the reserve
+    /// of a full disk. This is for writes that another server accepted while there was free space.
     ///
     /// # Errors
     /// As [`append`](Self::append); `Full` only when not even the reserve is left.
@@ -94,21 +94,24 @@ impl Store {
         self.append_prepared(prepared).map(|appended| self.keep_pending(appended))
     }
 
-    /// Returns the slot's pending records in the order of their lsns; none when it is not here.
+    /// Returns the slot's pending records in lsn order. The result is empty if the store does not
+    /// have the slot.
     #[must_use]
     pub fn pending(&self, slot: SlotId) -> Vec<PendingInfo> {
         let slot = self.engine.keydir.lock(slot);
         slot.pending.iter().map(|(key, pending)| PendingInfo::new(key, pending)).collect()
     }
 
-    /// Returns a pending record without its value; `None` when there is none of this lsn and key.
+    /// Returns a pending record without its value, or `None` if no record with this lsn and key is
+    /// pending.
     #[must_use]
     pub fn pending_info(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<PendingInfo> {
         let slot = self.engine.keydir.lock(slot);
         slot.pending.find(lsn, key).map(|pending| PendingInfo::new(key, pending))
     }
 
-    /// Reads a pending record with its value and checks it; `None` when there is none of this lsn and key, or no longer.
+    /// Reads and verifies a pending record with its value. Returns `None` if no record with this
+    /// lsn and key is pending.
     ///
     /// # Errors
     /// `NoSlot`; `Corrupt` when it is damaged; `Io`.
@@ -123,7 +126,8 @@ impl Store {
                 let request = pending.request;
                 return Ok(Some(Record { key, lsn, value, expires_at_ms, request }));
             }
-            // Where the file is gone, a merge moved the record, or it was published and then merged.
+            // If the file is gone, retry: a merge has moved the record, possibly after it was
+            // published.
             if let Some(read) = self.engine.read(&pending.entry, &mut buf) {
                 let read = read.and_then(|(head, value)| {
                     slot_records::record_of(&self.engine, key, &pending.entry, &head, value)

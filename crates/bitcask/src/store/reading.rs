@@ -37,7 +37,7 @@ impl Store {
     /// Reads the value of `key` as [`get`](Self::get) does, unless its record is longer than `len_max` bytes.
     ///
     /// # Errors
-    /// As `get` does; [`Error::Limit`] when the record is longer.
+    /// As `get`. [`Error::Limit`] when the record is longer than `len_max`.
     pub fn get_up_to<'b>(
         &self,
         slot: SlotId,
@@ -57,7 +57,8 @@ impl Store {
         Ok(if self.has_expired(found.expires_at_ms) { None } else { Some(found) })
     }
 
-    /// Reads the value of `key` as [`get`](Self::get) does, if memory has it. The outer `None` means that a file must be read.
+    /// Reads the value of `key` as [`get`](Self::get) does, but only from memory. The outer `None`
+    /// means that a file must be read.
     pub fn get_from_memory<'b>(
         &self,
         slot: SlotId,
@@ -77,8 +78,9 @@ impl Store {
         Some(if self.has_expired(found.expires_at_ms) { None } else { Some(found) })
     }
 
-    /// Reads the head of a long string's record. Returns `None` for any other record, and for one
-    /// that cannot be read: a read of all of it then tells more.
+    /// Reads only the head of a long string's record, and returns it with the string's outline.
+    /// Returns `None` for any other record, and for an unreadable one, whose full read then reports
+    /// the error.
     fn read_outline(&self, key: &[u8], entry: &Entry) -> Option<(Read, Vec<u8>)> {
         if entry.record_len as usize <= CACHED_LEN_MAX || entry.is_tombstone {
             return None;
@@ -95,8 +97,8 @@ impl Store {
         })?
     }
 
-    /// Makes reads or writes of these keys faster, if this thread does them next. It changes nothing, reads no file and never waits
-    /// for another thread.
+    /// Prefetches keys into the CPU cache, which speeds up their reads or writes if this thread
+    /// does them next. Changes nothing, reads no file and never waits for another thread.
     pub fn prefetch<'k>(&self, keys: impl IntoIterator<Item = (SlotId, &'k [u8])>, intent: Intent) {
         self.engine.keydir.prefetch(keys, intent);
     }
@@ -142,7 +144,8 @@ impl Store {
         expires_at_ms.is_some_and(|at_ms| at_ms <= self.engine.config.clock.now_ms())
     }
 
-    /// Reads the record of `key` where `entry` says it is; the outer `None`: a merge took the file away meanwhile.
+    /// Reads and verifies the record of `key` at `entry`. The outer `None` means that a merge has
+    /// removed the file meanwhile.
     fn read_checked(
         &self,
         key: &[u8],
@@ -164,7 +167,8 @@ impl Store {
         Some(Ok(Some(Read::new(&head))))
     }
 
-    /// Returns what memory knows of the newest published record of `key`; `None` also when the slot is not here.
+    /// Returns the keydir's information about the newest published record of `key`. Returns `None`
+    /// if there is no such record, or the store does not have the slot.
     #[must_use]
     pub fn entry(&self, slot: SlotId, key: &[u8]) -> Option<EntryInfo> {
         self.engine.keydir.find(slot, key).flatten().map(|entry| EntryInfo {
@@ -178,14 +182,15 @@ impl Store {
     /// Returns whether `key` has a value that has not expired. It reads no file.
     ///
     /// # Errors
-    /// None: the keydir knows the answer.
+    /// Never fails, because the keydir has the answer.
     pub fn contains(&self, slot: SlotId, key: &[u8]) -> Result<bool> {
         let hash = self.engine.keydir.hash(key);
         let until_ms = self.engine.keydir.lock(slot).table.lives_until_ms(hash, key);
         Ok(until_ms.is_some_and(|ms| ms == u64::MAX || ms > self.engine.config.clock.now_ms()))
     }
 
-    /// Returns the slot's unreserved keys whose values have not expired, in no order. It reads no file.
+    /// Returns the slot's unreserved keys whose values have not expired, in no particular order.
+    /// Reads no file.
     #[must_use]
     pub fn keys(&self, slot: SlotId) -> Vec<Vec<u8>> {
         let mut keys = self.keys_in(0, slot);
@@ -193,13 +198,13 @@ impl Store {
         keys
     }
 
-    /// Counts the unreserved keys of these slots whose values have not expired. It reads no file, but
-    /// looks at all keys of a slot that has expired ones.
+    /// Counts the unreserved keys of `slots` whose values have not expired. Reads no file, but
+    /// visits all keys of a slot that has expired ones.
     pub fn key_counts(&self, slots: impl IntoIterator<Item = SlotId>) -> KeyCounts {
         self.key_counts_in(0, slots)
     }
 
-    /// Reads the newest published record of `key` as it stands: a tombstone too, and a value whose time is over.
+    /// Reads the newest published record of `key`, even if it is a tombstone or has expired.
     ///
     /// # Errors
     /// As [`get`](Self::get).
@@ -207,8 +212,9 @@ impl Store {
         slot_records::newest(&self.engine, slot, key)
     }
 
-    /// Returns the newest records of the slot's keys whose lsn is above `above`, tombstones among them, in no promised
-    /// order and in bounded memory. What is written while the walk goes on may or may not be met.
+    /// Iterates over the slot's newest records with an lsn above `above`, including tombstones, in
+    /// no particular order and in bounded memory. Records that are written during the iteration may
+    /// or may not appear.
     ///
     /// # Errors
     /// `NoSlot`.
@@ -216,11 +222,11 @@ impl Store {
         Records::new(Arc::clone(&self.engine), slot, above)
     }
 
-    /// Returns the newest records of the slot's keys whose lsn is above `above`, tombstones among them, **in the order of
-    /// their lsns**: about `count_max`, and no more once they have `len_max` bytes. A key that is overwritten between two
-    /// pages comes again, none is missed.
+    /// Returns a page of the slot's newest records with an lsn above `above`, including tombstones,
+    /// **in lsn order**. A page has about `count_max` records, and ends once they total `len_max`
+    /// bytes. A key that is overwritten between two pages appears again, and no key is missed.
     ///
-    /// It looks at every entry of the slot, once for many pages in a row.
+    /// It visits every entry of the slot, but only once for many consecutive pages.
     ///
     /// # Errors
     /// `NoSlot`.
@@ -228,7 +234,8 @@ impl Store {
         slot_records::page(&self.engine, slot, above, count_max, len_max)
     }
 
-    /// Returns the highest lsn of all records published, pending or found at opening.
+    /// Returns the highest lsn of all records that are published, pending, or were found by
+    /// recovery.
     #[must_use]
     pub fn highest_lsn(&self) -> Lsn {
         let highest = SlotId::all().map(|slot| self.engine.keydir.lock(slot).highest()).max();
@@ -237,12 +244,12 @@ impl Store {
 }
 
 impl Store {
-    /// Does the same as [`get_up_to`](Self::get_up_to), but gives the
-    /// [outline](crate::reserved::outlined_len) of a string that is too long for the cache. It reads
-    /// only the head of that record, so it does not notice a damaged value.
+    /// Like [`get_up_to`](Self::get_up_to), but returns the
+    /// [outline](crate::reserved::outlined_len) of a string that is too long for the cache. It
+    /// reads only the head of such a record, so it does not detect a damaged value.
     ///
     /// # Errors
-    /// As `get_up_to` does.
+    /// As `get_up_to`.
     pub fn get_outline<'b>(
         &self,
         slot: SlotId,
@@ -259,7 +266,8 @@ impl Store {
         Ok(if self.has_expired(read.expires_at_ms) { None } else { Some(read.found(buf)) })
     }
 
-    /// Returns a pending record with its outline in place of its value, if it has a long string.
+    /// Returns a pending record with its outline in place of its value, if the value is a long
+    /// string.
     #[must_use]
     pub fn pending_outline(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
         let entry = self.engine.keydir.lock(slot).pending.find(lsn, key)?.entry;
@@ -267,9 +275,9 @@ impl Store {
         Some(Record { key: key.to_vec(), lsn, value: Some(outline), expires_at_ms, request })
     }
 
-    /// Brings the record of `key` into the cache, unless it is too long for that, and gives its value
-    /// to `measure`, which must be quick. Returns that result, 0 if there is no value, or else the
-    /// length of the record. It counts as no use of the key.
+    /// Loads the record of `key` into the cache, and returns what `measure` returns for its value.
+    /// `measure` must be quick. Returns 0 if the key has no value, and the record's length if it is
+    /// too long for the cache or unreadable. Does not count as a use of the key.
     pub fn fetch(&self, slot: SlotId, key: &[u8], measure: impl FnOnce(&[u8]) -> usize) -> usize {
         let hash = self.engine.keydir.hash(key);
         let locked = self.engine.keydir.lock(slot);
@@ -281,12 +289,13 @@ impl Store {
         {
             Ok(found) => found.map_or(0, |found| measure(found.value)),
             Err(Error::Limit { len, .. }) => to_usize(len),
-            // Damage shows when the value is needed.
+            // The damage is reported later, when the value is needed.
             Err(_) => self.entry(slot, key).map_or(0, |entry| entry.record_len as usize),
         }
     }
 
-    /// Returns when the value of `key` expires or has expired, if it does. It reads no file.
+    /// Returns the expiry time of the value of `key`, if it has one, even if that time has passed.
+    /// Reads no file.
     #[must_use]
     pub fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
         let hash = self.engine.keydir.hash(key);
@@ -294,21 +303,22 @@ impl Store {
         until_ms.filter(|until_ms| *until_ms != u64::MAX)
     }
 
-    /// Counts the live keys of all slots by database, up to the highest that was used. It looks only
-    /// at the slots in which something has changed or expired since the last count.
+    /// Counts the live keys of all slots by database, up to the highest database that was used.
+    /// Visits only the slots in which something has changed or expired since the last count.
     #[must_use]
     pub fn all_key_counts(&self) -> Vec<KeyCounts> {
         self.engine.keydir.all_key_counts(self.engine.config.clock.now_ms())
     }
 
     /// Returns how many keys of each slot have expired since the last call, as far as
-    /// [`all_key_counts`](Self::all_key_counts) has seen. Each key counts once, also if it is gone.
+    /// [`all_key_counts`](Self::all_key_counts) has seen. Each key counts once, even if it has been
+    /// removed.
     #[must_use]
     pub fn take_expired_counts(&self) -> std::collections::BTreeMap<SlotId, u64> {
         self.engine.keydir.take_expired_counts()
     }
 
-    /// Does the same for some slots.
+    /// Counts the live keys of `slots` by database.
     pub fn key_counts_by_database(&self, slots: impl Iterator<Item = SlotId>) -> Vec<KeyCounts> {
         self.engine.keydir.key_counts_of(slots, self.engine.config.clock.now_ms())
     }
@@ -319,7 +329,7 @@ impl Store {
         to_usize(self.engine.keydir.totals().page_count)
     }
 
-    /// Returns the slots that may have keys of a database. It looks only at those that have changed.
+    /// Returns the slots that may have keys of a database. Visits only the slots that have changed.
     #[must_use]
     pub fn slots_with_keys(&self, database: u8) -> Vec<SlotId> {
         self.engine.keydir.slots_with(Holding::Values(database))
@@ -349,7 +359,8 @@ impl Store {
         self.engine.keydir.lock(slot).table.has_anchors()
     }
 
-    /// Returns the ids of the slot's [anchors](crate::reserved::ANCHOR). It looks at no other entry.
+    /// Returns the ids of the slot's [anchors](crate::reserved::ANCHOR), without visiting other
+    /// entries.
     #[must_use]
     pub fn anchors(&self, slot: SlotId) -> Vec<u128> {
         self.engine.keydir.lock(slot).table.anchors()
@@ -367,7 +378,7 @@ impl Store {
 /// Copies the value of a cached record into `buf`.
 #[inline(always)]
 fn copy<'b>(head: &Head<'_>, value: &[u8], buf: &'b mut Vec<u8>) -> Found<'b> {
-    // A buffer keeps its length, so that the next read of a file need not fill it with zeros.
+    // Do not shorten the buffer, so that the next read of a file need not fill it with zeros.
     if let Some(place) = buf.get_mut(..value.len()) {
         place.copy_from_slice(value);
     } else {
@@ -382,10 +393,10 @@ fn check_len(len: usize, len_max: usize) -> Result<()> {
     if len > max { Err(Error::Limit { what: "record", len, max }) } else { Ok(()) }
 }
 
-/// What the head of a record says, without a reference to its bytes.
+/// The fields of a record's head, without borrowing its bytes.
 struct Read {
     lsn: Lsn,
-    /// Where the record has its value.
+    /// The range of the value within the record.
     value: Range<usize>,
     expires_at_ms: Option<u64>,
     request: Option<Request>,

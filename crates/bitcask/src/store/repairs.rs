@@ -1,5 +1,6 @@
-//! Damage: scrubs, the list of damaged records, their repair, and the listings by which two copies
-//! are compared. [`damage`](crate::damage) has the life of a damaged file.
+//! The methods of `Store` for damage: scrubs, the list of damaged records, their repair, and the
+//! listings by which two copies are compared. [`damage`](crate::damage) describes what happens to a
+//! damaged file.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -24,7 +25,7 @@ pub struct Listed {
     pub key: Vec<u8>,
     /// The record's lsn.
     pub lsn: Lsn,
-    /// When its value expires, or `u64::MAX` for never. `None` for a tombstone.
+    /// When the value expires, or `u64::MAX` for never. `None` for a tombstone.
     pub lives_until_ms: Option<u64>,
 }
 
@@ -32,17 +33,17 @@ pub struct Listed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FileInfo {
-    /// The number in its name. Later files have higher ones.
+    /// The number in the file's name. Later files have higher ones.
     pub id: u32,
-    /// Its bytes.
+    /// The file's length, in bytes.
     pub len: u64,
     /// Whether it has a hint file.
     pub has_hint: bool,
 }
 
 impl Store {
-    /// From now on, has the background work inspect damaged files, and remove each one when nothing
-    /// in its damaged bytes is needed. Without this call a damaged file stays as it is.
+    /// Enables the background work that inspects damaged files, and removes each once nothing in
+    /// its damaged bytes is needed. Without this call, a damaged file stays as it is.
     pub fn tend_damage(&self) {
         self.engine.damage.is_tended.store(true, Ordering::Release);
     }
@@ -56,11 +57,11 @@ impl Store {
             .collect()
     }
 
-    /// Reads a data file and its hint file from the medium, and notes their damage. `pace` is told
-    /// the bytes that were read, and may end the reading with an error.
+    /// Checks a data file and its hint file, bypassing the page cache, and notes their damage.
+    /// Calls `pace` with the number of bytes read, and stops if that returns an error.
     ///
     /// # Errors
-    /// That of `pace`; `Io` if the file cannot be opened.
+    /// The error of `pace`; `Io` if the file cannot be opened.
     pub fn scrub_file(&self, id: u32, pace: &mut dyn FnMut(u64) -> Result<()>) -> Result<()> {
         let find = || self.engine.files.all().into_iter().find(|file| file.id == FileId(id));
         let Some(file) = find() else { return Ok(()) };
@@ -71,7 +72,7 @@ impl Store {
         }
     }
 
-    /// Reads the manifest from the medium, and writes it again if it is damaged.
+    /// Checks the manifest, bypassing the page cache, and rewrites it if it is damaged.
     ///
     /// # Errors
     /// `Full`, `Io`, `Poisoned`, `Closed`.
@@ -79,7 +80,8 @@ impl Store {
         check::scrub_manifest(&self.engine)
     }
 
-    /// Returns the ids of the data files that have damage, or a note that a record was lost.
+    /// Returns the ids of the data files that are damaged, or hold the placeholder for a lost
+    /// record.
     #[must_use]
     pub fn damaged_files(&self) -> BTreeSet<u32> {
         let damaged = self.engine.files.all().into_iter().filter(|file| file.is_damaged());
@@ -87,7 +89,7 @@ impl Store {
         damaged.map(|file| file.id.0).chain(holding).collect()
     }
 
-    /// Has a data file inspected, if it exists.
+    /// Marks a data file for inspection, if it exists.
     pub fn suspect_file(&self, id: u32) {
         self.engine.files.with(FileId(id), |file| file.note_suspect());
     }
@@ -104,7 +106,7 @@ impl Store {
         self.engine.files.all().iter().any(|file| file.is_suspect())
     }
 
-    /// Returns what was found or removed since the last call.
+    /// Returns and clears the reports of damage that was found or removed since the last call.
     #[must_use]
     pub fn take_findings(&self) -> Vec<Finding> {
         self.engine.damage.take_findings()
@@ -116,21 +118,23 @@ impl Store {
         self.engine.damage.slots()
     }
 
-    /// Returns how many records of a slot are known to be unreadable. One whose key was written again
-    /// may still count.
+    /// Returns how many records of a slot are known to be unreadable. A record whose key has been
+    /// overwritten may still count.
     #[must_use]
     pub fn damaged_count(&self, slot: SlotId) -> usize {
         self.engine.damage.count_in(slot)
     }
 
-    /// Returns the first of these records after a name, pending or published.
+    /// Returns the name of the slot's next unreadable record after `after`, whether pending or
+    /// published.
     #[must_use]
     pub fn next_damaged(&self, slot: SlotId, after: Option<&RecordName>) -> Option<RecordName> {
         self.engine.next_damaged(slot, after).map(|record| (record.entry.lsn, record.key))
     }
 
-    /// Appends a record in the place of the one with the same key and lsn, pending or published. If
-    /// there is none, the record must be committed, and is published. It may use the reserve.
+    /// Appends a record that replaces the pending or published record with the same key and lsn. If
+    /// there is no such record, the new one must be committed, and is published. May use the disk's
+    /// reserve.
     ///
     /// # Errors
     /// As [`append`](Self::append).
@@ -140,8 +144,8 @@ impl Store {
         self.engine.replace(&head, value)
     }
 
-    /// Publishes a note that a committed value was lost, in the place of `write`, whose value says
-    /// where. The record counts as damaged until it is repaired.
+    /// Publishes a placeholder for a committed value that was lost. `write` names the record, and
+    /// its value says where the loss was. The record counts as damaged until it is repaired.
     ///
     /// # Errors
     /// As [`append`](Self::append).
@@ -151,16 +155,17 @@ impl Store {
         self.engine.replace(&Head { kind: Kind::Lost, ..head }, value)
     }
 
-    /// Returns whether the store has unnamed damage in a file that was growing, or a file that has
-    /// lost its end. Other servers may then have lost the same records, because they are the newest.
+    /// Returns whether the store has unnamed damage in a file that was active, or in a file that
+    /// has lost its end. The lost records are then the newest ones, so other servers may have lost
+    /// them too.
     #[must_use]
     pub fn has_damaged_end(&self) -> bool {
         let damage = &self.engine.damage;
         damage.has_unnamed.load(Ordering::Acquire) && damage.has_marker.load(Ordering::Acquire)
     }
 
-    /// Notes that the store lacks no record that nobody can name, because it was compared with
-    /// another copy. The files with unnamed damage may go.
+    /// Notes that the store was compared with another copy, so that no unknown records are missing
+    /// any more. The files with unnamed damage may then be removed.
     pub fn note_compared(&self) {
         self.engine.damage.has_unnamed.store(false, Ordering::Release);
     }
@@ -173,7 +178,7 @@ impl Store {
         acceptance::loss_id(&self.engine)
     }
 
-    /// Accepts for good that the records in the store's unnamed damage are lost.
+    /// Accepts permanently that the records in the store's unnamed damage are lost.
     ///
     /// # Errors
     /// `Full`, `Io`.
@@ -181,16 +186,17 @@ impl Store {
         acceptance::accept_loss(&self.engine)
     }
 
-    /// Reads one file of a backup. Its damage is the store's too, and is noted.
+    /// Checks one file of a backup. The store shares that file, so any damage is noted for the
+    /// store too.
     ///
     /// # Errors
-    /// `Corrupt` if the file has damage, or stands for a key whose value is lost; `Io`.
+    /// `Corrupt` if the file is damaged, or holds the placeholder for a lost value; `Io`.
     pub fn check_linked(&self, file: &LinkedFile) -> Result<()> {
         check::check_linked(&self.engine, &file.0)
     }
 
-    /// Does a bounded part of the work that [`list`](Self::list) needs in a large slot. Returns
-    /// whether that will be quick now.
+    /// Does a bounded part of the sorting that [`list`](Self::list) needs in a large slot. Returns
+    /// whether the sorting is done, so that listing is quick.
     #[must_use]
     pub fn prepare_list(&self, slot: SlotId, above: Lsn) -> bool {
         self.engine.keydir.lock(slot).unmarked_table().prepare_order(above, ORDERED_PART_COUNT_MAX)
@@ -204,7 +210,7 @@ impl Store {
         let table = &mut keydir.lock(slot).table;
         let entries = table.lowest_above(above, (count_max, usize::MAX));
         let listed = entries.into_iter().map(|(key, entry)| {
-            // A lookup in a large slot misses the processor's cache, so only an expiry is worth one.
+            // A lookup in a large slot is a CPU cache miss, so do it only to get an expiry time.
             let lives_until_ms = if entry.is_tombstone {
                 None
             } else if entry.has_expiry {

@@ -1,4 +1,5 @@
-//! Commit points: up to which lsn a slot's records are known to be committed.
+//! The methods of `Store` for commit points: the lsn up to which a slot's records are known to be
+//! committed.
 
 use crate::append::commit_point_writer;
 use crate::append::durability::Position;
@@ -16,7 +17,7 @@ impl Store {
         self.engine.keydir.lock(slot).commit_point.map(|point| point.noted)
     }
 
-    /// Returns the slot's commit point in the manifest, which the next opening would use.
+    /// Returns the slot's commit point in the manifest, which the next recovery would use.
     #[must_use]
     pub fn kept_commit_point(&self, slot: SlotId) -> Option<Lsn> {
         self.engine.keydir.lock(slot).commit_point.and_then(|point| point.kept)
@@ -25,8 +26,8 @@ impl Store {
     /// Raises the commit points of slots: all their records up to these lsns are committed, and this store has them, durable or not.
     /// Nothing is published. A commit point never falls. Slots that the store does not have are ignored.
     ///
-    /// The first one of a slot that had none counts from the moment it is [kept](Self::persist_commit_points); until
-    /// then an opening publishes everything, as before.
+    /// A slot's first commit point takes effect only once it is [kept](Self::persist_commit_points)
+    /// in the manifest. Until then, recovery still publishes all the slot's records.
     pub fn set_commit_points(&self, points: &[(SlotId, Lsn)]) {
         let mut has_risen = false;
         for (slot, lsn) in points {
@@ -44,11 +45,12 @@ impl Store {
         }
     }
 
-    /// Syncs the log, and then writes all risen commit points to the manifest, with everything that was to be durable
-    /// [later](Self::drop_slots_later). A background thread does this about once a second.
+    /// Syncs the log, and then writes all risen commit points to the manifest, along with the edits
+    /// that were deferred until [later](Self::drop_slots_later). A background thread does this
+    /// about once a second.
     ///
     /// # Errors
-    /// `Full`: there was no room, and nothing was done. `Poisoned`, `Closed`, `Io`.
+    /// `Full`: there was no space, and nothing was done. `Poisoned`, `Closed`, `Io`.
     pub fn persist_commit_points(&self) -> Result<()> {
         let points = commit_point_writer::risen(&self.engine);
         if points.is_empty() && self.engine.deferred_edits.is_empty() {
@@ -61,8 +63,9 @@ impl Store {
         commit_point_writer::write(&self.engine, &points)
     }
 
-    /// Stores the slot's present commit point with the next sync. Once the log is durable up to the position that is returned, the
-    /// manifest has the commit point. Does nothing for a slot without one.
+    /// Stores the slot's current commit point with the next sync. Once the log is durable up to the
+    /// returned position, the manifest contains the commit point. Does nothing for a slot without
+    /// one.
     pub fn keep_commit_point(&self, slot: SlotId) -> Position {
         let locked = self.engine.keydir.lock(slot);
         let point = locked.generation.zip(locked.commit_point.map(|point| point.noted));

@@ -16,8 +16,8 @@ impl Store {
         self.engine.keydir.generation(slot).is_some()
     }
 
-    /// Creates those of the slots that the store does not have. They are empty and durable, and have no commit point, since only this server
-    /// has them.
+    /// Durably creates those of `slots` that the store does not have. They are empty, and have no
+    /// commit point, since only this server has them.
     ///
     /// # Errors
     /// `Full`, `Poisoned`, `Closed`: nothing was done. `Io`.
@@ -25,8 +25,8 @@ impl Store {
         self.create(slots, None)
     }
 
-    /// Creates the slots that are not here as [`create_slots`](Self::create_slots) does, with the commit point
-    /// `Lsn(0)`: one of several servers' copies. Of slots that are here nothing is changed.
+    /// Creates missing slots as [`create_slots`](Self::create_slots) does, but as replicated slots,
+    /// with the commit point `Lsn(0)`. Existing slots are unchanged.
     ///
     /// # Errors
     /// As [`create_slots`](Self::create_slots).
@@ -68,7 +68,8 @@ impl Store {
         self.engine.health.poison_on_failure(manifest.commit(edits))
     }
 
-    /// Takes edits that are about to come into force: durably now, or later if the caller does not hold the manifest.
+    /// Records edits that are about to take effect. Writes them durably now if `manifest` is given,
+    /// and defers them otherwise.
     fn note(&self, manifest: Option<&mut Manifest>, edits: Vec<Edit>) -> Result<()> {
         if let Some(manifest) = manifest {
             return self.edit(manifest, &edits);
@@ -87,7 +88,7 @@ impl Store {
         self.drop_slots(&[slot])
     }
 
-    /// Drops the slots, each once, as [`drop_slot`](Self::drop_slot) does, in one step.
+    /// Drops all `slots` atomically, each as `drop_slot` does. No slot may be listed twice.
     ///
     /// # Errors
     /// As [`drop_slot`](Self::drop_slot).
@@ -95,8 +96,9 @@ impl Store {
         self.drop_with(Some(&mut self.engine.lock_manifest()), slots)
     }
 
-    /// Drops the slots at once, and durably later: with the next slot that is created, file that is merged away or commit point that is kept,
-    /// and after about a second. So it never waits for the disk. After a crash before that they are here again, as they were.
+    /// Drops the slots at once, without waiting for the disk. The drop becomes durable with the
+    /// manifest's next edit (a created slot, a merge or a stored commit point), or after about a
+    /// second. After a crash before that, the slots are back unchanged.
     ///
     /// # Errors
     /// `NoSlot`, `Poisoned`, `Closed`: nothing was done.
@@ -127,8 +129,9 @@ impl Store {
         Ok(())
     }
 
-    /// Promises that no record below these lsns will arrive in the slots any more. All that were appended are published. So tombstones below
-    /// them may go once no file has an older value of their keys (R5). A floor never falls.
+    /// Promises that no more records below these lsns will arrive in the slots, and that all
+    /// appended ones are published. Tombstones below a floor may then be removed once no file has
+    /// an older value of their keys (R5). A floor never falls.
     ///
     /// # Errors
     /// `NoSlot`, `Full`, `Poisoned`, `Closed`: nothing was done. `Io`.
@@ -136,7 +139,7 @@ impl Store {
         self.raise_tombstone_floors(Some(&mut self.engine.lock_manifest()), floors)
     }
 
-    /// The same, durable [later](Self::drop_slots_later).
+    /// Like `set_tombstone_floors`, but the floors become durable [later](Self::drop_slots_later).
     ///
     /// # Errors
     /// `NoSlot`, `Poisoned`, `Closed`: nothing was done.
@@ -165,7 +168,7 @@ impl Store {
         Ok(())
     }
 
-    /// Forgets the requests of the slots' clients below these lsns, now and at every opening (R24); see
+    /// Forgets the clients' requests below these lsns, now and at every recovery (R24); see
     /// [`requests`](Self::requests). A floor never falls.
     ///
     /// # Errors
@@ -174,7 +177,7 @@ impl Store {
         self.raise_request_floors(Some(&mut self.engine.lock_manifest()), floors)
     }
 
-    /// The same, durable [later](Self::drop_slots_later).
+    /// Like `set_request_floors`, but the floors become durable [later](Self::drop_slots_later).
     ///
     /// # Errors
     /// `NoSlot`, `Poisoned`, `Closed`: nothing was done.
@@ -203,7 +206,7 @@ impl Store {
         Ok(())
     }
 
-    /// Returns those of `floors` that are above what their slots have.
+    /// Returns those of `floors` that are above their slots' current floors.
     fn risen(
         &self,
         floors: &[(SlotId, Lsn)],

@@ -1,5 +1,5 @@
-//! What a store does for a caller that evicts keys: it tells what each database takes (R93), and
-//! which keys are used least (R94).
+//! Support for eviction: reports the usage of each database (R93), and which keys are used least
+//! (R94).
 
 use std::cell::Cell;
 
@@ -8,18 +8,19 @@ use crate::reserved::{ANCHOR, PREFIX, Space};
 use crate::slot_id::SlotId;
 use crate::store::Store;
 
-/// Seconds between two passes over all stamps. A count wraps around first, after 256 minutes.
+/// Seconds between two passes over all stamps. The stamps that count uses would wrap around first,
+/// after 256 minutes.
 const AGEING_EVERY_S: u32 = 3600;
 
-/// Returns what a value says, if it is the head of a collection with an anchor.
+/// Parses a value, if it is the head of a collection with an anchor.
 type Summarize = fn(&[u8]) -> Option<HeadSummary>;
 
 thread_local! {
     static ARE_READS_USES: Cell<bool> = const { Cell::new(true) };
 }
 
-/// Calls `read`, whose reads of any store count as uses of their keys only if they `are_uses`. All
-/// other reads of values do.
+/// Calls `read`. Its reads of any store count as uses of their keys only if `are_uses` is set.
+/// Outside this function, reads of values always count.
 #[inline]
 pub fn counting_uses<T>(are_uses: bool, read: impl FnOnce() -> T) -> T {
     let were_uses = ARE_READS_USES.replace(are_uses);
@@ -36,8 +37,8 @@ impl Store {
         }
     }
 
-    /// Tells the seconds since the opening, from 1 on. The caller does so at least once a second.
-    /// Once an hour the call looks at all keys.
+    /// Sets the clock that stamps uses of keys, in seconds since the store was opened, starting
+    /// at 1. Call this at least once a second. Once an hour, the call visits all keys.
     pub fn set_use_time(&self, now_s: u32) {
         let keydir = &self.engine.keydir;
         if keydir.advance_use_time(now_s) / AGEING_EVERY_S < now_s / AGEING_EVERY_S {
@@ -50,8 +51,8 @@ impl Store {
         }
     }
 
-    /// Returns how little a key is used here, if it has a value: the seconds since its last use, or
-    /// 255 less its count if its database [counts uses](Self::measure).
+    /// Returns a key's coldness on this server, if it has a value: the seconds since its last use,
+    /// or 255 minus its use count if its database [counts uses](Self::measure).
     #[must_use]
     pub fn coldness(&self, slot: SlotId, key: &[u8]) -> Option<u32> {
         let keydir = &self.engine.keydir;
@@ -59,9 +60,9 @@ impl Store {
         keydir.lock(slot).table.coldness(hash, key, keydir.use_time_s())
     }
 
-    /// Brings the [usage](Self::usage) up to date, for which it reads the anchors of new
-    /// collections and the heads of changed ones. `summarize` parses a value that may be a head. The
-    /// databases with a bit in `counted_databases` count uses from now on.
+    /// Updates the [usage](Self::usage), by reading the anchors of new collections and the heads of
+    /// changed ones. `summarize` parses a value that may be a head. The databases with a bit in
+    /// `counted_databases` count uses from now on.
     pub fn measure(&self, counted_databases: u64, summarize: Summarize) {
         let is_memory_short = self.engine.memory_pressure.wants_memory();
         let measuring = Measuring { counted_databases, is_memory_short };
@@ -71,11 +72,12 @@ impl Store {
 
     fn measure_slot(&self, slot: SlotId, measuring: Measuring, summarize: Summarize) {
         let keydir = &self.engine.keydir;
-        // Cleared keys are no live data, so they must not count until the background removes them.
+        // Cleared keys are not live data, so remove them now instead of waiting for the background
+        // thread.
         if keydir.lock(slot).table.has_cleared() {
             self.engine.remove_cleared_in(slot);
         }
-        // The tombstone of an evicted key takes another place than its value had.
+        // An evicted key's tombstone does not reuse its value's place in the arena.
         if measuring.is_memory_short {
             keydir.compact_early(slot);
         }
@@ -90,7 +92,7 @@ impl Store {
             }
         }
 
-        // The readers of a damaged record report that. Its repair lists it again.
+        // Ignore a damaged record here: its readers report it, and its repair lists it again.
         let value_of = |key: &[u8]| self.record(slot, key).ok().flatten()?.value;
         for id in new_anchors {
             if let Some(owner) = value_of(&[&PREFIX[..], &[ANCHOR], &id.to_be_bytes()].concat()) {
@@ -117,20 +119,20 @@ impl Store {
         keydir.forget_usage();
     }
 
-    /// Returns what each database takes in the [measured](Self::measure) slots, and in a selection
-    /// of them. It visits only the slots that have changed, so another selection needs another
-    /// `version`.
+    /// Returns the usage of each database in all [measured](Self::measure) slots, and in the
+    /// selected ones. Visits only the slots that have changed, so pass a new `version` whenever the
+    /// selection changes.
     pub fn usage(&self, version: u64, is_selected: impl Fn(SlotId) -> bool) -> UsageSums {
         self.engine.keydir.usage(version, is_selected)
     }
 
-    /// Gives `look` what each database in use takes in one measured slot, which is locked meanwhile.
+    /// Calls `look` with the usage of each database in one measured slot, under the slot's lock.
     pub fn with_usage_in<T>(&self, slot: SlotId, look: impl FnOnce(&[(u8, Usage)]) -> T) -> T {
         look(self.engine.keydir.lock(slot).table.usage())
     }
 
     /// Returns up to `count` random keys of a slot that have a value, which may have expired.
-    /// `is_wanted` gets a key's database, and whether it has a time to live.
+    /// `is_wanted` receives a key's database, and whether the key has a time to live.
     pub fn sample(
         &self,
         slot: SlotId,

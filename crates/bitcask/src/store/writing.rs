@@ -17,13 +17,13 @@ use crate::write::{Op, Write};
 const BATCH_LEN_MAX: usize = 1 << 30;
 
 impl Engine {
-    /// Appends prepared writes, after the manifest has got the version that they need.
+    /// Raises the manifest's version if the writes need that, and appends them.
     fn append(&self, prepared: Prepared) -> Result<Appended> {
         self.raise_version(prepared.batch.version)?;
         self.log.append(prepared.batch, &self.log_context())
     }
 
-    /// Gives the manifest `version`, unless it has that or a higher one.
+    /// Raises the manifest's version to `version`, unless it is already that high.
     #[inline]
     pub(crate) fn raise_version(&self, version: Version) -> Result<()> {
         if version as u8 > self.version.load(Ordering::Relaxed) {
@@ -35,7 +35,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Appends one record that was accepted before, so that it may use the reserve of a full disk.
+    /// Appends one record that was accepted earlier, and may therefore use the reserve of a full
+    /// disk.
     pub(crate) fn append_from_reserve(&self, head: &Head<'_>, value: &[u8]) -> Result<Appended> {
         let mut prepared = Prepared::none();
         prepared.batch.push_record(head, value);
@@ -45,8 +46,8 @@ impl Engine {
 }
 
 impl Store {
-    /// Gives the folder the newest version for good, whatever its records need. Earlier releases of
-    /// this library then refuse to open the folder, and its later backups.
+    /// Permanently raises the folder to the newest version, whatever its records need. Earlier
+    /// releases of this library then refuse to open the folder, and its later backups.
     ///
     /// # Errors
     /// `Full`, `Exhausted`, `Poisoned`, `Closed`: nothing was done. `Io`: it may have been done.
@@ -58,13 +59,13 @@ impl Store {
     /// [`durable`](Self::durable) has reached their position.
     ///
     /// # Errors
-    /// `Full`, `Limit`, `NoSlot`, `Poisoned`, `Closed`: nothing was done. `Io`: the records may come into force at the
-    /// next opening.
+    /// `Full`, `Limit`, `NoSlot`, `Poisoned`, `Closed`: nothing was done. `Io`: the records may
+    /// take effect at the next recovery.
     pub fn append(&self, writes: &[Write<'_>]) -> Result<Appended> {
         self.append_prepared(self.prepare(writes)?)
     }
 
-    /// Encodes `writes`, without a lock that another append waits for and without touching a file.
+    /// Encodes `writes`, without taking the append lock or touching a file.
     ///
     /// # Errors
     /// `Limit`, `NoSlot`.
@@ -75,7 +76,7 @@ impl Store {
         Ok(prepared)
     }
 
-    /// Does the same behind the writes of `prepared`, and in their memory.
+    /// Encodes `writes` after those in `prepared`, reusing its buffers.
     ///
     /// # Errors
     /// As [`prepare`](Self::prepare).
@@ -85,10 +86,10 @@ impl Store {
         Ok(prepared)
     }
 
-    /// Encodes one more write behind those of `prepared`, as [`prepare`](Self::prepare) does.
+    /// Encodes one more write after those in `prepared`, as [`prepare`](Self::prepare) does.
     ///
     /// # Errors
-    /// As [`prepare`](Self::prepare); `prepared` is as it was.
+    /// As [`prepare`](Self::prepare). `prepared` is then unchanged.
     pub fn prepare_more(&self, prepared: &mut Prepared, write: &Write<'_>) -> Result<()> {
         let writes = std::slice::from_ref(write);
         self.check_limits(writes)?;
@@ -158,8 +159,9 @@ impl Store {
         appended.file.sub_unpublished(appended.count() as u64);
     }
 
-    /// Makes appended records visible as [`publish`](Self::publish) does, and notes that their slots are committed up to them. The
-    /// caller knows of no other record of these slots that is pending, or to come with a lower lsn. Returns room for the next ones.
+    /// Makes appended records visible as [`publish`](Self::publish) does, and raises their slots'
+    /// commit points to them. No other record of these slots may be pending, or arrive later with a
+    /// lower lsn. Returns the buffers for reuse.
     pub fn publish_committed(&self, appended: Appended) -> Prepared {
         let mut has_risen = false;
         for info in appended.records() {
@@ -175,7 +177,8 @@ impl Store {
     /// Waits until `appended` is as durable as [`Config::sync`](crate::Config::sync) says, and publishes it (R3: no success before that).
     ///
     /// # Errors
-    /// `Io` and `Poisoned`: the sync failed; the records are not published and may come into force at the next opening.
+    /// `Io` and `Poisoned`: the sync failed. The records are not published, but may take effect at
+    /// the next recovery.
     pub fn commit(&self, appended: Appended) -> Result<()> {
         match self.engine.config.sync {
             SyncPolicy::Always => self.wait_durable(appended.position())?,
@@ -185,16 +188,17 @@ impl Store {
         Ok(())
     }
 
-    /// Makes everything appended before the call durable, and returns how far that is.
+    /// Makes everything appended before the call durable, and returns the durable position.
     ///
     /// # Errors
-    /// `Io`: the sync failed, and the store takes no more writes. `Poisoned`: it failed earlier. `Full`: a commit point
-    /// that was to be [kept](Self::keep_commit_point) found no room; trying again may help.
+    /// `Io`: the sync failed, and the store accepts no more writes. `Poisoned`: a write or sync
+    /// failed earlier. `Full`: there was no space for a commit point that had to be
+    /// [kept](Self::keep_commit_point); a retry may help.
     pub fn sync(&self) -> Result<Position> {
         self.engine.sync()
     }
 
-    /// Returns how far the log goes.
+    /// Returns the position of the log's end.
     #[must_use]
     pub fn appended(&self) -> Position {
         self.engine.durability.appended()
