@@ -3,26 +3,25 @@
 //! If `accept` fails because descriptors or memory have run out, the connection stays in the kernel's queue. The loop
 //! waits 10 ms before it tries again, then twice as long each time, up to 100 ms. It logs the first failure and the recovery.
 //!
-//! *Reserved places.* Beyond the limit of connections there are places for privileged ones. A connection that takes
-//! such a place is on probation: it must send a first line that the service calls privileged within [`PROBATION`]. If
-//! these places are full too, the connection that has been on probation longest is refused. So clients that send
-//! nothing cannot hold the places. A connection on probation has a thread and its handshake, so its refusal is encrypted
-//! if need be, and in the protocol that its first byte shows.
+//! *Reserved places.* Beyond the connection limit there are places for privileged connections. A
+//! connection that takes such a place is on probation: within [`PROBATION`], it must send a first
+//! line that the service considers privileged. If these places are full too, the connection that
+//! has been on probation longest is refused. So clients that send nothing cannot hold the places. A
+//! connection on probation gets a thread and a TLS handshake, so its refusal is encrypted if
+//! necessary, and uses the protocol that its first byte indicates.
 //!
-//! *Health.* The loop counts its turns (`Counters::accept_turns`), at least one every [`TURN_MAX`], to show that it
-//! works. It also counts while it is at its limit or has no descriptors: the server still answers its clients, and
-//! those who used up its descriptors would do the same to the server that replaced it. A loop that hangs, has
-//! panicked or has lost its socket does not count.
+//! x
 //!
 //! *No threads.* If the system cannot start a thread and there are reserved places, a reserved thread (module
 //! `threads`) serves the connection, on probation.
 //!
-//! A connection that finds no place or no thread is refused by the loop itself, which never waits for a peer. What the
-//! peer has sent is read once and discarded, because otherwise the kernel would reset the connection.
+//! A connection that finds no place or no thread is refused by the accept loop itself, which never
+//! waits for a peer. The peer's input is read once and discarded, because otherwise the kernel
+//! would reset the connection.
 //!
 //! Connections beyond the limit wait for their refusal on the reserved threads, of which two stay
-//! free. Otherwise their stacks could reach an rlimit, and the next allocation would end the server
-//! (R78).
+//! free. If each got its own thread, their stacks could reach an rlimit, and the next allocation
+//! would end the server (R78).
 
 use std::io::IoSlice;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -55,10 +54,11 @@ const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// Longest pause after `accept` failed. A new client waits this long at most for a freed descriptor.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// Longest turn of the loop when nobody connects: 100 ms, the interval of beacons between servers.
+/// The longest iteration of the loop when no client connects: 100 ms, the interval of heartbeats
+/// between servers.
 const TURN_MAX: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
-/// Time that a connection on a reserved place has for its first line.
+/// The time within which a connection on a reserved place must send its first line.
 pub(crate) const PROBATION: Duration = Duration::from_secs(1);
 
 /// Accepts until the server stops.
@@ -105,7 +105,7 @@ fn log_recovery(pause: Option<Duration>) {
     }
 }
 
-/// Waits until somebody connects, the listener is shut, or the turn is over.
+/// Waits until a peer connects, the listener is shut down, or `TURN_MAX` has passed.
 fn wait_for_somebody(listener: &TcpListener) {
     let mut descriptors = [PollFd::new(listener, PollFlags::IN)];
     // If `poll` fails, a short pause keeps the loop from using a whole processor.
@@ -121,7 +121,7 @@ fn wait_for_somebody(listener: &TcpListener) {
 enum Failure {
     /// There is no connection to accept.
     NobodyThere,
-    /// That connection failed before it was accepted.
+    /// One connection failed before it was accepted.
     OfOneConnection,
     /// The machine has no descriptors or memory left for now.
     OfMachine,
@@ -184,8 +184,9 @@ fn admit<S: Service>(
     }
 }
 
-/// Serves a connection on a reserved thread, if there are any. If all are busy, it refuses the connection that has
-/// been on probation longest, so that the next one finds a thread.
+/// Serves a connection on a reserved thread, and returns whether it got one. If all are busy,
+/// refuses the connection that has been on probation longest, so that the next connection finds a
+/// thread.
 fn serve_on_reserved_thread(shared: &Shared, work: Work) -> bool {
     if shared.config.reserved_count == 0 {
         return false;
@@ -221,7 +222,8 @@ pub(crate) fn run<S: Service>(
     drop(registered);
 }
 
-/// Serves the connection. On a reserved place or thread it must show first that it is privileged.
+/// Serves the connection. On a reserved place or thread, the connection must first show that it is
+/// privileged.
 fn serve_connection<S: Service>(
     connection: &Connection,
     service: &S,
@@ -267,7 +269,8 @@ fn pass_probation<S: Service>(
         return true;
     }
     if place.shared.is_draining() {
-        // Client libraries reconnect after a closed connection, but pass an error to their callers.
+        // Close without a refusal: client libraries reconnect after a closed connection, but pass
+        // an error reply on to their callers.
         return false;
     }
     let refusal = match thread_kind {
@@ -277,24 +280,24 @@ fn pass_probation<S: Service>(
     refuse(socket, counters, service, refusal, cycle.first_byte());
     match thread_kind {
         ThreadKind::Own => linger(socket.tcp()),
-        // Another server may need this thread.
+        // Do not linger: another server may need this thread.
         ThreadKind::Reserved => drop(receive_once(socket)),
     }
     false
 }
 
-/// How a connection began.
+/// The outcome of a connection's TLS handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Handshake {
-    /// With TLS, or without where that is allowed.
+    /// The connection is ready: with TLS, or without it where that is allowed.
     Done,
-    /// The peer sent nothing, where TLS is required.
+    /// TLS is required, and the peer sent nothing.
     Silent,
-    /// The peer was told why.
+    /// The handshake failed, and the peer was told why.
     Failed,
 }
 
-/// Begins TLS, if the listener has it.
+/// Performs the TLS handshake, if the listener uses TLS.
 fn shake_hands<S: Service>(
     connection: &Connection,
     service: &S,
@@ -316,7 +319,8 @@ fn shake_hands<S: Service>(
     Handshake::Failed
 }
 
-/// Refuses a connection on the thread of the accept loop, by what it has sent so far.
+/// Refuses a connection on the accept loop's thread, in the protocol that its input so far
+/// indicates.
 fn refuse_at_once<S: Service>(socket: &Socket, shared: &Shared, service: &S, refusal: Refusal) {
     let first_byte = receive_once(socket).first().copied();
     refuse(socket, &shared.counters, service, refusal, first_byte);
@@ -331,7 +335,8 @@ fn refuse<S: Service>(
     refusal: Refusal,
     first_byte: Option<u8>,
 ) {
-    // The count tells operators that the server has no room, which a peer's mistake says nothing about.
+    // The count tells operators that the server is at capacity, so a peer's own mistake is not
+    // counted.
     if refusal != Refusal::NeedsTls {
         count(&counters.refused);
     }
@@ -344,10 +349,10 @@ fn refuse<S: Service>(
     socket.shutdown(Shutdown::Write).unwrap_or_default();
 }
 
-/// Returns what has arrived, without waiting.
+/// Returns the bytes that have arrived, without waiting.
 fn receive_once(socket: &Socket) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(START_LEN);
-    // After an error there are none.
+    // After an error, the result is empty.
     recv(socket.tcp(), spare_capacity(&mut bytes), RecvFlags::DONTWAIT)
         .map(drop)
         .unwrap_or_default();

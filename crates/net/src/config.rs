@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Connections served at once. Each costs a thread with [`STACK_LEN`] of stack and 16 KiB of buffer.
 const CONNECTION_COUNT_MAX: usize = 4096;
 
-/// Bytes of one line without its LF: a key and a value of everyday size.
+/// The longest line in bytes, without its LF: enough for a key and a value of typical size.
 const LINE_LEN_MAX: usize = 64 * 1024;
 
 /// How long a connection may be idle: longer than the pauses of connection pools, short enough to find dead peers.
@@ -14,22 +14,25 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// How long a request may take from its first byte to its LF. This stops clients that send byte by byte.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the kernel may refuse to take a reply's bytes because the peer does not read.
+/// How long a send may stall because the peer does not read.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes of unsent replies from which on a connection is not read.
+/// A connection is not read while it has this many bytes of unsent replies.
 const OUTBOX_LEN_MAX: usize = 1024 * 1024;
 
-/// Bytes of unfinished lines beyond the ordinary buffers, for all connections: four of the largest lines.
+/// The memory for unfinished lines beyond the ordinary buffers, for all connections together: four
+/// of the largest lines.
 const INPUT_LEN_MAX: usize = 256 * 1024 * 1024;
 
-/// Bytes of large replies, and of unsent replies to slow readers, for all connections.
+/// The memory for large replies, and separately for unsent replies to slow readers, for all
+/// connections together.
 const OWED_LEN_MAX: usize = 256 * 1024 * 1024;
 
-/// Open tickets from which on a connection is not read.
+/// A connection is not read while it has this many open tickets.
 const TICKET_COUNT_MAX: usize = 256;
 
-/// Bytes that may wait at a [`crate::Sender`]: four of the largest values, seconds of a fast network.
+/// Bytes that may be queued in a [`crate::Sender`]: four of the largest values, or seconds of
+/// traffic on a fast network.
 const QUEUE_LEN_MAX: usize = 64 * 1024 * 1024;
 
 /// Stack of a connection's thread: far above what a request needs, small enough for thousands.
@@ -40,30 +43,32 @@ pub(crate) const STACK_LEN: usize = 256 * 1024;
 pub struct Config {
     /// Connections served at once. Further ones are refused, unless they get a reserved place.
     pub connection_count_max: usize,
-    /// Places beyond `connection_count_max` for connections whose first line the service calls privileged.
-    /// Others are refused from there, with TLS and in their own protocol.
+    /// Places beyond `connection_count_max` for connections whose first line the service considers
+    /// privileged. Other connections on these places are refused, with TLS and in their own
+    /// protocol.
     pub reserved_count: usize,
-    /// Bytes of a line without its LF.
+    /// The longest line in bytes, without its LF.
     pub line_len_max: usize,
-    /// How long a connection may be idle; `None` is without limit.
+    /// How long a connection may be idle. `None` means no limit.
     pub idle_timeout: Option<Duration>,
     /// How long a request may take from its first byte to its LF.
     pub request_timeout: Duration,
-    /// How long a peer may read nothing of its replies.
+    /// How long a peer may go without reading any of its replies.
     pub write_timeout: Duration,
-    /// Whether a client ([`Replies::mark_client`](crate::Replies::mark_client)) may read nothing
-    /// for longer than that, as long as nobody waits for its memory.
+    /// Whether a client ([`Replies::mark_client`](crate::Replies::mark_client)) may go without
+    /// reading for longer than `write_timeout`, as long as no other connection waits for its
+    /// memory.
     pub keeps_paused_clients: bool,
-    /// Bytes of unsent replies from which on a connection is not read.
+    /// A connection is not read while it has this many bytes of unsent replies.
     pub outbox_len_max: usize,
-    /// Bytes that all connections together hold for lines that do not fit into their ordinary buffers,
-    /// and for requests that are read ahead. One client's may take half.
+    /// Bytes that all connections together may hold for lines that do not fit into their ordinary
+    /// buffers, and for requests that are read ahead. One client may take half.
     pub input_budget_len: usize,
     /// Bytes that all connections together may hold for large replies, and the same again for unsent replies.
     pub reply_budget_len: usize,
-    /// Open tickets from which on a connection is not read.
+    /// A connection is not read while it has this many open tickets.
     pub ticket_count_max: usize,
-    /// Bytes that may wait in a connection's sender. More than that closes the connection.
+    /// Bytes that may be queued in a connection's sender. Exceeding this closes the connection.
     pub queue_len_max: usize,
     /// Stack of a connection's thread, in bytes.
     pub stack_len: usize,

@@ -1,7 +1,9 @@
-//! The thread of one connection. It reads once, answers every whole line, writes once, and repeats.
+//! The loop of one connection's thread. It reads once, answers every complete line, writes once,
+//! and repeats.
 //!
-//! The kernel's receive time-out (`SO_RCVTIMEO`) limits how long it waits for the peer. The time-out changes only
-//! when the connection changes its state, so a busy connection needs no system call for it:
+//! The kernel's receive time-out (`SO_RCVTIMEO`) limits how long the thread waits for the peer. The
+//! time-out changes only when the connection changes its state, so a busy connection needs no
+//! system call for it:
 //!
 //! | state | waits at most | then |
 //! |---|---|---|
@@ -9,12 +11,13 @@
 //! | no line begun, buffers large | [`QUIET_AFTER`] | frees memory, and is idle |
 //! | a line begun | the rest of the request time-out | refuses the request and closes |
 //!
-//! In the third state it first tries a read that does not wait, because the rest of a fast sender's line has usually arrived.
-//! Bytes that were read ahead (module `read_ahead`) come before those in the socket.
+//! In the third state, the thread first tries a non-blocking read, because the rest of a fast
+//! sender's line has usually arrived. Bytes that were read ahead (module `read_ahead`) come before
+//! those in the socket.
 //!
-//! To close, it sends all outstanding replies, shuts the write side, and discards for a moment what the peer still
-//! sends (module `ending`). When the server stops, the thread answers what has arrived, in at most
-//! [`LAST_READ_COUNT_MAX`] reads, and closes.
+//! To close, the thread sends all outstanding replies, shuts down the write side, and briefly
+//! discards further input (module `ending`). When the server stops, the thread answers what has
+//! arrived, in at most [`LAST_READ_COUNT_MAX`] reads, and closes.
 
 use std::io::ErrorKind;
 use std::net::Shutdown;
@@ -40,10 +43,11 @@ use crate::service::{Next, Peer, Service, Session};
 /// How long a connection with a large buffer may be quiet before the memory is freed.
 const QUIET_AFTER: Duration = Duration::from_secs(1);
 
-/// Reads that a stopping server still makes from a peer that keeps sending.
+/// The most reads that a stopping server still makes from a peer that keeps sending.
 const LAST_READ_COUNT_MAX: u32 = 64;
 
-/// How long it begins such reads. On a slow disk they would outlast the stop's deadline.
+/// How long a stopping server keeps starting new reads. On a slow disk, their requests would
+/// otherwise outlast the stop's deadline.
 const LAST_READS_MAX: Duration = Duration::from_secs(1);
 
 /// One accepted connection, before and while it is served.
@@ -54,7 +58,7 @@ pub(crate) struct Connection {
     pub(crate) config: Config,
     pub(crate) counters: Arc<Counters>,
     pub(crate) ending: Arc<Ending>,
-    /// The common limit for large lines; `None` exempts the connection from it.
+    /// The shared memory limit for large lines. `None` exempts the connection from it.
     pub(crate) input_budget: Option<Arc<InputBudget>>,
     pub(crate) reply_budget: Arc<ReplyBudget>,
 }
@@ -65,7 +69,7 @@ enum Read {
     End,
     Quiet,
     TooLate,
-    /// No memory became free for the rest of the line within the request's time.
+    /// No memory became free for the rest of the line before the request timed out.
     Starved,
 }
 
@@ -83,14 +87,14 @@ pub(crate) struct Loop<'a> {
     connection: &'a Connection,
     input: Input,
     replies: Replies,
-    /// The kernel's present receive time-out.
+    /// The socket's current receive time-out.
     receive_timeout: Option<Duration>,
-    /// When the begun line must be complete.
+    /// The deadline for the line that has begun to arrive.
     request_due_at: Option<Instant>,
     last_read_count: u32,
-    /// When it made the first of these reads.
+    /// When the thread made its first read after it was told to stop.
     stopping_since: Option<Instant>,
-    /// Whether it holds memory that a quiet connection does not need.
+    /// Whether the connection holds memory that it does not need when idle.
     is_large: bool,
 }
 
@@ -114,7 +118,8 @@ impl<'a> Loop<'a> {
         }
     }
 
-    /// Waits for the first line and returns whether it came in time and `is_right`. The line is answered later.
+    /// Waits for the first line, and returns whether it arrived in time and `is_right` accepts it.
+    /// The line is answered later.
     pub(crate) fn await_valid_first_line(
         &mut self,
         wait: Duration,
@@ -211,8 +216,8 @@ impl Loop<'_> {
         }
     }
 
-    /// Answers the whole lines that have arrived, or gives the session all bytes if it finds its requests itself. Returns why the
-    /// connection ends, if it does.
+    /// Answers the complete lines that have arrived, or passes all bytes to a session that does its
+    /// own framing. Returns why the connection ends, if it does.
     fn answer(&mut self, session: &mut impl Session) -> Option<End> {
         let input = if self.replies.is_unframed { self.input.bytes() } else { self.input.lines() };
         let input_len = input.len();
@@ -255,7 +260,7 @@ impl Loop<'_> {
         self.is_large = self.input.is_large() || self.replies.is_large() || session.is_large();
         let waiting_since = (len == 0 && !self.replies.is_idle()).then(Instant::now);
         self.replies.wait_for_room();
-        // The time for a request does not run while the connection is not read.
+        // The request time-out does not run while the connection is not being read.
         if !self.input.has_begun_line() {
             self.request_due_at = None;
         } else if len > 0 || self.request_due_at.is_none() {
@@ -266,7 +271,7 @@ impl Loop<'_> {
         None
     }
 
-    /// Reads once, as the table above says.
+    /// Reads once, with the time-out from the module's table.
     fn read(&mut self) -> std::io::Result<Read> {
         let socket = &self.connection.socket;
         let is_stopping = self.is_stopping();
@@ -287,7 +292,8 @@ impl Loop<'_> {
         } else if self.is_large {
             receive_timeout = Some(QUIET_AFTER.min(receive_timeout.unwrap_or(QUIET_AFTER)));
         }
-        // Only a begun line fills the buffer, so the request time-out always limits this wait.
+        // Only an unfinished line can fill the buffer, so the request time-out always limits this
+        // wait.
         let parsed_len = if self.input.is_large() { self.replies.parsed_len } else { 0 };
         let wanted_len = self.input.wanted_len().max(self.input.extra_len()) + parsed_len;
         if wanted_len > self.input.extra_len() {
@@ -297,13 +303,13 @@ impl Loop<'_> {
                 Grant::Late => return Ok(Read::Starved),
                 Grant::Over => return Ok(Read::End),
             }
-            // The time for a request does not run while the connection is not read.
+            // The request time-out does not run while the connection is not being read.
             if let Some(due_at) = &mut self.request_due_at {
                 *due_at += asked_at.elapsed();
             }
         }
         if !self.replies.ahead.is_empty() {
-            // Nobody would learn the outcomes.
+            // Skip the remaining requests if their replies cannot be sent.
             if self.replies.is_dead() {
                 return Ok(Read::End);
             }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use client_memory::{Pool, SPARE};
 
-/// Counts since the start, shared by all threads. Most change only a few times in a connection's life.
+/// Counts since the start, shared by all threads. Most change only a few times per connection.
 #[derive(Debug, Default)]
 pub struct Counters {
     pub(crate) open: AtomicU64,
@@ -17,19 +17,19 @@ pub struct Counters {
     pub(crate) input_held: AtomicU64,
     pub(crate) input_waiting: AtomicU64,
     pub(crate) unsent_reply_len: AtomicU64,
-    /// How many connections have a part in `unsent_reply_len`.
+    /// How many connections contribute to `unsent_reply_len`.
     pub(crate) unsent_count: AtomicU64,
     pub(crate) claimed_reply_len: AtomicU64,
     pub(crate) reply_waiting: AtomicU64,
     pub(crate) accept_turns: AtomicU64,
-    /// What the process has memory for, whatever the settings allow.
+    /// Limits that follow from the process's free memory, whatever the settings allow.
     pub(crate) buffer_cap: Cap,
     pub(crate) connection_cap: Cap,
     pub(crate) traffic: Traffic,
 }
 
-/// The bytes of clients' requests and replies. They change with each request, so they share their
-/// cache line with nothing else.
+/// The bytes of clients' requests and replies. These counters change with each request, so they
+/// have a cache line to themselves.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub(crate) struct Traffic {
@@ -37,7 +37,7 @@ pub(crate) struct Traffic {
     pub(crate) sent_len: AtomicU64,
 }
 
-/// A limit that follows the free memory. At first there is none.
+/// A limit that follows the free memory. It starts as unlimited.
 #[derive(Debug)]
 pub(crate) struct Cap(AtomicUsize);
 
@@ -48,7 +48,7 @@ impl Default for Cap {
 }
 
 impl Cap {
-    /// Returns a setting, or this limit if it is lower.
+    /// Returns `setting`, or this limit if it is lower.
     pub(crate) fn apply(&self, setting: usize) -> usize {
         setting.min(self.0.load(Relaxed))
     }
@@ -73,13 +73,13 @@ pub struct Counts {
     pub starved: u64,
     /// Bytes that connections hold now for lines that do not fit into their ordinary buffers.
     pub input_held_len: u64,
-    /// Connections that wait for such memory now.
+    /// Connections that are waiting for memory for a large line.
     pub input_waiting: u64,
     /// Bytes of unsent replies to slow readers now.
     pub unsent_reply_len: u64,
     /// Bytes of large replies that are being read or sent now.
     pub reply_len: u64,
-    /// Connections that wait now before they read a large reply.
+    /// Connections that are waiting for memory before they read a large reply.
     pub reply_waiting: u64,
 }
 
@@ -105,18 +105,20 @@ impl Counts {
 }
 
 impl Counters {
-    /// The value of the turns after the listener was told to stop.
+    /// The value of `accept_turns` after the listener was told to stop.
     pub(crate) const NO_MORE_TURNS: u64 = u64::MAX;
 
-    /// Returns how many turns the accept loop has made, at least ten a second; `None` once the listener was told to
-    /// stop. If the number stands still, the loop hangs, has ended or has lost its socket.
+    /// Returns how many iterations the accept loop has made, at least ten a second. Returns `None`
+    /// once the listener was told to stop. If the number stops rising, the loop hangs, has ended or
+    /// has lost its socket.
     #[must_use]
     pub fn accept_turns(&self) -> Option<u64> {
         Some(self.accept_turns.load(Relaxed)).filter(|turns| *turns != Self::NO_MORE_TURNS)
     }
 
     /// Keeps the listener within the free memory: each kind of buffer gets at most `buffer_len`
-    /// bytes, and at most `new_count` connections join those that are open now.
+    /// bytes, and at most `new_count` more connections are accepted besides those that are open
+    /// now.
     pub fn limit_memory(&self, buffer_len: usize, new_count: usize) {
         let open_count = usize::try_from(self.open.load(Relaxed)).unwrap_or(usize::MAX);
         self.buffer_cap.0.store(buffer_len, Relaxed);
@@ -129,7 +131,7 @@ impl Counters {
         self.buffer_cap.apply(setting).min(SPARE.left_for(pool))
     }
 
-    /// Returns the bytes that clients have sent since the start, without those of TLS.
+    /// Returns the bytes that clients have sent since the start, without TLS overhead.
     #[must_use]
     pub fn received_len(&self) -> u64 {
         self.traffic.received_len.load(Relaxed)
@@ -141,7 +143,7 @@ impl Counters {
         self.traffic.sent_len.load(Relaxed)
     }
 
-    /// Returns all counts. They are read one after the other, so they may differ by a moment.
+    /// Returns all counts. They are read one after the other, so they are not an atomic snapshot.
     #[must_use]
     pub fn read(&self) -> Counts {
         Counts {

@@ -3,8 +3,9 @@
 //! The side that connects speaks first: `Service::open` sends the session's first lines through the connection's
 //! sender. When the connection ends, its session is dropped.
 //!
-//! A connection to a local port without a listener may by chance get that port as its own, and TCP then connects it
-//! to itself. This counts as a failure to connect. The caller decides how often to retry and how many connections to make.
+//! A connection to a local port without a listener may by chance get that port as its own source
+//! port, and TCP then connects it to itself. This counts as a failure to connect. The caller
+//! decides how often to retry and how many connections to make.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
@@ -22,15 +23,16 @@ use crate::service::{Peer, Service};
 use crate::socket_options::set_socket_options;
 use crate::threads::{ThreadKind, start_or_use_reserved};
 
-/// Time for a handshake. It takes milliseconds, but the peer may be busy with those of many clients.
+/// The time limit of a TLS handshake. It takes milliseconds, but the peer may be busy with many
+/// clients' handshakes.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where to connect.
 #[derive(Clone, Debug)]
 pub struct Remote {
-    /// `ip:port` or `name:port`. A certificate must be for this host.
+    /// `ip:port` or `name:port`. The peer's certificate must be for this host.
     pub address: String,
-    /// Takes the place of the addresses that the name has.
+    /// The IP address to use instead of resolving the host name.
     pub ip: Option<IpAddr>,
 }
 
@@ -61,7 +63,7 @@ pub fn dial<S: Service>(
     dial_remote(remote, tls, config, connect_timeout, service, failed)
 }
 
-/// Connects like [`dial`], for a caller that may know the host's IP address better than its name does.
+/// Connects like [`dial`], but lets the caller override the host's IP address.
 ///
 /// # Errors
 /// As for [`dial`].
@@ -82,7 +84,7 @@ pub fn dial_remote<S: Service>(
                 peer,
                 config,
                 ending: Arc::default(),
-                // The process makes few connections itself, so they need no common limit.
+                // The process makes few outgoing connections, so they need no shared limit.
                 input_budget: None,
                 reply_budget: ReplyBudget::new(usize::MAX, Arc::clone(&counters)),
                 counters,

@@ -1,9 +1,10 @@
 //! How a connection is told to end, and how it closes without losing its last replies.
 //!
 //! The kernel resets a socket that is closed with unread bytes, or that receives bytes when both
-//! its sides are shut. A reset discards unsent replies, and many clients drop those that they have
-//! not read yet. So a busy connection ends by itself, when it sees that it must. Only one that
-//! waits for its peer is woken from outside, by shutting its read side.
+//! its sides are shut down. A reset discards unsent replies, and many clients also drop the replies
+//! that they have not read yet. So a busy connection ends by itself when it sees the stop flag.
+//! Only a connection that is waiting for its peer is woken from outside, by shutting down its read
+//! side.
 
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -22,11 +23,12 @@ use crate::pause::wait_for;
 /// How long a refused peer may go on sending before its socket is closed.
 const LINGER_MAX: Duration = Duration::from_secs(1);
 
-/// Bytes such a peer may still send: some programs read why they are refused only when all is sent.
+/// The most bytes that a refused peer may still send. Some programs read the refusal only after
+/// they have sent everything.
 const LINGER_LEN_MAX: usize = 128 * 1024 * 1024;
 
-/// How often a closing connection checks whether its replies have left. It cannot wait for input,
-/// because a socket whose read side is shut is always readable.
+/// How often a closing connection checks whether its replies were sent. It cannot wait for input,
+/// because a socket whose read side is shut down is always readable.
 const SENT_CHECK_EVERY: Duration = Duration::from_millis(5);
 
 /// What a connection's thread shares with the thread that stops the listener.
@@ -47,7 +49,7 @@ impl Ending {
         self.is_due.load(Relaxed)
     }
 
-    /// Says whether the thread will look at [`is_due`](Self::is_due) without being woken.
+    /// Sets whether the thread will check [`is_due`](Self::is_due) without being woken.
     pub(crate) fn set_busy(&self, is_busy: bool) {
         self.is_busy.store(is_busy, Relaxed);
     }
@@ -60,14 +62,14 @@ impl Ending {
         self.is_privileged.store(true, Relaxed);
     }
 
-    /// Returns whether the connection stays while clients are drained.
+    /// Returns whether the connection stays open while clients are drained.
     pub(crate) fn is_privileged(&self) -> bool {
         self.is_privileged.load(Relaxed)
     }
 }
 
-/// Waits until the kernel has sent all replies, or the socket has failed or is shut. It discards
-/// what arrives meanwhile, because some clients read only when they have sent everything.
+/// Waits until the kernel has sent all replies, or the socket has failed or is shut down. Discards
+/// input meanwhile, because some clients read only after they have sent everything.
 pub(crate) fn wait_until_sent(socket: &Socket) {
     // With this option a socket is writable only when nothing is left to send.
     #[cfg(target_os = "linux")]

@@ -33,7 +33,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns what to do about it, for a program with the flags `--address` and `--port`.
+    /// Returns advice on how to fix the error, for a program with the flags `--address` and
+    /// `--port`.
     #[must_use]
     pub fn advice(&self) -> &'static str {
         match self {

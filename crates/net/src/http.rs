@@ -1,7 +1,8 @@
-//! A small HTTP server for machines that watch a program, and for a page: GET and HEAD, one request for each connection.
+//! A small HTTP server for monitoring systems and for a status page. It supports GET and HEAD, with
+//! one request per connection.
 //!
-//! It is a [`Service`] like any other, so connections, times and memory are limited as everywhere. Beyond a limit a client gets a reply
-//! that says so.
+//! It is a [`Service`] like any other, so the usual limits on connections, time and memory apply. A
+//! client that exceeds a limit gets an error reply:
 //!
 //! | limit | | reply |
 //! |---|---|---|
@@ -9,9 +10,10 @@
 //! | a request without its body | [`REQUEST_LEN_MAX`] bytes, [`HEADER_COUNT_MAX`] headers | 431 |
 //! | time for a request | [`REQUEST_TIMEOUT`] | 408 |
 //!
-//! *Web pages from elsewhere.* A browser does not show a reply to other sites' pages. But a site can give its own name this machine's
-//! address, and then counts as the same site (DNS rebinding). So a request over the loopback interface must name the server by its IP
-//! address or as `localhost`. Replies forbid frames, forms, and anything that is loaded from elsewhere.
+//! *DNS rebinding.* A browser does not show a reply to other sites' pages. But a site can point its
+//! own name at this machine's address, and then counts as the same origin. So a request over the
+//! loopback interface must name the server by its IP address or as `localhost`. Replies forbid
+//! frames, forms, and loading anything from other origins.
 
 use std::fmt::Write as _;
 use std::net::{IpAddr, SocketAddr};
@@ -29,19 +31,19 @@ use crate::replies::Replies;
 use crate::server::Server;
 use crate::service::{Next, Peer, Service, Session};
 
-/// Connections at one time: a browser takes six, and a monitor one.
+/// The most simultaneous connections. A browser uses six, and a monitor one.
 const CONNECTION_COUNT_MAX: usize = 64;
 
-/// Bytes of a request without its body: a browser's have less than 2,000.
+/// The most bytes in a request without its body. A browser's requests have less than 2,000.
 const REQUEST_LEN_MAX: usize = 8 * 1024;
 
-/// Headers of a request: a browser sends twenty.
+/// The most headers in a request. A browser sends about twenty.
 const HEADER_COUNT_MAX: usize = 64;
 
-/// Time for a request, and for a client that sends nothing.
+/// The time limit for a request, and for a client that sends nothing.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time that connections have to end when the server stops.
+/// How long connections get to finish when the server stops.
 const DRAIN: Duration = Duration::from_secs(1);
 
 /// The headers of every reply.
@@ -50,23 +52,25 @@ const HEADERS: &str = "Cache-Control: no-store\r\nConnection: close\r\n\
     base-uri 'none'; form-action 'none'; frame-ancestors 'none'\r\n\
     Referrer-Policy: no-referrer\r\nX-Content-Type-Options: nosniff\r\n";
 
-/// The status of a request beyond a limit.
+/// The status for a request that exceeds a size limit.
 const TOO_LARGE: &str = "431 Request Header Fields Too Large";
 
 /// The content type of plain text.
 const PLAIN: &str = "text/plain; charset=utf-8";
 
-/// What a program shows, by path.
+/// The pages that a program serves, by path.
 pub trait Site: Send + Sync + 'static {
-    /// Returns the reply to a GET of `path`, which has no query; `None` if there is no such path.
+    /// Returns the reply to a GET of `path`, which does not include the query. Returns `None` if
+    /// there is no such page.
     fn get(&self, path: &str) -> Option<HttpReply>;
 
-    /// Does the same for a path with a query, which most sites ignore.
+    /// Like `get`, but also receives the query, which most sites ignore.
     fn get_with_query(&self, path: &str, _query: &str) -> Option<HttpReply> {
         self.get(path)
     }
 
-    /// Returns whether it is for browsers. These could show it to a page from elsewhere that has its own name point here.
+    /// Returns whether the site is meant for browsers, and therefore needs protection from DNS
+    /// rebinding.
     fn is_for_browsers(&self) -> bool {
         false
     }
@@ -93,7 +97,7 @@ impl HttpReply {
         Self::new(PLAIN, format!("{line}\n"))
     }
 
-    /// Returns a reply that the program cannot serve now, and why.
+    /// Returns a 503 reply, which says why the program cannot serve now.
     #[must_use]
     pub fn unavailable(why: &str) -> Self {
         Self::refusal("503 Service Unavailable", why)
@@ -118,10 +122,11 @@ impl HttpReply {
     }
 }
 
-/// Answers a line of HTTP on a port of another protocol. Returns whether it was one; then close the connection.
+/// If `line` is HTTP on the port of another protocol, writes a refusal to `out` and returns `true`.
+/// The caller must then close the connection.
 ///
-/// A web page can have a browser send a form with any text to any port. So where lines are commands, a connection on which HTTP is spoken
-/// must be closed before the lines behind it are read.
+/// A web page can make a browser send a form with any text to any port. So where lines are
+/// commands, a connection that speaks HTTP must be closed before its following lines are read.
 #[must_use]
 pub fn refuse_http(line: &[u8], why: &str, out: &mut Vec<u8>) -> bool {
     let is_refused = is_http(line);
@@ -132,7 +137,7 @@ pub fn refuse_http(line: &[u8], why: &str, out: &mut Vec<u8>) -> bool {
     is_refused
 }
 
-/// Returns whether a line is the first of a request of HTTP, or the header that browsers send next.
+/// Returns whether a line is an HTTP request line, or the `Host` header that browsers send next.
 fn is_http(line: &[u8]) -> bool {
     let line = line.trim_ascii_end();
     let version = line.len().checked_sub(b" HTTP/1.1".len()).and_then(|at| line.get(at..));
@@ -150,7 +155,8 @@ pub struct HttpServer {
 }
 
 impl HttpServer {
-    /// Shows `site` on `host`, a name or an IP address, and `port`. With port 0 the kernel chooses one.
+    /// Serves `site` on `host`, a name or an IP address, and `port`. With port 0 the kernel chooses
+    /// one.
     ///
     /// # Errors
     /// As [`Listener::bind`] and [`Listener::start`].
@@ -177,7 +183,7 @@ impl HttpServer {
         Ok(Self { scheme, address, server: Some(listener.start(Arc::new(HttpService(site)))?) })
     }
 
-    /// Returns the URL of its root, without the last slash.
+    /// Returns the server's root URL, without a trailing slash.
     #[must_use]
     pub fn url(&self) -> String {
         format!("{}://{}", self.scheme, self.address)
@@ -228,10 +234,10 @@ impl Service for HttpService {
     }
 }
 
-/// A connection of one request.
+/// An HTTP connection, which serves one request.
 struct HttpSession {
     site: Arc<dyn Site>,
-    /// Whether a page from elsewhere could read the reply under its own name.
+    /// Whether the `Host` header must be checked, to prevent DNS rebinding.
     must_check_name: bool,
 }
 
@@ -244,7 +250,7 @@ impl Session for HttpSession {
                 replies.keep_rest(input.len());
                 return Next::Continue;
             }
-            // The buffer may have room for more than the limit.
+            // The buffer may hold more than the limit.
             Ok(Progress::Complete(len)) if len > REQUEST_LEN_MAX => {
                 let refusal = Refusal::LineTooLong { limit: REQUEST_LEN_MAX };
                 HttpReply::refusal(TOO_LARGE, &refusal.to_string())

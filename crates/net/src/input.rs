@@ -1,4 +1,4 @@
-//! The input buffer of a connection. It receives bytes and returns whole lines.
+//! The input buffer of a connection. It receives bytes and returns complete lines.
 //!
 //! ```text
 //!   bytes:  [ lines handed over by `lines` | begun line ......... | spare capacity ]
@@ -21,7 +21,7 @@ pub(crate) const START_LEN: usize = 16 * 1024;
 #[derive(Debug)]
 pub(crate) struct Input {
     bytes: Vec<u8>,
-    /// Length of the whole lines at the front.
+    /// Length of the complete lines at the front.
     lines_len: usize,
     /// Longest line in bytes, without its LF.
     line_len_max: usize,
@@ -32,7 +32,8 @@ impl Input {
         Self { bytes: Vec::with_capacity(START_LEN), lines_len: 0, line_len_max }
     }
 
-    /// Returns by how much the buffer will exceed its initial size when it has room for the next read.
+    /// Returns by how much the buffer will exceed its initial size once it has grown for the next
+    /// read.
     pub(crate) fn wanted_len(&self) -> usize {
         self.wanted_capacity().saturating_sub(START_LEN)
     }
@@ -63,8 +64,8 @@ impl Input {
         Ok(count)
     }
 
-    /// Fills the buffer with what has arrived, since a read through TLS brings about one record. The
-    /// next read finds an error or the end of the stream again.
+    /// Fills the buffer with the bytes that have arrived, because a read through TLS returns only
+    /// about one record. An error or the end of the stream is left for the next read to find.
     pub(crate) fn top_up(&mut self, socket: &Socket) {
         while self.bytes.len() < self.bytes.capacity() {
             match self.read(socket, RecvFlags::DONTWAIT) {
@@ -82,13 +83,13 @@ impl Input {
         self.find_lines(searched);
     }
 
-    /// Makes room for more bytes, and returns how many there are.
+    /// Grows the buffer if it is full, and returns how many bytes it contains.
     fn make_room(&mut self) -> usize {
         self.bytes.reserve_exact(self.wanted_capacity() - self.bytes.len());
         self.bytes.len()
     }
 
-    /// Looks for the last LF behind the first `searched` bytes.
+    /// Finds the last LF after the first `searched` bytes, and updates `lines_len`.
     fn find_lines(&mut self, searched: usize) {
         let fresh = self.bytes.get(searched..).unwrap_or_default();
         if let Some(index) = memchr::memrchr(b'\n', fresh) {
@@ -96,7 +97,8 @@ impl Input {
         }
     }
 
-    /// Returns the whole lines of legal length that have arrived, possibly none.
+    /// Returns the complete lines that have arrived, up to the first one that is too long. The
+    /// result may be empty.
     pub(crate) fn lines(&self) -> &[u8] {
         let lines = self.bytes.get(..self.lines_len).unwrap_or_default();
         if lines.len() <= self.line_len_max.saturating_add(1) {
@@ -112,9 +114,9 @@ impl Input {
         lines
     }
 
-    /// Removes the first `len` bytes, which were lines, and any lines after them.
+    /// Removes all complete lines, of which the first `len` bytes were answered.
     ///
-    /// Returns whether one of those lines, or the begun line, is too long.
+    /// Returns whether an unanswered line, or the unfinished line, is too long.
     pub(crate) fn consume(&mut self, len: usize) -> bool {
         let is_line_too_long = len < self.lines_len;
         let lines_len = std::mem::take(&mut self.lines_len);
@@ -131,7 +133,8 @@ impl Input {
         &self.bytes
     }
 
-    /// Removes the first `len` bytes. The others begin a request. Returns whether it is too long.
+    /// Removes the first `len` bytes. The remaining bytes begin a request. Returns whether that
+    /// request is too long.
     pub(crate) fn consume_front(&mut self, len: usize) -> bool {
         self.lines_len = 0;
         if len >= self.bytes.len() {
@@ -159,7 +162,7 @@ impl Input {
         self.bytes.capacity() > START_LEN
     }
 
-    /// Makes the buffer exceed its initial size by `extra_len`.
+    /// Grows the buffer to its initial size plus `extra_len`.
     pub(crate) fn widen(&mut self, extra_len: usize) {
         self.bytes.reserve_exact((START_LEN + extra_len).saturating_sub(self.bytes.len()));
     }

@@ -1,15 +1,17 @@
 //! Limits the memory that all connections of a listener together use for unfinished lines, and for requests that are read ahead.
 //!
-//! Each connection has a small buffer for ordinary requests, which is not counted. A line that does not fit *claims*
-//! more memory as its bytes arrive, up to [`Config::input_budget_len`](crate::Config) for all connections. If too
-//! little is left, the claim *waits*: the connection is not read until others are answered, and is refused only when
-//! its request time is over. So clients that together send too much are slowed down instead of refused. Small
-//! requests never wait for large ones.
+//! Each connection has a small buffer for ordinary requests, which is not counted. A line that does
+//! not fit *claims* more memory as its bytes arrive, up to
+//! [`Config::input_budget_len`](crate::Config) for all connections. If too little is left, the
+//! claim *waits*: the connection is not read until others are answered, and is refused only when
+//! its request times out. So clients that together send too much are slowed down instead of
+//! refused. Small requests never wait for large ones.
 //!
-//! Lines that hold memory and wait for more could wait for each other forever. So each line gets a *turn* number when
-//! it first needs more memory, and the lowest number is always granted, even beyond the limit. That line ends within
-//! the request time, and the next one follows. So at most the limit and one line are held.
-//! That line is refused when it has outgrown what the server's memory could execute.
+//! Lines that hold memory and wait for more could deadlock. So each line gets a *turn* number when
+//! it first needs more memory, and the lowest number is always granted, even beyond the limit. That
+//! line ends within the request time-out, and the next one follows. So the memory in use is at most
+//! the limit plus one line. That line is refused if it grows too large for the server's memory to
+//! execute.
 //!
 //! ```text
 //!                 fits, or has the turn                       answered
@@ -19,12 +21,13 @@
 //!                      └─ time is over: refused                               given back
 //! ```
 //!
-//! A client that sends large lines slowly to block others must repeat them within each request time, and sends at
-//! least half a byte for each byte held. There are no separate limits for each peer address.
+//! A client that sends large lines slowly to block others must repeat them within each request
+//! time-out, and sends at least half a byte for each byte held. There are no separate limits per
+//! peer address.
 //!
-//! *Reading ahead* (module `read_ahead`) gets memory while half of the limit is free. Pipelines that
-//! all lack some more would wait for each other, so one stuck connection at a time may go on into the
-//! other half. No connection gets more than half, and reading ahead never exceeds the limit.
+//! *Reading ahead* (module `read_ahead`) gets memory while half of the limit is free. Pipelines
+//! that all need more memory would deadlock, so one stuck connection at a time may continue into
+//! the other half. No connection gets more than half, and reading ahead never exceeds the limit.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
@@ -63,14 +66,14 @@ pub(crate) enum Grant {
     Granted,
     /// No memory became free in time.
     Late,
-    /// The listener stops.
+    /// The listener is stopping.
     Over,
 }
 
 /// The memory that one connection has claimed. Dropping it frees the memory.
 #[derive(Debug)]
 pub(crate) struct InputClaim {
-    /// `None`: no limit, and not counted.
+    /// The shared budget. `None` means that the claim is neither limited nor counted.
     input_budget: Option<Arc<InputBudget>>,
     len: usize,
     turn: Option<u64>,
@@ -79,7 +82,7 @@ pub(crate) struct InputClaim {
 /// The memory that one connection has claimed to read ahead. Dropping it frees the memory.
 #[derive(Debug)]
 pub(crate) struct AheadClaim {
-    /// `None`: it gets none.
+    /// The shared budget. `None` means that the connection gets no memory for reading ahead.
     input_budget: Option<Arc<InputBudget>>,
     len: usize,
     is_waiting: bool,
@@ -90,9 +93,9 @@ pub(crate) struct AheadClaim {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AheadGrant {
     Granted,
-    /// Others have the memory. The connection counts as waiting until it stops asking.
+    /// Other connections hold the memory. This connection counts as waiting until it stops asking.
     NotNow,
-    /// The connection has all that one may have.
+    /// The connection has reached the limit for a single connection.
     AtLimit {
         limit: usize,
     },
@@ -132,7 +135,7 @@ impl InputBudget {
         }
     }
 
-    /// Counts that a connection begins or ceases to wait.
+    /// Updates the count of waiting connections when one starts or stops waiting.
     fn count_waiting(&self, state: &mut State, was_waiting: bool, is_waiting: bool) {
         state.waiting_count =
             state.waiting_count + usize::from(is_waiting) - usize::from(was_waiting);
@@ -200,14 +203,14 @@ impl InputClaim {
         }
     }
 
-    /// Returns whether the server has too little memory for a line of `len` bytes, even without its
-    /// other clients (R78).
+    /// Returns whether the server has too little memory for a line of `len` bytes, even if it had
+    /// no other clients (R78).
     pub(crate) fn is_too_large(&self, len: usize) -> bool {
         self.input_budget.is_some() && !SPARE.fits_alone(LargeValue::Received(len))
     }
 
-    /// Raises the claim to `len` bytes if three quarters of the limit stay free for those that need
-    /// memory. Returns whether it has.
+    /// Raises the claim to `len` bytes, if three quarters of the limit stay free for connections
+    /// that need memory. Returns whether it did.
     pub(crate) fn grow_if_plentiful(&mut self, len: usize) -> bool {
         let Some(input_budget) = &self.input_budget else { return true };
         let more = len.saturating_sub(self.len);
@@ -252,7 +255,8 @@ impl AheadClaim {
 
     /// Raises the claim by `more` bytes, without waiting.
     pub(crate) fn grow_by(&mut self, more: usize, is_stuck: bool) -> AheadGrant {
-        // A client at its own limit may be disconnected, so other pools do not lower that.
+        // A client that reaches its own limit may be disconnected, so other pools' usage must not
+        // lower that limit.
         let own_limit_of = |all: &InputBudget| all.counters.buffer_cap.apply(all.len_max) / 2;
         let limit = self.input_budget.as_deref().map_or(0, own_limit_of);
         let Some(input_budget) = self.input_budget.as_ref().filter(|_| self.len + more <= limit)
@@ -288,7 +292,7 @@ impl AheadClaim {
         }
     }
 
-    /// Ceases to wait, and leaves the second half to the next connection.
+    /// Stops waiting, and releases the second half of the budget to the next connection.
     pub(crate) fn stop_asking(&mut self) {
         if let Some(input_budget) = &self.input_budget
             && (self.is_waiting || self.has_second_half)

@@ -1,4 +1,5 @@
-//! Sockets and threads: accepts connections, passes on their lines, and sends replies in order.
+//! The network layer: accepts connections, passes their lines to a service, and sends the replies
+//! in order.
 //!
 //! This crate does not interpret lines. A program supplies a [`Service`], which makes a [`Session`] for each
 //! connection. Each connection has a thread that runs one loop:
@@ -10,9 +11,10 @@
 //!            └──────────────────────────────────┘
 //! ```
 //!
-//! If a reply must wait for a disk or another server, a [`Ticket`] reserves its place in the order, and the
-//! connection's thread goes on reading. The thread that learns the outcome completes the ticket. It also writes all
-//! replies whose turn has come, without waiting for a slow reader (module `outbox`). So a write wakes one thread, not two.
+//! If a reply must wait for a disk or another server, a [`Ticket`] reserves its place in the order,
+//! and the connection's thread keeps reading. The thread that learns the outcome completes the
+//! ticket. It also writes all replies that are next in order, without waiting for a slow reader
+//! (module `outbox`). So a write wakes one thread, not two.
 //!
 //! Servers also send messages that are not replies. Any thread can write to a connection through its [`Sender`].
 //! [`dial()`] connects *to* another server, and the same loop serves that connection.
@@ -29,16 +31,17 @@
 //! | bytes of large lines, all connections | 256 MiB | others wait, and are refused when their request time is over |
 //! | bytes of large replies, all connections | 256 MiB | others wait, and readers that are too slow are disconnected |
 //! | bytes of unsent replies, all connections | 256 MiB | connections with more than 64 KiB of them are not read |
-//! | bytes of unsent replies, open tickets | 1 MiB, 256 | no request is executed until there is room |
+//! | bytes of unsent replies, open tickets | 1 MiB, 256 | no request is executed until they fall below the limit |
 //! | unsent bytes when a [`Pusher`] adds a message | 32 MiB | the connection closes |
 //! | bytes queued in a sender | 64 MiB | the connection closes |
 //!
-//! A [`Tenant`] gets only a share of the two limits of all replies.
+//! A [`Tenant`] gets only a quota within each of the two limits on all connections' replies.
 //!
-//! [`HttpServer`] is a service of this kind for monitors and browsers, and [`MetricsText`] what monitors read.
+//! [`HttpServer`] is such a service for monitors and browsers, and [`MetricsText`] formats the
+//! metrics that monitors read.
 //!
-//! The design follows from measurements: system calls and wake-ups across processors were the whole cost of a
-//! request. There is no event loop, and [`dial()`] does not retry.
+//! The design follows from measurements, in which system calls and wake-ups across processors made
+//! up the whole cost of a request. There is no event loop, and [`dial()`] does not retry.
 
 mod accept;
 mod config;

@@ -57,7 +57,7 @@ impl Listener {
         outcome
     }
 
-    /// Has connections begin with a handshake of `tls`, if there is one.
+    /// Makes connections begin with a TLS handshake, if `tls` is given.
     #[must_use]
     pub fn with_tls(self, tls: Option<Acceptor>) -> Self {
         Self { tls, ..self }
@@ -86,7 +86,7 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 
 /// Raises this process's limit of open files and sockets as far as the system allows.
 ///
-/// Returns the new limit; `None` is without limit.
+/// Returns the new limit. `None` means no limit.
 ///
 /// # Errors
 /// The operating system's error. The limit is then unchanged.

@@ -1,4 +1,4 @@
-//! Figures in the text format of Prometheus.
+//! Formats metrics in the text format of Prometheus.
 //!
 //! ```text
 //! # HELP ringcask_slots Slots that this server holds, by its part in them.
@@ -19,7 +19,8 @@ pub struct MetricsText {
 }
 
 impl MetricsText {
-    /// Begins a metric, unless it is the one that was begun last. Its samples follow. A name that ends in `_total` is that of a counter.
+    /// Begins a metric, unless it is the one that was begun last. Its samples follow. A name that
+    /// ends in `_total` is a counter, and any other a gauge.
     pub fn metric(&mut self, name: &'static str, help: &str) {
         let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
         self.begin(name, kind, help);
@@ -37,13 +38,13 @@ impl MetricsText {
         }
     }
 
-    /// Appends a sample of the present metric. Labels may have any text.
+    /// Appends a sample of the current metric. Label values may contain any text.
     pub fn sample(&mut self, labels: &[(&str, &str)], value: impl Display) {
         self.sample_of("", labels, value);
     }
 
-    /// Appends the samples of a histogram: `buckets` are upper bounds, each with the number of observations above the bound before it.
-    /// The last bound is infinite.
+    /// Appends the samples of a histogram. Each of `buckets` is an upper bound, with the number of
+    /// observations between the previous bound and this one. The last bound is infinite.
     pub fn buckets(
         &mut self,
         (label, of): (&str, &str),
