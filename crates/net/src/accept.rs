@@ -10,7 +10,11 @@
 //! connection on probation gets a thread and a TLS handshake, so its refusal is encrypted if
 //! necessary, and uses the protocol that its first byte indicates.
 //!
-//! x
+//! *Health.* To show that it works, the loop counts its iterations (`Counters::accept_turns`), at
+//! least one every `TURN_MAX`. It keeps counting while it is at its limit or out of descriptors:
+//! the server still answers its clients, and the clients that used up its descriptors would do the
+//! same to a replacement server. A loop that hangs, has panicked or has lost its socket stops
+//! counting.
 //!
 //! *No threads.* If the system cannot start a thread and there are reserved places, a reserved thread (module
 //! `threads`) serves the connection, on probation.

@@ -76,7 +76,7 @@ pub(crate) struct Outbox {
     write_timeout: Duration,
     keeps_paused_clients: bool,
     state: Mutex<State>,
-    /// This connection's part in the common limits.
+    /// This connection's usage of the shared memory limits.
     account: ReplyAccount,
     /// Wakes the connection's thread when less is outstanding; see `waiter_count`.
     less: Condvar,
@@ -90,11 +90,11 @@ struct State {
     /// Bytes of ready replies, including those being written.
     ready_len: usize,
     is_writing: bool,
-    /// How much of `ready_len` is counted in the common limit.
+    /// How much of `ready_len` is counted against the shared limit.
     noted_len: usize,
     /// Threads that wait on `less`. Without any, the wake-up and its system call are skipped.
     waiter_count: usize,
-    /// Since when a client has read nothing, while the flush thread waits for it.
+    /// Since when the client has read nothing, while the flush thread waits for it.
     paused_since: Option<Instant>,
     /// Pushes that wait for the end of a reply that is sent in parts.
     deferred: Option<Vec<Ready>>,
@@ -104,13 +104,13 @@ struct State {
 #[derive(Debug)]
 enum Place {
     Ready(Ready),
-    /// With the memory that was claimed for it, if it is a large reply.
+    /// A reply that is not complete yet, with its memory claim if it is a large one.
     Awaited(Option<ReplyClaim>),
     /// A callback instead of a reply. The callback runs when all earlier replies are complete.
     Call(Call),
 }
 
-/// Work for the thread that completes a reply.
+/// A callback that runs on the thread that completes a reply.
 struct Call(Box<dyn FnOnce() + Send>);
 
 impl fmt::Debug for Call {
@@ -144,8 +144,8 @@ impl Ready {
 pub struct Pusher(pub(crate) Arc<Outbox>);
 
 impl Pusher {
-    /// Queues a message without a system call, unless the client is too far behind: then it ends
-    /// the connection.
+    /// Queues a message without a system call. If the client is too far behind, ends the connection
+    /// instead.
     pub fn queue(&self, message: Arc<[u8]>) {
         let (outbox, mut state) = (&self.0, self.0.lock());
         if outbox.is_dead() {
@@ -165,8 +165,8 @@ impl Pusher {
         outbox.fail(&why.report(&outbox.socket));
     }
 
-    /// Queues a reply to the client's own request, in order with the messages. It never ends the
-    /// connection, whose thread must [wait for the reader](crate::Replies::wait_for_room) instead.
+    /// Queues a reply to the client's own request, in order with the messages. Never ends the
+    /// connection: its thread must [wait for the reader](crate::Replies::wait_for_room) instead.
     pub fn queue_reply(&self, bytes: Vec<u8>) {
         let mut state = self.0.lock();
         if !self.0.is_dead() {
@@ -174,7 +174,7 @@ impl Pusher {
         }
     }
 
-    /// Sends what is queued, as far as the socket takes it. Another thread sends the rest.
+    /// Sends as much of the queue as the socket accepts. Another thread sends the rest.
     pub fn flush(&self) {
         self.0.write();
     }
@@ -185,7 +185,7 @@ impl Pusher {
     }
 }
 
-/// The place of a later reply. Any thread can complete it, once.
+/// A reservation for a later reply. Any thread can complete it, once.
 #[derive(Debug)]
 #[must_use = "a ticket that is dropped ends its connection"]
 pub struct Ticket {
@@ -195,7 +195,8 @@ pub struct Ticket {
 }
 
 impl Ticket {
-    /// Completes this reply and sends all replies whose turn has come, without waiting for the reader.
+    /// Completes this reply and sends all replies that are next in order, without waiting for the
+    /// reader.
     pub fn complete(mut self, reply: Vec<u8>) {
         self.is_complete = true;
         self.outbox.complete(self.number, reply);
@@ -211,7 +212,7 @@ impl Drop for Ticket {
 }
 
 impl Outbox {
-    /// Returns an empty outbox for `socket`, which has its write time-out already.
+    /// Returns an empty outbox for `socket`, whose write time-out must already be set.
     pub(crate) fn new(
         socket: Arc<Socket>,
         counters: Arc<Counters>,
@@ -241,19 +242,19 @@ impl Outbox {
         self.is_idle.load(Ordering::Acquire)
     }
 
-    /// Says whether the peer is treated as a client from now on.
+    /// Sets whether the peer is treated as a client from now on.
     pub(crate) fn set_client(&self, is_client: bool) {
         if is_client == self.is_client.load(Ordering::Relaxed) {
             return;
         }
         self.is_client.store(is_client, Ordering::Relaxed);
         if is_client && self.keeps_paused_clients {
-            // If the socket has failed, the next read shows it.
+            // If the socket has failed, the next read reports it.
             allow_pauses(self.socket.tcp()).unwrap_or_default();
         }
     }
 
-    /// Returns whether the peer has closed the connection, or at least sends no more.
+    /// Returns whether the peer has closed the connection, or at least its sending side.
     pub(crate) fn has_peer_ended(&self) -> bool {
         #[cfg(target_os = "linux")]
         let ended = PollFlags::RDHUP;
@@ -329,10 +330,10 @@ impl Outbox {
         })
     }
 
-    /// Returns for how long a client with `len` unsent bytes has paused.
+    /// Returns how long a client with `len` unsent bytes has gone without reading.
     ///
     /// # Errors
-    /// `TimedOut` if it is to be disconnected.
+    /// `TimedOut` if the client must be disconnected.
     fn check_pause(&self, since: Instant, len: usize) -> io::Result<Duration> {
         let paused = since.elapsed();
         if paused < self.write_timeout {
@@ -368,7 +369,8 @@ impl Outbox {
         self.update_ready_len(state);
     }
 
-    /// Holds pushes back from now on, or queues those that were held back.
+    /// Starts holding pushes back if `is_deferred`. Otherwise queues the pushes that were held
+    /// back.
     pub(crate) fn defer_pushes(&self, is_deferred: bool) {
         let mut state = self.lock();
         if is_deferred {
@@ -538,7 +540,8 @@ impl Outbox {
         }
     }
 
-    /// Waits a while for a client that has read nothing `since`, and lets the connection's thread read ahead.
+    /// Waits briefly for a client that has read nothing since `since`, and lets the connection's
+    /// thread read ahead.
     fn wait_in_flush(&self, since: Instant) -> io::Result<()> {
         let mut state = self.lock();
         if state.paused_since.replace(since).is_none() {
@@ -568,14 +571,16 @@ impl Outbox {
         self.wake(state);
     }
 
-    /// Counts the connection's replies for a tenant from now on, and returns the tenant's backlog.
+    /// Counts the connection's replies against `tenant` from now on, and returns the tenant's
+    /// backlog.
     pub(crate) fn set_tenant(&self, tenant: Option<Tenant>) -> Option<Arc<TenantBacklog>> {
         self.account.set_tenant(tenant)
     }
 
-    /// Claims memory for a large reply if it need not wait for it.
+    /// Claims memory for a large reply, if that is possible without waiting.
     ///
-    /// It claims nothing while an earlier reply is outstanding: that may take long, and others may need the memory.
+    /// Claims nothing while an earlier reply is outstanding, because that reply may take long, and
+    /// other connections may need the memory.
     pub(crate) fn try_claim(&self, len: usize) -> Option<ReplyClaim> {
         let is_next = self.is_idle() || self.lock().awaited_count == 0;
         if is_next { self.account.try_claim(len) } else { None }
@@ -597,7 +602,7 @@ impl Outbox {
         room
     }
 
-    /// Updates this connection's ready bytes in the common limit.
+    /// Updates this connection's ready bytes in the shared limit.
     fn update_ready_len(&self, state: &mut State) {
         if state.noted_len != state.ready_len {
             self.account.note(state.noted_len, state.ready_len);
@@ -660,7 +665,7 @@ impl Outbox {
         state
     }
 
-    /// The state is valid after a panic elsewhere, because the code that changes it cannot panic.
+    /// Locks the state. Poisoning is ignored, because the code that changes the state cannot panic.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -674,7 +679,7 @@ impl Drop for Outbox {
 }
 
 impl State {
-    /// Takes the ready places at the front, and makes the calls among them.
+    /// Takes the ready places at the front, and runs the callbacks among them.
     fn take_ready(&mut self) -> Vec<Ready> {
         let mut batch = Vec::new();
         while !matches!(self.places.front(), Some(Place::Awaited(_)) | None) {
@@ -688,7 +693,7 @@ impl State {
         batch
     }
 
-    /// Notes that `len` bytes were written, or thrown away with the connection.
+    /// Notes that `len` bytes were written, or discarded with the connection.
     fn end_writing(&mut self, len: usize) {
         self.is_writing = false;
         self.ready_len = self.ready_len.saturating_sub(len);

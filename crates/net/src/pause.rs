@@ -1,7 +1,9 @@
-//! Measures for how long a client has read none of its replies, and ends the connections of those that pause too long.
+//! Measures how long a client has gone without reading its replies (a *pause*), and disconnects
+//! clients that pause too long.
 //!
-//! The kernel wakes a sender only when a third of the socket's buffer is free, which takes a slow
-//! reader minutes. So a sender also tries again from time to time, and counts what the socket takes.
+//! The kernel wakes a sender only when a third of the socket's buffer is free, which takes minutes
+//! with a slow reader. So a sender also retries periodically, and counts the bytes that the socket
+//! accepts.
 
 use std::fmt;
 use std::io;
@@ -13,7 +15,8 @@ use tls::Socket;
 
 use crate::send::TAKEN_LEN_MIN;
 
-/// Shortest wait for a reader. Waits grow with the pause, so that a short one is measured well.
+/// Shortest wait for a reader. Waits grow with the pause, so that a short pause is measured
+/// accurately.
 const WAIT_MIN: Duration = Duration::from_millis(20);
 
 /// Longest wait for a reader. Thousands of clients may pause, so their threads must wake rarely.
@@ -29,13 +32,13 @@ pub(crate) struct Pause {
 /// Why a client that does not read is disconnected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TooSlow {
-    /// No client may pause longer.
+    /// The client has paused for longer than the write time-out.
     WriteTimeout,
-    /// It waits for the server to read, and the server waits for it to read.
+    /// The client waits for the server to read, while the server waits for the client to read.
     PipelineTooLong { limit: usize },
-    /// It reads its messages more slowly than they are published.
+    /// The client reads its messages more slowly than they are published.
     TooManyPushes { limit: usize },
-    /// It holds memory that other connections need.
+    /// The client holds memory that other connections need.
     OthersWait,
 }
 
@@ -44,7 +47,7 @@ impl Pause {
         Self { since: Instant::now(), taken_len: 0 }
     }
 
-    /// Notes that the socket took `len` bytes.
+    /// Notes that the socket accepted `len` bytes.
     pub(crate) fn note_taken(&mut self, len: usize) {
         self.taken_len += len;
         if self.taken_len >= TAKEN_LEN_MIN {
@@ -56,7 +59,7 @@ impl Pause {
 impl TooSlow {
     /// Logs that the connection is closed.
     pub(crate) fn log(self, socket: &Socket) {
-        // Without an address the peer is gone anyway.
+        // If there is no address, the peer is gone anyway.
         if let Ok(remote) = socket.tcp().peer_addr() {
             log::warn!("{remote}: closing a connection that does not read its replies: {self}");
         }
@@ -90,7 +93,7 @@ pub(crate) fn next_wait(paused: Duration, timeout: Duration) -> Duration {
     paused.clamp(WAIT_MIN, WAIT_MAX).min(left)
 }
 
-/// Waits for one of `events` for `wait` at most, and returns those that have occurred.
+/// Waits up to `wait` for one of `events`, and returns the events that have occurred.
 ///
 /// # Errors
 /// The operating system's error.

@@ -1,7 +1,9 @@
-//! Notices at once that a peer sends no more, while its connection's thread waits for something else.
+//! Detects promptly that a peer has stopped sending, while its connection's thread waits for
+//! something else.
 //!
-//! One thread serves the whole process, and starts with the first watch. Where it cannot, or on other
-//! systems than Linux, nobody is called, so a caller must also look for itself from time to time.
+//! One thread serves the whole process, and starts with the first watch. If it cannot start, or on
+//! systems other than Linux, no callback is called. So a caller must also check periodically
+//! itself.
 
 use std::collections::BTreeMap;
 use std::net::TcpStream;
@@ -17,12 +19,13 @@ fn callbacks() -> MutexGuard<'static, BTreeMap<u64, Callback>> {
     CALLBACKS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The watch over one socket. It ends when this is dropped.
+/// A watch on one socket. Dropping it ends the watch.
 #[derive(Debug)]
 pub(crate) struct PeerEndWatch(u64);
 
 impl PeerEndWatch {
-    /// Has `callback` called when the peer ends. A socket can be watched only once.
+    /// Arranges for `callback` to be called when the peer stops sending. A socket can be watched
+    /// only once.
     pub(crate) fn begin(socket: &TcpStream, callback: Callback) -> Self {
         let number = WATCH_COUNT.fetch_add(1, Relaxed);
         callbacks().insert(number, callback);
@@ -53,7 +56,7 @@ mod linux {
 
     use crate::config::STACK_LEN;
 
-    /// The most ends that one system call reports.
+    /// The most events that one system call reports.
     const EVENT_COUNT_MAX: usize = 64;
 
     static EPOLL: LazyLock<Option<Arc<OwnedFd>>> = LazyLock::new(|| {
@@ -63,7 +66,7 @@ mod linux {
         builder.spawn(move || run(&watched)).ok().map(|_| epoll)
     });
 
-    /// Adds a socket. The system removes it when it is closed.
+    /// Adds a socket to the epoll set. The kernel removes it when it is closed.
     pub(super) fn add(socket: &TcpStream, number: u64) {
         let Some(epoll) = &*EPOLL else { return };
         let flags = EventFlags::RDHUP | EventFlags::ONESHOT;

@@ -13,12 +13,13 @@ pub(crate) struct PushBacklog(Mutex<Messages>);
 
 #[derive(Debug, Default)]
 struct Messages {
-    /// How many connections hold each message, by its address.
+    /// How many connections hold each message, by the message's address in memory.
     holder_counts: HashMap<usize, usize>,
     len: usize,
 }
 
-/// A message in one connection's outbox. If it is counted, dropping it ends that.
+/// A message in one connection's outbox. If it is counted in a backlog, dropping it removes it from
+/// there.
 #[derive(Debug)]
 pub(crate) struct Push {
     pub(crate) message: Arc<[u8]>,
@@ -50,7 +51,7 @@ impl PushBacklog {
 }
 
 impl Push {
-    /// Returns a message that fits into its connection's own allowance.
+    /// Returns a push that is not counted, because it fits into its connection's own allowance.
     pub(crate) fn uncounted(message: Arc<[u8]>) -> Self {
         Self { message, backlog: None }
     }

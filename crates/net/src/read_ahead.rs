@@ -1,9 +1,9 @@
 //! Reads a client's requests while its replies wait, because some clients write a whole pipeline before they read.
 //!
-//! If both sides only waited to write, neither would go on. So the connection's thread, while it
-//! waits for a client that has paused, stores what that client sends. The requests are executed
-//! later, in order. Requests are stored instead of replies because their size is known: a request
-//! of twenty bytes can have a reply of megabytes.
+//! If both sides only waited to write, they would deadlock. So while the connection's thread waits
+//! for a client that has paused, it buffers what that client sends. The requests are executed
+//! later, in order. It buffers requests and not replies because their size is known: a request of
+//! twenty bytes can have a reply of megabytes.
 //!
 //! ```text
 //!   socket ──▶ [ chunk ][ chunk ][ chunk ] ──▶ input buffer ──▶ session ──▶ replies ──▶ socket
@@ -18,7 +18,8 @@
 //! | the write time-out | it is at its own limit, and sends more | it is disconnected |
 //! | the write time-out | it holds input memory, and others wait for some | it is disconnected |
 //!
-//! The write time-out starts again with each chunk, so writing a long pipeline may take longer.
+//! The write time-out restarts with each chunk, so writing a long pipeline may take longer than the
+//! time-out.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -33,36 +34,38 @@ use tls::Socket;
 use crate::input_budget::{AheadClaim, AheadGrant, InputBudget};
 use crate::pause::{TooSlow, next_wait, wait_for};
 
-/// Pause of a client after which it is read ahead. One that reads while it writes rarely pauses so long.
+/// How long a client must pause before its requests are read ahead. A client that reads while it
+/// writes rarely pauses this long.
 pub(crate) const READ_AHEAD_AFTER: Duration = Duration::from_millis(100);
 
-/// Pause after which a client seems to wait for the server, and may ask for the last of the memory.
+/// The pause after which a client counts as stuck waiting for the server, and may claim the last of
+/// the memory.
 const STUCK_AFTER: Duration = Duration::from_secs(1);
 
 /// How often a connection that waits for memory asks again.
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
-/// Bytes of a chunk: those of an ordinary read.
+/// The length of a chunk, which equals that of an ordinary read.
 const CHUNK_LEN: usize = 16 * 1024;
 
-/// The requests of a connection that were received and not yet given to its input buffer.
+/// A connection's requests that were received and not yet passed to its input buffer.
 #[derive(Debug)]
 pub(crate) struct ReadAhead {
-    /// None is empty.
+    /// The buffered bytes. No chunk is empty.
     chunks: VecDeque<Vec<u8>>,
-    /// Bytes of the first chunk that were taken.
+    /// Bytes of the first chunk that were already taken.
     taken_len: usize,
     claim: AheadClaim,
     /// When the last chunk was added.
     grown_at: Option<Instant>,
-    /// Whether the client has shut its side.
+    /// Whether the client has shut down its sending side.
     has_ended: bool,
     /// Whether the connection's input buffer holds memory of the input budget, too.
     pub(crate) has_large_input: bool,
 }
 
 impl ReadAhead {
-    /// Returns an empty one. Without a budget it never reads.
+    /// Returns an empty buffer. Without a budget, it never reads ahead.
     pub(crate) fn new(input_budget: Option<Arc<InputBudget>>) -> Self {
         Self {
             chunks: VecDeque::new(),
@@ -101,11 +104,11 @@ impl ReadAhead {
         self.claim.shrink_to(0);
     }
 
-    /// Waits a while for a client that has read nothing for `paused`, and reads what it sends.
+    /// Waits briefly for a client that has read nothing for `paused`, and buffers what it sends.
     /// `timeout` is the write time-out. Call [`end_wait`](Self::end_wait) after the last call.
     ///
     /// # Errors
-    /// `TimedOut` if the client is to be disconnected, otherwise the operating system's error.
+    /// `TimedOut` if the client must be disconnected, otherwise the operating system's error.
     pub(crate) fn wait(
         &mut self,
         socket: &Socket,
@@ -127,7 +130,8 @@ impl ReadAhead {
         if found.contains(PollFlags::IN) {
             grant = self.receive(socket, paused >= STUCK_AFTER)?;
         } else {
-            // It has sent all, so nobody must be disconnected or wait for its sake.
+            // The client has sent everything, so stop asking for memory: no other connection should
+            // wait or be disconnected for it.
             self.end_wait();
         }
         if self.grown_at.map_or(paused, |at| paused.min(at.elapsed())) >= timeout {
@@ -145,7 +149,7 @@ impl ReadAhead {
         self.claim.stop_asking();
     }
 
-    /// Checks whether a client that has paused for the write time-out may stay.
+    /// Checks whether a client that has paused for the write time-out may stay connected.
     fn check(&self, grant: AheadGrant) -> Result<(), TooSlow> {
         if let AheadGrant::AtLimit { limit } = grant {
             return Err(TooSlow::PipelineTooLong { limit });
@@ -179,7 +183,7 @@ impl ReadAhead {
         Ok(AheadGrant::Granted)
     }
 
-    /// Appends a chunk, or gives back its memory if it is empty.
+    /// Appends a chunk, or releases its memory if it is empty.
     fn keep(&mut self, chunk: Vec<u8>) {
         if chunk.is_empty() {
             return self.claim.shrink_to(self.chunks.len() * CHUNK_LEN);

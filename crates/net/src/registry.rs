@@ -1,8 +1,9 @@
 //! The connections of a listener, and the limits that they share.
 //!
-//! A connection on a reserved place is *on probation* until it has shown that it is privileged. When all places are
-//! taken, the connection that has been on probation longest is refused to make room for the next. Connections
-//! on probation do not count as open, so those that are being refused keep nobody from a free place.
+//! A connection on a reserved place is *on probation* until it has shown that it is privileged.
+//! When all places are taken, the connection that has been on probation longest is refused, to free
+//! a place for the next. Connections on probation do not count as open, so they never keep another
+//! connection from a free place.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::{Shutdown, SocketAddr};
@@ -20,15 +21,16 @@ use crate::refusal::Refusal;
 use crate::reply_budget::ReplyBudget;
 use crate::threads;
 
-/// Least time between two warnings of a kind. Clients that are refused try again and again.
+/// The minimum time between two warnings of the same kind, because refused clients keep retrying.
 const WARNING_EVERY: Duration = Duration::from_secs(10);
 
-/// Connections that have lost their places and whose threads have yet to refuse them. Each still
-/// holds a descriptor, so no further one loses its place until one of them has ended.
+/// The most connections that have lost their places but are not yet refused by their threads. Each
+/// still holds a descriptor, so at this limit no further connection loses its place until one has
+/// ended.
 const ENDING_COUNT_MAX: usize = 64;
 
-/// Connections on probation that get threads of their own while memory limits the connections. So
-/// the links of other servers rarely use up reserved threads.
+/// The most connections on probation that get their own threads while memory limits the
+/// connections. They let other servers' links connect mostly without using up the reserved threads.
 const PROBATION_THREAD_COUNT_MAX: usize = 2;
 
 /// What the accept loop, the connections and the server share.
@@ -44,7 +46,7 @@ pub(crate) struct Shared {
     limit_warned_at: Mutex<Option<Instant>>,
     connected: Mutex<Connections>,
     emptied: Condvar,
-    /// Whether the system had no thread for the latest connection.
+    /// Whether no thread could be started for the latest connection.
     lacks_threads: AtomicBool,
 }
 
@@ -66,7 +68,7 @@ struct Registered {
     ending: Arc<Ending>,
 }
 
-/// A connection's place in the register. Dropping it frees the place.
+/// A connection's place in the registry. Dropping it frees the place.
 #[derive(Debug)]
 pub(crate) struct RegisteredConnection {
     pub(crate) shared: Arc<Shared>,
@@ -133,7 +135,8 @@ impl Shared {
         Some(RegisteredConnection { shared: Arc::clone(self), number, is_reserved, ending })
     }
 
-    /// Called when a connection got a thread: the system has threads, so the reserve is refilled.
+    /// Called when a connection got a thread. Threads can evidently be started, so the reserved
+    /// threads are refilled.
     pub(crate) fn note_thread_started(&self) {
         self.lacks_threads.store(false, Ordering::Relaxed);
         if self.config.reserved_count > 0 {
@@ -148,17 +151,18 @@ impl Shared {
         }
     }
 
-    /// Logs why a connection did not begin TLS, as a warning unless there just was one.
+    /// Logs why a connection's TLS handshake failed. Uses a warning, unless one was logged
+    /// recently.
     pub(crate) fn note_tls_failure(&self, remote: SocketAddr, why: &dyn std::fmt::Display) {
-        // A stop cuts handshakes short itself.
+        // A stopping server cuts handshakes short itself, so they deserve no warning.
         if self.is_draining() || !take_warning(&self.tls_warned_at) {
             return log::debug!("{remote}: no TLS handshake: {why}");
         }
         log::warn!("{remote}: no TLS handshake: {why}");
     }
 
-    /// Returns the refusal of a connection for which there is no place, and logs it unless another
-    /// one was just logged.
+    /// Returns the refusal for a connection that finds no place. Logs a warning, unless one was
+    /// logged recently.
     pub(crate) fn refuse_at_limit(&self, local: SocketAddr) -> Refusal {
         let limit = self.connection_count_max();
         if !self.is_draining() && take_warning(&self.limit_warned_at) {
@@ -197,7 +201,7 @@ impl Shared {
         }
     }
 
-    /// Shuts one or both sides of some connections, and returns how many they are.
+    /// Shuts down `side` of the connections for which `is_chosen` holds, and returns their number.
     pub(crate) fn shut(&self, side: Shutdown, is_chosen: impl Fn(&Ending) -> bool) -> usize {
         let mut count = 0;
         for Registered { socket, ending } in self.lock().sockets.values() {
@@ -210,7 +214,8 @@ impl Shared {
         count
     }
 
-    /// Waits for the connections that were told to end. Returns whether they have.
+    /// Waits up to `wait` for the connections that were told to end. Returns whether they all have
+    /// ended.
     pub(crate) fn wait_ended(&self, wait: Duration) -> bool {
         let is_any_left =
             |connected: &mut Connections| connected.sockets.values().any(|it| it.ending.is_due());
@@ -223,7 +228,7 @@ impl Shared {
     }
 }
 
-/// Returns whether a warning is due, and notes that it is given.
+/// Returns whether a warning is due. If so, records that one is logged now.
 fn take_warning(warned_at: &Mutex<Option<Instant>>) -> bool {
     let mut warned_at = warned_at.lock().unwrap_or_else(PoisonError::into_inner);
     let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARNING_EVERY);
@@ -238,7 +243,8 @@ impl Connections {
         self.sockets.len() - self.on_probation.len()
     }
 
-    /// Refuses the connection that has been on probation longest and frees its place at once; `false` if there is none.
+    /// Refuses the connection that has been on probation longest, and frees its place at once.
+    /// Returns `false` if no place was freed.
     fn cut_off_probationer(&mut self) -> bool {
         if self.ending_count >= ENDING_COUNT_MAX {
             return false;
@@ -256,10 +262,10 @@ impl Connections {
 }
 
 impl RegisteredConnection {
-    /// Begins the time in which the connection must show that it is privileged.
+    /// Begins the period in which the connection must show that it is privileged.
     pub(crate) fn begin_probation(&self) {
         let mut connected = self.shared.lock();
-        // It may have been closed meanwhile, and then has no place.
+        // The connection may have been closed meanwhile, and then has no place.
         if connected.sockets.contains_key(&self.number) {
             connected.on_probation.insert(self.number);
         }

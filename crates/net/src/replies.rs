@@ -17,13 +17,14 @@ use crate::reply_quota::{ReplyQuota, SMALL_REPLY_LEN};
 use crate::reply_shares::Tenant;
 use crate::sender::Sender;
 
-/// Collected bytes from which on they are sent before the batch ends. This limits the memory of a batch.
+/// Collected replies are sent before the batch ends once they reach this many bytes. This limits
+/// the memory of a batch.
 const SPILL_LEN: usize = 64 * 1024;
 
 /// Values of this length and more are sent without a copy. Below it, copying is cheaper than a system call.
 const LARGE_LEN: usize = 16 * 1024;
 
-/// Reply buffer that a quiet connection keeps.
+/// The reply buffer capacity that an idle connection keeps.
 const BUFFER_LEN_KEPT: usize = 16 * 1024;
 
 /// How long a peer that has yet to log in may be idle: enough for a person to type a password.
@@ -36,7 +37,7 @@ pub struct Replies {
     sender: Sender,
     /// Requests that arrived while replies waited.
     pub(crate) ahead: ReadAhead,
-    /// The memory of the connection's input buffer beyond its initial size.
+    /// The claim for the memory of the connection's input buffer beyond its initial size.
     pub(crate) input_claim: InputClaim,
     ending: Arc<Ending>,
     /// Whether [`mark_client`](Self::mark_client) was called.
@@ -45,7 +46,7 @@ pub struct Replies {
     is_sent_to: bool,
     /// Whether [`pusher`](Self::pusher) was called, so that other threads write to the socket too.
     has_pusher: bool,
-    /// Whether its input is exempt from the common limit.
+    /// Whether the connection's input is exempt from the shared limit.
     pub(crate) is_exempt: bool,
     /// Memory claimed for a large reply that is not queued yet.
     room: Option<ReplyClaim>,
@@ -55,18 +56,19 @@ pub struct Replies {
     len_max: usize,
     awaited_max: usize,
     line_len_max: usize,
-    /// How much longer the unfinished request may get.
+    /// How many bytes the unfinished request may have beyond `line_len_max`.
     extra_len: usize,
     /// See [`Self::claim_for_parsing`].
     pub(crate) parsed_len: usize,
     idle_timeout: Option<Duration>,
     /// Whether the peer has yet to log in.
     is_stranger: bool,
-    /// Whether the session finds the requests itself, so that it gets all bytes and not only whole lines.
+    /// Whether the session does its own framing, so that it gets all bytes and not only complete
+    /// lines.
     pub(crate) is_unframed: bool,
-    /// Bytes at the end of the last input that begin a request.
+    /// The bytes at the end of the last input that begin an incomplete request.
     pub(crate) rest_len: usize,
-    /// Bytes that the session would like from the next read.
+    /// The number of bytes that the session wants from the next read.
     pub(crate) wanted_read_len: usize,
     peer_end_watch: Option<PeerEndWatch>,
 }
@@ -108,13 +110,15 @@ impl Replies {
         }
     }
 
-    /// Lets the session find the requests itself, because they do not end with a line. From the next read on it gets all bytes
-    /// that have arrived, and says with [`keep_rest`](Self::keep_rest) which of them begin a request that is not complete.
+    /// Lets the session do its own framing, for requests that do not end with a line. From the next
+    /// read on, the session gets all bytes that have arrived, and calls
+    /// [`keep_rest`](Self::keep_rest) for those that begin an incomplete request.
     pub fn frame_by_session(&mut self) {
         self.is_unframed = true;
     }
 
-    /// Keeps the last `len` bytes of the input. The session gets them again, with more behind them. Call it while handling input.
+    /// Keeps the last `len` bytes of the input. The session gets them again, followed by new bytes.
+    /// Call this while handling input.
     pub fn keep_rest(&mut self, len: usize) {
         self.rest_len = len;
     }
@@ -141,7 +145,7 @@ impl Replies {
         Pusher(Arc::clone(&self.outbox))
     }
 
-    /// Says whether a reply is being appended in parts. No push comes between them.
+    /// Sets whether a reply is being appended in parts. No push is inserted between the parts.
     pub fn set_in_parts(&mut self, is_in_parts: bool) {
         if self.has_pusher {
             self.queue();
@@ -154,61 +158,64 @@ impl Replies {
         !self.has_pusher && self.outbox.is_idle()
     }
 
-    /// Sets the longest line of this connection from the next read on, when its kind is known.
+    /// Sets this connection's maximum line length from the next read on. Call this once the
+    /// connection's kind is known.
     pub fn limit_lines(&mut self, line_len_max: usize) {
         self.line_len_max = line_len_max;
     }
 
-    /// Lets lines be longer than that by `extra_len`, from the next read on.
+    /// Lets lines exceed the maximum length by `extra_len`, from the next read on.
     pub fn extend_lines(&mut self, extra_len: usize) {
         self.extra_len = extra_len;
     }
 
-    /// Says that the unfinished request will need `len` bytes besides its own. If it is a long one,
-    /// they count as input, and it is read on when they are free.
+    /// Declares that parsing the unfinished request will need `len` more bytes. For a long request
+    /// they count as input memory, and reading continues once they are available.
     pub fn claim_for_parsing(&mut self, len: usize) {
         self.parsed_len = len;
     }
 
-    /// Lets the next large request of another connection be read, because this one begins a wait
-    /// that may never end.
+    /// Lets another connection's large request be read, because this connection is about to wait,
+    /// possibly forever.
     pub fn end_input_turn(&mut self) {
         self.input_claim.end_turn();
     }
 
-    /// Says that the peer is a client and no server. A client's requests are read while its replies
-    /// wait, and it may pause as [`Config::keeps_paused_clients`] says.
+    /// Marks the peer as a client, not a server. A client's requests are read ahead while its
+    /// replies wait, and it may pause as [`Config::keeps_paused_clients`] allows.
     pub fn mark_client(&mut self) {
         self.is_client = true;
         self.limit_stranger(self.is_stranger);
     }
 
-    /// Says that the peer is another server. Its connection stays while clients are
+    /// Marks the peer as another server. Its connection stays open while clients are
     /// [drained](crate::Server::begin_drain), because their requests need it.
     pub fn mark_privileged(&mut self) {
         self.ending.set_privileged();
     }
 
-    /// Says whether the peer has yet to log in. Until then it gets no memory for large requests or
-    /// long pipelines, and cannot stay idle or pause for long.
+    /// Sets whether the peer is unauthenticated. Until it logs in, it gets no memory for large
+    /// requests or long pipelines, and cannot stay idle or pause for long.
     pub fn limit_stranger(&mut self, is_stranger: bool) {
         self.is_stranger = is_stranger;
         self.outbox.set_client(self.is_client && !is_stranger);
     }
 
-    /// Returns whether the peer has closed the connection, or at least sends no more. It costs a system call.
+    /// Returns whether the peer has closed the connection, or at least its sending side. Costs a
+    /// system call.
     #[must_use]
     pub fn has_peer_ended(&self) -> bool {
         self.outbox.has_peer_ended()
     }
 
-    /// Has another thread call `callback` as soon as the peer [has ended](Self::has_peer_ended), where
-    /// the system can tell. Only a connection's first callback counts.
+    /// Arranges for another thread to call `callback` as soon as the peer [has
+    /// ended](Self::has_peer_ended), on systems that can detect that. Only a connection's first
+    /// callback is registered.
     pub fn on_peer_end(&mut self, callback: Box<dyn FnOnce() + Send>) {
         self.peer_end_watch.get_or_insert_with(|| self.outbox.watch_peer_end(callback));
     }
 
-    /// Adds bytes to the listener's count of those that clients have sent.
+    /// Adds `len` to the listener's count of bytes received from clients.
     pub fn count_received(&self, len: usize) {
         self.outbox.count_received(len);
     }
@@ -219,7 +226,7 @@ impl Replies {
         !self.ahead.is_empty() || self.outbox.has_input()
     }
 
-    /// Returns a function with which any thread can ask [`has_peer_ended`](Self::has_peer_ended).
+    /// Returns a function with which any thread can check [`has_peer_ended`](Self::has_peer_ended).
     pub fn end_watch(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let outbox = Arc::downgrade(&self.outbox);
         move || outbox.upgrade().is_none_or(|outbox| outbox.has_peer_ended())
@@ -237,9 +244,9 @@ impl Replies {
         move || outbox.upgrade().into_iter().for_each(|outbox| outbox.kill())
     }
 
-    /// Returns a function with which any thread can have the connection answer what has arrived,
-    /// and close, as when the server stops. A connection that waits for its peer ends only when the
-    /// function is called again.
+    /// Returns a function with which any thread can tell the connection to answer what has arrived
+    /// and close, as when the server stops. A connection that is waiting for its peer ends only at
+    /// the function's second call.
     pub fn ender(&self) -> impl Fn() + Send + Sync + use<> {
         let outbox = Arc::downgrade(&self.outbox);
         let ending = Arc::clone(&self.ending);
@@ -263,7 +270,7 @@ impl Replies {
         self.idle_timeout.into_iter().chain(self.is_stranger.then_some(STRANGER_IDLE)).min()
     }
 
-    /// Returns the refusal of a line beyond the limit.
+    /// Returns the refusal for a line that exceeds the limit.
     pub(crate) fn line_too_long(&self) -> Refusal {
         match self.is_stranger {
             true => Refusal::NeedsLogin,
@@ -271,12 +278,13 @@ impl Replies {
         }
     }
 
-    /// Exempts this connection from the common limit for large lines. For the few peers on which others depend.
+    /// Exempts this connection from the shared limit for large lines. This is for the few peers on
+    /// which other connections depend.
     pub fn exempt_input(&mut self) {
         self.is_exempt = true;
     }
 
-    /// Says whose share of the memory for replies this connection uses from now on.
+    /// Sets the tenant whose share of the reply memory this connection uses from now on.
     #[inline]
     pub fn set_tenant(&mut self, tenant: Option<Tenant>) {
         if tenant != self.tenant {
@@ -285,21 +293,21 @@ impl Replies {
         }
     }
 
-    /// Returns how many bytes the replies of the next round may have without a claim. The quota holds
-    /// until the replies so far are sent, or the connection waits for a claim.
+    /// Returns how many bytes the replies of the next round may have without a claim. This quota
+    /// lasts until the replies so far are sent, or the connection waits for a claim.
     #[inline]
     pub fn quota_len(&mut self) -> usize {
         self.quota.take()
     }
 
-    /// Gives back a claim that no reply has used.
+    /// Releases a claim that no reply has used.
     #[inline]
     pub fn end_claim(&mut self) {
         self.room = None;
     }
 
-    /// Claims memory for a reply of `len` bytes, if it need not
-    /// wait. If this returns `false`, free any large buffer and call [`claim`](Self::claim), which waits.
+    /// Claims memory for a reply of `len` bytes, if that is possible without waiting. If this
+    /// returns `false`, free any large buffer and call [`claim`](Self::claim), which waits.
     ///
     /// A claim is for one reply: the next large one that is pushed or reserved. Collected replies are sent first.
     #[must_use]
@@ -310,10 +318,10 @@ impl Replies {
         self.room.is_some()
     }
 
-    /// Claims memory like [`try_claim`](Self::try_claim), but waits for it, and until all earlier replies are sent.
-    /// Returns `false` if the connection has ended.
+    /// Claims memory like [`try_claim`](Self::try_claim), but waits until all earlier replies are
+    /// sent and the memory is available. Returns `false` if the connection has ended.
     ///
-    /// The caller must not hold back anything that the completion of its own tickets needs.
+    /// The caller must not hold anything that is needed to complete its own tickets.
     pub fn claim(&mut self, len: usize) -> bool {
         let has_room = self.try_claim(len);
         if !has_room {
@@ -333,12 +341,12 @@ impl Replies {
         }
     }
 
-    /// Sets how long this connection may be idle, when its kind is known; `None` is without limit.
+    /// Sets how long this connection may be idle, once its kind is known. `None` means no limit.
     pub fn limit_idle(&mut self, idle_timeout: Option<Duration>) {
         self.idle_timeout = idle_timeout;
     }
 
-    /// Returns the buffer to which whole replies are appended.
+    /// Returns the buffer to which complete replies are appended.
     pub fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.buffered
     }
@@ -358,7 +366,7 @@ impl Replies {
 
     /// Ends a reply. Sends the collected replies if they are large, and waits if the peer is far behind.
     ///
-    /// The caller must not hold back anything that the completion of its own tickets needs.
+    /// The caller must not hold anything that is needed to complete its own tickets.
     pub fn end_reply(&mut self) {
         if self.buffered.len() >= SPILL_LEN {
             self.flush();
@@ -368,16 +376,18 @@ impl Replies {
 
     /// Reserves the next place for a reply that any thread can complete later.
     ///
-    /// Waits first if the connection exceeds its limits. So every earlier ticket must be with another thread that
-    /// completes it without this one.
+    /// Waits first if the connection exceeds its limits. So every earlier ticket must have been
+    /// handed to another thread, which can complete it without this thread.
     pub fn reserve(&mut self) -> Ticket {
         self.queue();
         self.wait_for_room();
         self.outbox.reserve(self.room.take())
     }
 
-    /// Has `call` called when all replies so far are complete, before they are sent; not if the connection ends first. The thread that
-    /// completes the last one calls it, and must not be held up. If they are complete already, [`is_idle`](Self::is_idle) says so.
+    /// Arranges for `call` to run when all replies so far are complete, before they are sent. It
+    /// does not run if the connection ends first. It runs on the thread that completes the last
+    /// reply, and must not block that thread. Use [`is_idle`](Self::is_idle) to check whether the
+    /// replies are already complete.
     pub fn call_when_complete(&mut self, call: Box<dyn FnOnce() + Send>) {
         self.queue();
         self.outbox.call_when_complete(call);
@@ -406,12 +416,13 @@ impl Replies {
         self.outbox.is_idle()
     }
 
-    /// Returns whether it holds more memory than a quiet connection may keep.
+    /// Returns whether the buffer holds more memory than an idle connection may keep.
     pub(crate) fn is_large(&self) -> bool {
         self.buffered.capacity() > BUFFER_LEN_KEPT
     }
 
-    /// Sends the collected replies and the sender's queued lines, and gives back the quota and a claim that was not used.
+    /// Sends the collected replies and the sender's queued lines, and releases the quota and any
+    /// unused claim.
     pub fn flush_all(&mut self) {
         self.flush();
         self.room = None;
@@ -463,7 +474,7 @@ impl Replies {
         self.outbox.write();
     }
 
-    /// Waits while too many replies are unsent or outstanding to read more requests.
+    /// Waits until few enough replies are unsent or outstanding that more requests may be read.
     pub fn wait_for_room(&mut self) {
         if !self.outbox.is_idle() {
             self.outbox.write();

@@ -1,33 +1,37 @@
 //! Limits the memory that all connections of a listener together use for replies.
 //!
-//! Each connection has its own limit (module `outbox`), but thousands of slow readers of large values could still fill the memory.
-//! So there are two common limits, each of `Config::reply_budget_len` bytes:
+//! Each connection has its own limit (module `outbox`), but thousands of slow readers of large
+//! values could still fill the memory. So there are two shared limits, each of
+//! `Config::reply_budget_len` bytes:
 //!
-//! * **Large replies** ([`LARGE_REPLY_LEN`]) need a [`ReplyClaim`] before their values are read. A claim is for one reply. It is given
-//!   back when the reply has been sent or dropped.
-//! * **Unsent replies** are ready replies to slow readers. Above the limit, a connection is read again only when it
-//!   has at most [`ORDINARY_LEN`] bytes of them. They are still sent, but a client that has more and has
-//!   read nothing for the write time-out is disconnected.
+//! * **Large replies** ([`LARGE_REPLY_LEN`]) need a [`ReplyClaim`] before their values are read. A
+//!   claim is for one reply, and is released when the reply has been sent or dropped.
+//! * **Unsent replies** are ready replies to slow readers. While their total exceeds the limit, a
+//!   connection is read again only when it has at most [`ORDINARY_LEN`] unsent bytes. The replies
+//!   are still sent, but a client that has more and has read nothing for the write time-out is
+//!   disconnected.
 //!
-//! Smaller replies have a quota (module `reply_quota`), which shares the second limit. A tenant has a
-//! share of each limit (module `reply_shares`), and a queue of its own (module `reply_queue`).
+//! Smaller replies use a per-connection quota (module `reply_quota`), which counts against the
+//! second limit. Each tenant has a share of both limits (module `reply_shares`), and its own queue
+//! (module `reply_queue`).
 //!
 //! ```text
 //!   claim ──▶ fits, and nobody waits ──▶ granted ──▶ reply sent, or connection closed: given back
 //!               └─ else: the connection sends all it has ──▶ waits in the queue ──▶ granted
 //! ```
 //!
-//! **A connection that waits holds no claim**, so connections cannot wait for each other. A reader that needs longer than
-//! [`READ_TIME_MAX`], and a second for each mebibyte, is disconnected if another connection waits. This limits the wait of the first in
-//! the queue. A reply that is larger than the whole limit is granted when there is no other claim. Small replies never wait.
+//! **A waiting connection holds no claim**, so connections cannot deadlock. A reader that takes
+//! longer than [`READ_TIME_MAX`], plus a second for each mebibyte, is disconnected if another
+//! connection waits. This bounds the wait of the first connection in the queue. A reply that is
+//! larger than the whole limit is granted when there is no other claim. Small replies never wait.
 //!
-//! **A tenant that waits for its share holds up nobody else**, and has only its own slow readers
-//! disconnected. The earliest head of a queue that waits for memory may be overtaken, but only by
-//! claims that leave it enough once the older claims are given back. This is *backfilling*, as in
-//! schedulers of batch jobs. So small claims pass, and a large one is not starved.
+//! **A tenant that waits for its own share delays no other tenant**, and only its own slow readers
+//! are disconnected for it. The earliest queue head that waits for memory may be overtaken, but
+//! only by claims that leave enough for it once the older claims are released. This is
+//! *backfilling*, as in batch job schedulers. So small claims pass, and a large one is not starved.
 //!
-//! A reader's time runs only while the server waits for it to read. A claim is granted before its
-//! command runs, and the command may wait long for a disk or for other servers.
+//! A reader's time counts only while the server waits for it to read, because a claim is granted
+//! before its command runs, and the command may wait long for a disk or for other servers.
 
 use std::collections::BTreeMap;
 use std::net::Shutdown;
@@ -47,26 +51,28 @@ use crate::reply_queue::{Demand, ReplyQueues};
 use crate::reply_quota::SMALL_REPLY_LEN;
 use crate::reply_shares::{Holdings, Lack, Tenant, TenantBacklog};
 
-/// Length of a value from which on a reply needs a claim.
+/// A reply needs a claim if its value has at least this many bytes.
 pub const LARGE_REPLY_LEN: usize = 256 * 1024;
 
-/// Unsent bytes of a connection that are not counted: a batch of ordinary replies.
+/// A connection's unsent bytes are not counted up to this amount, which is one batch of ordinary
+/// replies.
 pub(crate) const ORDINARY_LEN: usize = 64 * 1024;
 
 /// How long a reader may take for a large reply while others wait, plus a second for each [`RATE_MIN`] bytes. It
 /// equals the default write time-out.
 const READ_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// Lowest speed of a reader, in bytes a second.
+/// The lowest acceptable speed of a reader, in bytes per second.
 const RATE_MIN: usize = 1024 * 1024;
 
 /// How often the first connection in a queue looks for readers that take too long.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 
-/// How often the others check that their peers are still connected. Thousands may wait, so this is rare.
+/// How often the other queued connections check that their peers are still connected. Thousands may
+/// wait, so this is rare.
 const CHECK_IN_QUEUE_EVERY: Duration = Duration::from_secs(1);
 
-/// The common limits for the replies of all connections.
+/// The shared limits for the replies of all connections.
 #[derive(Debug)]
 pub(crate) struct ReplyBudget {
     len_max: usize,
@@ -80,7 +86,7 @@ pub(crate) struct ReplyBudget {
 struct ReplyClaims {
     /// The bytes of the granted claims.
     holdings: Holdings,
-    /// By claim number.
+    /// The granted claims, by number.
     granted: BTreeMap<u64, GrantedClaim>,
     queues: ReplyQueues,
     next_number: u64,
@@ -95,7 +101,7 @@ struct GrantedClaim {
     reader: Arc<Reader>,
 }
 
-/// The peer of a connection.
+/// The peer that reads a connection's replies.
 #[derive(Debug)]
 struct Reader {
     socket: Arc<Socket>,
@@ -119,7 +125,7 @@ impl GrantedClaim {
     }
 }
 
-/// One connection's part in the common limits.
+/// One connection's usage of the shared limits.
 #[derive(Debug)]
 pub(crate) struct ReplyAccount {
     reply_budget: Arc<ReplyBudget>,
@@ -127,7 +133,7 @@ pub(crate) struct ReplyAccount {
     tenancy: Mutex<Tenancy>,
 }
 
-/// A connection's tenant, and what counts for it.
+/// A connection's tenant, and the bytes that the connection counts against it.
 #[derive(Debug, Default)]
 struct Tenancy {
     tenant: Option<Tenant>,
@@ -145,7 +151,7 @@ impl Tenancy {
     }
 }
 
-/// Memory granted for one large reply; dropping the claim gives it back.
+/// Memory granted for one large reply. Dropping the claim releases it.
 #[derive(Debug)]
 pub(crate) struct ReplyClaim {
     reply_budget: Arc<ReplyBudget>,
@@ -169,7 +175,7 @@ impl ReplyBudget {
         self.counters.buffer_len_max(Pool::Runs, self.len_max)
     }
 
-    /// Returns the same for unsent replies.
+    /// Returns the limit of all unsent replies. It is lower while the process is short of memory.
     fn unsent_len_max(&self) -> usize {
         self.counters.buffer_len_max(Pool::Replies, self.len_max)
     }
@@ -179,7 +185,7 @@ impl ReplyBudget {
         ReplyAccount { reply_budget: Arc::clone(self), reader, tenancy: Mutex::default() }
     }
 
-    /// Ends all waiting: the listener stops.
+    /// Ends all waiting, because the listener stops.
     pub(crate) fn close(&self) {
         let mut claims = self.lock();
         claims.is_closed = true;
@@ -214,7 +220,7 @@ impl ReplyClaims {
         self.holdings.lack(demand.tenant, demand.len, len_max)
     }
 
-    /// Returns whether a demand that is the first of its tenant is granted now.
+    /// Returns whether a demand at the head of its tenant's queue can be granted now.
     fn may_grant(&self, demand: Demand, len_max: usize) -> bool {
         if self.lack(demand, len_max).is_some() {
             return false;
@@ -223,10 +229,10 @@ impl ReplyClaims {
         let within_share = earlier.filter(|head| self.lack(*head, len_max) != Some(Lack::Share));
         let Some(first) = within_share.min_by_key(|head| head.turn) else { return true };
         if self.lack(first, len_max).is_none() {
-            // It has been woken, and is about to take its claim.
+            // The earlier demand has been woken, and is about to take its claim.
             return false;
         }
-        // Overtake it only within what is left when the older claims are gone, and it has its own.
+        // Overtake the earlier demand only if both fit once the older claims are released.
         let mut later = Holdings::default();
         later.add(first.tenant, first.len);
         for (_, granted) in self.granted.range(first.turn..) {
@@ -248,8 +254,8 @@ impl ReplyClaims {
         }
     }
 
-    /// Removes the claims of readers that take too long and hold up a demand, and returns their
-    /// sockets to be closed.
+    /// Removes the claims of slow readers that delay `demand`, and returns their sockets for
+    /// closing.
     fn take_slow(&mut self, demand: Demand, len_max: usize) -> Vec<Arc<Socket>> {
         let is_beyond_share = self.lack(demand, len_max) == Some(Lack::Share);
         let holds_up = |granted: &GrantedClaim| !is_beyond_share || granted.tenant == demand.tenant;
@@ -265,8 +271,9 @@ impl ReplyClaims {
 }
 
 impl ReplyClaim {
-    /// Raises it to `len` bytes if they fit beside the other claims, and into its tenant's share.
-    /// It passes the queues, because the work for its reply would be lost otherwise.
+    /// Raises the claim to `len` bytes, if they fit beside the other claims and into the tenant's
+    /// share. This bypasses the queues, because the work done for the reply would otherwise be
+    /// lost.
     pub(crate) fn try_raise(&self, len: usize) -> bool {
         let claims = &mut *self.reply_budget.lock();
         let Some(own) = claims.granted.get_mut(&self.number) else { return false };
@@ -289,7 +296,8 @@ impl ReplyAccount {
         self.tenancy.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts the connection's unsent replies and later claims for a tenant. Returns its backlog.
+    /// Counts the connection's unsent replies and later claims against `tenant`. Returns the
+    /// tenant's backlog.
     pub(crate) fn set_tenant(&self, tenant: Option<Tenant>) -> Option<Arc<TenantBacklog>> {
         let backlog = tenant.map(|tenant| self.reply_budget.backlog_of(tenant));
         let mut tenancy = self.tenancy();
@@ -300,7 +308,7 @@ impl ReplyAccount {
         backlog
     }
 
-    /// Claims memory for a reply of `len` bytes if it need not wait.
+    /// Claims memory for a reply of `len` bytes, if that is possible without waiting.
     pub(crate) fn try_claim(&self, len: usize) -> Option<ReplyClaim> {
         let tenant = self.tenancy().tenant;
         let mut claims = self.reply_budget.lock();
@@ -310,9 +318,10 @@ impl ReplyAccount {
         is_granted.then(|| self.hold(&mut claims, demand))
     }
 
-    /// Waits in its tenant's queue for memory for a reply of `len` bytes; `None` if the peer is gone.
+    /// Waits in the tenant's queue for memory for a reply of `len` bytes. Returns `None` if the
+    /// peer is gone.
     ///
-    /// The connection must hold no claim. Otherwise connections could wait for each other.
+    /// The connection must hold no claim. Otherwise connections could deadlock.
     pub(crate) fn claim(&self, len: usize) -> Option<ReplyClaim> {
         let tenant = self.tenancy().tenant;
         let waiter = Arc::new(Condvar::new());
@@ -327,7 +336,7 @@ impl ReplyAccount {
         let mut claims = self.reply_budget.lock();
         let next_turn = claims.number();
         claims.queues.leave(tenant, joined.turn, next_turn);
-        // There may be enough memory for the next one, too.
+        // There may be enough memory for the next waiter, too.
         self.reply_budget.update_counters(&claims);
         claim
     }
@@ -369,7 +378,8 @@ impl ReplyAccount {
         ReplyClaim { reply_budget: Arc::clone(&self.reply_budget), number }
     }
 
-    /// Calls `wait`, which waits for the peer to read. Only this time counts against its claims.
+    /// Calls `wait`, which waits for the peer to read. Only this time counts toward the reader's
+    /// time limit.
     pub(crate) fn await_reader<T>(&self, wait: impl FnOnce() -> T) -> T {
         *self.reader.awaited_since() = Some(Instant::now());
         let waited = wait();
@@ -400,8 +410,9 @@ impl ReplyAccount {
         }
     }
 
-    /// Returns how many unsent bytes this connection may have when it is read again: `len_max`, or
-    /// less while all connections together have too many, or its tenant has its share.
+    /// Returns how many unsent bytes this connection may have before it is read again. That is
+    /// `len_max`, or less while all connections together have too many, or the tenant has used up
+    /// its share.
     pub(crate) fn ready_len_max(&self, len_max: usize) -> usize {
         let all_len_max = self.reply_budget.unsent_len_max();
         let is_over_limit =
@@ -416,8 +427,9 @@ impl ReplyAccount {
         }
     }
 
-    /// Counts a message for a connection that has `len` unsent bytes. Returns `None` if all
-    /// subscribers' messages have used up the free memory, and this one is among those far behind.
+    /// Counts a message for a connection that has `len` unsent bytes. Returns `None` if the
+    /// subscribers' messages have used up the free memory, and this connection is among those that
+    /// are far behind.
     pub(crate) fn count_push(&self, message: Arc<[u8]>, len: usize) -> Option<Push> {
         if len + message.len() <= SMALL_REPLY_LEN {
             return Some(Push::uncounted(message));
@@ -432,7 +444,7 @@ impl ReplyAccount {
         Some(pushes.count(message))
     }
 
-    /// Returns whether this connection's `len` unsent bytes hold up other connections.
+    /// Returns whether this connection's `len` unsent bytes delay other connections.
     pub(crate) fn holds_up_others(&self, len: usize) -> bool {
         let all_len = self.reply_budget.counters.unsent_reply_len.load(Relaxed);
         len > ORDINARY_LEN && all_len > self.reply_budget.unsent_len_max().max(len) as u64

@@ -1,19 +1,20 @@
 //! The connections that wait for a claim (module `reply_budget`), in one queue for each tenant.
 //!
-//! Only the *head* of a queue can get its claim. A connection gets a *turn* when it becomes a head,
-//! so tenants take turns however many connections each has.
+//! Only the *head* of a queue can get its claim. A connection gets a *turn* number when it becomes
+//! a head, so tenants take turns however many connections each has.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar};
 
 use crate::reply_shares::Tenant;
 
-/// A connection's wish for a claim.
+/// A connection's request for a claim.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Demand {
     pub(crate) tenant: Option<Tenant>,
     pub(crate) len: usize,
-    /// Its place among the heads. Claims with higher numbers were granted while it was a head.
+    /// The demand's rank among the heads. Claims with higher numbers were granted while it was a
+    /// head.
     pub(crate) turn: u64,
 }
 
@@ -23,17 +24,18 @@ struct Waiter {
     wake: Arc<Condvar>,
 }
 
-/// Each tenant's waiting connections, by their order of arrival.
+/// Each tenant's waiting connections, in order of arrival.
 #[derive(Debug, Default)]
 pub(crate) struct ReplyQueues(BTreeMap<Option<Tenant>, BTreeMap<u64, Waiter>>);
 
 impl ReplyQueues {
-    /// Adds a connection, whose place is its first turn.
+    /// Adds a connection to its tenant's queue. The demand's initial turn number is its place in
+    /// the queue.
     pub(crate) fn join(&mut self, demand: Demand, wake: Arc<Condvar>) {
         self.0.entry(demand.tenant).or_default().insert(demand.turn, Waiter { demand, wake });
     }
 
-    /// Removes a connection. If it was a head, the next one gets `next_turn`.
+    /// Removes a connection. If it was a head, the new head gets `next_turn`.
     pub(crate) fn leave(&mut self, tenant: Option<Tenant>, place: u64, next_turn: u64) {
         let Some(queue) = self.0.get_mut(&tenant) else { return };
         queue.remove(&place);

@@ -1,10 +1,10 @@
 //! Limits the memory of ordinary replies, whose sizes are not known before their requests run.
 //!
-//! A connection takes a *quota* before it executes requests, and gives it back when their replies are
-//! sent. The replies of one round may have so many bytes, and any more need a claim (module
-//! `reply_budget`). Nobody waits for a quota: when little memory is free, quotas get smaller, down to
-//! [`SMALL_REPLY_LEN`], which was counted when the connection was admitted. For a tenant's
-//! connection only the rest of its share is free.
+//! A connection takes a *quota* before it executes requests, and releases it when their replies are
+//! sent. The replies of one round may fill the quota, and anything more needs a claim (module
+//! `reply_budget`). No connection waits for a quota: when little memory is free, quotas get
+//! smaller, down to [`SMALL_REPLY_LEN`], which was counted when the connection was admitted. For a
+//! tenant's connection, only the rest of the tenant's share counts as free.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,10 +17,10 @@ use crate::reply_shares::TenantBacklog;
 /// Bytes of replies that a connection may always have.
 pub const SMALL_REPLY_LEN: usize = 32 << 10;
 
-/// The quota while memory is ample. Few rounds have more, and those gain little from their size.
+/// The quota while memory is ample. Few rounds have more replies, and larger rounds gain little.
 const QUOTA_LEN_MAX: usize = 1 << 20;
 
-/// A quota takes this part of the free memory, so that some is left for those who come later.
+/// A quota takes an eighth of the free memory, so that some is left for later connections.
 const FREE_PART: usize = 8;
 
 /// The quota of one connection.
@@ -29,9 +29,10 @@ pub(crate) struct ReplyQuota {
     counters: Arc<Counters>,
     /// The limit of all quotas and unsent replies together.
     len_max: usize,
-    /// What is counted for this connection. It is zero without a quota, and for the smallest.
+    /// The bytes that are counted for this connection. Zero if it has no quota, or the smallest
+    /// one.
     taken_len: usize,
-    /// Where the quota also counts, if the connection has a tenant.
+    /// The tenant's backlog, in which the quota also counts.
     backlog: Option<Arc<TenantBacklog>>,
 }
 
@@ -40,13 +41,13 @@ impl ReplyQuota {
         Self { counters, len_max, taken_len: 0, backlog: None }
     }
 
-    /// Gives the quota back, and takes the next from the share of this backlog's tenant.
+    /// Releases the quota. Later quotas come from the share of this backlog's tenant.
     pub(crate) fn set_backlog(&mut self, backlog: Option<Arc<TenantBacklog>>) {
         self.give_back();
         self.backlog = backlog;
     }
 
-    /// Returns the quota. If the connection has none, it takes one.
+    /// Returns the connection's quota in bytes, taking one first if it has none.
     #[inline]
     pub(crate) fn take(&mut self) -> usize {
         if self.taken_len == 0 {
