@@ -11,7 +11,7 @@ use crate::{Backup, Error, ServerState, Stored, Versioned};
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) error: Error,
-    /// Whether it is certain that nothing was done.
+    /// Whether it is certain that the request was not executed.
     pub(crate) is_definite: bool,
 }
 
@@ -161,7 +161,7 @@ pub(crate) fn unknown_outcome(server: &str, reason: &str) -> Failure {
     Failure::doubtful(Error::Doubt { server: server.to_owned(), reason: reason.to_owned() })
 }
 
-/// Reads a reply that any request can get.
+/// Converts a reply that any request can get, or an unexpected one, into a failure.
 pub(crate) fn other(server: &str, reply: &Reply<'_>) -> Failure {
     let not_now = |state| Failure::definite(Error::NotNow { server: server.to_owned(), state });
     match reply {

@@ -1,8 +1,9 @@
 //! Requests that any server can answer, because they are not about one key.
 //!
-//! They go to the *home* server, the first known server that can be reached. If it is lost, serves nothing or stays silent, the
-//! next server becomes the home. Each request has one deadline for all its attempts. A request that changes something is repeated
-//! only if it is certain that it was not carried out, or if it has an id.
+//! They go to the *home* server, the first known server that can be reached. If that server is
+//! lost, is stopped or stays silent, the next server becomes the home. Each request has one
+//! deadline for all its attempts. A request that changes something is retried only if it certainly
+//! was not executed, or if it has an id.
 
 use std::io;
 use std::time::Duration;
@@ -16,27 +17,28 @@ use crate::deadline::Deadline;
 use crate::state::ClientState;
 use crate::{Error, ServerState};
 
-/// The least time for another attempt.
+/// The minimum remaining time for another attempt to be made.
 pub(crate) const ATTEMPT_MIN: Duration = Duration::from_millis(100);
 
-/// How long the first server may take if another can be asked. The time doubles whenever no server answers within it. So a server
-/// that hangs is replaced after about this time.
+/// The time-out of the first attempt, if another server can be asked. It doubles whenever an
+/// attempt times out. So a server that hangs is replaced after about this time.
 pub(crate) const PATIENCE_MIN: Duration = Duration::from_secs(1);
 
-/// Whether a request may be sent again although it may have been carried out.
+/// The kind of a request, which decides whether it may be retried when it may already have been
+/// executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// It changes nothing.
+    /// The request changes nothing.
     Read,
-    /// It may change something.
+    /// The request may change something.
     Write,
-    /// It may change something, and has an id, so that servers execute it only once.
+    /// The request may change something, and has an id, so that servers execute it only once.
     WriteWithId,
 }
 
 impl ClientState {
-    /// Sends a request to the home server, or to another if that fails. Each attempt calls `begin`, and passes the lines of the
-    /// reply to the function that it returned, until that returns a result.
+    /// Sends a request to the home server, or to another if that fails. Each attempt calls `begin`
+    /// for a reply handler, and passes it the reply's lines until it returns a result.
     pub(crate) fn ask<T, F>(
         &mut self,
         request: &Request<'_>,
@@ -53,7 +55,8 @@ impl ClientState {
         })
     }
 
-    /// Calls `attempt` with a connection to the home server, until it succeeds or must not be repeated.
+    /// Calls `attempt` with a connection to the home server, until it succeeds or must not be
+    /// retried.
     pub(crate) fn retry<T>(
         &mut self,
         kind: Kind,
@@ -160,7 +163,8 @@ impl ClientState {
         self.exchange_lines(server, |out| request.encode_in(dialect, out), deadline, take)
     }
 
-    /// Does the same with the line that `write` appends, and passes the reply on as it came.
+    /// Like `exchange`, but sends the line that `write` appends, and passes the reply's lines to
+    /// `take` unparsed.
     pub(crate) fn exchange_lines<T>(
         &mut self,
         server: usize,

@@ -1,20 +1,22 @@
 //! The pauses between the attempts of an operation.
 //!
-//! Each pause is half as long again as the one before, from [`PAUSE_MIN`] to [`PAUSE_MAX`]. So an operation is tried again soon
-//! after it has become possible. In the first second, in which a crashed server is replaced, no pause exceeds [`EAGER_PAUSE_MAX`].
-//! The actual pause is drawn at random from the upper half, so that clients which were refused
-//! together do not return together. "Full jitter" would let some of them return at once, and so overload a server that is starting.
+//! The backoff is exponential: each pause is 1.5 times the one before, from [`PAUSE_MIN`] to
+//! [`PAUSE_MAX`]. So an operation is retried soon after it has become possible. In the first
+//! second, during which a crashed server is replaced, no pause exceeds [`EAGER_PAUSE_MAX`]. The
+//! actual pause is drawn at random from the upper half, so that clients which were refused together
+//! do not return together. "Full jitter" would let some of them return at once, and so overload a
+//! server that is starting.
 
 use std::time::Duration;
 
-/// The first pause: less than a slot's writes wait in a hand-over.
+/// The first pause. It is shorter than the time that a slot's writes wait in a hand-over.
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(2);
 
-/// How long a client expects that a server is being replaced right now.
+/// How long a client retries eagerly, on the assumption that a failover is in progress.
 pub(crate) const EAGER_FOR: Duration = Duration::from_secs(1);
 
-/// The longest pause in that time. A client may wait for it twice after a failover: for the map, and
-/// for its next attempt.
+/// The longest pause during `EAGER_FOR`. After a failover, a client may wait this long twice: for
+/// the map, and for its next attempt.
 pub(crate) const EAGER_PAUSE_MAX: Duration = Duration::from_millis(15);
 
 /// The longest pause. It is short compared with the time limit of an operation.
@@ -24,7 +26,7 @@ pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(320);
 #[derive(Debug)]
 pub(crate) struct Backoff {
     pause: Duration,
-    /// All pauses so far.
+    /// The total of all pauses so far.
     paused_for: Duration,
 }
 

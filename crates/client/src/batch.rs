@@ -46,14 +46,14 @@ impl Client {
     }
 }
 
-/// Carries out all operations. Returns their results in order.
+/// Executes all operations. Returns their results in order.
 fn many<'a>(
     state: &mut ClientState,
     ops: impl Iterator<Item = (&'a [u8], OpKind<'a>)>,
 ) -> impl Iterator<Item = Attempt<OpValue>> {
     let deadline = state.deadline(state.config.timeout);
     let mut run = Run::new(state);
-    // An invalid operation is not sent, but keeps its place.
+    // An invalid operation is not sent, but keeps its position in the results.
     let mut results: Vec<Option<Attempt<OpValue>>> = Vec::new();
     for (key, kind) in ops {
         let value_checked = match &kind {

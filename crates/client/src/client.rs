@@ -8,7 +8,8 @@
 //!   transaction, snapshot ─────────────────────────────▶ one server, which asks the others
 //! ```
 //!
-//! `run` carries out operations on keys, `router` chooses the server for each (without I/O), and `any_server` sends the rest:
+//! `run` executes operations on keys, `router` chooses the server for each (without I/O), and
+//! `any_server` sends all other requests:
 //!
 //! ```text
 //!   client, batch, pipeline ──▶ run ──▶ router ──▶ map
@@ -16,8 +17,9 @@
 //!                                    └─┴──▶ state ──▶ link ──▶ connection ──▶ servers
 //! ```
 //!
-//! The client requests the cluster's map when it first needs it. Each operation has one deadline for all its attempts. Reads are
-//! always safe to repeat. A write is repeated if it certainly was not done, or if it has a request id.
+//! The client requests the cluster's map when it first needs it. Each operation has one deadline
+//! for all its attempts. Reads are always safe to retry. A write is retried if it certainly was not
+//! executed, or if it has a request id.
 
 use std::time::Duration;
 
@@ -100,7 +102,7 @@ impl Client {
         self.state.config.limits = limits;
     }
 
-    /// Changes what interrupts later operations. With `None` only their time limits end them.
+    /// Sets the interrupt for later operations. With `None`, only their time limits end them.
     pub fn set_interrupt(&mut self, interrupt: Option<crate::Interrupt>) {
         self.state.config.interrupt = interrupt;
     }
@@ -158,7 +160,8 @@ impl Client {
         self.one(key, OpKind::Read).map(OpValue::read).map_err(|failure| failure.error)
     }
 
-    /// Returns the arcs of the ring and the primary of each, as one server knows them.
+    /// Returns the arcs (token ranges) of the ring and the primary of each, as one server knows
+    /// them.
     ///
     /// # Errors
     ///
@@ -242,7 +245,7 @@ impl Client {
         Ok(Pipeline::new(&mut self.state))
     }
 
-    /// Carries out one operation on a key.
+    /// Executes one operation on a key.
     fn one(&mut self, key: &[u8], kind: OpKind<'_>) -> Result<OpValue, Failure> {
         let deadline = self.state.deadline(self.state.config.timeout);
         let mut run = Run::new(&mut self.state);

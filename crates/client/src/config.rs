@@ -47,7 +47,7 @@ pub struct Config {
     pub limits: Limits,
     /// The longest line that the client accepts from a server, in bytes.
     pub reply_len_max: usize,
-    /// Ends operations early when it is raised.
+    /// Ends operations early when the interrupt is raised.
     pub interrupt: Option<Interrupt>,
     /// Encrypts all connections, and checks the certificates of servers.
     pub tls: Option<tls::Connector>,

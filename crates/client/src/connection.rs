@@ -7,13 +7,14 @@
 //!   line  ◀── input  ◀───┴─────────────────── socket
 //! ```
 //!
-//! If client and server both only write, both wait for ever once the socket buffers are full. So the client sends without blocking.
-//! When the socket accepts no more, the client reads what has arrived. When everything is sent, a blocking read waits for the
-//! replies. So the usual request costs one `send` and one `recv`.
+//! If client and server both only write, they deadlock once the socket buffers are full. So the
+//! client sends without blocking. When the socket accepts no more, the client reads what has
+//! arrived. When everything is sent, a blocking read waits for the replies. So the usual request
+//! costs one `send` and one `recv`.
 //!
-//! **What was sent** is counted in bytes since the connection was opened. A server executes only whole lines. So a request whose LF
-//! was never given to the socket has certainly not been executed. For any other request this is unknown once the connection is
-//! lost.
+//! **What was sent** is counted in bytes since the connection was opened. A server executes only
+//! complete lines. So a request whose LF was never given to the socket has certainly not been
+//! executed. For any other request, the outcome is unknown once the connection is lost.
 //!
 //! **The server's dialect** is known from its first line. A greeting is not a reply, and is skipped.
 //!
@@ -57,7 +58,7 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    /// Returns the error of an operation with the time limit `limit`.
+    /// Converts the fault into the error of an operation with the time limit `limit`.
     pub(crate) fn into_error(self, server: String, config: &Config, limit: Duration) -> Error {
         let is_interrupted = config.interrupt.as_ref().is_some_and(Interrupt::is_raised);
         match self {
@@ -83,7 +84,8 @@ impl<'l> Line<'l> {
         Reply::parse_in(self.dialect, self.text, key).ok()
     }
 
-    /// Returns the server's complaint if it refuses the connection. Then it has executed nothing that was sent on it.
+    /// Returns the server's complaint, if this line refuses the connection. The server has then
+    /// executed nothing that was sent on it.
     pub(crate) fn refusal(self, server: &str) -> Option<Error> {
         match self.reply(&[]) {
             Some(Reply::Error { what }) => {
@@ -108,9 +110,9 @@ pub(crate) struct Connection {
     output: Vec<u8>,
     /// How many bytes of `output` were given to the socket.
     output_sent: usize,
-    /// An error in sending. Nothing more is sent after it.
+    /// An error from sending. Nothing more is sent after it.
     output_fault: Option<io::Error>,
-    /// Bytes ever queued, and those given to the socket.
+    /// The total bytes queued, and the total given to the socket.
     queued_total: u64,
     sent_total: u64,
     /// How many bytes were ever received.
@@ -142,10 +144,10 @@ impl Connection {
         }
     }
 
-    /// Returns whether the server has closed this connection, or has sent something unrequested other than its greeting, while it was idle.
-    /// Call this only if no reply is outstanding.
+    /// Returns whether the server has closed this idle connection, or has sent something
+    /// unrequested other than its greeting. Call this only if no reply is outstanding.
     ///
-    /// If a request were sent on such a connection, it would be unknown whether it was executed.
+    /// A request that is sent on such a connection would have an unknown outcome.
     pub(crate) fn is_stale(&mut self) -> bool {
         // Looking for a line skips a greeting.
         self.fill_without_waiting().is_err()
@@ -153,7 +155,8 @@ impl Connection {
             || self.input_start != self.input_end
     }
 
-    /// Lets `write` append a request to the output. Returns the request's [end](Self::is_handed_over).
+    /// Lets `write` append a request to the output. Returns the offset of the request's
+    /// [end](Self::is_handed_over) in the stream.
     pub(crate) fn queue(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> u64 {
         let len_before = self.output.len();
         write(&mut self.output);
@@ -288,7 +291,7 @@ impl Connection {
         let unsearched = unused.get(self.input_searched..).unwrap_or_default();
         let found = memchr::memchr(b'\n', unsearched)
             .map(|offset| offset.saturating_add(self.input_searched));
-        // One more than the limit: the CR is not counted.
+        // Allow one byte more than the limit, because the CR is not counted.
         let len_max = self.reply_len_max.saturating_add(1);
         if found.unwrap_or(unused.len()) > len_max {
             return Err(Fault::ReplyTooLong);
@@ -329,7 +332,7 @@ impl Connection {
         self.output_fault.take().map_or(Fault::Closed, Fault::Io)
     }
 
-    /// Gives the socket a time-out that ends with the deadline.
+    /// Sets the socket's read time-out so that it ends with the deadline.
     fn set_socket_timeout(&mut self, deadline: &Deadline) -> Result<(), Fault> {
         let remaining = deadline.piece().ok_or(Fault::Late)?;
         let is_close = self

@@ -1,10 +1,10 @@
 //! A client of a cluster's coordinator, the ECS, for operators.
 //!
-//! A request is one line of text, and so is the answer. The client interprets only the two
-//! redirects of a node that does not lead, and has therefore executed nothing.
-//! It never repeats a request that may have been executed.
+//! A request is one line of text, and so is the answer. The client interprets only the two kinds of
+//! redirect, which come from a node that is not the leader and has executed nothing. It never
+//! retries a request that may have been executed.
 //!
-//! While the client knows one node, it sends the request there. Once it knows several, or was
+//! While the client knows only one node, it sends the request there. Once it knows several, or was
 //! redirected, it searches for the leader in rounds. A round asks each node once:
 //!
 //! | the node | the client |
@@ -25,8 +25,9 @@ use crate::deadline::Deadline;
 use crate::redirect::{NoLeader, Redirect};
 use crate::{Config, Error, dial};
 
-/// How long a node may take to let the client in and answer a `ping`: about one election. It
-/// doubles after a round with a late node, up to [`Config::attempt_timeout`], for slow networks.
+/// The initial time-out for a node to accept the login and answer a `ping`: about one election. For
+/// slow networks, it doubles after each round in which a node timed out, up to
+/// [`Config::attempt_timeout`].
 const PROBE_FIRST: Duration = Duration::from_millis(500);
 
 /// The most nodes that a client remembers. An ECS has at most seven, but they can be replaced.
@@ -49,13 +50,13 @@ pub struct Coordinator {
 struct Search {
     /// The nodes that were asked in this round.
     asked: Vec<String>,
-    /// Whether one of them was late.
+    /// Whether a node timed out in this round.
     was_late: bool,
-    /// Whether one of them redirected.
+    /// Whether a node redirected in this round.
     was_redirected: bool,
     /// The newest redirect.
     no_leader: Option<NoLeader>,
-    /// The most telling failure of a node.
+    /// The most informative failure of a node.
     error: Option<Error>,
 }
 
@@ -111,7 +112,8 @@ impl Coordinator {
         mut search: Search,
     ) -> Result<String, Error> {
         let mut patience = PROBE_FIRST.min(deadline.limit() / 4);
-        // The search ends early. A request sent in the last moment would have an unknown outcome.
+        // End the search early: a request that is sent at the last moment would have an unknown
+        // outcome.
         let end =
             deadline.within(deadline.remaining().unwrap_or_default().saturating_sub(patience));
         let mut backoff = Backoff::new();
@@ -141,7 +143,7 @@ impl Coordinator {
         Err(self.failure(search, deadline))
     }
 
-    /// Makes `node` the one that is asked.
+    /// Makes `node` the current node.
     fn turn_to(&mut self, node: String) {
         if node != self.address {
             (self.address, self.connection) = (node, None);
@@ -162,8 +164,9 @@ impl Coordinator {
         }
     }
 
-    /// Returns a connection on which the node has just answered. The kernel accepts connections
-    /// for a paused node too, and a request that was sent there could not go to another node.
+    /// Returns a connection on which the node has just answered a `ping`. The kernel accepts
+    /// connections for a paused node too, and a request that was sent there could not be retried at
+    /// another node.
     fn probe(&mut self, deadline: &Deadline) -> Result<Connection, Error> {
         let mut connection = self.connect(deadline)?;
         connection.queue(|out| out.extend(b"ping\n"));
@@ -199,7 +202,7 @@ impl Coordinator {
         Ok(None)
     }
 
-    /// Adds a node, if it is new. It displaces the last one if there are too many.
+    /// Adds a node, if it is new. If the list is full, the new node replaces the last one.
     fn learn(&mut self, node: &str) {
         if !node.is_empty() && !self.nodes.iter().any(|known| known == node) {
             self.nodes.truncate(NODE_COUNT_MAX - 1);

@@ -4,10 +4,11 @@ use std::time::{Duration, Instant};
 
 use crate::Interrupt;
 
-/// The longest single wait, if the operation may be interrupted by other means than a signal.
+/// The longest single wait of an operation that can be interrupted, because an interrupt need not
+/// come with a signal.
 const PIECE_MAX: Duration = Duration::from_secs(1);
 
-/// A moment by which an operation must have ended.
+/// The time by which an operation must have ended.
 #[derive(Clone, Debug)]
 pub(crate) struct Deadline {
     began_at: Instant,
@@ -21,7 +22,8 @@ impl Deadline {
         Self { began_at: Instant::now(), limit, interrupt: interrupt.cloned() }
     }
 
-    /// Returns a deadline for a part that begins now: `limit` from now, or this one if that is earlier.
+    /// Returns the deadline for a step that begins now: `limit` from now, or this deadline if that
+    /// is earlier.
     pub(crate) fn within(&self, limit: Duration) -> Self {
         let left = self.limit.saturating_sub(self.began_at.elapsed());
         Self { began_at: Instant::now(), limit: left.min(limit), interrupt: self.interrupt.clone() }
@@ -45,7 +47,7 @@ impl Deadline {
         self.interrupt.as_ref().is_some_and(Interrupt::is_raised)
     }
 
-    /// Returns its time, if the clock reaches that far.
+    /// Returns the deadline as an instant, unless that overflows.
     pub(crate) fn at(&self) -> Option<Instant> {
         self.began_at.checked_add(self.limit)
     }

@@ -1,26 +1,26 @@
 //! Divides the memory of replies among *tenants*, which are the server's applications (R123).
 //!
-//! A tenant may hold three quarters of what the others have left. Connections without a tenant
-//! count together, and have no share.
+//! A tenant's *share* is three quarters of the memory that the others leave free. Connections
+//! without a tenant count together, and have no share.
 //!
-//! A tenant that has no claim may have one of any size, as soon as that fits. Otherwise its largest
-//! value could not be read. A claim beyond three quarters of the whole limit counts only with these,
-//! so the others keep their quarter.
+//! A tenant that holds no claim may get one of any size, as soon as that fits. Otherwise its
+//! largest value could not be read. A claim beyond three quarters of the whole limit counts as only
+//! three quarters, so the others keep their quarter.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Names the connections whose replies have one share.
+/// Identifies a tenant: a set of connections whose replies use one share of the memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tenant(pub u8);
 
 /// Why a claim cannot be granted now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lack {
-    /// It does not fit beside all other claims.
+    /// The claim does not fit beside all other claims.
     Memory,
-    /// Its tenant's other claims leave too little of the share.
+    /// The tenant's other claims leave too little of its share.
     Share,
 }
 
@@ -29,7 +29,7 @@ fn share_len(len_max: usize, others_len: usize) -> usize {
         .unwrap_or(len_max)
 }
 
-/// The bytes of some claims, by tenant.
+/// The bytes of a set of claims, by tenant.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holdings(BTreeMap<Option<Tenant>, usize>);
 
@@ -50,7 +50,8 @@ impl Holdings {
         self.0.values().copied().fold(0, usize::saturating_add)
     }
 
-    /// Returns what keeps one more claim of `len` bytes from being granted under a limit.
+    /// Returns why one more claim of `len` bytes cannot be granted under the limit `len_max`, or
+    /// `None` if it can.
     pub(crate) fn lack(&self, tenant: Option<Tenant>, len: usize, len_max: usize) -> Option<Lack> {
         let counted_len = |holder: Option<Tenant>, len: usize| match holder {
             Some(_) => len.min(share_len(len_max, 0)),
@@ -75,7 +76,7 @@ impl Holdings {
 pub(crate) struct TenantBacklog(AtomicUsize);
 
 impl TenantBacklog {
-    /// Counts `new_len` bytes in place of `old_len`.
+    /// Replaces `old_len` counted bytes with `new_len`.
     #[inline]
     pub(crate) fn replace(&self, old_len: usize, new_len: usize) {
         self.0.fetch_add(new_len.wrapping_sub(old_len), Relaxed);

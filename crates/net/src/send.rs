@@ -1,18 +1,19 @@
 //! Sending bytes on a socket, with and without waiting for its reader.
 //!
-//! Several pieces are sent in one `sendmsg`, so a large value is not copied next to its key. The kernel keeps the
-//! write time-out (`SO_SNDTIMEO`, set once), so waiting needs no further system call. A reader that takes less than
-//! [`TAKEN_LEN_MIN`] within one time-out is too slow. A large reply may take several time-outs.
+//! Several pieces are sent in one `sendmsg`, so a large value need not be copied next to its key.
+//! The kernel enforces the write time-out (`SO_SNDTIMEO`, set once), so waiting needs no further
+//! system call. A reader that takes less than [`TAKEN_LEN_MIN`] within one time-out is too slow. A
+//! large reply may take several time-outs.
 
 use std::io::{self, IoSlice};
 
 use rustix::net::SendFlags;
 use tls::Socket;
 
-/// Bytes that a reader must take within one write time-out, or all if there are fewer.
+/// The bytes that a reader must take within one write time-out, unless fewer are left to send.
 pub(crate) const TAKEN_LEN_MIN: usize = 64 * 1024;
 
-/// Pieces in one system call. The kernel's limit is 1,024.
+/// The most pieces in one system call. The kernel's limit is 1,024.
 const PIECE_COUNT_MAX: usize = 64;
 
 /// Sends all `pieces`, and waits for the reader if necessary.

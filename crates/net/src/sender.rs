@@ -1,8 +1,9 @@
 //! Lets any thread send lines on a connection at any time, as servers do among themselves.
 //!
-//! Replies answer requests in order, but a [`Sender`] has no requests to follow. All threads append to *one* buffer
-//! under a short lock, so lines are sent in the order of the calls. One thread at a time writes: it takes the whole
-//! buffer, releases the lock, sends it in one system call without waiting, and looks for more.
+//! Replies follow the order of their requests, but a [`Sender`] has no requests. All threads append
+//! to *one* buffer under a short lock, so lines are sent in the order of the calls. One thread at a
+//! time writes: it takes the whole buffer, releases the lock, sends the buffer in one non-blocking
+//! system call, and checks for more.
 //!
 //! ```text
 //!   queue ──┐                                            socket takes all
@@ -17,9 +18,10 @@
 //! | closing (the session has ended the connection) | refuses | are sent, then the connection closes |
 //! | dead (the socket failed, the reader took nothing, too much was queued, or `close`) | refuses | are discarded |
 //!
-//! The send thread starts when the socket is full for the first time. Then it waits [`SEND_THREAD_KEPT`] for more work,
-//! because such a socket is often full again soon. Neither `queue` nor `flush` ever waits for the reader. A caller
-//! that must slow down with its reader checks [`Sender::queued_len`].
+//! The send thread starts the first time that the socket is full. When done, it waits
+//! [`SEND_THREAD_KEPT`] for more work, because such a socket is often full again soon. Neither
+//! `queue` nor `flush` ever waits for the reader. A caller that needs backpressure checks
+//! [`Sender::queued_len`].
 
 use std::fmt;
 use std::io::{self, IoSlice};
@@ -71,13 +73,13 @@ struct State {
 }
 
 impl Sender {
-    /// Returns the sender of `socket`, which has its write time-out already.
+    /// Returns the sender of `socket`, whose write time-out must already be set.
     pub(crate) fn new(socket: Arc<Socket>, counters: Arc<Counters>, queue_len_max: usize) -> Self {
         let (state, changed) = (Mutex::default(), Condvar::new());
         Self { line: Arc::new(Line { socket, counters, queue_len_max, state, changed }) }
     }
 
-    /// Queues the whole lines that `write` appends. They are not sent yet.
+    /// Queues the complete lines that `write` appends, without sending them yet.
     ///
     /// Returns `false` if the connection has ended, or if more than `Config::queue_len_max` bytes are queued, which
     /// ends it. `write` runs under the sender's lock, so it must neither block nor use this sender.
@@ -246,7 +248,8 @@ impl Line {
         self.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0
     }
 
-    /// After a panic in a caller's `write` the state is valid, except for one incomplete line.
+    /// Locks the state. A panic in a caller's `write` may leave an incomplete line, so a poisoned
+    /// lock ends the connection.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(|poisoned| {
             let mut state = poisoned.into_inner();
@@ -262,7 +265,8 @@ impl State {
         self.buffer.len() + self.sending_len
     }
 
-    /// Takes all queued lines and the right to write; `None` if there are none.
+    /// Takes all queued lines, and makes this thread the writer. Returns `None` if there are no
+    /// lines.
     fn take_batch(&mut self) -> Option<Vec<u8>> {
         if self.buffer.is_empty() {
             return None;
@@ -274,7 +278,7 @@ impl State {
         Some(batch)
     }
 
-    /// Takes back the buffer of a batch that was sent or discarded.
+    /// Keeps the buffer of a sent or discarded batch for reuse.
     fn keep(&mut self, mut batch: Vec<u8>) {
         self.sending_len = 0;
         batch.clear();

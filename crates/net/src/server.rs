@@ -4,7 +4,7 @@
 //! thread answers what has arrived and ends; (3) waits for a limited time; (4) closes the remaining connections.
 //!
 //! A server in a cluster first *drains* its clients. Their requests need the other servers, so
-//! privileged connections go on meanwhile, and new ones are accepted.
+//! privileged connections stay open meanwhile, and new ones are accepted.
 
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
@@ -20,14 +20,14 @@ use crate::registry::Shared;
 use crate::service::Service;
 use crate::threads;
 
-/// How long closed connections have to end.
+/// How long the server waits for the threads of forcibly closed connections to end.
 const CUT_OFF_WAIT: Duration = Duration::from_secs(1);
 
 /// How long a draining client may be silent before its connection is woken to close. By then it has
 /// had time to read its last reply.
 const SILENT_MAX: Duration = Duration::from_millis(100);
 
-/// A running listener. It goes on if it is dropped without [`Server::stop`].
+/// A running listener. It keeps running if it is dropped without [`Server::stop`].
 #[derive(Debug)]
 pub struct Server {
     shared: Arc<Shared>,
@@ -44,7 +44,7 @@ impl Server {
     }
 
     /// Tells the connections of clients to answer what has arrived and to close. New clients are
-    /// disconnected before anything of theirs is executed.
+    /// disconnected before any of their requests is executed.
     pub fn begin_drain(&self) {
         self.shared.begin_drain();
     }
@@ -66,7 +66,7 @@ impl Server {
     #[must_use = "who was cut off may be worth a line in the log"]
     pub fn stop(self, drain: Duration) -> usize {
         self.shared.is_stopping.store(true, Ordering::Relaxed);
-        // On Linux this wakes a thread in `poll`. If it fails, the loop has ended already.
+        // On Linux this wakes a thread in `poll`. If it fails, the loop has already ended.
         rustix::net::shutdown(&*self.listener, rustix::net::Shutdown::Both).unwrap_or_default();
         self.accept.thread().unpark();
         if self.accept.join().is_err() {
@@ -94,7 +94,7 @@ impl Listener {
         if config.reserved_count > 0 {
             threads::refill();
         }
-        // The accept loop waits with `poll`, so that it also makes a turn when nobody connects.
+        // The accept loop waits with `poll`, so that it also iterates when no client connects.
         socket
             .set_nonblocking(true)
             .map_err(|cause| Error::Unavailable { address: address.to_string(), cause })?;

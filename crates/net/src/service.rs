@@ -1,4 +1,5 @@
-//! The interface of a program that uses a listener: a [`Service`] makes a [`Session`] for each connection.
+//! The traits that a program implements to use a listener: a [`Service`] makes a [`Session`] for
+//! each connection.
 
 use std::net::SocketAddr;
 
@@ -20,10 +21,11 @@ pub trait Service: Send + Sync + 'static {
         false
     }
 
-    /// Returns the whole line, with its end, that tells a peer why it is refused.
+    /// Returns the complete line, including its line end, that tells a peer why it is refused.
     fn refusal(&self, refusal: Refusal) -> Vec<u8>;
 
-    /// Returns the refusal for a peer that gets no session and has sent `first_byte`, which may show its protocol.
+    /// Returns the refusal for a peer that gets no session. `first_byte` is the first byte that it
+    /// sent, which may indicate its protocol.
     fn refusal_after(&self, _first_byte: u8, refusal: Refusal) -> Vec<u8> {
         self.refusal(refusal)
     }
@@ -31,23 +33,25 @@ pub trait Service: Send + Sync + 'static {
 
 /// Serves one connection, on that connection's thread.
 pub trait Session {
-    /// Answers `lines`: one or more whole lines that end in an LF. None is longer than the limit.
+    /// Answers `lines`: one or more complete lines that end in an LF. None is longer than the
+    /// limit.
     ///
-    /// All `replies` are sent in one write when this returns. After [`Replies::frame_by_session`] these are all bytes that have
-    /// arrived, not only whole lines.
+    /// All `replies` are sent in one write when this returns. After [`Replies::frame_by_session`],
+    /// the input is all bytes that have arrived, not only complete lines.
     fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next;
 
-    /// Returns the whole refusal for the peer, in this session's own form; `None` is that of the [`Service`].
+    /// Returns the complete refusal for the peer, in this session's own protocol. With `None`, the
+    /// refusal of the [`Service`] is used.
     fn refusal(&self, _refusal: Refusal) -> Option<Vec<u8>> {
         None
     }
 
-    /// Returns whether it holds memory that only large requests need.
+    /// Returns whether the session holds memory that only large requests need.
     fn is_large(&self) -> bool {
         false
     }
 
-    /// Frees memory that only large requests need. Called when the connection has become quiet.
+    /// Frees memory that only large requests need. Called when the connection has become idle.
     fn rest(&mut self) {}
 }
 
@@ -67,6 +71,6 @@ pub struct Peer {
     pub remote: SocketAddr,
     /// Our own address.
     pub local: SocketAddr,
-    /// Whether it uses TLS.
+    /// Whether the connection uses TLS.
     pub is_encrypted: bool,
 }

@@ -10,9 +10,10 @@
 //!                               4 s        6 s        8 s        10 s
 //! ```
 //!
-//! The user time-out also ends the connection of a live peer that reads nothing. So a client that may
-//! pause has none. Three unanswered probes end its connection at the same time as above. If it
-//! disappears while data is on its way, the kernel's quarter of an hour applies.
+//! The user time-out also ends the connection of a live peer that reads nothing, so it is disabled
+//! for a client that may pause. Three unanswered probes end that client's connection at the same
+//! time as above. If the client disappears while data is in flight, the kernel's quarter of an hour
+//! applies.
 
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
@@ -21,19 +22,20 @@ use socket2::{SockRef, TcpKeepalive};
 
 use crate::config::Config;
 
-/// Longest time between two probes. The first comes after twice that, which also keeps the connection alive in routers.
+/// The longest time between two keepalive probes. The first probe comes after twice this time,
+/// which also keeps the connection alive in routers.
 const ASK_EVERY_MAX: Duration = Duration::from_secs(5);
 
-/// The kernel counts in whole seconds, from 1 on.
+/// The shortest time between two probes. The kernel counts in whole seconds, from 1 on.
 const ASK_EVERY_MIN: Duration = Duration::from_secs(1);
 
 /// Probes without an answer after which the peer counts as dead.
 const PROBE_COUNT: u32 = 3;
 
-/// The time-out, in probe intervals: two before the first probe, and those of the probes.
+/// The time-out, in probe intervals: two before the first probe, and one for each probe.
 const GIVE_UP_AFTER: u32 = 2 + PROBE_COUNT;
 
-/// Longest user time-out: the kernel accepts no more milliseconds.
+/// The longest user time-out that the kernel accepts.
 const GIVE_UP_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 
 /// Sets the options of a connection, and returns its local address. Fails if the peer is gone already.

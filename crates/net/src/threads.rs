@@ -18,7 +18,8 @@ use std::thread;
 
 use crate::config::STACK_LEN;
 
-/// Reserved threads: one in each direction for a dozen other servers, and some for connections of unknown origin.
+/// The number of reserved threads: one in each direction for a dozen other servers, and some for
+/// connections of unknown origin.
 pub(crate) const RESERVED_THREAD_COUNT: usize = 32;
 
 /// The work of a thread. It is told whether it runs on a reserved thread.
@@ -26,15 +27,15 @@ pub(crate) type Work = Box<dyn FnOnce(ThreadKind) + Send>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ThreadKind {
-    /// Started for this work.
+    /// The thread was started for this work.
     Own,
-    /// Reserved, so that others may need it.
+    /// The thread is a reserved one, which other connections may need.
     Reserved,
 }
 
 static RESERVED_THREADS: ReservedThreads = ReservedThreads::new();
 
-/// Starts a thread for `work`, or returns the work if the system has none.
+/// Starts a thread for `work`. Returns the work if no thread can be started.
 pub(crate) fn start(name: &str, stack_len: usize, work: Work) -> Result<(), (io::Error, Work)> {
     let shared_work = Arc::new(Mutex::new(Some(work)));
     let thread_work = Arc::clone(&shared_work);
@@ -58,10 +59,11 @@ pub(crate) fn run_on_reserved(work: Work) -> Result<(), Work> {
     RESERVED_THREADS.run(work)
 }
 
-/// Starts a thread for work on which others depend, or uses a reserved thread.
+/// Runs work on which other connections depend: on a new thread if possible, and otherwise on a
+/// reserved one.
 ///
 /// # Errors
-/// The operating system's error, if there is neither.
+/// The operating system's error, if neither kind of thread is available.
 pub(crate) fn start_or_use_reserved(name: &str, stack_len: usize, work: Work) -> io::Result<()> {
     let Err((error, work)) = start(name, stack_len, work) else { return Ok(()) };
     run_on_reserved(work).or(Err(error))
@@ -81,9 +83,9 @@ struct ReservedThreads {
 #[derive(Default)]
 struct State {
     wanted_count: usize,
-    /// Threads that wait, or are about to.
+    /// The number of threads that are waiting for work, or are about to.
     idle_count: usize,
-    /// Never more than the waiting threads.
+    /// The queued work. There is never more of it than waiting threads.
     works: VecDeque<Work>,
 }
 
