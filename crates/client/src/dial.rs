@@ -1,6 +1,7 @@
-//! Opens a connection: TCP, then TLS and the login if the settings have them.
+//! Opens a connection: TCP, then TLS and the login if the settings ask for them.
 //!
-//! No request is sent before the server has let the client in. So a refusal never leaves the outcome of a write unknown.
+//! No request is sent before the server has accepted the client. So a refusal never leaves the
+//! outcome of a write unknown.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -27,15 +28,17 @@ pub(crate) fn open(
     }
 }
 
-/// Returns whether a connection to `server` that failed with `why` should be tried again, because its host name is known now.
+/// Returns whether a connection to `server` that failed with `why` should be retried, because the
+/// server's host name has now been learnt.
 #[doc(hidden)]
 #[must_use]
 pub fn has_learnt_name(server: &str, why: &io::Error, config: &Config) -> bool {
     learn_name(server, why, config, &Deadline::after(config.timeout, config.interrupt.as_ref()))
 }
 
-/// `keyrange` has only IP addresses, and certificates may have only names. So after a failed handshake this asks a server that has proved
-/// its own name or address for the names of the others. Returns whether another handshake may succeed.
+/// Learns host names after a failed TLS handshake, and returns whether another handshake may
+/// succeed. `keyrange` lists only IP addresses, and certificates may contain only names. So this
+/// asks a server whose certificate was already verified for the names of the others.
 fn learn_name(server: &str, why: &io::Error, config: &Config, deadline: &Deadline) -> bool {
     let Some(hosts) = config.tls.as_ref().map(tls::Connector::hosts) else { return false };
     if why.kind() != io::ErrorKind::InvalidData || server.parse::<SocketAddr>().is_err() {
@@ -45,7 +48,7 @@ fn learn_name(server: &str, why: &io::Error, config: &Config, deadline: &Deadlin
     else {
         return false;
     };
-    // Another thread may have learnt it since the handshake, so a name counts also if it is not new.
+    // Another thread may have learnt the name since the handshake, so retry even if it is not new.
     let is_worth_trying = names.contains_key(server) || hosts.name_of(server).is_some();
     hosts.set_names(names);
     is_worth_trying
@@ -68,7 +71,8 @@ fn ask_names(
 fn open_once(server: &str, config: &Config, deadline: &Deadline) -> Result<Connection, Error> {
     let unreachable = |source| Error::Unreachable { server: server.to_owned(), source };
     let socket = Socket::from(connect(server, config, deadline).map_err(unreachable)?);
-    // The kernel accepts a connection, but from here on the server itself must answer, as for a request.
+    // The kernel accepts the connection, but from here on the server itself must answer, so the
+    // time-out of a request applies.
     let deadline = deadline.within(config.attempt_timeout);
     if let Some(tls) = &config.tls {
         let left = deadline.remaining().unwrap_or_default();

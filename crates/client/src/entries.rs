@@ -1,7 +1,8 @@
 //! An iterator over all entries.
 //!
-//! The iterator holds one page in memory. The first page is small, because the length of the values is not known yet. Each later
-//! page has as many entries as make [`PAGE_LEN_GOAL`] at the mean length of the page before.
+//! The iterator holds one page in memory. The first page is small, because the length of the values
+//! is not known yet. Each later page is sized to reach [`PAGE_LEN_GOAL`], assuming the mean entry
+//! length of the page before.
 
 use std::iter::FusedIterator;
 
@@ -9,13 +10,15 @@ use protocol::SCAN_COUNT_MAX;
 
 use crate::{Client, Cursor, Error, Page};
 
-/// The bytes that a page should have, so that round trips hardly matter.
+/// The target size of a page in bytes, large enough that round trips hardly matter.
 const PAGE_LEN_GOAL: usize = 1024 * 1024;
 
-/// The entries of the first page. Even if all have the longest value, they fit into memory.
+/// The number of entries in the first page. They fit into memory even if all have the longest
+/// value.
 const PAGE_COUNT_FIRST: u32 = 16;
 
-/// How many times more entries a page may have than the one before. Short values may be followed by long ones.
+/// The factor by which a page's entry count may grow. Limited because short values may be followed
+/// by long ones.
 const PAGE_GROWTH_MAX: u32 = 4;
 
 /// An iterator over the entries of a server or a cluster. See [`Client::entries`].

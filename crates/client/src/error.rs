@@ -40,11 +40,11 @@ pub enum Error {
         /// The operating system's error.
         source: io::Error,
     },
-    /// The server refuses for the moment. Nothing was done.
+    /// The server refuses temporarily. Nothing was done.
     NotNow {
         /// The server's address.
         server: String,
-        /// Why it refuses.
+        /// Why the server refuses.
         state: ServerState,
     },
     /// The server refused. Nothing was done.
@@ -70,12 +70,12 @@ pub enum Error {
     Limit {
         /// Which part: `"key"`, `"value"` or `"pipeline"`.
         part: &'static str,
-        /// Its length in bytes. For a pipeline, how many requests it would hold.
+        /// The part's length in bytes. For a pipeline, how many requests it would hold.
         len: usize,
         /// The greatest length that is allowed.
         len_max: usize,
     },
-    /// A part of the request is empty that must not be. The request was not sent.
+    /// A required part of the request is empty. The request was not sent.
     Empty {
         /// Which part.
         part: &'static str,
@@ -122,10 +122,10 @@ pub enum Error {
     },
 }
 
-/// Why a server refuses all requests of a kind for the moment.
+/// Why a server temporarily refuses all requests of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerState {
-    /// It serves no requests now.
+    /// The server serves no requests now.
     Stopped,
     /// The key's slot is being handed over. Reads still work.
     WriteLock,
@@ -136,7 +136,8 @@ pub enum ServerState {
 impl Error {
     /// Returns whether the same request may succeed a little later, or on another connection, without any change by the caller.
     ///
-    /// This does not mean that it is *safe* to repeat: a write whose outcome is unknown must not be repeated blindly.
+    /// This does not mean that a retry is *safe*: a write whose outcome is unknown must not be
+    /// retried blindly.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         matches!(self, Self::Unreachable { .. } | Self::NotNow { .. } | Self::Broken { .. })
@@ -150,7 +151,7 @@ impl Error {
         source.get_ref()?.downcast_ref()
     }
 
-    /// Returns whether the connection with this error is unusable.
+    /// Returns whether the connection on which this error occurred is unusable.
     ///
     /// A server that complains may be about to close the connection. A write that is sent then would have an unknown outcome.
     pub(crate) fn is_connection_lost(&self) -> bool {
@@ -177,7 +178,7 @@ impl Error {
         }
     }
 
-    /// Returns whether the server answered, but its answer cannot help now or a little later.
+    /// Returns whether the server answered with something that a retry cannot fix.
     pub(crate) fn is_useless_answer(&self) -> bool {
         matches!(self, Self::Complaint { .. } | Self::Nonsense { .. } | Self::ReplyTooLong { .. })
     }

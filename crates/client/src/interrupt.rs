@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A flag that ends operations early. While it is raised, all operations of the clients that have it in their
-/// [`Config`](crate::Config) end with [`Error::Interrupted`](crate::Error::Interrupted). A write that may have been sent is
-/// *unknown*, as after a time-out.
+/// A flag that ends operations early. While it is raised, all operations of the clients that have
+/// it in their [`Config`](crate::Config) end with
+/// [`Error::Interrupted`](crate::Error::Interrupted). The outcome of a write that may have been
+/// sent is *unknown*, as after a time-out.
 ///
-/// If a signal raises it, a waiting operation ends at once. Otherwise the operation ends within a second, or when its attempt to
-/// connect ends. All clones share one flag. Any thread may raise it, and so may a signal handler.
+/// If a signal raises the flag, a waiting operation ends at once. Otherwise the operation ends
+/// within a second, or when its attempt to connect ends. All clones share one flag. Any thread may
+/// raise it, and so may a signal handler.
 #[derive(Clone, Debug, Default)]
 pub struct Interrupt {
     is_raised: Arc<AtomicBool>,
@@ -25,7 +27,7 @@ impl Interrupt {
         self.is_raised.store(false, Ordering::SeqCst);
     }
 
-    /// Returns whether it is raised.
+    /// Returns whether the flag is raised.
     #[must_use]
     pub fn is_raised(&self) -> bool {
         self.is_raised.load(Ordering::SeqCst)

@@ -42,13 +42,15 @@
 //! # }
 //! ```
 //!
-//! [`Outcome::into_result`] turns it into a `Result` for `?`. Its error, [`WriteError`], still tells the last two apart. In a
-//! cluster, every write carries a request id, so a retry never does it twice. A read returns a value or an [`Error`].
+//! [`Outcome::into_result`] turns an outcome into a `Result` for `?`. Its error, [`WriteError`],
+//! still distinguishes refused from unknown. In a cluster, every write carries a request id, so a
+//! retry never executes it twice. A read returns a value or an [`Error`].
 //!
 //! # Transactions
 //!
-//! A [`Transaction`] changes keys of any servers together, if its conditions hold. With a [snapshot](Client::snapshot) it makes a safe
-//! read-modify-write. `examples/transfer.rs` moves money this way, and begins again after a conflict.
+//! A [`Transaction`] atomically changes keys on any servers, if its conditions hold. Together with
+//! a [snapshot](Client::snapshot) it makes a safe read-modify-write. `examples/transfer.rs` moves
+//! money this way, and retries after a conflict.
 //!
 //! ```no_run
 //! # fn example(client: &mut client::Client) -> Result<(), Box<dyn std::error::Error>> {

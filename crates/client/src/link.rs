@@ -11,12 +11,13 @@ use protocol::Dialect;
 use crate::connection::{Connection, Fault};
 use crate::op::OpId;
 
-/// How long a link may be quiet before another server is asked whether this one is still in the map. It is many times as long as a
-/// sync, and a fraction of the second that it takes to replace a crashed server.
+/// How long a link may be quiet before the client asks another server whether this one is still in
+/// the map. This is many times as long as a sync, and a fraction of the second that it takes to
+/// replace a crashed server.
 pub(crate) const QUIET_MIN: Duration = Duration::from_millis(200);
 
-/// The limits of the time between two such questions. It is a quarter of the quiet time, so that a new map is at most a quarter
-/// late.
+/// The bounds on the interval between two map requests for a quiet link. The interval is a quarter
+/// of the quiet time, so a new map is noticed at most a quarter late.
 const AGAIN_MIN: Duration = Duration::from_millis(100);
 const AGAIN_MAX: Duration = Duration::from_millis(800);
 
@@ -26,7 +27,7 @@ pub(crate) enum RequestKind {
     /// An operation, and whether it was sent with a request id.
     Op {
         op: OpId,
-        /// Whether the server can recognise a repetition.
+        /// Whether the request has an id, by which the server can recognise a retry.
         has_id: bool,
     },
     /// `keyrange_read`.
@@ -39,7 +40,7 @@ pub(crate) enum RequestKind {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InFlight {
     pub(crate) kind: RequestKind,
-    /// The position of its end in the connection's output.
+    /// The offset of the request's end in the connection's output.
     pub(crate) end: u64,
 }
 
@@ -50,7 +51,7 @@ pub(crate) struct Link {
     pub(crate) in_flight: VecDeque<InFlight>,
     /// Whether a request with an id was ever sent to this server.
     pub(crate) was_sent_ids: bool,
-    /// The bytes moved at the last check, and when that number last changed.
+    /// The total bytes sent and received at the last check, and when that total last changed.
     moved: (u64, Option<Instant>),
     /// How long the link may be quiet before it is reported again.
     patience: Duration,
@@ -93,7 +94,7 @@ impl Link {
         self.connection.as_ref().map_or(0, Connection::unsent_len)
     }
 
-    /// Checks whether bytes moved. Returns since when none did.
+    /// Returns the time since which no byte was sent or received.
     pub(crate) fn quiet_since(&mut self, now: Instant) -> Instant {
         let moved_total = self.connection.as_ref().map_or(0, Connection::moved_total);
         match self.moved {
@@ -106,12 +107,12 @@ impl Link {
         }
     }
 
-    /// Returns when the link will have been quiet for too long, if nothing moves.
+    /// Returns when the link will have been quiet for too long, if no byte moves until then.
     pub(crate) fn patience_ends_at(&mut self, now: Instant) -> Instant {
         self.quiet_since(now) + self.patience
     }
 
-    /// Extends the time after which the silent link is reported again.
+    /// Extends the time after which the quiet link is reported again.
     pub(crate) fn wait_longer(&mut self, now: Instant) {
         let quiet = now.saturating_duration_since(self.quiet_since(now));
         self.patience = quiet + (quiet / 4).clamp(AGAIN_MIN, AGAIN_MAX);

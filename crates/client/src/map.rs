@@ -11,7 +11,7 @@ use protocol::Range;
 /// Arcs with their servers.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Map {
-    /// Sorted by last position.
+    /// Sorted by the last token of each arc.
     arcs: Vec<Served>,
 }
 
@@ -19,12 +19,12 @@ pub(crate) struct Map {
 #[derive(Debug, PartialEq, Eq)]
 struct Served {
     arc: Arc,
-    /// The primary, then the backups.
+    /// The primary, then the replicas.
     members: Vec<usize>,
 }
 
 impl Map {
-    /// Returns the map from a server's answer. `number` returns a server's number.
+    /// Builds the map from a server's answer. `number` returns the number of a range's server.
     pub(crate) fn new(ranges: &[Range], mut number: impl FnMut(&Range) -> usize) -> Self {
         let mut arcs: Vec<Served> = Vec::new();
         for range in ranges {
@@ -41,7 +41,7 @@ impl Map {
     /// Returns the servers that answer reads of `token`, the primary first. The list is empty if the map has a gap there.
     pub(crate) fn members(&self, token: Token) -> &[usize] {
         let index = self.arcs.partition_point(|served| served.arc.last < token);
-        // After the last end there is only the arc that wraps around, which ends first.
+        // A token after the last arc's end belongs to the arc that wraps around, which sorts first.
         let served = self.arcs.get(index).or_else(|| self.arcs.first());
         served
             .filter(|served| served.arc.contains(token))

@@ -1,8 +1,8 @@
 //! Transactions and snapshots. Each is one request to the home server, which asks the others.
 //!
-//! In a cluster a transaction has a request id. If its outcome is unknown, it is sent again, also to
-//! another server. Only a success or a failed condition then tells what has happened, because servers
-//! record these two replies and no others.
+//! In a cluster, a transaction has a request id. If its outcome is unknown, it is sent again,
+//! possibly to another server. Only a success or a failed condition then settles the outcome,
+//! because servers record these two replies and no others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,8 +19,8 @@ use crate::{Client, Error, Outcome, Versioned};
 
 /// Conditions and changes that [`commit`](Self::commit) sends together. Made by [`Client::transaction`].
 ///
-/// All conditions are checked before any change, whatever the order of the calls. Of several changes
-/// of one key, the last counts. Nothing is sent or locked before the commit.
+/// All conditions are checked before any change, whatever the order of the calls. If a key is
+/// changed several times, the last change wins. Nothing is sent or locked before the commit.
 #[derive(Debug)]
 #[must_use = "nothing is done without `commit`"]
 pub struct Transaction<'c> {
@@ -36,7 +36,7 @@ type Conflict = (Vec<u8>, Option<u64>);
 type Items = BTreeMap<Vec<u8>, Option<Versioned>>;
 
 impl Client {
-    /// Begins a transaction: changes of any keys that are made at one moment, or not at all.
+    /// Begins a transaction: changes of any keys that are made atomically, or not at all.
     ///
     /// ```no_run
     /// # fn example(client: &mut client::Client) -> Result<(), client::WriteError> {
@@ -51,8 +51,9 @@ impl Client {
         Transaction { state: &mut self.state, request, failed_key }
     }
 
-    /// Returns the values and versions that `keys` had at one moment, in their order. A key without a
-    /// value has `None`. Unlike [`mget`](Self::mget), it never sees a part of a transaction.
+    /// Returns a consistent snapshot of the values and versions of `keys`, in their order. A key
+    /// without a value has `None`. Unlike [`mget`](Self::mget), it never sees only a part of a
+    /// transaction.
     ///
     /// # Errors
     ///
@@ -109,11 +110,11 @@ impl Transaction<'_> {
         self.change(Change::delete(key.to_vec().into()))
     }
 
-    /// Makes all changes, if all conditions hold. Each call is a transaction of its own.
+    /// Makes all changes, if all conditions hold. Each call is a separate transaction.
     ///
-    /// If a condition does not hold, it is refused with [`Error::Conflict`], and
-    /// [`failed_key`](Self::failed_key) says which. It is refused with [`Error::Rejected`] beyond a limit.
-    /// If its outcome is unknown, either all changes take effect or none.
+    /// If a condition does not hold, the transaction is refused with [`Error::Conflict`], and
+    /// [`failed_key`](Self::failed_key) says which condition. If it exceeds a limit, it is refused
+    /// with [`Error::Rejected`]. If its outcome is unknown, either all changes take effect or none.
     pub fn commit(&mut self) -> Outcome<()> {
         self.failed_key = None;
         match self.send() {
@@ -166,7 +167,8 @@ impl Transaction<'_> {
 }
 
 impl ClientState {
-    /// Returns whether the servers form a cluster, and learns their addresses from each new home.
+    /// Returns whether the servers form a cluster. Learns their addresses whenever the home server
+    /// has changed.
     fn find_servers(&mut self, deadline: &Deadline) -> Result<bool, Error> {
         let attempt = |state: &mut Self, within: &Deadline| {
             let home = state.home;
@@ -228,7 +230,7 @@ fn take_item(
     })
 }
 
-/// Reads a reply that any request can get.
+/// Converts a reply that any request can get, or an unexpected one, into a failure.
 fn other(server: &str, line: Line<'_>) -> Failure {
     match line.reply(&[]) {
         Some(reply) => answer::other(server, &reply),

@@ -38,14 +38,16 @@ pub(crate) struct Op<'a> {
     pub(crate) kind: OpKind<'a>,
     pub(crate) deadline: Deadline,
     pub(crate) route: Route,
-    /// The number in its request id. Each attempt gets a new one, until an attempt may have been carried out.
+    /// The number in the operation's request id. Each attempt gets a new one, until an attempt may
+    /// have been executed.
     pub(crate) number: u64,
-    /// Whether it may run: all operations of its slot that must come before it are done.
+    /// Whether the operation may run, because all earlier operations of its slot that block it are
+    /// done.
     pub(crate) is_admitted: bool,
-    /// Whether an attempt may have been carried out.
+    /// Whether an attempt may have been executed.
     pub(crate) is_doubtful: bool,
     pub(crate) last_error: Option<Error>,
-    /// Its result, once it has ended.
+    /// The operation's result, once it has ended.
     pub(crate) result: Option<Attempt<OpValue>>,
 }
 
@@ -69,12 +71,12 @@ impl<'a> Op<'a> {
         }
     }
 
-    /// Returns whether it changes nothing.
+    /// Returns whether the operation changes nothing.
     pub(crate) fn is_read(&self) -> bool {
         self.route.need == Need::Read
     }
 
-    /// Returns how many bytes of memory it uses.
+    /// Returns how many bytes of memory the operation uses.
     pub(crate) fn len(&self) -> usize {
         let value_len = match &self.kind {
             OpKind::Put { value, .. } => value.len(),
@@ -116,9 +118,9 @@ impl<'a> Op<'a> {
 
     /// Returns the operation's outcome after an attempt.
     ///
-    /// An earlier attempt may still be waiting in a slow server's socket, and be carried out later. A successful write prevents
-    /// that, because the server recognises its number. A refusal does not, and neither does a delete that found nothing,
-    /// because servers do not remember these.
+    /// An earlier attempt may still be waiting in a slow server's socket, and be executed later. A
+    /// successful write prevents that, because the server recognises its number. A refusal does
+    /// not, and neither does a delete that found nothing, because servers do not remember these.
     pub(crate) fn settle(&self, server: &str, attempt: Attempt<OpValue>) -> Attempt<OpValue> {
         match attempt {
             Ok(OpValue::Deleted(false)) if self.is_doubtful => {

@@ -114,7 +114,8 @@ impl fmt::Display for WriteError {
 }
 
 impl std::error::Error for WriteError {
-    /// Returns the cause of the inner error, whose own text is part of this one's.
+    /// Returns the inner error's source. The inner error's own text is already part of this error's
+    /// text.
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         self.error().source()
     }

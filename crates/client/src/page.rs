@@ -29,16 +29,16 @@ impl Cursor {
     }
 }
 
-/// A server that is being read.
+/// The state of a scan at the server that is being read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Part {
     pub(crate) address: String,
     pub(crate) is_alone: bool,
     /// The server's own cursor, or `None` at the beginning.
     pub(crate) cursor: Option<String>,
-    /// Slots to read of which it has been primary since its part began.
+    /// The unread slots of which this server has been the primary ever since the scan reached it.
     pub(crate) held: BTreeSet<SlotId>,
-    /// Whether the scan has waited for a slot in vain.
+    /// Whether the scan has waited for a slot without success.
     pub(crate) is_stuck: bool,
 }
 
@@ -55,7 +55,7 @@ impl Part {
 pub struct LeftOut {
     /// The numbers of the affected slots, in order. Some or all of their entries are missing.
     pub slots: Vec<u16>,
-    /// Why they could not be read.
+    /// Why the entries could not be read.
     pub why: String,
 }
 

@@ -5,10 +5,10 @@
 //!                          at most WINDOW_COUNT requests with WINDOW_LEN bytes of keys and values
 //! ```
 //!
-//! The pipeline sends requests in groups, or when the caller waits for an answer. It reads from a connection while it writes to it,
-//! so that a server which waits for the client to read cannot block both.
-//! [`has_room`](Pipeline::has_room) returns false at the limits, and true again at half of them. A caller that follows it works in
-//! batches, not one by one.
+//! The pipeline sends requests in groups, or when the caller waits for an answer. It reads from a
+//! connection while it writes to it, so that a server which waits for the client to read cannot
+//! cause a deadlock. [`has_room`](Pipeline::has_room) returns false at the limits, and true again
+//! at half of them. So a caller that obeys it works in batches, not one request at a time.
 //!
 //! Each request has its own deadline, and is retried like any other. Requests of one slot keep their order.
 
@@ -68,7 +68,8 @@ pub enum Answer {
 /// # }
 /// ```
 ///
-/// If you drop it before you have taken all answers, it closes the connections that still owe answers.
+/// Dropping the pipeline before all answers are taken closes the connections with outstanding
+/// answers.
 #[derive(Debug)]
 pub struct Pipeline<'c> {
     run: Run<'c, 'static>,
@@ -76,7 +77,7 @@ pub struct Pipeline<'c> {
     verbs: std::collections::VecDeque<Verb>,
     /// Whether the window was full and has not emptied to half since.
     is_draining: bool,
-    /// The number and bytes of the requests since something was last sent.
+    /// The number and bytes of the requests that were collected since the last send.
     gathered: (usize, usize),
 }
 

@@ -1,4 +1,4 @@
-//! The replies of an ECS node that does not lead. Such a node has executed nothing.
+//! The replies of an ECS node that is not the leader. Such a node has executed nothing.
 //!
 //! ```text
 //! error not the leader; ask <address>; the nodes are <address>,<address>,<address>
@@ -16,11 +16,11 @@ pub(crate) struct Redirect<'l> {
 }
 
 impl<'l> Redirect<'l> {
-    /// Returns `None` for any other reply.
+    /// Parses a redirect. Returns `None` for any other reply.
     pub(crate) fn parse(line: &'l str) -> Option<Self> {
         let (why, nodes) = line.strip_prefix("error ")?.split_once("; the nodes are ")?;
         let leader = why.strip_prefix("not the leader; ask ");
-        // Addresses end up in messages for terminals.
+        // Reject control characters, because the addresses end up in messages on terminals.
         let is_valid = (leader.is_some() || why == "no leader") && !line.contains(char::is_control);
         is_valid.then_some(Self { leader, nodes })
     }

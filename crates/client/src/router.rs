@@ -9,18 +9,21 @@
 //!              └──────────────── pause ◀─────────────────────────────┴─ write lock (a read: another member at once)
 //! ```
 //!
-//! * **If a server is not responsible**, the other members are asked. While data moves, slots change their primaries one by one,
-//!   and the next primary is among the members. The router remembers which member accepted a write of a slot until a new map comes.
-//!   It requests that map in the background, at most every [`STALE_PAUSE`], because maps are long and clients are many. If no
-//!   member accepts a write, the *newcomer* is asked first: the server last added to the map, or one that accepted a write of a
-//!   slot listed for another. Slots are moving to it.
-//! * **Requests for the map** are limited. After a new map, at least [`MAP_QUERY_PAUSE_MIN`] pass before the next request. Each
-//!   answer without news doubles the pause, up to [`EAGER_PAUSE_MAX`] in the first second and [`MAP_QUERY_PAUSE_MAX`] later.
-//!   The pause is never shorter than
-//!   [`MAP_QUERY_COST_FACTOR`] times the time that the last answer took. All operations that need a newer map wait for the same
-//!   answer.
-//! * **The map is requested** from the server that was just not responsible, because it knows which one is, then from the servers
-//!   of the map in turn, then from all others. So the client depends on no single server, nor on the coordinator.
+//! * **If a server is not responsible**, the other members are asked. While data moves, slots
+//!   change their primaries one by one, and the next primary is among the members. The router
+//!   remembers which member accepted a write of a slot until a new map arrives. It requests that
+//!   map in the background, at most every [`STALE_PAUSE`], because maps are long and clients are
+//!   many. If no member accepts a write, the router tries the *newcomer* before it requests the
+//!   map. That is the server to which slots are probably moving: the one last added to the map, or
+//!   one that accepted a write of a slot listed for another.
+//! * **Requests for the map** are rate-limited. After a new map, at least [`MAP_QUERY_PAUSE_MIN`]
+//!   passes before the next request. Each unchanged answer doubles the pause, up to
+//!   [`EAGER_PAUSE_MAX`] in the first second and [`MAP_QUERY_PAUSE_MAX`] later. The pause is never
+//!   shorter than [`MAP_QUERY_COST_FACTOR`] times the time that the last answer took. All
+//!   operations that need a newer map wait for the same answer.
+//! * **The map is requested** first from the server that just answered "not responsible", because
+//!   it knows which server is. Then it is requested from the servers of the map in turn, and then
+//!   from all others. So the client depends on no single server, nor on the coordinator.
 //! * **A server that was lost twice**, or cannot be reached, is avoided for [`SUSPECT_MIN`]. The time doubles with each further
 //!   failure, up to [`SUSPECT_MAX`]. Meanwhile reads go elsewhere, and for writes the client checks whether another server has
 //!   taken over.
@@ -38,13 +41,14 @@ use protocol::Range;
 use crate::backoff::{Backoff, EAGER_FOR, EAGER_PAUSE_MAX};
 use crate::map::Map;
 
-/// The pause between two requests for the map if the first one brought news.
+/// The pause between two requests for the map, if the first one returned a changed map.
 pub(crate) const MAP_QUERY_PAUSE_MIN: Duration = Duration::from_millis(10);
 
 /// The longest pause between two requests for the map: a fraction of the second that it takes to replace a crashed server.
 pub(crate) const MAP_QUERY_PAUSE_MAX: Duration = Duration::from_millis(160);
 
-/// The pause before the next request for the map, as a multiple of the last answer's time, so that servers do not mostly send maps.
+/// The pause before the next request for the map, as a multiple of the time that the last answer
+/// took. This keeps servers from spending most of their time sending maps.
 pub(crate) const MAP_QUERY_COST_FACTOR: u32 = 4;
 
 /// The shortest time between two requests for a map that is only out of date. Requests still succeed, with a detour. While data
@@ -74,9 +78,9 @@ pub(crate) enum Need {
 pub(crate) struct Route {
     pub(crate) token: Token,
     pub(crate) need: Need,
-    /// Members that have refused it with the current map.
+    /// The members that have refused the operation under the current map.
     tried: Vec<usize>,
-    /// The number of the map that was found wrong.
+    /// The number of the map that turned out to be wrong.
     distrusted_map: Option<u64>,
     backoff: Backoff,
 }
@@ -104,7 +108,7 @@ pub(crate) enum Setback {
     NotResponsible,
     /// The slot is being handed over.
     WriteLock,
-    /// The server serves nothing, or does not serve this slot for the moment.
+    /// The server is stopped, or temporarily does not serve this slot.
     Stopped,
     /// No connection, or no answer.
     Lost,
@@ -113,13 +117,13 @@ pub(crate) enum Setback {
 #[derive(Debug)]
 struct KnownServer {
     address: String,
-    /// It is avoided until this time.
+    /// The server is avoided until this time.
     suspect_until: Option<Instant>,
-    /// How many times in a row it was lost.
+    /// How many times in a row the server was lost.
     lost_count: u32,
 }
 
-/// Servers and the map.
+/// The known servers, and the map.
 #[derive(Debug, Default)]
 pub(crate) struct Router {
     servers: Vec<KnownServer>,
@@ -134,13 +138,13 @@ pub(crate) struct Router {
     /// Whether a member has refused a slot that the map lists for it.
     is_stale: bool,
     map_received_at: Option<Instant>,
-    /// The number of maps received, with or without news.
+    /// The number of maps received, whether changed or not.
     map_number: u64,
     map_query_due_at: Option<Instant>,
     map_query_pause: Duration,
-    /// Since when requests for the map have followed each other without news.
+    /// Since when consecutive requests for the map have returned no change.
     no_news_since: Option<Instant>,
-    /// The server with probably the newest map.
+    /// The server that probably has the newest map.
     likely_map_source: Option<usize>,
     /// The server to request the map from next.
     next_map_source: usize,
@@ -171,7 +175,8 @@ impl Router {
         self.servers.len()
     }
 
-    /// Forgets the servers that came from maps, and the map, if there are too many. Returns whether it did.
+    /// If too many servers are known, forgets the map and the servers that came from maps. Returns
+    /// whether it did.
     pub(crate) fn forget_many(&mut self) -> bool {
         let is_many = self.servers.len() > KNOWN_COUNT_MAX.max(self.given_count);
         if is_many {
@@ -216,7 +221,7 @@ impl Router {
             && members.iter().any(|&other| other != server && !self.is_suspect(other, now))
     }
 
-    /// Records that `server` carried out an operation.
+    /// Records that `server` executed an operation.
     pub(crate) fn note_answer(&mut self, route: &Route, server: usize) {
         if route.need == Need::Write && self.primary(route.token) != Some(server) {
             self.moved.insert(route.token.slot(), server);
@@ -236,8 +241,10 @@ impl Router {
         }
     }
 
-    /// Records why an attempt on `server` failed. Returns when the operation may continue, or `None` if it may at once. If a server
-    /// was [`note_lost`](Self::note_lost) or [`note_unreachable`](Self::note_unreachable), report that once for all its operations.
+    /// Records why an attempt on `server` failed. Returns when the operation may continue, or
+    /// `None` if it may at once. A lost or unreachable server must also be reported, once for all
+    /// its operations, with [`note_lost`](Self::note_lost) or
+    /// [`note_unreachable`](Self::note_unreachable).
     pub(crate) fn note_failure(
         &mut self,
         route: &mut Route,
@@ -267,7 +274,7 @@ impl Router {
                 }
                 Some(now + route.backoff.next_pause())
             }
-            // The backups still answer reads.
+            // The replicas still answer reads.
             Setback::WriteLock if route.need == Need::Read => None,
             Setback::WriteLock => {
                 route.tried.clear();
@@ -295,7 +302,8 @@ impl Router {
         }
     }
 
-    /// Returns the server to ask for the map, except the slow one `avoided`, or when to try again.
+    /// Returns the server to ask for the map, other than the slow server `avoided`. If there is
+    /// none, returns as `Err` when to try again.
     pub(crate) fn map_source(
         &mut self,
         avoided: Option<usize>,
@@ -324,7 +332,8 @@ impl Router {
         }
     }
 
-    /// Handles the map that `map_source` returned after `cost`. Returns whether it is new.
+    /// Handles the map that `map_source` returned after the time `cost`. Returns whether the map
+    /// has changed.
     pub(crate) fn handle_new_map(
         &mut self,
         map_source: usize,
@@ -397,7 +406,7 @@ impl Router {
         known.is_some_and(|known| known.suspect_until.is_some_and(|until| until > now))
     }
 
-    /// Chooses a server for a write: the primary, then another member, and at last the newcomer.
+    /// Chooses a server for a write: the primary, then another member, and finally the newcomer.
     fn choose_primary(&self, route: &Route, now: Instant) -> Option<usize> {
         let primary = self.primary(route.token)?;
         if !route.tried.contains(&primary) {
@@ -409,7 +418,7 @@ impl Router {
         members.iter().chain(&self.newcomer).find(is_fit).copied()
     }
 
-    /// Chooses a member for a read: in turn, but after a refusal the primary first.
+    /// Chooses a member for a read: round-robin, but the primary first after a refusal.
     fn choose(&mut self, route: &Route, now: Instant) -> Option<usize> {
         let members = self.map.as_ref()?.members(route.token);
         let is_fit =

@@ -1,4 +1,4 @@
-//! Carries out operations on keys, as many at once as possible, on one thread.
+//! Executes operations on keys, as many at once as possible, on one thread.
 //!
 //! ```text
 //!   submit ──▶ waits for its slot ──▶ ready ──▶ in flight on a link ──▶ done
@@ -7,14 +7,18 @@
 //!                          (for a while)     (until the map arrives)
 //! ```
 //!
-//! * **Order.** In one slot, reads run together, but a write runs alone: it waits for all earlier operations, and later ones wait
-//!   for it. So writes of a key keep their order through all retries, and a read sees the writes before it. Servers remember
-//!   the last request of a client in each slot, so they recognise every repetition (R24).
-//! * **Blocking.** One `poll` waits for all servers. Only connecting blocks, with handshake and login, for their time-outs at most.
-//! * **Repeated writes.** A write is repeated if it certainly was not done, or if it has a request id. It keeps its id until the
-//!   answer comes. If the deadline comes first, its outcome is *unknown*.
-//! * **Silent servers.** If no byte moves on a connection, the map is requested from another server. If it names a replacement, or
-//!   the time of the attempt is over, the requests are sent elsewhere. Reads are sent elsewhere sooner.
+//! * **Order.** In one slot, reads run together, but a write runs alone: it waits for all earlier
+//!   operations, and later ones wait for it. So writes of a key keep their order through all
+//!   retries, and a read sees the writes before it. Servers remember the last request of a client
+//!   in each slot, so they recognise every retry (R24).
+//! * **Blocking.** One `poll` waits for all servers. Only connecting blocks, including the
+//!   handshake and the login, and at most for their time-outs.
+//! * **Retried writes.** A write is retried if it certainly was not executed, or if it has a
+//!   request id. It keeps its id until the answer comes. If the deadline comes first, its outcome
+//!   is *unknown*.
+//! * **Silent servers.** If no byte moves on a connection, the map is requested from another
+//!   server. If the map names a replacement, or the attempt times out, the requests are sent
+//!   elsewhere. Reads are sent elsewhere sooner.
 
 mod expire;
 mod map_queries;
@@ -36,14 +40,16 @@ use crate::state::ClientState;
 use crate::{Error, ServerState};
 use ops::Ops;
 
-/// With less time left than this, no further attempt is made. It would probably not succeed, but leave a write's outcome unknown
-/// and hide why the attempts before it failed. A server lets a write wait for 150 ms during a hand-over.
+/// With less time left than this, no further attempt is made. Such an attempt would probably fail,
+/// leave a write's outcome unknown, and hide why the earlier attempts failed. A server lets a write
+/// wait for 150 ms during a hand-over.
 const ATTEMPT_MIN: Duration = Duration::from_millis(200);
 
 /// The most requests under way on one connection. With this many, the time of a round trip hardly matters.
 const LINK_COUNT_MAX: usize = 4096;
 
-/// With this many unsent bytes, a connection gets no more requests. The last one may exceed it.
+/// A connection with this many unsent bytes gets no more requests. The last request may exceed the
+/// limit.
 const LINK_LEN_MAX: usize = 1024 * 1024;
 
 /// The longest wait for sockets, in case something was missed.
@@ -52,10 +58,10 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// The order of the operations of one slot: either one write runs, or any number of reads.
 #[derive(Debug, Default)]
 struct SlotQueue {
-    /// How many operations run, and whether they are writes.
+    /// How many operations are running, and whether one of them is a write.
     under_way: usize,
     has_write: bool,
-    /// The others, in order, each with whether it is a read.
+    /// The operations that wait, in order, each with whether it is a read.
     waiting: VecDeque<(OpId, bool)>,
 }
 
@@ -64,11 +70,12 @@ struct SlotQueue {
 struct Refusals {
     servers: BTreeSet<usize>,
     since: Option<Instant>,
-    /// The last complaint of a server. If its connection then ends, this is the reason.
+    /// The last complaint of a server. If that server's connection then ends, the complaint is the
+    /// reason.
     complaint: Option<(usize, String)>,
 }
 
-/// Operations under way.
+/// Executes a set of operations, and returns their results in order.
 #[derive(Debug)]
 pub(crate) struct Run<'c, 'a> {
     state: &'c mut ClientState,
@@ -107,7 +114,7 @@ impl<'c, 'a> Run<'c, 'a> {
         self.ops.count()
     }
 
-    /// Returns how many bytes they use.
+    /// Returns how many bytes the unreturned operations use.
     pub(crate) fn len(&self) -> usize {
         self.ops.len()
     }
@@ -128,14 +135,15 @@ impl<'c, 'a> Run<'c, 'a> {
         self.ops.take_first()?.result
     }
 
-    /// Sends what can be sent, and reads what has arrived, without waiting.
+    /// Starts the ready operations and sends their requests, without waiting.
     pub(crate) fn push(&mut self) {
         let now = Instant::now();
         self.start(now);
         self.state.links().filter_map(|(_, link)| link.connection.as_mut()).for_each(|c| c.push());
     }
 
-    /// Starts, sends, waits, receives, and ends late operations.
+    /// Runs one iteration: starts ready operations, sends, waits, receives, and ends late
+    /// operations.
     fn run_turn(&mut self) {
         let now = Instant::now();
         while self.delayed.peek().is_some_and(|Reverse((at, _))| *at <= now) {
@@ -198,8 +206,8 @@ impl<'c, 'a> Run<'c, 'a> {
         self.ready = held;
     }
 
-    /// Sends an operation, or finds that it cannot be sent. Returns false if it must wait, because the request means different
-    /// things in different dialects and the server's dialect is not known yet.
+    /// Sends an operation, or ends it if it cannot be sent. Returns `false` if it must wait,
+    /// because its request differs between dialects and the server's dialect is not known yet.
     fn send(&mut self, id: OpId, server: usize, now: Instant) -> bool {
         let began_at = Instant::now();
         let dialect = self.state.link(server).dialect().unwrap_or_default();
@@ -286,7 +294,7 @@ impl<'c, 'a> Run<'c, 'a> {
             if is_admitted {
                 queue.under_way = queue.under_way.saturating_sub(1);
             } else {
-                // Its deadline passed before its turn.
+                // The operation's deadline passed while it was still waiting.
                 queue.waiting.retain(|(other, _)| *other != id);
             }
         }
@@ -332,7 +340,7 @@ fn setback(error: &Error, had_id: bool) -> Option<Setback> {
         Error::NotNow { state: ServerState::WriteLock, .. } => Some(Setback::WriteLock),
         Error::NotNow { state: ServerState::Stopped, .. } => Some(Setback::Stopped),
         Error::Unreachable { .. } | Error::Broken { .. } => Some(Setback::Lost),
-        // Only the attempt is late. Operations without time left ended earlier.
+        // Only the attempt has timed out. Operations without time left were ended earlier.
         Error::Late { .. } => Some(Setback::Lost),
         // The server that takes over can tell the outcome of a request with an id.
         Error::Doubt { .. } if had_id => Some(Setback::Stopped),
