@@ -1,8 +1,9 @@
-//! Reads all entries, one primary after the other.
+//! Scans all entries of a cluster, one primary after the other.
 //!
-//! Slots may change their primary during a scan, and a server skips the entries of other primaries. So a slot counts as read only if
-//! the server was its primary from the beginning to the end. The scan asks the server after each page. It reads the other
-//! slots from their new primaries:
+//! Slots may change their primary during a scan, and a server skips the entries of other primaries.
+//! So a slot counts as read only if the server was its primary from the beginning to the end. The
+//! scan checks that with the server after each page, and reads the other slots from their new
+//! primaries:
 //!
 //! ```text
 //! slots not read ─▶ primary of the first ─▶ page, page, … ─▶ slots of which it was primary all the time are read
@@ -10,11 +11,13 @@
 //!       └──────── the others, also when the server fails ◀────┘
 //! ```
 //!
-//! No entry is missed. An entry whose slot moves may come twice. A single server has all slots.
+//! No entry is missed. An entry whose slot moves may be returned twice. A standalone server has all
+//! slots.
 //!
-//! A scan that *salvages* continues after entries that it cannot read, and reports them as [`LeftOut`]: a slot without a server, a
-//! slot that its server does not serve, or a damaged record. It waits for each server once. After that, it leaves out slots that
-//! this server does not serve without waiting.
+//! A scan that *salvages* continues after entries that it cannot read, and reports them as
+//! [`LeftOut`]: a slot without a server, a slot that its server does not serve, or a damaged
+//! record. It waits once for each server. After that, it skips the slots that this server does not
+//! serve without waiting.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -32,7 +35,8 @@ use crate::state::ClientState;
 use crate::{Client, Cursor, Error, LeftOut, Page, ServerState};
 
 impl Client {
-    /// Returns a page; see [`Client::scan`] and, with a list for the entries that are left out, [`Client::salvage`].
+    /// Returns a page. Implements [`Client::scan`] and, given a list for the entries that are left
+    /// out, [`Client::salvage`].
     pub(crate) fn scan_all(
         &mut self,
         cursor: Option<&Cursor>,
@@ -191,7 +195,8 @@ impl Client {
         }
     }
 
-    /// Leaves the current server if others report that it has lost its slots, because it may be gone.
+    /// Stops reading the current server if the others report that it has lost its slots, because it
+    /// may be gone.
     fn leave_lost_server(&mut self, cursor: &mut Cursor) {
         let Some(part) = cursor.part.as_mut().filter(|part| !part.is_alone) else { return };
         if let Ok(ranges) = self.keyrange() {
@@ -230,7 +235,7 @@ impl ClientState {
         self.exchange(server, request, deadline, take).map_err(|failure| failure.error)
     }
 
-    /// Returns the slots of which a server reports to be primary.
+    /// Returns the slots of which a server says that it is the primary.
     fn own_slots(&mut self, address: &str, deadline: &Deadline) -> Result<BTreeSet<SlotId>, Error> {
         let take = |server: &str, reply: &mut protocol::Reply<'_>| {
             Some(answer::ranges(server, false, reply))
@@ -247,7 +252,8 @@ fn slots_of(ranges: &[Range], address: &str) -> BTreeSet<SlotId> {
     SlotId::all().filter(|slot| map.primary(slot.first_token()) == Some(1)).collect()
 }
 
-/// Returns a description of the damage and the server's cursor after it, if damage ended the answer.
+/// If `error` reports a damaged record, returns the damage's description and the server's cursor
+/// after it.
 fn behind_damage(error: &Error) -> Option<(String, String)> {
     let Error::Rejected { server, reason } = error else { return None };
     let (what, next) = reason.split_once("; on this connection, go on with ")?;

@@ -11,8 +11,9 @@ use crate::link::{Link, RequestKind};
 use crate::router::Router;
 use crate::{Config, Error, Interrupt};
 
-/// A client with more writes than this sends no `forget`, because that costs a record in each slot. What servers remember of one
-/// client is small and expires. Only many short-lived clients would fill their memory.
+/// A client with more writes than this sends no `forget`, which costs a record in each slot. The
+/// servers' state for one client is small and expires. Only many short-lived clients would fill
+/// their memory.
 pub(crate) const FORGET_COUNT_MAX: u64 = 32;
 
 #[derive(Debug, Default)]
@@ -23,7 +24,8 @@ pub(crate) struct ClientState {
     links: Vec<Link>,
     /// The server for requests that any server can answer.
     pub(crate) home: usize,
-    /// The server that last listed the others, to which a transaction can go if that one fails.
+    /// The server that last listed the other servers. A transaction can go to those if this server
+    /// fails.
     pub(crate) listed_by: Option<usize>,
     /// The client's part of its request ids: a random number, which no other client is likely to have.
     pub(crate) client: u64,
@@ -80,13 +82,13 @@ impl ClientState {
         self.links.iter_mut().enumerate()
     }
 
-    /// Returns the servers whose replies are waited for, and for whose links `is_quiet` returns true.
+    /// Returns the servers with outstanding replies for whose links `is_quiet` returns true.
     pub(crate) fn waited_for(&mut self, is_quiet: impl Fn(&mut Link) -> bool) -> Vec<usize> {
         let waits = |link: &mut Link| !link.is_idle() && is_quiet(link);
         self.links().filter_map(|(server, link)| waits(link).then_some(server)).collect()
     }
 
-    /// Returns every link with its server's number, without changing it.
+    /// Like `links`, but returns shared references.
     pub(crate) fn all_links(&self) -> impl Iterator<Item = (usize, &Link)> {
         self.links.iter().enumerate()
     }
@@ -97,7 +99,8 @@ impl ClientState {
         self.links.clear();
     }
 
-    /// Closes the connections with replies to operations that no longer exist. Forgets servers if there are too many.
+    /// Closes the connections that still owe replies to operations that no longer exist. Forgets
+    /// servers if there are too many.
     pub(crate) fn tidy(&mut self) {
         for (server, link) in self.links.iter_mut().enumerate() {
             if link.has_ops() {
@@ -144,7 +147,8 @@ impl ClientState {
 
     /// Tells the servers that they can forget this client's ids, without waiting for replies.
     ///
-    /// It does not if a write may still be under way, because a server that has forgotten the client would carry it out again.
+    /// Does nothing if a write may still be in flight, because a server that has forgotten the
+    /// client would execute it again.
     pub(crate) fn forget(&mut self) {
         let client = self.client;
         let is_little = self.id_count <= FORGET_COUNT_MAX;

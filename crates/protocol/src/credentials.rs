@@ -1,14 +1,15 @@
 //! `auth <user> <password>`: the line that logs in.
 //!
-//! It is the same at servers of every dialect and at the ECS, so it is no [`Request`](crate::Request). The user has the escapes of a key,
-//! and the password, which is the rest of the line, those of a value. The answer is [`AUTH_SUCCESS`] or an error.
+//! The line is the same in every dialect and at the ECS, so it is not a
+//! [`Request`](crate::Request). The user is escaped like a key. The password is the rest of the
+//! line, and is escaped like a value. The answer is [`AUTH_SUCCESS`] or an error.
 
 use std::fmt;
 
 use crate::escape::{Place, escape_into, unescape};
 use crate::token::{push_token, split_token};
 
-/// The answer to a right password, without its line end.
+/// The answer to a correct password, without its line end.
 pub const AUTH_SUCCESS: &str = "auth_success";
 
 /// The error for requests of a connection that must log in first.
@@ -33,7 +34,8 @@ impl Credentials {
         Self { user: user.into(), password: password.into() }
     }
 
-    /// Returns the credentials in `line`, or what is wrong with it; `None` if its verb is not `auth`.
+    /// Parses `line`, and returns the credentials or what is wrong with it. Returns `None` if its
+    /// command is not `auth`.
     #[must_use]
     pub fn parse(line: &[u8]) -> Option<Result<Self, &'static str>> {
         let (verb, rest) = split_token(line);

@@ -8,8 +8,8 @@
 //! | `put k null` | stores `null` | deletes | stores `null` |
 //! | invalid line | `error …` | `FAILED …` | `error …` |
 //!
-//! Requests do not show which dialect a client expects, so a flag of the server sets it. Clients recognise it by the
-//! server's first line: [`Dialect::of_line`].
+//! Requests do not show which dialect a client expects, so a server flag sets it. Clients recognise
+//! the dialect by the server's first line: [`Dialect::of_line`].
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -23,7 +23,7 @@ const GREETING: &str = "Connection to KVServer established: ";
 /// A dialect of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Dialect {
-    /// Ringcask's own. Keys and values can hold any bytes, by escapes.
+    /// Ringcask's own dialect. Escapes let keys and values hold any bytes.
     #[default]
     Native,
     /// Upper-case replies that echo key and value.

@@ -24,15 +24,15 @@ pub enum Error<'a> {
     },
     /// A part of a request is longer than allowed.
     TooLong {
-        /// The request.
+        /// The request's command.
         verb: Verb,
         /// The key (or path) as the client wrote it.
         key: &'a [u8],
         /// The part that is too long.
         part: Part,
-        /// Its length in bytes, without escapes.
+        /// The part's length in bytes, after unescaping.
         len: usize,
-        /// Its limit in bytes.
+        /// The part's limit in bytes.
         len_max: usize,
     },
     /// The line is longer than any request can be. The server has not read it to its end.
@@ -47,7 +47,7 @@ pub enum Error<'a> {
 pub enum Fault {
     /// The line is empty.
     Empty,
-    /// The first word is not a verb.
+    /// The first word is not a known command.
     UnknownVerb,
     /// The key (or path) is missing.
     MissingKey,
@@ -61,9 +61,9 @@ pub enum Fault {
     BadNumber,
     /// An option is unknown, occurs twice, or does not fit the request.
     BadOption,
-    /// The line has a carriage return in a place where this dialect cannot return it.
+    /// The line has a carriage return where this dialect could not return it in a reply.
     CarriageReturn,
-    /// The verb is not part of this dialect.
+    /// The command is not part of this dialect.
     NotInDialect,
 }
 

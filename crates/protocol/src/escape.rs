@@ -1,4 +1,4 @@
-//! Escapes let any bytes stand in a line of text.
+//! Escapes, which let a line of text carry any bytes.
 //!
 //! | escape | byte | required in |
 //! |---|---|---|
@@ -21,13 +21,13 @@ use memchr::memchr;
 /// Block length of the search for special bytes.
 const BLOCK_LEN: usize = 32;
 
-/// The same for shorter pieces, such as keys.
+/// Block length of that search in shorter pieces, such as keys.
 const WORD_LEN: usize = 8;
 
-/// The most memory that a text's bytes get before they are counted.
+/// A text of up to this length is unescaped without measuring the result first.
 const UNMEASURED_LEN_MAX: usize = 4096;
 
-/// Where the text stands. In keys a space must be escaped too.
+/// The text's position in a line. In keys, a space must be escaped too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     /// A token, which ends at a space.
@@ -41,7 +41,7 @@ pub enum Place {
 pub enum Refusal {
     /// The backslash at this offset does not begin an escape.
     BadEscape(usize),
-    /// The text stands for this many bytes, more than the limit.
+    /// The unescaped text has this many bytes, which exceeds the limit.
     TooLong(usize),
 }
 
@@ -82,7 +82,8 @@ fn unescape_copy(text: &[u8], place: Place, len_max: usize) -> Result<Vec<u8>, R
     Ok(bytes)
 }
 
-/// Returns the offset of the first backslash. Binary values have long runs of escapes, in which starting a search for each is slow.
+/// Returns the offset of the first backslash. Checks the first byte directly, because binary values
+/// have long runs of escapes, and starting a search for each is slow.
 #[inline]
 fn next_escape(text: &[u8]) -> Option<usize> {
     if text.first() == Some(&b'\\') { Some(0) } else { memchr(b'\\', text) }
@@ -173,7 +174,7 @@ fn has_special_block<const LEN: usize>(bytes: &[u8], place: Place) -> bool {
         || bytes.last_chunk::<LEN>().is_some_and(|block| has_special(block, place))
 }
 
-/// Returns whether `block` needs escapes. It has no branches, so that it is vectorised.
+/// Returns whether `block` needs escapes. This function has no branches, so that it is vectorised.
 #[inline]
 fn has_special(block: &[u8], place: Place) -> bool {
     let space = if place == Place::Key { b' ' } else { b'\\' };

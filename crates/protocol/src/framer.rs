@@ -1,8 +1,8 @@
 //! Splits received bytes into lines.
 //!
-//! Lines end in LF, CR LF or LF CR: the bytes are split at LF, and one CR is dropped at either end. So the CR of an
-//! LF CR belongs to the front of the *next* line. It is consumed as soon as it arrives, so that an idle connection
-//! has an empty buffer.
+//! Lines end in LF, CR LF or LF CR: the bytes are split at LF, and one CR is dropped at either end.
+//! So the CR of an LF CR belongs to the front of the *next* line. That CR is consumed as soon as it
+//! arrives, so that an idle connection has an empty buffer.
 //!
 //! ```text
 //!   received:  g e t ␠ a \r \n p u t ␠ b ␠ 1 \n \r g e t
@@ -62,8 +62,8 @@ pub struct Lines<'f, 'b> {
 }
 
 impl<'b> Lines<'_, 'b> {
-    /// Returns how many bytes at the buffer's front are consumed. Pass the others again at the next call, with what
-    /// follows them.
+    /// Returns how many bytes at the buffer's front are consumed. Pass the remaining bytes again in
+    /// the next call, followed by new ones.
     #[must_use]
     pub const fn consumed_len(&self) -> usize {
         self.consumed_len

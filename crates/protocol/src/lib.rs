@@ -15,7 +15,8 @@
 //! There are three dialects of replies ([`Dialect`]). A client recognises the dialect by the server's first line, and
 //! then uses [`Request::encode_in`] and [`Reply::parse_in`].
 //!
-//! The requests for several keys have types of their own: [`Transaction`], [`Snapshot`] and [`MultiKeyReply`].
+//! The multi-key requests have their own types: [`Transaction`], [`Snapshot`] and
+//! [`MultiKeyReply`].
 //!
 //! `docs/reference/line-protocol.md` describes the format and every reply.
 

@@ -1,7 +1,7 @@
 //! Limits for the parts of a line.
 //!
-//! Keys and values are measured without escapes: `\x41` is one byte. Their limits determine the limit of the whole
-//! line, and so the memory of a connection.
+//! Keys and values are measured after unescaping: `\x41` is one byte. Their limits determine the
+//! limit of the whole line, and so the memory of a connection.
 
 /// Default limit of a key in bytes. Keys are kept in memory.
 pub const KEY_LEN_MAX: usize = 1024;
@@ -18,7 +18,8 @@ pub const SCAN_COUNT_MAX: u32 = 10_000;
 /// Longest way to write one byte: `\xHH`.
 const ESCAPE_LEN_MAX: usize = 4;
 
-/// Bytes of a line besides key and value: the longest verb with all its options and spaces, rounded up.
+/// Bytes of a line besides key and value: the longest command with all its options and spaces,
+/// rounded up.
 const VERB_ROOM_LEN: usize = 128;
 
 /// The limits of a server. They are checked before memory is allocated.

@@ -1,4 +1,4 @@
-//! Requests that use several keys at one moment.
+//! Multi-key requests, which use several keys atomically.
 //!
 //! ```text
 //!   txn [id=<client>:<number>] <clause> …      if <key> <version>|absent|present
@@ -7,9 +7,9 @@
 //!   snapshot <key> …
 //! ```
 //!
-//! Each is one line, so a server that rejects it, or does not know it, executes no part of it. For
-//! this, a value is one word here, with the escapes of a key. Only the native dialect has them.
-//! [`MultiKeyReply`](crate::MultiKeyReply) has their replies.
+//! Each request is one line, so a server that rejects it, or does not know it, executes no part of
+//! it. To fit on that line, a value is one word here, escaped like a key. Only the native dialect
+//! has these requests. Their replies are in [`MultiKeyReply`](crate::MultiKeyReply).
 
 use std::borrow::Cow;
 use std::fmt;
@@ -18,18 +18,19 @@ use crate::escape::{Place, Refusal, unescape};
 use crate::token::{decimal, offset_in, push_token, split_token};
 use crate::{Dialect, Error, Fault, Limits, Part};
 
-/// Most clauses of a transaction, and most keys of a snapshot. It limits the memory of a parsed line.
+/// The most clauses in a transaction, and the most keys in a snapshot. Limits the memory of a
+/// parsed line.
 pub const CLAUSE_COUNT_MAX: usize = 16_384;
 
 /// Changes that are made together, and only if all conditions hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Transaction<'a> {
-    /// The client and the number of its request. A repetition gets the first reply again.
+    /// The client's id and the number of its request. A retry gets the first reply again.
     pub id: Option<(u64, u64)>,
     /// Keys, and the states that they must have before any change.
     pub conditions: Vec<(Cow<'a, [u8]>, Expected)>,
-    /// The changes. Of several for one key, the last counts.
+    /// The changes. If a key has several, the last one wins.
     pub changes: Vec<Change<'a>>,
 }
 
@@ -37,11 +38,11 @@ pub struct Transaction<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Expected {
-    /// It has no value.
+    /// The key has no value.
     Absent,
-    /// It has any value.
+    /// The key has any value.
     Present,
-    /// It has the value of this version.
+    /// The key has the value of this version.
     Version(u64),
 }
 
@@ -51,13 +52,13 @@ pub enum Expected {
 pub struct Change<'a> {
     /// The key.
     pub key: Cow<'a, [u8]>,
-    /// Its new value. `None` deletes it.
+    /// The key's new value. `None` deletes the key.
     pub value: Option<Cow<'a, [u8]>>,
     /// Delete the new value after this many milliseconds, at least 1. `None` keeps it.
     pub ttl_ms: Option<u64>,
 }
 
-/// A read of several keys at one moment.
+/// An atomic read of several keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Snapshot<'a> {
@@ -69,18 +70,18 @@ pub struct Snapshot<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MultiKeyError {
-    /// It is [malformed](Error::Malformed).
+    /// The line is [malformed](Error::Malformed).
     Malformed(Error<'static>),
     /// A key or value is longer than allowed.
     TooLong {
-        /// Which of the two.
+        /// Whether it is a key or a value.
         part: Part,
-        /// Its length in bytes, without escapes.
+        /// The part's length in bytes, after unescaping.
         len: usize,
-        /// Its limit in bytes.
+        /// The part's limit in bytes.
         len_max: usize,
     },
-    /// It has more than [`CLAUSE_COUNT_MAX`] clauses or keys.
+    /// The line has more than [`CLAUSE_COUNT_MAX`] clauses or keys.
     TooMany,
 }
 
@@ -131,13 +132,13 @@ impl<'a> Transaction<'a> {
         Some(Words::after(b"txn", line, dialect, limits)?.and_then(Words::transaction))
     }
 
-    /// Returns the keys of its conditions, and then those of its changes.
+    /// Returns the keys of the conditions, and then those of the changes.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         let conditions = self.conditions.iter().map(|(key, _)| &**key);
         conditions.chain(self.changes.iter().map(|change| &*change.key))
     }
 
-    /// Appends it as a line, with its end (LF).
+    /// Appends the transaction as a line, with its end (LF).
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(b"txn");
         if let Some((client, number)) = self.id {
@@ -176,7 +177,7 @@ impl<'a> Snapshot<'a> {
         Some(Words::after(b"snapshot", line, dialect, limits)?.and_then(Words::snapshot))
     }
 
-    /// Appends it as a line, with its end (LF).
+    /// Appends the request as a line, with its end (LF).
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(b"snapshot");
         self.keys.iter().for_each(|key| push_token(key, out));
@@ -195,7 +196,7 @@ struct Words<'a> {
 type Parsed<T> = Result<T, MultiKeyError>;
 
 impl<'a> Words<'a> {
-    /// Returns the words after the first, if that is `verb`.
+    /// Returns the words after the first one, if the first is `verb`.
     fn after(
         verb: &[u8],
         line: &'a [u8],

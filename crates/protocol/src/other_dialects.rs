@@ -2,8 +2,8 @@
 //!
 //! * **Requests** are written without escapes. [`Unsayable`] refuses what the server would misunderstand: a space in
 //!   the key of a put, a line end, and in `toronto` the values that delete.
-//! * **Replies** repeat the key with its spaces. Only the key of the request shows where it ends, so it is needed to
-//!   parse the reply.
+//! * **Replies** repeat the key, including any spaces. Only the request's key shows where the
+//!   repeated key ends, so it is needed to parse the reply.
 //! * A request that is [the same line](Request::is_same_everywhere) in every dialect can be sent before the server's
 //!   dialect is known.
 
@@ -15,7 +15,7 @@ use crate::reply::NOT_FOUND;
 use crate::token::split_token;
 use crate::{Dialect, Error, Fault, Reply, Request};
 
-/// The value that deletes in `toronto`. The empty one does, too.
+/// The value whose put deletes the key in `toronto`. An empty value does too.
 const NULL: &[u8] = b"null";
 
 /// Why a request cannot be written in a dialect.
@@ -54,14 +54,16 @@ impl Request<'_> {
             Self::With(_) => Some("write with a condition, a time to live or an id (`with`)"),
             Self::Read { .. } => Some("tell a value's version (`read`)"),
             Self::Forget { .. } => Some("forget ids (`forget`)"),
-            // The dialects lack it, but every server answers it, and the answer shows the dialect.
+            // These dialects lack `ecs`, but every server answers it, and the answer shows the
+            // dialect.
             Self::Ecs => None,
             Self::Keyrange | Self::KeyrangeRead | Self::Info | Self::Ping | Self::Quit => None,
         };
         fault.map_or(Ok(()), |what| Err(Unsayable { dialect, what }))
     }
 
-    /// Appends this request as a line of `dialect`, with its end. It must pass [`check_in`](Self::check_in).
+    /// Appends this request as a line of `dialect`, with its end. The request must pass
+    /// [`check_in`](Self::check_in).
     pub fn encode_in(&self, dialect: Dialect, out: &mut Vec<u8>) {
         if dialect.has_escapes() {
             return self.encode_into(out);
@@ -99,8 +101,8 @@ impl Request<'_> {
 }
 
 impl<'a> Reply<'a> {
-    /// Parses `line`, a line of `dialect` without its end, as the reply to a request for `key` (for `backup` its
-    /// path, for requests without a key an empty one).
+    /// Parses `line`, a line of `dialect` without its end, as the reply to a request for `key`. For
+    /// `backup`, pass the path as `key`; for a request without a key, pass an empty one.
     ///
     /// Fields that only `toronto` shows are empty, as in [`parse`](Self::parse).
     ///
@@ -136,7 +138,8 @@ impl<'a> Reply<'a> {
     }
 }
 
-/// Returns the reply with `text` after its key; `None` if the line ends with the key.
+/// Builds the reply that begins with `word` and is about `key`. `text` is what follows the key, or
+/// `None` if the line ends with the key.
 fn about_key<'a>(word: &[u8], key: &'a [u8], text: Option<&'a [u8]>) -> Option<Reply<'a>> {
     let key = Cow::Borrowed(key);
     let value = Cow::Borrowed(&[][..]);

@@ -12,7 +12,7 @@ use crate::{
     With,
 };
 
-/// Returns the verb of `line` and its first argument as written, without checking the rest.
+/// Returns the command of `line` and its first argument as written, without checking the rest.
 #[must_use]
 pub fn peek(line: &[u8]) -> Option<(Verb, &[u8])> {
     let (word, rest) = split_token(line);
@@ -59,7 +59,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// A line whose verb is known.
+/// A parser for a line whose command is known.
 struct Parser<'a, 'l> {
     line: &'a [u8],
     verb: Verb,
@@ -80,7 +80,7 @@ impl<'a> Parser<'a, '_> {
         Ok(Request::Put { key, value: self.bytes(value, token, Part::Value)? })
     }
 
-    /// Returns a parser of the same line for the verb `verb`.
+    /// Returns a parser of the same line for the command `verb`.
     const fn as_verb(&self, verb: Verb) -> Self {
         Self { verb, ..*self }
     }

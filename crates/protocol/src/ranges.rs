@@ -1,7 +1,7 @@
 //! The list in the answer to `keyrange`: `<from>,<to>,<ip:port>;` for each arc and server.
 //!
-//! Both ends belong to the arc and have 32 lower-case hexadecimal digits. The list has no spaces, so it is one token.
-//! Replies hold it as text, so that a server writes it only once for each map.
+//! Both ends belong to the arc and have 32 lower-case hexadecimal digits. The list has no spaces,
+//! so it is one token. Replies hold it as text, so that a server formats it only once per map.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ const TOKEN_DIGIT_COUNT: usize = 32;
 /// An arc, and a server that serves it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
-    /// The run of ring positions.
+    /// The range of ring positions.
     pub arc: Arc,
     /// The server's address.
     pub server: SocketAddr,
@@ -41,7 +41,7 @@ impl fmt::Display for BadRanges {
 
 impl std::error::Error for BadRanges {}
 
-/// Writes `ranges` as replies hold them.
+/// Formats `ranges` as the text that replies hold.
 #[must_use]
 pub fn write_ranges(ranges: &[Range]) -> String {
     ranges.iter().map(Range::to_string).collect()

@@ -16,7 +16,7 @@ impl Run<'_, '_> {
             let error = self.late_error(map_source, limit);
             self.lose(map_source, error);
         }
-        // All have the same time limit, so those submitted first reach it first.
+        // All operations have the same time limit, so they expire in the order of their submission.
         let late: Vec<OpId> = self
             .ops
             .iter()
@@ -81,7 +81,7 @@ impl Run<'_, '_> {
         }
     }
 
-    /// Returns whether a request may be sent again although it may have been carried out.
+    /// Returns whether a request may be retried although it may have been executed.
     fn is_repeatable(&self, kind: RequestKind) -> bool {
         match kind {
             RequestKind::Op { op, has_id } => has_id || self.ops.open(op).is_none_or(Op::is_read),

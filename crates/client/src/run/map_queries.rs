@@ -15,8 +15,8 @@ use crate::state::MapQuery;
 /// How long a server may take to return the map if others can be asked. Servers keep the map in memory.
 const MAP_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long to continue if servers answer without a map, before an error is reported. A server may have no free connection for a
-/// short time.
+/// How long the client keeps asking servers that answer without a map, before it reports an error.
+/// A server may briefly have no free connection.
 const REFUSAL_MAX: Duration = Duration::from_secs(1);
 
 impl Run<'_, '_> {
@@ -65,8 +65,9 @@ impl Run<'_, '_> {
         self.delayed.extend(self.parked.drain(..).map(|id| Reverse((again_at, id))));
     }
 
-    /// Asks the next server, if it can be reached. If not, returns when to continue. It tries one at a time, so that answers are
-    /// read and deadlines kept.
+    /// Asks the next server for the map. If none can be reached now, returns as `Err` when to
+    /// continue. Tries one server per call, so that answers are read and deadlines are checked in
+    /// between.
     fn query_next_server(&mut self, avoided: Option<usize>, now: Instant) -> Result<(), Instant> {
         let map_source = self.state.router.map_source(avoided, now)?;
         let is_only = self.state.router.server_count() <= 1;
@@ -87,7 +88,7 @@ impl Run<'_, '_> {
                 self.state.map_query = Some(MapQuery { map_source, deadline, began_at: now });
                 Ok(())
             }
-            // It refused the login.
+            // The server refused the login.
             Err(error) if error.is_useless_answer() => {
                 self.state.router.note_no_map(map_source, now);
                 self.no_map_from(map_source, error);
@@ -143,8 +144,8 @@ impl Run<'_, '_> {
         }
     }
 
-    /// Handles a server's answer to `ecs`. Only a server of a cluster knows the coordinator. If a server does not know the request,
-    /// such as the coordinator itself, nothing follows from that.
+    /// Handles a server's answer to `ecs`, which shows whether it belongs to a cluster. A peer that
+    /// does not know the request, such as the coordinator itself, leaves that open.
     pub(super) fn handle_ecs_reply(&mut self, server: usize, reply: &Reply<'_>) {
         match reply {
             Reply::Error { what } if !is_unknown_request(what) => {

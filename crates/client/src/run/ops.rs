@@ -44,7 +44,7 @@ impl<'a> Ops<'a> {
         self.ops.get(self.index(id)?).filter(|op| op.result.is_none())
     }
 
-    /// Returns the operation with an id for changes, if it exists and has no result yet.
+    /// Like `open`, but returns a mutable reference.
     pub(super) fn open_mut(&mut self, id: OpId) -> Option<&mut Op<'a>> {
         let index = self.index(id)?;
         self.ops.get_mut(index).filter(|op| op.result.is_none())
@@ -68,7 +68,7 @@ impl<'a> Ops<'a> {
         self.ops.len()
     }
 
-    /// Returns how many bytes they use.
+    /// Returns how many bytes the operations use.
     pub(super) fn len(&self) -> usize {
         self.len
     }

@@ -67,7 +67,8 @@ impl Run<'_, '_> {
         let mut fault = link.fill().err();
         let mut lost = None;
         while fault.is_none() && lost.is_none() {
-            // Taken out, so that its operation can be changed while a line is read.
+            // Take the connection out, so that `self` can be changed while a line is borrowed from
+            // it.
             let Some(mut connection) = self.state.link(server).connection.take() else { return };
             let is_more = match connection.buffered_line() {
                 Ok(Some(line)) => {
@@ -103,7 +104,7 @@ impl Run<'_, '_> {
         if let Some(Reply::Error { .. }) = &reply
             && let Some(refusal) = line.refusal(self.state.router.address(server))
         {
-            // It answers all waiting requests.
+            // The refusal answers all waiting requests.
             return Some(refusal);
         }
         self.state.link(server).in_flight.pop_front();
@@ -148,7 +149,7 @@ impl Run<'_, '_> {
         mut reply: Reply<'_>,
     ) -> Option<Error> {
         let Self { state, ops, .. } = self;
-        // Its deadline may have passed before the reply came.
+        // The operation's deadline may have passed before the reply came.
         let op = ops.open(id)?;
         let address = state.router.address(server);
         match op.read(address, &mut reply) {
