@@ -1,15 +1,16 @@
-//! Arcs: runs of ring positions, and their text form for clients.
+//! Arcs: contiguous ranges of ring positions, and their text form for clients.
 
 use std::fmt;
 
 use crate::Token;
 
-/// A run of ring positions that includes both ends. It wraps past the largest token when `first > last`.
+/// A range of ring positions that includes both ends. It wraps past the largest token when
+/// `first > last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arc {
-    /// The first position of the run.
+    /// The first position of the arc.
     pub first: Token,
-    /// The last position of the run.
+    /// The last position of the arc.
     pub last: Token,
 }
 
@@ -17,7 +18,7 @@ impl Arc {
     /// The whole ring.
     pub const WHOLE: Self = Self { first: Token(0), last: Token(u128::MAX) };
 
-    /// Returns whether `token` lies in this run.
+    /// Returns whether `token` lies in this arc.
     #[must_use]
     pub fn contains(self, token: Token) -> bool {
         if self.first <= self.last {

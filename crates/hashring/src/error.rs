@@ -1,10 +1,10 @@
-//! Errors in the description of a ring from outside.
+//! Errors in a description of a ring that comes from outside the process.
 
 use std::fmt;
 
 use crate::{SLOT_COUNT, SlotId};
 
-/// Why a list of tokens does not describe a ring. The caller can only get another list.
+/// Why a list of tokens does not describe a ring. The caller's only remedy is to get another list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
     /// The number of slots is not a power of two from 1 to [`SLOT_COUNT`].

@@ -9,9 +9,10 @@
 //!         slot (12 bits)   | position inside the slot (116 bits)
 //! ```
 //!
-//! An [`Arc`] is a run of positions that includes both ends and may wrap past the largest token to zero. A [`Ring`]
-//! holds the owner of each slot, and [`placement`] changes the ring when servers join and leave. [`Ring::arcs`] and
-//! [`arcs_by`] return the ranges that clients see. The protocol crate writes them as text.
+//! An [`Arc`] is a range of positions that includes both ends and may wrap past the largest token
+//! to zero. A [`Ring`] holds the owner of each slot, and [`placement`] changes the ring when
+//! servers join and leave. [`Ring::arcs`] and [`arcs_by`] return the ranges that clients see. The
+//! protocol crate writes them as text.
 //!
 //! Consistent hashing: Karger et al., *Consistent Hashing and Random Trees*, STOC 1997, section 4.
 //! MD5 is used because it spreads keys evenly and existing clients use it, not for security.

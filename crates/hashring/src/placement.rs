@@ -15,14 +15,16 @@
 //!
 //! # How it decides
 //!
-//! Each function searches in small steps. It compares pieces of runs by the score that the *whole* ring would have
-//! after the move, and makes the best move until none improves the ring. `score.rs` defines the score from four
-//! terms: shares, copies held, arcs, and the evenness of arcs. A move is evaluated locally (`change.rs`), so a join
-//! among 1,000 servers takes 2 ms.
+//! Each function is a greedy local search. A *run* is a sequence of neighbouring slots with one
+//! owner, and a *move* gives a piece of a run to another server. The search compares moves by the
+//! score that the *whole* ring would have afterwards, and makes the best move until none improves
+//! the ring. `score.rs` defines the score from four terms: shares, copies held, arcs, and the
+//! evenness of arcs. A move is evaluated locally (`change.rs`), so a join among 1,000 servers takes
+//! 2 ms.
 //!
 //! # Zones
 //!
-//! Where a ring's zones have an effect, copies count where the zones put them, and each function
+//! If a ring's zones affect where copies go, the score counts the copies there, and each function
 //! ends by levelling the servers of each zone (`equalize.rs`). That may move slots between any
 //! servers, and give a joiner more arcs. All other rings are placed as if they had no zones.
 //!
@@ -35,15 +37,18 @@
 //! | a joiner has at most `tokens` arcs and 1.05 of its fair share, or one slot | each piece is checked |
 //! | the busiest server has at most 1.10 of the mean, with even loads and at least 64 slots a server | see below |
 //!
-//! The last one holds although a join or leave changes only few servers. A step for one of *n* servers shifts the
-//! mean by one part in *n*, and all other servers drift by that: up after a join, down after a leave. A joiner takes
-//! eight pieces of an eighth of a share from the servers that drifted highest. A leaver's arcs, about as many, go to
-//! those that drifted lowest. So each server is corrected by an eighth about every *n* / 8 steps, in which it drifts
-//! by as much, and shares stay within 1 ± 1/16 for any order of joins and leaves. Two things could prevent this. Arcs
-//! could become so small that a joiner's eight are not enough, so uneven arcs have a cost. Or servers could run out
-//! of arcs and take no piece. But a leaver's arc can always be divided between its two neighbours, which needs no new
-//! arc, and every arc above `tokens` has a cost. This is an argument, not a proof; the histories in `tests/placement`
-//! are the evidence.
+//! The last invariant holds although a join or leave changes only a few servers. A step for one of
+//! *n* servers shifts the mean by one part in *n*, and all other servers drift by that much: up
+//! after a join, down after a leave. A joiner takes eight pieces of an eighth of a share from the
+//! servers that drifted highest. A leaver has about as many arcs, and they go to the servers that
+//! drifted lowest. So each server is corrected by an eighth about every *n* / 8 steps, during which
+//! it drifts by as much. Shares therefore stay within 1 ± 1/16 for any order of joins and leaves.
+//!
+//! Two things could prevent this. Arcs could become so small that a joiner's eight are not enough,
+//! which is why uneven arcs have a cost. Or servers could reach their limit of arcs and take no
+//! piece. But a leaver's arc can always be divided between its two neighbours, which needs no new
+//! arc, and every arc above `tokens` has a cost. This is an argument, not a proof; the histories in
+//! `tests/placement` are the evidence.
 //!
 //! # Measured
 //!
@@ -56,16 +61,18 @@
 //! | 128 random tokens each | 1.14 |
 //! | 8 tokens each, placed | **1.04** |
 //!
-//! In random histories of 200 joins and leaves with up to 100 servers, the worst values were 1.08 for the busiest
-//! share, 1.26 for the server that holds most as owner or backup, and 15 arcs. After the median step they were 1.04
-//! and 1.11. A join takes 2 ms among 1,000 servers, and some 10 ms where few servers have hundreds of slots each.
+//! In random histories of 200 joins and leaves with up to 100 servers, the worst values were 1.08
+//! for the busiest share, 1.26 for the server that holds most as owner or replica, and 15 arcs.
+//! After the median step they were 1.04 and 1.11. A join takes 2 ms among 1,000 servers, and some
+//! 10 ms where few servers have hundreds of slots each.
 //!
 //! # Limits
 //!
-//! A ring has room for as many servers as slots. Only whole slots move, so a slot that exceeds a fair share stays as
-//! it is. Where a slot is a large part of a share (few slots a server, or loads by Zipf's law), shares are as level
-//! as whole slots allow. A leaver's heavy slot may go to a server that keeps it until the next rebalance. Loads are
-//! bytes, except in [`rebalance_at`], which accepts others. All servers have the same weight.
+//! A ring can have as many servers as slots. Only whole slots move, so a slot that exceeds a fair
+//! share stays as it is. Where a slot is a large part of a share (few slots per server, or
+//! Zipf-distributed loads), shares are as level as whole slots allow. A leaver's heavy slot may go
+//! to a server that keeps it until the next rebalance. Loads are bytes, except in [`rebalance_at`],
+//! which accepts other measures. All servers have the same weight.
 //!
 //! Sources: bounded loads by moving few keys, Mirrokni, Thorup and Zadimoghaddam, *Consistent Hashing with Bounded Loads*,
 //! SODA 2018; equal pieces owned in many arcs, DeCandia et al., *Dynamo*, SOSP 2007, section 6.2, strategy 3.
@@ -87,7 +94,8 @@ use draft::{Draft, Span};
 /// Settings for placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// Most arcs that a joining server takes, at least 1. No server ever has more than twice as many.
+    /// The most arcs that a joining server takes, at least 1. No server ever has more than twice as
+    /// many.
     pub tokens: usize,
 }
 
@@ -99,8 +107,8 @@ impl Default for Settings {
 
 /// Returns the ring after `server` has joined it. `loads` are the stored bytes of each slot.
 ///
-/// Slots move only to `server`. The ring is unchanged if `server` is on it already, or if each slot is the only one
-/// of its owner.
+/// Slots move only to `server`. The ring is unchanged if `server` is on it already, or if every
+/// server has only one slot.
 ///
 /// # Panics
 ///
@@ -110,7 +118,7 @@ pub fn join(ring: &Ring, server: ServerId, loads: &[u64], settings: Settings) ->
     join_in_zone(ring, server, "", loads, settings)
 }
 
-/// Like [`join()`], for a server in `zone`. A ring without zones ignores that.
+/// Like [`join()`], for a server in `zone`. A ring without zones ignores `zone`.
 #[must_use]
 pub fn join_in_zone(
     ring: &Ring,
@@ -173,8 +181,9 @@ pub fn rebalance(ring: &Ring, loads: &[u64], settings: Settings) -> Ring {
     rebalance_at(ring, loads, loads, settings)
 }
 
-/// Returns the ring with levelled shares of `loads`, where moving a slot costs its entry in `costs`. So shares of
-/// operations can be levelled with the fewest bytes. Otherwise like [`rebalance()`].
+/// Returns the ring with levelled shares of `loads`, where moving a slot costs its entry in
+/// `costs`. For example, this can level the shares of operations while moving the fewest bytes.
+/// Otherwise like [`rebalance()`].
 ///
 /// # Panics
 ///
@@ -190,20 +199,20 @@ pub fn rebalance_at(ring: &Ring, loads: &[u64], costs: &[u64], settings: Setting
     finish(draft, ring, settings).with_zones(ring.zones().cloned())
 }
 
-/// A slot that is too large to be moved for level shares.
+/// A slot that is too large to be moved when shares are levelled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FixedSlot {
     /// The slot.
     pub slot: SlotId,
-    /// Its stored bytes.
+    /// The slot's stored bytes.
     pub load: u64,
-    /// The servers that hold it.
+    /// The servers that hold the slot.
     pub members: Vec<ServerId>,
 }
 
-/// Like [`rebalance()`], but the `fixed` slots keep their members, and count for all of these. So
-/// other slots move away from the members. The servers of a zone are not levelled afterwards,
-/// because that would undo it.
+/// Like [`rebalance()`], but the `fixed` slots keep their members, and their load counts for all of
+/// those members. So other slots move away from them. The servers of a zone are not levelled
+/// afterwards, because that would undo the effect.
 ///
 /// # Panics
 ///
@@ -231,8 +240,9 @@ pub fn rebalance_around(
     draft.ring(ring).with_zones(ring.zones().cloned())
 }
 
-/// Returns the ring in which `slot` and the slots behind it belong to `count` of `servers`, which
-/// then hold it. Earlier servers are preferred, and those that have too many arcs are left out.
+/// Moves `slot` to other members: returns a ring in which `slot` and the slots after it are owned
+/// by `count` of `servers`, which therefore hold `slot`. Earlier servers are preferred, and servers
+/// with too many arcs are skipped.
 #[must_use]
 pub fn relocate(
     ring: &Ring,
@@ -260,8 +270,8 @@ pub fn relocate(
     draft.ring(ring).with_zones(ring.zones().cloned())
 }
 
-/// Returns the load that each server on the ring owns: the bytes of its slots, and a little for each slot, so that
-/// empty ones count.
+/// Returns the load that each server on the ring owns: the bytes of its slots, plus a little for
+/// each slot, so that empty slots count.
 ///
 /// # Panics
 ///
@@ -277,7 +287,7 @@ pub fn shares(ring: &Ring, loads: &[u64]) -> BTreeMap<ServerId, u64> {
     servers.iter().copied().zip(draft.servers().map(own)).collect()
 }
 
-/// Returns the arcs of `draft`, after the servers of each zone have got equal shares.
+/// Levels the servers of each zone, if zones have an effect, and returns `draft` as a ring.
 fn finish(mut draft: Draft, like: &Ring, settings: Settings) -> Ring {
     if draft.spread().has_effect() {
         equalize::equalize(&mut draft, settings.tokens);

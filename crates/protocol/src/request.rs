@@ -11,9 +11,10 @@
 //! | `with <options> put …`, `with <options> delete …` | [`Request::With`] |
 //! | `read <key>`, `forget <client>`, `ecs` | the request of that name |
 //!
-//! Exactly one space separates tokens. The dialects without escapes have only the verbs up to `backup`, without
-//! `scan`. There `get`, `delete` and `backup` take the rest of the line, and bytes that a reply could not show (a CR
-//! in a key or at a value's end) are refused.
+//! Exactly one space separates tokens. The dialects without escapes have only the commands up to
+//! `backup` in this table, and no `scan`. In those dialects, `get`, `delete` and `backup` take the
+//! rest of the line, and bytes that a reply could not show (a CR in a key or at a value's end) are
+//! refused.
 
 use std::borrow::Cow;
 
@@ -117,7 +118,7 @@ impl Request<'_> {
         out.push(b'\n');
     }
 
-    /// Returns the verb of this request.
+    /// Returns the command of this request.
     #[must_use]
     pub const fn verb(&self) -> Verb {
         match self {

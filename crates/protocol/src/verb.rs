@@ -1,11 +1,11 @@
-//! The first word of a request.
+//! The commands of the line protocol. A command is the first word of a request.
 
 use std::fmt;
 
-/// What a request asks for.
+/// A command of the line protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
-    /// Store a value, or delete the key if there is none.
+    /// Store a value, or delete the key if no value is given.
     Put,
     /// Read a value.
     Get,
@@ -36,7 +36,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Every verb.
+    /// Every command.
     pub const ALL: [Self; 14] = [
         Self::Put,
         Self::Get,
@@ -75,11 +75,11 @@ impl Verb {
         }
     }
 
-    /// Returns the verb for `word`, in upper or lower case.
+    /// Returns the command for `word`, in upper or lower case.
     #[must_use]
     pub fn from_word(word: &[u8]) -> Option<Self> {
         let candidates: &[Self] = match word.len() {
-            // Fast path for the most frequent verbs in their usual spelling.
+            // Fast path for the most frequent commands in their usual spelling.
             3 if word == b"get" => return Some(Self::Get),
             3 if word == b"put" => return Some(Self::Put),
             4 if word == b"with" => return Some(Self::With),

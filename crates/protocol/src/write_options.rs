@@ -5,9 +5,10 @@
 //!   with [id=<client>:<number>] delete <key>
 //! ```
 //!
-//! Options may come in any order, each at most once. They are written in the order above. Numbers are decimal, have
-//! 64 bits, and consist of digits only. After the options follows an ordinary `put` or `delete`: `put <key>` without
-//! a value deletes, and a delete takes neither a condition nor a time to live.
+//! Options may come in any order, each at most once. They are encoded in the order above. Numbers
+//! are decimal, have 64 bits, and consist of digits only. An ordinary `put` or `delete` follows the
+//! options. `put <key>` without a value deletes, and a delete takes neither a condition nor a time
+//! to live.
 
 use std::borrow::Cow;
 
@@ -15,11 +16,11 @@ use crate::Verb;
 use crate::escape::{Place, escape_into};
 use crate::token::push_token;
 
-/// A put or delete with options. Without any, it is the plain request.
+/// A put or delete with options. Without any options, it equals the plain request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct With<'a> {
-    /// The client and the number of its request. For each slot and client, servers remember the result of the last request, so
-    /// that it is not done twice.
+    /// The client's id and the number of its request. For each slot and client, servers remember
+    /// the result of the last request, so that it is not executed twice.
     pub id: Option<(u64, u64)>,
     /// Store the value only if this condition holds.
     pub condition: Option<Condition>,

@@ -1,7 +1,8 @@
 //! Computes what a move would change, without making it.
 //!
-//! A move changes the shares of two servers and the arcs at the span's two ends. It also changes which servers *hold*
-//! the slots of the span and of the runs before it, as far back as all their holders lie between:
+//! A move changes the shares of two servers and the arcs at the span's two ends. It also changes
+//! which servers *hold* copies of the span's slots and of the runs before it. The effect reaches
+//! back to the first run whose holders all lie before the span:
 //!
 //! ```text
 //!     unaffected |      affected       | span | this decides who holds the affected slots
@@ -9,8 +10,9 @@
 //!       B, C, A     A, D, +  D, A, +               three distinct servers: no effect further left
 //! ```
 //!
-//! So the cost is some dozens of steps for any length of ring. With few servers the search may go once around the
-//! ring. The same code handles this, because pieces are counted clockwise from the span, modulo their number.
+//! So the cost is a few dozen steps, whatever the size of the ring. With few servers the search may
+//! go once around the ring. The same code handles this, because pieces are counted clockwise from
+//! the span, modulo their number.
 
 use std::iter::once;
 
@@ -20,7 +22,7 @@ use crate::spread::ServerIndex;
 /// The effects of a move.
 #[derive(Debug)]
 pub(super) struct Change {
-    /// Each server is listed at most once.
+    /// The change in each affected server's holding. Each server is listed at most once.
     holdings: Vec<(ServerIndex, Holding)>,
     /// Change in the sum of the squared loads of all runs.
     pub(super) squares: f64,
@@ -54,8 +56,9 @@ impl Change {
         }
     }
 
-    /// Counts the same with one walk, because the next server of a small zone may be far away. A
-    /// piece's holders are among its owner and the holders of the piece behind it.
+    /// Counts the copies that move with a single backward walk, because the next server of a small
+    /// zone may be far away. A piece's holders are among its owner and the holders of the next
+    /// piece.
     fn count_backwards(&mut self, around: &Around<'_>, to: ServerIndex) {
         let mut holders = around.draft.spread().holders();
         let mut before = holders.among((1..around.count).map(|at| around.piece(at).0)).to_vec();
@@ -157,7 +160,7 @@ impl<'a> Around<'a> {
         begin..self.count
     }
 
-    /// Returns the owners clockwise from piece `index`, while `owner` owns the span.
+    /// Returns the owners clockwise from piece `index`, assuming that `owner` owns the span.
     fn owners(&self, index: usize, owner: ServerIndex) -> impl Iterator<Item = ServerIndex> {
         let owner_of = move |at: usize| if at == 0 { owner } else { self.piece(at).0 };
         (index..self.count).chain(0..index).map(owner_of)

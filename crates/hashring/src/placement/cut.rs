@@ -7,7 +7,7 @@
 //! middle     | .............[piece]............. |     the owner has one arc more
 //! ```
 //!
-//! Pieces are whole slots, at least one, with a load as near as possible to the wanted one.
+//! A piece consists of one or more whole slots, with a load as near as possible to the wanted one.
 
 use super::draft::{Draft, Span};
 
@@ -44,7 +44,7 @@ fn nearest(count_max: usize, want: i64, load: impl Fn(usize) -> i64) -> usize {
     let (mut low, mut high) = (1, count_max);
     while low < high {
         let middle = low.midpoint(high);
-        // One more is at least as near if `want` is not below the midpoint of the two loads.
+        // One more slot is at least as near if `want` is not below the midpoint of the two loads.
         if load(middle) + load(middle + 1) <= 2 * want {
             low = middle + 1;
         } else {

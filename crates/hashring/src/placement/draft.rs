@@ -1,7 +1,9 @@
-//! A draft of a ring on which placement tries moves: the owner of each slot, and the load of each server.
+//! A working copy of a ring on which placement tries moves: the owner of each slot, and the load of
+//! each server.
 //!
-//! Servers and slots are numbered from 0, slots clockwise. Neighbouring slots of one owner form a [`Span`], and the
-//! ring is a circle of such runs. A *move* gives a span that lies inside one run to another server:
+//! Servers and slots are numbered from 0, slots clockwise. Neighbouring slots of one owner form a
+//! *run*, stored as a [`Span`], and the ring is a circle of such runs. A *move* gives a span that
+//! lies inside one run to another server:
 //!
 //! ```text
 //! runs      | 2   2   2 | 0   0   0   0   0 | 1   1 |          a circle: the run of 2 may wrap
@@ -9,8 +11,9 @@
 //! after     | 2   2   2 | 0 | 1   1 | 0   0 | 1   1 |          server 0 has two arcs now, and so has server 1
 //! ```
 //!
-//! Each move updates the [`Holding`] of the servers. Loads are in bytes: a slot counts as its stored bytes and
-//! [`SLOT_LOAD_MIN`]. *Arcs* are counted by their ends, so a server that owns the whole ring has none.
+//! Each move updates the [`Holding`] of the servers. Loads are in bytes: a slot counts as its
+//! stored bytes plus [`SLOT_LOAD_MIN`]. *Arcs* are counted by their ends, so a server that owns the
+//! whole ring has none.
 
 #![expect(
     clippy::indexing_slicing,
@@ -21,12 +24,13 @@ use super::FixedSlot;
 use crate::spread::{ServerIndex, Spread};
 use crate::{Ring, ServerId, SlotId, Zones};
 
-/// Bytes added to each slot's load, so that empty slots count. While there is little data, slots are shared by number.
+/// Bytes added to each slot's load, so that empty slots count. While there is little data, servers
+/// therefore get equal numbers of slots.
 pub(super) const SLOT_LOAD_MIN: u64 = 64 * 1024;
 /// Largest load of a slot, 256 TiB, so that sums over all slots and their copies fit into 63 bits.
 pub(super) const SLOT_LOAD_MAX: u64 = 1 << 48;
 
-/// How many copies of each slot count where zones have no effect.
+/// The number of copies per slot that is assumed where zones have no effect.
 const COPY_COUNT: usize = 3;
 
 /// A run of slots of one owner; it may wrap.
@@ -43,11 +47,11 @@ pub(super) struct Span {
 /// What a server holds, or a change of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Holding {
-    /// Load of the slots that it owns.
+    /// Load of the slots that the server owns.
     pub(super) own: i64,
-    /// Load of the slots of which it is an ideal member, as owner or not.
+    /// Load of the slots of which the server is an ideal member, as owner or not.
     pub(super) held: i64,
-    /// Number of its arcs.
+    /// Number of the server's arcs.
     pub(super) arcs: i64,
 }
 
@@ -62,30 +66,30 @@ impl Holding {
     }
 }
 
-/// The owner of each slot, with derived figures.
+/// The owner of each slot, with values derived from that.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
     servers: Vec<ServerId>,
     spread: Spread,
-    /// By slot.
+    /// The owner of each slot.
     owners: Vec<ServerIndex>,
-    /// Load of all slots before each slot, and the total at the end.
+    /// Prefix sums of the loads: the load of all slots before each slot, and the total at the end.
     before: Vec<i64>,
-    /// By server.
+    /// The holding of each server.
     holdings: Vec<Holding>,
-    /// Clockwise; neighbours have different owners unless there is only one run.
+    /// The runs, clockwise. Neighbours have different owners unless there is only one run.
     runs: Vec<Span>,
-    /// The run of each slot.
+    /// The index in `runs` of each slot's run.
     run_of: Vec<usize>,
     /// The load of the [fixed](Self::fix) slots, which `before` leaves out.
     fixed_load: i64,
-    /// The slots whose owners decide who holds a fixed slot.
+    /// The spans that must not move, because their owners decide who holds a fixed slot.
     frozen: Vec<Span>,
 }
 
 impl Draft {
-    /// Returns a draft for `servers` in which each slot keeps its owner in `ring`. If that owner is not among
-    /// `servers`, `heir` names another.
+    /// Returns a draft for `servers` in which each slot keeps its owner in `ring`. If that owner is
+    /// not among `servers`, `heir` chooses another.
     pub(super) fn new(
         ring: &Ring,
         servers: Vec<ServerId>,
@@ -124,8 +128,9 @@ impl Draft {
         draft
     }
 
-    /// Charges a slot's load to all its members in equal parts, and freezes the slots from there to
-    /// the first slot of its last member, so that it keeps them. The slot must have no other load.
+    /// Fixes a slot: charges its load to all its members in equal parts, and freezes the slots from
+    /// there to the first slot of its last member, so that it keeps its members. The slot must have
+    /// no other load.
     pub(super) fn fix(&mut self, fixed: &FixedSlot) {
         let first = usize::from(fixed.slot.index());
         let load = i64::try_from(fixed.load.min(SLOT_LOAD_MAX)).unwrap_or_default();
@@ -151,7 +156,7 @@ impl Draft {
         self.frozen.iter().any(|frozen| begins_in(span, *frozen) || begins_in(*frozen, span))
     }
 
-    /// Returns the load that the servers share: that of all slots, the fixed ones too.
+    /// Returns the load that the servers share: that of all slots, including the fixed ones.
     pub(super) fn shared_load(&self) -> i64 {
         self.total() + self.fixed_load
     }
@@ -254,7 +259,7 @@ impl Draft {
         pieces
     }
 
-    /// Makes `to` the owner of `span`, and applies `changes`, the effects of that, to the holdings.
+    /// Makes `to` the owner of `span`, and applies the resulting `changes` to the holdings.
     pub(super) fn apply(
         &mut self,
         span: Span,

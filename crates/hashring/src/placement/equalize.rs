@@ -1,12 +1,14 @@
 //! Gives the servers of each zone equal shares, both of what they own and of what they hold.
 //!
-//! With zones, a server backs up all arcs since the last one of its zone. These stretches differ
-//! widely, and a join or a leave in one zone shifts them in others. So each step ends here:
+//! With zones, a server is a replica of all arcs since the previous server of its zone. These
+//! stretches differ widely in size, and a join or a leave in one zone shifts them in others. So
+//! each placement step ends with this search:
 //!
-//! 1. Find the server that deviates most: from the mean share, or from what its zone's servers hold.
+//! 1. Find the server that deviates most: from the mean share, or from the mean that its zone's
+//!    servers hold.
 //! 2. Pair it with the server that deviates most the other way.
-//! 3. Try pieces of the runs that the two hold. A piece goes to a neighbour or to the emptier one.
-//!    If none helps, a *wide* search tries more takers.
+//! 3. Try pieces of the runs that the two hold. A piece goes to a neighbour or to the emptier of
+//!    the two. If no piece helps, a *wide* search tries more servers as takers.
 //! 4. Make the move that lowers the squared deviations most for the bytes that it copies.
 //!
 //! This ends when all deviations are within [`BAND`], or no move of whole slots helps.
@@ -21,7 +23,7 @@ use crate::spread::ServerIndex;
 
 /// Allowed deviation from the mean, so that any two servers are within 10 % of each other.
 const BAND: f64 = 0.045;
-/// The least that a move must lower the squared deviations.
+/// The least by which a move must lower the squared deviations.
 const GAIN_MIN: f64 = 2e-5;
 /// The price of any move, in mean shares, so that few large moves win over many small ones.
 const MOVE_PRICE: f64 = 0.03;
@@ -31,10 +33,10 @@ const ARC_PRICE: f64 = 0.05;
 const SEARCH_COUNT_MAX: usize = 512;
 /// The most wide searches. Each takes as long as several others.
 const WIDE_COUNT_MAX: usize = 32;
-/// Servers that a wide search tries as takers.
+/// The number of servers that a wide search tries as takers.
 const TAKER_COUNT: usize = 8;
 
-/// What is compared between servers.
+/// The load that is compared between servers: what they own, or what they hold.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Measure {
     Own,
@@ -55,7 +57,7 @@ pub(super) fn equalize(draft: &mut Draft, tokens: usize) {
             if !std::mem::take(&mut has_moved) {
                 return;
             }
-            // Later moves may have opened a way for these.
+            // Later moves may have made the stuck servers improvable, so try them again.
             stuck.clear();
             continue;
         };
@@ -78,7 +80,7 @@ pub(super) fn equalize(draft: &mut Draft, tokens: usize) {
 struct Search<'a> {
     draft: &'a Draft,
     score: &'a Score,
-    /// What a server holds on average, by zone.
+    /// The mean load that a server holds, by zone.
     means: Vec<f64>,
 }
 
@@ -101,7 +103,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns how far `server` would be above the mean after `change`, as a part of the mean.
+    /// Returns how far `server` would be above the mean after `change`, as a fraction of the mean.
     fn deviation_after(&self, server: ServerIndex, measure: Measure, change: Holding) -> f64 {
         let holding = self.draft.holding(server).plus(change);
         let load = match measure {
@@ -115,7 +117,8 @@ impl<'a> Search<'a> {
         self.deviation_after(server, measure, Holding::default())
     }
 
-    /// Returns the largest deviation that exceeds both the band and a mean slot, and is not `stuck`.
+    /// Returns the server and measure with the largest deviation that exceeds both the band and a
+    /// mean slot, and is not `stuck`.
     fn worst(&self, stuck: &BTreeSet<(ServerIndex, Measure)>) -> Option<(ServerIndex, Measure)> {
         let slot = self.draft.total() as f64 / self.draft.slot_count() as f64;
         let size = |(server, measure)| self.deviation(server, measure).abs();
@@ -125,7 +128,7 @@ impl<'a> Search<'a> {
             .max_by(|a, b| size(*a).total_cmp(&size(*b)))
     }
 
-    /// Returns the server that deviates most in the other direction than `server`.
+    /// Returns the server that deviates most in the opposite direction from `server`.
     fn opposite(&self, server: ServerIndex, measure: Measure) -> ServerIndex {
         let spread = self.draft.spread();
         let is_compared = |other: &ServerIndex| {
@@ -165,8 +168,9 @@ impl<'a> Search<'a> {
         best
     }
 
-    /// Tries single slots and whole runs at further takers. That changes the order of the servers,
-    /// which helps where `server` would hold any piece that it gives away, or is out of arcs.
+    /// Tries giving single slots and whole runs to more takers. That changes the order of the
+    /// servers on the ring, which helps if `server` would still hold any piece that it gives away,
+    /// or is at its limit of arcs.
     fn best_wide_move(&self, server: ServerIndex) -> Best {
         let draft = self.draft;
         let mut takers: Vec<ServerIndex> = draft.servers().collect();

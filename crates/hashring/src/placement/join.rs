@@ -20,15 +20,16 @@ use super::draft::{Draft, Span};
 use super::score::{Best, GAIN_MIN, Score};
 use crate::spread::ServerIndex;
 
-/// Servers considered for each piece: more than the arcs to take, so that there is a choice.
+/// The number of servers considered for each piece: more than the arcs to take, so that there is a
+/// choice.
 const DONOR_COUNT: usize = 12;
-/// Steps of trimming. By then each end has moved several times.
+/// The most steps of trimming. By then each end has moved several times.
 const TRIM_COUNT: usize = 50;
-/// Arcs that may be given back to take others.
+/// The most arcs that may be given back to take others.
 const RETRY_COUNT: usize = 4;
 /// A retry must gain at least this much.
 const RETRY_GAIN_MIN: f64 = 1e-3;
-/// The cost of copying a mean share between servers that do not join.
+/// The cost of copying a mean share between servers other than the joiner.
 const SIDE_COST: f64 = 2.0;
 
 /// Gives the server `joiner`, which has no slots yet, its share.
@@ -79,8 +80,8 @@ impl Join {
         sum
     }
 
-    /// Returns the best piece to take next. The first piece must be taken even if it is too large, because the joiner
-    /// needs a slot to be on the ring, but only if there is no other.
+    /// Returns the best piece to take next. The joiner needs a slot to be on the ring, so its first
+    /// piece may be too large if no other piece exists.
     fn best_piece(&self, draft: &Draft) -> Option<(f64, Span)> {
         let holding = draft.holding(self.joiner);
         let lack = (self.score.fair - holding.own).max(0);
@@ -111,7 +112,8 @@ impl Join {
         }
     }
 
-    /// Returns the cost of the copies that others than the joiner must make because of zones.
+    /// Returns the cost of the copies that servers other than the joiner must make because of
+    /// zones.
     fn side_cost(&self, draft: &Draft, change: &Change) -> f64 {
         if !draft.spread().has_effect() {
             return 0.0;
@@ -127,8 +129,8 @@ impl Join {
         more.is_none_or(|(_, delta)| delta.arcs <= 0 || arcs + delta.arcs <= self.score.tokens)
     }
 
-    /// Returns the servers with most to spare above their fair share. Their heaviest slot does not count, because no
-    /// move can make it lighter.
+    /// Returns the servers with most to spare above their fair share. A server's heaviest slot does
+    /// not count as spare, because no move can make it lighter.
     fn donors(&self, draft: &Draft) -> Vec<ServerIndex> {
         let mut heaviest = vec![0_i64; draft.servers().count()];
         for slot in 0..draft.slot_count() {

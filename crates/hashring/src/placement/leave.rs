@@ -6,9 +6,10 @@
 //! after    | A A A   A|B B B   B B B | C C | E E E | D D D |      only slots that were L's move
 //! ```
 //!
-//! At first everything goes to the successors. Then, for each former arc, a piece may go to a neighbour on either
-//! side, which needs no new arc, or to one of the least loaded servers, which gets one more arc. The best of these
-//! moves is made as long as it improves the [`Score`] of the whole ring. This is repeated for all arcs until nothing changes.
+//! At first every arc goes to its successor. Then, for each former arc, a piece may go to a
+//! neighbour on either side, which needs no new arc, or to one of the least loaded servers, which
+//! gets one more arc. The best of these moves is made as long as it improves the [`Score`] of the
+//! whole ring. This is repeated for all arcs until nothing changes.
 //!
 //! The choice does not affect how much is copied: each slot that the leaver held needs one new copy, at the new owner
 //! or at the next distinct server.
@@ -18,11 +19,12 @@ use super::draft::{Draft, Span};
 use super::score::{Best, GAIN_MIN, Score};
 use crate::spread::ServerIndex;
 
-/// Least loaded servers that are considered for one piece.
+/// The number of least loaded servers that are considered for one piece.
 const TAKER_COUNT: usize = 8;
-/// Moves in one arc before the next arc's turn, so that one arc does not use up all servers with room.
+/// The most moves in one arc before the next arc's turn, so that one arc does not use up all
+/// underloaded servers.
 const MOVE_COUNT: usize = 4;
-/// Passes over all arcs.
+/// The most passes over all arcs.
 const PASS_COUNT: usize = 6;
 
 /// Distributes the slots of `arcs`, which belong to the successors for now.
@@ -69,7 +71,8 @@ fn best_move(draft: &Draft, arc: Span, score: &Score) -> Best {
     best
 }
 
-/// Offers to give `to` the whole `piece`, one or two slots, or pieces of the loads `wants` from either end.
+/// Offers to give `to` the whole `piece`, or a part from either end: one slot, two slots, or a load
+/// in `wants`.
 fn offer(
     draft: &Draft,
     piece: Span,

@@ -85,7 +85,7 @@ impl Reply<'_> {
     }
 }
 
-/// Appends the line that refuses `verb` for `reason`. `key` is as the client wrote it.
+/// Appends the line that refuses the command `verb` for `reason`. `key` is as the client wrote it.
 pub(crate) fn encode_refusal(
     dialect: Dialect,
     verb: Verb,
@@ -105,7 +105,7 @@ const fn error_word(dialect: Dialect) -> &'static str {
     }
 }
 
-/// The line being written at the end of `out`. Each part writes the space before it.
+/// A line that is being appended to `out`. Each part writes its own leading space.
 struct Line<'o> {
     dialect: Dialect,
     out: &'o mut Vec<u8>,
@@ -124,7 +124,7 @@ impl Line<'_> {
         self
     }
 
-    /// Appends the rest of a word.
+    /// Appends the rest of a word, without a space.
     fn joined(&mut self, word: &'static str) -> &mut Self {
         self.word(word)
     }
@@ -165,13 +165,15 @@ impl Line<'_> {
         } else if is_showable(value) {
             self.out.extend_from_slice(value);
         } else {
-            // Only items of a scan get here. These dialects have no scan, but the line must be valid all the same.
+            // Only items of a scan get here. These dialects have no scan, but the line must still
+            // be valid.
             self.on_one_line(value, b'?');
         }
         self
     }
 
-    /// Appends the value that was put or removed, if the dialect shows it and can.
+    /// Appends the value that was put or removed, if the dialect echoes values and can show this
+    /// one.
     fn echo(&mut self, value: &[u8]) -> &mut Self {
         if self.dialect == Dialect::Toronto && is_showable(value) {
             return self.value(value);
@@ -233,7 +235,7 @@ impl Line<'_> {
     }
 }
 
-/// Returns whether `value` can stand at the end of a line in a dialect without escapes.
+/// Returns whether `value` can be written at the end of a line in a dialect without escapes.
 fn is_showable(value: &[u8]) -> bool {
     !value.ends_with(b"\r") && memchr(b'\n', value).is_none()
 }

@@ -1,7 +1,7 @@
 //! Replies: the answers of a server.
 //!
-//! The words here are those of the native dialect; [`encode`] has the others. A *reason* is plain text. It never
-//! contains a value, and its line ends are written as spaces.
+//! The reply words here are those of the native dialect; [`encode`] describes the others. A
+//! *reason* is plain text. It never contains a value, and its line ends are written as spaces.
 //!
 //! **Owns** the forms of replies in all dialects.
 //!
@@ -24,10 +24,10 @@ pub const NEEDS_CLUSTER: &str = "needs a cluster";
 /// Why the line protocol cannot read a key whose value is the head of a collection.
 pub const COLLECTION_REASON: &str = "the key holds a collection, which only Redis clients can read";
 
-/// Beginning of the error that refuses a connection. The server reads nothing from it.
+/// Beginning of the error that refuses a connection. The server reads nothing from that connection.
 pub const TOO_MANY_CONNECTIONS: &str = "too many connections";
 
-/// The error that refuses a connection without TLS. The server reads nothing from it.
+/// The error that refuses a connection without TLS. The server reads nothing from that connection.
 pub const TLS_REQUIRED: &str = "this port requires TLS";
 
 /// The reason when a key has no value.
@@ -42,7 +42,7 @@ const ABSENT: &str = "absent";
 /// Stands for the next cursor when a scan is complete.
 const SCAN_END: &str = "end";
 
-/// The answer to a request. A `scan` has one for each item and then one more.
+/// The answer to a request. A `scan` gets one for each item, and then a final one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply<'a> {
     /// `put_success <key>`: the key is new.
@@ -63,14 +63,14 @@ pub enum Reply<'a> {
     PutError {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// Why.
+        /// Why the put was refused.
         reason: Cow<'a, str>,
     },
-    /// `put_unknown <key> <reason>`: it may or may not take effect.
+    /// `put_unknown <key> <reason>`: the put may or may not take effect.
     PutUnknown {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// Why.
+        /// Why the outcome is unknown.
         reason: Cow<'a, str>,
     },
     /// `get_success <key> <value>`.
@@ -89,7 +89,7 @@ pub enum Reply<'a> {
     GetError {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// Why.
+        /// Why the get failed.
         reason: Cow<'a, str>,
     },
     /// `delete_success <key>`.
@@ -108,14 +108,14 @@ pub enum Reply<'a> {
     DeleteError {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// Why.
+        /// Why the delete was refused.
         reason: Cow<'a, str>,
     },
-    /// `delete_unknown <key> <reason>`: it may or may not take effect.
+    /// `delete_unknown <key> <reason>`: the delete may or may not take effect.
     DeleteUnknown {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// Why.
+        /// Why the outcome is unknown.
         reason: Cow<'a, str>,
     },
     /// `keyrange_success <list>`.
@@ -130,7 +130,7 @@ pub enum Reply<'a> {
     },
     /// `server_not_responsible`: ask for `keyrange`, and then ask another server.
     NotResponsible {
-        /// The list. Only `toronto` shows it; it is parsed as empty.
+        /// The list of ranges. Only `toronto` shows it; it is parsed as empty.
         ranges: Cow<'a, str>,
     },
     /// `server_write_lock`: the key's slot is being handed over; nothing was done.
@@ -156,7 +156,8 @@ pub enum Reply<'a> {
     },
     /// `scan_success <next|end> <count>`: ends the answer to a scan.
     ScanSuccess {
-        /// The cursor for the next request, without spaces and neither `end` nor `-`; `None` at the end.
+        /// The cursor for the next request, or `None` at the end. It has no spaces, and is neither
+        /// `end` nor `-`.
         next: Option<Cow<'a, str>>,
         /// Number of items before this line.
         count: u32,
@@ -165,23 +166,23 @@ pub enum Reply<'a> {
     ScanError {
         /// The cursor as the client wrote it.
         cursor: Cow<'a, str>,
-        /// Why.
+        /// Why the scan failed.
         reason: Cow<'a, str>,
     },
     /// `backup_success <path> <files> <bytes>`.
     BackupSuccess {
         /// The folder.
         path: Cow<'a, [u8]>,
-        /// Total length of the files in bytes.
+        /// The number of files.
         file_count: u64,
-        /// Their length together, in bytes.
+        /// The total length of the files, in bytes.
         len: u64,
     },
     /// `backup_error <path> <reason>`: the folder holds no usable backup.
     BackupError {
         /// The folder.
         path: Cow<'a, [u8]>,
-        /// Why.
+        /// Why the backup failed.
         reason: Cow<'a, str>,
     },
     /// `read_success <key> <version> <value>`.
@@ -190,7 +191,7 @@ pub enum Reply<'a> {
         key: Cow<'a, [u8]>,
         /// The number of the write that stored the value. Later writes to the key have greater numbers.
         version: u64,
-        /// Its value.
+        /// The value.
         value: Cow<'a, [u8]>,
     },
     /// `read_error <key> not found`.
@@ -202,14 +203,14 @@ pub enum Reply<'a> {
     ReadError {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// Why.
+        /// Why the read failed.
         reason: Cow<'a, str>,
     },
     /// `put_error <key> condition failed <version|absent>`: nothing was done.
     ConditionFailed {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// The key's present version; `None` if it has no value.
+        /// The key's current version, or `None` if it has no value.
         found: Option<u64>,
     },
     /// `forget_success`.
@@ -221,7 +222,7 @@ pub enum Reply<'a> {
     },
     /// `ecs_error <reason>`.
     EcsError {
-        /// Why.
+        /// Why the server has no such address.
         reason: Cow<'a, str>,
     },
     /// `pong`.

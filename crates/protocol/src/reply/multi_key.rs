@@ -1,4 +1,5 @@
-//! The replies to `txn` and `snapshot`. These requests can also get those that any request can get.
+//! The replies to `txn` and `snapshot`. These requests can also get the general replies that any
+//! request can get.
 
 use std::borrow::Cow;
 
@@ -16,7 +17,7 @@ pub enum MultiKeyReply<'a> {
     ConditionFailed {
         /// The key of the first condition that does not hold.
         key: Cow<'a, [u8]>,
-        /// Its version; `None` if it has no value.
+        /// The key's version, or `None` if it has no value.
         found: Option<u64>,
     },
     /// `txn_error <reason>`: nothing was done.
@@ -27,7 +28,7 @@ pub enum MultiKeyReply<'a> {
     SnapshotItem {
         /// The key.
         key: Cow<'a, [u8]>,
-        /// Its version and value, if it has one.
+        /// The key's version and value, if it has a value.
         found: Option<(u64, Cow<'a, [u8]>)>,
     },
     /// `snapshot_success <count>`: ends the answer, after this many items.
@@ -70,7 +71,7 @@ impl<'a> MultiKeyReply<'a> {
         })
     }
 
-    /// Appends it as a line, with its end.
+    /// Appends the reply as a line, with its end.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         let mut text = |word: &str, text: &str| {
             out.extend(word.bytes().chain(text.replace(['\r', '\n'], " ").bytes()));
