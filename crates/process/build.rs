@@ -13,11 +13,11 @@ fn main() {
 }
 
 fn of_checkout() -> Option<String> {
-    // Unpacked sources may lie in the repository of something else.
+    // Unpacked sources may lie inside another project's repository.
     git(&["rev-parse", "--show-prefix"]).filter(|prefix| prefix == "crates/process/")?;
     for name in ["HEAD", "logs/HEAD"] {
         let path = git(&["rev-parse", "--git-path", name])?;
-        // Cargo takes a missing file for one that always changes.
+        // Cargo treats a missing file as always changed.
         if Path::new(&path).exists() {
             println!("cargo::rerun-if-changed={path}");
         }

@@ -9,9 +9,9 @@
 //!               ^           ^       ^            ideal members of slot 3, of three: B, C, A
 //! ```
 //!
-//! The *ideal* members of a slot are its owner and the next **distinct** servers clockwise. So when a server leaves,
-//! its successor becomes the owner, and has the data already.
-//! A ring with zones passes over servers whose zone has enough copies (`spread.rs`).
+//! The *ideal* members of a slot are its owner and the next **distinct** servers clockwise. So when
+//! a server leaves, its successor becomes the owner, and already has the data. A ring with zones
+//! skips servers whose zone has enough copies (`spread.rs`).
 //!
 //! Neighbouring arcs of one owner are merged, and a ring of one server has its only token at the last slot. So two
 //! rings are equal exactly if each slot has the same owner in both, and their zones are equal.
@@ -34,7 +34,8 @@ const TOKEN_BIT_COUNT: u32 = 128;
 pub struct Ring {
     /// A power of two from 1 to [`SLOT_COUNT`].
     slot_count: u16,
-    /// In ascending order. Neighbours have different owners, and so have the last and the first if there are several.
+    /// In ascending order. Neighbouring tokens have different owners, and so do the last and the
+    /// first if there are several.
     tokens: Vec<(SlotId, ServerId)>,
     zoning: Option<Box<Zoning>>,
 }
@@ -86,8 +87,8 @@ impl Ring {
         Ok(Self { slot_count, tokens, zoning: None })
     }
 
-    /// Returns the same arcs, with copies placed by `zones`. Servers off the ring are dropped from
-    /// these.
+    /// Returns the ring with the same arcs, whose copies are placed by `zones`. Servers that are
+    /// not on the ring are removed from `zones`.
     #[must_use]
     pub fn with_zones(self, zones: Option<Zones>) -> Self {
         let zoning = zones.map(|mut zones| {
@@ -99,13 +100,14 @@ impl Ring {
         Self { zoning, ..self }
     }
 
-    /// Returns the zones by which copies are placed, if they are.
+    /// Returns the zones by which copies are placed, if the ring has any.
     #[must_use]
     pub fn zones(&self) -> Option<&Zones> {
         self.zoning.as_ref().map(|zoning| &zoning.zones)
     }
 
-    /// Returns the ring in which the arcs of all but `servers` have gone to their successors.
+    /// Returns the ring restricted to `servers`. The arcs of all other servers go to their
+    /// successors.
     #[must_use]
     pub fn restricted_to(&self, servers: &[ServerId]) -> Self {
         let kept = self.tokens().filter(|(_, owner)| servers.contains(owner));
@@ -145,8 +147,9 @@ impl Ring {
         self.clockwise(slot).next()
     }
 
-    /// Returns the owner of `slot` and the next distinct servers clockwise: `replicas` in total, or fewer if the ring
-    /// has fewer. If the ring has zones, they are the next ones that spread evenly over these.
+    /// Returns the owner of `slot` and the next distinct servers clockwise: `replicas` in total, or
+    /// fewer if the ring has fewer. If the ring has zones, servers are skipped so that the result
+    /// is spread evenly over the zones.
     ///
     /// # Panics
     ///
@@ -211,8 +214,8 @@ impl Default for Ring {
 
 /// Returns the runs of neighbouring slots with equal `value`s, as arcs in ring order.
 ///
-/// Lists of ranges are made from this: of owners for writes, of all members for reads. The arc that wraps comes
-/// first. If all values are equal, the only arc is [`Arc::WHOLE`].
+/// This produces the lists of ranges for clients: by owner for writes, and by all members for
+/// reads. The arc that wraps comes first. If all values are equal, the only arc is [`Arc::WHOLE`].
 ///
 /// # Panics
 ///
@@ -250,8 +253,8 @@ fn without_repeats(
     slot_count: u16,
     mut tokens: Vec<(SlotId, ServerId)>,
 ) -> Vec<(SlotId, ServerId)> {
-    // The last token of a run stays, so this goes backwards, and compares the last token of all with the first, whose
-    // arc follows it.
+    // Go backwards, because the last token of a run stays. The ring's last token is compared with
+    // its first, whose arc follows it.
     let mut after = tokens.first().map(|(_, owner)| *owner);
     tokens.reverse();
     let only = tokens.iter().all(|(_, owner)| Some(*owner) == after);

@@ -1,8 +1,8 @@
 //! Server ids.
 //!
-//! A server *is* its store: the id is drawn when the store is created, and kept in its folder. So a server that
-//! returns with another address is the same server. Ids are ordered only to have the same order everywhere; a greater
-//! id means nothing.
+//! A server is identified by its store: the id is chosen at random when the store is created, and
+//! kept in its folder. So a server that returns with another address is the same server. Ids are
+//! ordered only to have the same order everywhere; a greater id means nothing.
 
 use std::fmt;
 use std::str::FromStr;

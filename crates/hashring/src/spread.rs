@@ -1,8 +1,8 @@
 //! The rule that spreads a slot's copies over zones.
 //!
 //! Copies are dealt to the zones in rounds, and a zone drops out when it has no further server. The
-//! complete rounds are each zone's *quota*. The *spare* copies of the last round go to the zones
-//! that come first on the ring.
+//! number of complete rounds is each zone's *quota*. The *spare* copies of the last round go to the
+//! zones that come first on the ring.
 //!
 //! ```text
 //! servers in the zones   quota   spare    clockwise         hold the three copies
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 /// The number of a server among those of a ring, from 0.
 pub(crate) type ServerIndex = usize;
 
-/// Steps of the search for fair parts. Each halves the error.
+/// The steps of the bisection in `fair_parts`. Each halves the error.
 const BISECTION_COUNT: usize = 40;
 
 /// The zones of numbered servers, and how many copies each zone gets.
@@ -69,7 +69,7 @@ impl Spread {
         Self { deal: Deal::new(&sizes, copy_count), zones, sizes }
     }
 
-    /// Returns whether it can choose other servers than the first distinct ones.
+    /// Returns whether the rule can choose other servers than the first distinct ones clockwise.
     pub(crate) fn has_effect(&self) -> bool {
         self.deal.copy_count > 1 && (2..self.zones.len()).contains(&self.sizes.len())
     }
@@ -84,12 +84,12 @@ impl Spread {
         self.zones.get(server).copied().unwrap_or_default()
     }
 
-    /// Returns an empty choice of holders.
+    /// Returns a `Holders` that has chosen no server yet.
     pub(crate) fn holders(&self) -> Holders<'_> {
         self.holders_of(self.deal.copy_count)
     }
 
-    /// Returns an empty choice of holders for any number of copies.
+    /// Like `holders`, but for `copy_count` copies.
     pub(crate) fn holders_of(&self, copy_count: usize) -> Holders<'_> {
         let is_usual = copy_count == self.deal.copy_count;
         let deal = if is_usual { self.deal } else { Deal::new(&self.sizes, copy_count) };
@@ -97,8 +97,8 @@ impl Spread {
         Holders { spread: self, deal, spare_count: deal.spare_count, chosen }
     }
 
-    /// Returns the part of all slots that each server should hold: the same for all, as far as the
-    /// quota of their zones allows.
+    /// Returns the fraction of all slots that each server should hold: the same for all, as far as
+    /// the quotas of their zones allow.
     pub(crate) fn fair_parts(&self) -> Vec<f64> {
         let Deal { copy_count, quota, spare_count } = self.deal;
         let most = quota + usize::from(spare_count > 0);
@@ -138,8 +138,8 @@ impl Holders<'_> {
         &self.chosen
     }
 
-    /// Chooses `server` if its zone is owed a copy. Returns whether all copies have a holder, which
-    /// does not depend on the order of the offers.
+    /// Chooses `server` if its zone still needs a copy. Returns whether all copies have a holder,
+    /// which does not depend on the order of the offers.
     pub(crate) fn offer(&mut self, server: ServerIndex) -> bool {
         if !self.chosen.contains(&server) {
             let zone = self.spread.zone(server);

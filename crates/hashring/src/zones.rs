@@ -8,9 +8,9 @@ use crate::spread::Spread;
 /// The zones by which a ring places copies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Zones {
-    /// How many copies of each slot count when placement levels what servers hold.
+    /// The number of copies per slot that placement assumes when it levels what servers hold.
     pub copy_count: usize,
-    /// The zone of each server. Those without one are all in the same zone.
+    /// The zone of each server. Servers without an entry are all in the same zone.
     pub names: BTreeMap<ServerId, String>,
 }
 
@@ -22,7 +22,7 @@ impl Zones {
         self.spread().has_effect()
     }
 
-    /// Returns the part of all slots that each server holds on a level ring, from 0 to 1.
+    /// Returns the fraction of all slots that each server holds on a level ring, from 0 to 1.
     #[must_use]
     pub fn fair_parts(&self) -> BTreeMap<ServerId, f64> {
         self.names.keys().copied().zip(self.spread().fair_parts()).collect()

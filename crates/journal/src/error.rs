@@ -1,4 +1,4 @@
-//! Why a journal cannot be used.
+//! The errors of a journal.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns whether the disk is full. The operation may then be tried again.
+    /// Returns whether the disk is full. The operation may then be retried.
     pub fn is_full(&self) -> bool {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
         matches!(self, Self::Io { cause, .. } if matches!(cause.kind(), StorageFull | QuotaExceeded))

@@ -1,12 +1,14 @@
-//! A checksummed log of text lines with snapshots. A server keeps its map in one, and the ECS its decisions.
+//! A checksummed log of text lines, with snapshots. A server keeps its map in such a journal, and
+//! the ECS keeps its decisions in one.
 //!
-//! A journal is two files in a folder: a snapshot, which is replaced as a whole, and `log`, which is appended to and
-//! synced. When the log is long, a new snapshot is written and then the log is emptied. After a crash in between, the
-//! log has lines that the snapshot includes, so the owner must be able to skip them.
+//! A journal is two files in a folder: a snapshot, which is replaced as a whole, and `log`, which
+//! is appended to and synced. When the log is long, a new snapshot is written and then the log is
+//! emptied. After a crash between these steps, the log has lines that the snapshot already
+//! includes, so the journal's user must be able to skip them.
 //!
-//! **Torn tail.** A crash during an append leaves a last line without its end, or zeros where the file grew before its
-//! bytes were written. That append never returned, so it is removed with a warning. Other damage is an error with file
-//! and line.
+//! **Torn tail.** A crash during an append leaves a last line without its end, or zeros where the
+//! file grew before its bytes were written. That append never returned, so its bytes are removed
+//! with a warning. Other damage is an error that names the file and the line.
 //!
 //! | module | |
 //! |---|---|

@@ -6,26 +6,27 @@ use std::{fs, io};
 use crate::error::{Error, failed};
 use crate::lines::read_line;
 
-/// The whole lines of a log.
+/// The complete lines of a log.
 #[derive(Debug, Default)]
 pub struct Lines {
-    /// Their texts, in order.
+    /// The lines' texts, in order.
     pub texts: Vec<String>,
-    /// Their length in the file, in bytes.
+    /// The lines' total length in the file, in bytes.
     pub len: u64,
 }
 
 /// Returns the texts of a snapshot.
 ///
 /// # Errors
-/// [`Error`], also if the file is missing.
+/// [`Error`], including if the file is missing.
 pub fn read_snapshot(path: &Path) -> Result<Vec<String>, Error> {
     let bytes = fs::read(path).map_err(failed(path, "read"))?;
     Ok(read(path, &bytes, |_| false)?.texts)
 }
 
-/// Returns the lines of a log, without a torn tail. A missing file has none. With `drops_damaged_last_line` any damage
-/// of the last line counts as torn: that is for an owner who can get the line again.
+/// Returns the lines of a log, without a torn tail. A missing file has no lines. With
+/// `drops_damaged_last_line`, any damage of the last line counts as torn, which suits a caller that
+/// can get the line again.
 ///
 /// # Errors
 /// [`Error`].
@@ -63,7 +64,8 @@ fn text_of(line: &[u8]) -> Result<&str, &'static str> {
     line.strip_suffix(b"\n").ok_or("it has no end").and_then(read_line)
 }
 
-/// Returns whether the log's rest, which begins with a bad line, looks like the result of a crash.
+/// Returns whether the rest of the log, which begins with a bad line, looks like the result of a
+/// crash.
 fn is_torn(rest: &[u8]) -> bool {
     let mut lines = split(rest);
     let has_end = lines.next().is_some_and(|line| line.ends_with(b"\n"));

@@ -1,4 +1,4 @@
-//! Appends to the log, and replaces it by a snapshot.
+//! Appends to the log, and compacts it into a snapshot.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -8,17 +8,17 @@ use crate::LOG;
 use crate::error::{Error, failed};
 use crate::lines::write_line;
 
-/// Makes the sync call that it is given, so that the owner can time it.
+/// A wrapper that runs the given sync call, so that the journal's user can time it.
 pub type SyncHook = fn(&dyn Fn() -> io::Result<()>) -> io::Result<()>;
 
-/// What differs between journals.
+/// The settings of a journal.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// The name of the snapshot's file.
     pub snapshot: &'static str,
     /// The length of the log above which a snapshot is due.
     pub log_len_max: u64,
-    /// Makes every sync call.
+    /// The wrapper through which every sync call runs.
     pub sync: SyncHook,
 }
 
@@ -27,19 +27,19 @@ pub trait LogFile {
     /// Appends all bytes.
     ///
     /// # Errors
-    /// The disk's.
+    /// Any I/O error.
     fn append(&self, bytes: &[u8]) -> io::Result<()>;
 
     /// Makes the contents durable.
     ///
     /// # Errors
-    /// The disk's.
+    /// Any I/O error.
     fn sync(&self) -> io::Result<()>;
 
     /// Removes all but the first `len` bytes.
     ///
     /// # Errors
-    /// The disk's.
+    /// Any I/O error.
     fn truncate(&self, len: u64) -> io::Result<()>;
 }
 
@@ -63,11 +63,11 @@ pub struct Journal<F = File> {
     dir: PathBuf,
     options: Options,
     file: F,
-    /// Length of the whole and durable lines in bytes.
+    /// The length of the complete, durable lines in bytes.
     len: u64,
     /// The length above which a snapshot is due.
     due_len: u64,
-    /// Whether a failed append may have left bytes behind `len`.
+    /// Whether a failed append may have left bytes after `len`.
     has_tail: bool,
 }
 
@@ -86,8 +86,9 @@ impl Journal {
         Ok(Self::with_file(dir, file, len, options))
     }
 
-    /// Makes sure that what was read is on the disk: after a failed sync in an earlier run, some lines may be in the
-    /// page cache only, and another sync would report success. Writes `snapshot`, or on a full disk the log in place.
+    /// Makes sure that the lines that were read are durable, by writing `snapshot`, or on a full
+    /// disk by rewriting the log in place. After a failed sync in an earlier run, some lines may be
+    /// only in the page cache, and another sync would wrongly report success.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -115,7 +116,8 @@ impl<F: LogFile> Journal<F> {
     /// Appends a line for each text, with one sync.
     ///
     /// # Errors
-    /// [`Error::Io`]. The lines may not be durable; the next append removes what was written of them.
+    /// [`Error::Io`]. The lines may not be durable; the next append removes any part of them that
+    /// was written.
     pub fn append(&mut self, texts: &[String]) -> Result<(), Error> {
         let path = self.dir.join(LOG);
         if self.has_tail {
@@ -139,8 +141,8 @@ impl<F: LogFile> Journal<F> {
         self.len > self.due_len
     }
 
-    /// Replaces the log by the lines of `snapshot`, and returns whether there was room. If not, the log stays, and the
-    /// next snapshot is due after as many bytes again.
+    /// Replaces the log with a snapshot of the lines of `snapshot`. Returns `false` if the disk is
+    /// full. The log then stays, and the next snapshot is due after another `log_len_max` bytes.
     ///
     /// # Errors
     /// [`Error::Io`]. Nothing is lost.
@@ -155,10 +157,10 @@ impl<F: LogFile> Journal<F> {
         }
     }
 
-    /// Replaces the snapshot by the lines of `snapshot`, and empties the log.
+    /// Replaces the snapshot with the lines of `snapshot`, and empties the log.
     ///
     /// # Errors
-    /// [`Error::Io`], also on a full disk. Nothing is lost.
+    /// [`Error::Io`], including on a full disk. Nothing is lost.
     pub fn replace(&mut self, snapshot: &str) -> Result<(), Error> {
         write_snapshot(&self.dir, snapshot, self.options)?;
         let path = self.dir.join(LOG);
@@ -168,7 +170,7 @@ impl<F: LogFile> Journal<F> {
     }
 }
 
-/// Replaces the snapshot in `dir` by the lines of `snapshot`, durably.
+/// Durably replaces the snapshot in `dir` with the lines of `snapshot`.
 ///
 /// # Errors
 /// [`Error::Io`]. The folder has the old snapshot or the new one.

@@ -1,4 +1,4 @@
-//! Reads the values of flags that `ecs` and `kvserver` both have. An error says what was expected.
+//! Parses the values of flags that `ecs` and `kvserver` both have. An error says what was expected.
 
 use std::ffi::OsString;
 
@@ -10,7 +10,7 @@ pub fn long_form(argument: OsString) -> OsString {
     if argument == "-ll" { "--log-level".into() } else { argument }
 }
 
-/// Parses a level of the log, also by its name in Java.
+/// Parses a log level. Also accepts the level names of Java.
 pub fn parse_level(text: &str) -> Result<LevelFilter, String> {
     match text.to_ascii_lowercase().as_str() {
         "off" => Ok(LevelFilter::Off),
@@ -23,7 +23,7 @@ pub fn parse_level(text: &str) -> Result<LevelFilter, String> {
     }
 }
 
-/// Parses a number from 1.
+/// Parses a number of at least 1.
 pub fn parse_count(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(count @ 1..) => Ok(count),

@@ -1,8 +1,9 @@
-//! Tells a program's folder from its copies.
+//! Detects whether a program's folder is the original or a copy.
 //!
-//! The file `identity` holds its own inode number and time of creation, because a new file may get a
-//! deleted one's number. A rename keeps both. A copy has other ones, and so has a folder that was
-//! moved to another file system. An image of a whole disk cannot be told from that disk.
+//! The file `identity` holds its own inode number and creation time. The time is needed because a
+//! new file may reuse a deleted file's number. A rename keeps both values. A copy has different
+//! ones, and so does a folder that was moved to another file system. An image of a whole disk
+//! cannot be distinguished from the original.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -15,12 +16,13 @@ use rustix::fs::{AtFlags, StatxFlags, statx};
 /// The name of the file.
 pub const FILE_NAME: &str = "identity";
 
-/// What the file says about its folder.
+/// What the `identity` file says about its folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// The file was written in this folder.
     Original,
-    /// The same, but it lacks its time of creation. Static programs before version 0.1.7 wrote none.
+    /// The file was written in this folder, but lacks its creation time. Static programs before
+    /// version 0.1.7 wrote none.
     Undated,
     /// The folder was copied, or moved from another file system.
     Copied,
@@ -66,7 +68,7 @@ fn line_of(file: &File, birth_time: Option<Duration>) -> io::Result<String> {
     Ok(format!("{} {}\n", file.metadata()?.ino(), birth_time.unwrap_or_default().as_nanos()))
 }
 
-/// Asks the kernel when a file was created. With musl, the standard library does not.
+/// Asks the kernel when a file was created. With musl, the standard library cannot.
 fn birth_time(file: &File) -> Option<Duration> {
     let facts = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
     if facts.stx_mask & StatxFlags::BTIME.bits() == 0 {

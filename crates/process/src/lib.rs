@@ -22,7 +22,7 @@ mod start;
 pub mod units;
 mod variables;
 
-// Only its features are needed: see `Cargo.toml`.
+// Only this crate's features are needed: see `Cargo.toml`.
 use serde_core as _;
 
 pub use log_file::{LogFile, start_log};

@@ -56,7 +56,7 @@ fn open(path: &Path) -> io::Result<File> {
 
 impl Write for LogFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        // Write the whole line, so that it does not end in another file.
+        // Write the whole line at once, so that a reopen cannot split it between two files.
         self.lock().write_all(bytes)?;
         Ok(bytes.len())
     }
@@ -66,7 +66,8 @@ impl Write for LogFile {
     }
 }
 
-/// Writes log lines of `level` and above to the file at `path`, which is returned, or to standard error.
+/// Starts logging at `level` and above: to the file at `path`, which is returned, or else to
+/// standard error.
 ///
 /// # Errors
 /// If the file cannot be opened.

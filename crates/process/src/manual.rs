@@ -1,7 +1,8 @@
 //! Man pages and completions, made from the definition of a program's command line.
 //!
-//! `PROGRAM --generate FOLDER` writes them: a man page for the program and each of its commands, and completions for bash,
-//! zsh and fish. Packages contain them. The flag is not in `--help`, because it is for those who install the program.
+//! `PROGRAM --generate FOLDER` writes a man page for the program and for each of its commands, and
+//! completions for bash, zsh and fish. Packages contain these files. The flag is not in `--help`,
+//! because it is only for installing the program.
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};
@@ -33,7 +34,7 @@ pub fn generate(argv: &[OsString], command: impl FnOnce() -> Command) -> Option<
 
 fn write(mut command: Command, folder: &Path) -> io::Result<()> {
     std::fs::create_dir_all(folder)?;
-    // The command `help` says the same as the pages.
+    // Omit the command `help`, which says the same as the pages.
     clap_mangen::generate_to(without_help(command.clone()), folder)?;
     let name = command.get_name().to_owned();
     for shell in SHELLS {

@@ -5,7 +5,8 @@ use std::io;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// The variable with the socket on which systemd waits, if the unit has `Type=notify`: a path, or `@` and an abstract name.
+/// The environment variable that names systemd's socket, if the unit has `Type=notify`. Its value
+/// is a path, or `@` and an abstract name.
 const SOCKET: &str = "NOTIFY_SOCKET";
 
 /// Tells systemd that the program is ready. Does nothing if systemd did not ask for that.

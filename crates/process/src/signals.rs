@@ -1,4 +1,4 @@
-//! Receives signals and passes them on to the program.
+//! Receives signals and forwards them to the program.
 //!
 //! ```text
 //!  start ──▶ `begin_serving` ──▶ first signal: passed on ──▶ `begin_shutdown` ──▶ the end
@@ -6,8 +6,9 @@
 //!                                    ▼ the process has LAST_MOMENT to end     ▼ the process at once
 //! ```
 //!
-//! Before `begin_serving`, the first signal is passed on as well, and the second one ends the process at once, because a
-//! start may take minutes. The signal handler itself ends it, so this works even if the process hangs.
+//! Before `begin_serving`, the first signal is also forwarded, and the second one ends the process
+//! at once, because a start may take minutes. The signal handler itself ends the process, so this
+//! works even if the process hangs.
 
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use signal_hook::iterator;
 
 use crate::log_file::LogFile;
 
-/// Time that the process has after the second signal to leave its files in order.
+/// The time that the process gets after the second signal to leave its files consistent.
 pub const LAST_MOMENT: Duration = Duration::from_secs(1);
 
 /// Exit code of a process that was ended by a further signal.
@@ -30,7 +31,7 @@ const FAILED: u8 = 1;
 /// A request to end the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
-    /// A signal to end, with its number.
+    /// A termination signal, with its number.
     End(i32),
     /// The terminal in which the process was started is closed.
     TerminalClosed,
@@ -64,7 +65,7 @@ impl Signals {
     /// Handles signals from now on. SIGHUP reopens `log_file`.
     ///
     /// # Errors
-    /// If the system refuses the handlers or has no thread.
+    /// If the system refuses the handlers, or no thread can be started.
     pub fn take(log_file: Option<LogFile>) -> io::Result<Self> {
         let state = Arc::new(State::default());
         for signal in [SIGTERM, SIGINT] {
@@ -73,7 +74,7 @@ impl Signals {
         }
         let signals = iterator::Signals::new([SIGTERM, SIGINT, SIGHUP])?;
         let (sender, requests) = unbounded();
-        // Check this now: it cannot be found out after the terminal is closed.
+        // Check for a terminal now, because that is impossible after it is closed.
         let of_hang_up = HangUp { log_file, has_terminal: io::stderr().is_terminal() };
         let of_thread = Arc::clone(&state);
         let wait = move || forward_signals(signals, &of_hang_up, &of_thread, &sender);
@@ -93,8 +94,8 @@ impl Signals {
         &self.state.is_end_requested
     }
 
-    /// Call this when the start is complete and the program reads [`requests`](Self::requests). It then handles the first
-    /// two signals itself.
+    /// Call this when the start is complete and the program reads [`requests`](Self::requests). The
+    /// program then handles the first two signals itself.
     pub fn begin_serving(&self) {
         self.state.is_serving.store(true, SeqCst);
         self.state.is_last.store(false, SeqCst);
@@ -128,7 +129,7 @@ fn forward_signals(
             );
             state.is_last.store(true, SeqCst);
         }
-        // At the end of the process nobody receives any more.
+        // Ignore errors: at the end of the process there is no receiver any more.
         sender.send(signal).unwrap_or_default();
         if was_requested && count > 1 {
             state.is_last.store(true, SeqCst);

@@ -21,14 +21,16 @@ use crate::variables;
 /// Exit code for an invalid command line.
 const WRONG_USAGE: u8 = 2;
 
-/// As a program's first argument, this has it check the other flags and exit. `--help` leaves it out,
-/// because it is for `kvclient deploy`.
+/// As a program's first argument, this flag makes it check the other flags and exit. `--help` omits
+/// it, because it is for `kvclient deploy`.
 pub const CHECK_FLAGS: &str = "--check-flags";
 
-/// Why a check refuses flags that the parser accepts.
+/// The message with which a check of flags refuses `--help` and `--version`, which the parser
+/// accepts.
 pub const NEVER_SERVES: &str = "with --help or --version it would print that and exit";
 
-/// Most bytes that are read of a file with a secret, in case its name is that of a large file or a device.
+/// The most bytes that are read from a secret's file, in case the path names a large file or a
+/// device.
 const SECRET_FILE_LEN_MAX: u64 = 4096;
 
 /// Why a process cannot start.
@@ -52,7 +54,8 @@ pub enum Error {
 
 /// Parses the command line `argv`, which includes the program's name, and runs the program. Prints its error, if it has one.
 ///
-/// Flags also come from variables such as `RINGCASK_ECS_PORT` for `ecs` and `RINGCASK_SERVER_PORT` for `kvserver`.
+/// Flags also come from environment variables, such as `RINGCASK_ECS_PORT` for `ecs` and
+/// `RINGCASK_SERVER_PORT` for `kvserver`.
 pub fn main<A: CommandFactory, E: Display>(
     argv: impl IntoIterator<Item = OsString>,
     parse: impl FnOnce(Vec<OsString>) -> Result<A, clap::Error>,
@@ -96,13 +99,14 @@ pub fn main<A: CommandFactory, E: Display>(
     }
 }
 
-/// Makes every file and folder that the process creates from now on its owner's alone. Most of them
-/// have keys and values, and the folder that they are in may be open to all.
+/// Sets the umask so that only the owner can access the files and folders that the process creates
+/// from now on. Most of them contain keys and values, and their parent folder may be open to all
+/// users.
 pub fn keep_new_files_private() {
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
 }
 
-/// Starts the log and takes over the signals.
+/// Starts the log and installs the signal handlers.
 ///
 /// # Errors
 /// `LogFile`, `System`.

@@ -1,19 +1,20 @@
 //! Flags from environment variables: `--max-connections 9` is also `PREFIX_MAX_CONNECTIONS=9`.
 //!
-//! They become flags in front of those of the command line, which therefore take precedence. An empty
-//! variable counts as not set. A flag without a value takes true, yes, on or 1, and their opposites.
+//! The variables become flags in front of those of the command line, which therefore take
+//! precedence. An empty variable counts as not set. For a flag without a value, the variable takes
+//! true, yes, on or 1, or their opposites.
 
 use std::ffi::{OsStr, OsString};
 
 use clap::{Arg, Command};
 
-/// A command line with the flags of variables.
+/// A command line, extended by the flags from environment variables.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Expanded {
     pub(crate) argv: Vec<OsString>,
     /// The variables that became flags.
     pub(crate) used: Vec<String>,
-    /// Those that name no flag.
+    /// The variables that name no flag.
     pub(crate) unknown: Vec<String>,
 }
 
@@ -41,7 +42,7 @@ pub(crate) fn expand(
             continue;
         };
         let mut flag = OsString::from(format!("--{long}"));
-        // A list would be joined with that of the command line.
+        // Skip a flag that the command line has too, or a list flag would get both values.
         let is_given = |word: &OsString| word.to_string_lossy().split('=').next() == flag.to_str();
         if value.is_empty() || expanded.argv.iter().any(is_given) {
             continue;
@@ -59,8 +60,9 @@ pub(crate) fn expand(
     Ok(expanded)
 }
 
-/// Returns whether a variable is for another reader: `RINGCASK_ECS_FLAGS` of `kvclient local`, or one that Kubernetes sets for a service
-/// named `ringcask-server` or `ringcask-ecs`.
+/// Returns whether a variable is meant for something else: `RINGCASK_ECS_FLAGS` for
+/// `kvclient local`, or one that Kubernetes sets for a service named `ringcask-server` or
+/// `ringcask-ecs`.
 fn is_foreign(own: &str, value: &OsStr) -> bool {
     let is_link = value.as_encoded_bytes().starts_with(b"tcp://");
     own == "FLAGS" || is_link || own.contains("SERVICE_") || own.contains("_TCP_")

@@ -15,7 +15,8 @@ use crate::reloadable::{Loaded, Reloadable};
 use crate::socket::Socket;
 use crate::terms::Terms;
 
-/// How long a client may be silent before it counts as one without TLS, where those are allowed. It may be waiting for a greeting.
+/// How long a client may be silent before it counts as a client without TLS, where those are
+/// allowed. It may be waiting for a greeting.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Encrypts accepted connections. Clones share their certificates.
@@ -30,19 +31,20 @@ pub struct Acceptor {
 /// How a client began its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Accepted {
-    /// With TLS, or without where that is allowed.
+    /// The client uses TLS, or does not where that is allowed.
     Ready,
-    /// It sent nothing, as health checks do.
+    /// The client sent nothing, as health checks do.
     Silent,
-    /// Without TLS, which is required.
+    /// The client does not use TLS, which is required.
     NeedsTls {
-        /// The first byte that it sent. It shows in which protocol to refuse.
+        /// The first byte that the client sent. It indicates the protocol in which to refuse it.
         first_byte: u8,
     },
 }
 
 impl Acceptor {
-    /// Reads the files. With `client_authority`, clients need a certificate from an authority in that file.
+    /// Reads the certificate files. With `client_authority`, clients need a certificate from a
+    /// certificate authority (CA) in that file.
     ///
     /// # Errors
     /// If a file cannot be used.
@@ -57,7 +59,7 @@ impl Acceptor {
         Self { is_optional: true, ..self }
     }
 
-    /// Returns whether only clients with a certificate get in.
+    /// Returns whether only clients with a certificate are accepted.
     #[must_use]
     pub fn checks_clients(&self) -> bool {
         self.client_authority.is_some() && !self.is_optional
@@ -72,7 +74,7 @@ impl Acceptor {
         self.config.replace(config, Some(&self.identity))
     }
 
-    /// Returns the terms of the certificate in use.
+    /// Returns the validity period and the CA flag of the certificate in use.
     #[must_use]
     pub fn terms(&self) -> Option<Terms> {
         self.config.get().1

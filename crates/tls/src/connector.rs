@@ -27,7 +27,8 @@ pub struct Connector {
 }
 
 impl Connector {
-    /// Trusts the authorities in the PEM file `authority`. It shows `identity` to servers that ask for a certificate.
+    /// Returns a connector that trusts the certificate authorities (CAs) in the PEM file
+    /// `authority`. It presents `identity` to servers that ask for a certificate.
     ///
     /// # Errors
     /// If a file cannot be used.
@@ -40,24 +41,25 @@ impl Connector {
     /// Expects `name` in the certificate of every server, instead of the server's address.
     ///
     /// # Errors
-    /// If it is neither a host name nor an IP address.
+    /// If `name` is neither a host name nor an IP address.
     pub fn with_name(self, name: &str) -> Result<Self, Error> {
         Ok(Self { name: Some(server_name(name)?), ..self })
     }
 
-    /// Returns a connector that expects this host's name, unless it has been given one for all hosts.
+    /// Returns a connector that expects `host` in certificates, unless a name was already set for
+    /// all hosts.
     #[must_use]
     pub fn for_host(&self, host: &str) -> Self {
         Self { name: self.name.clone().or_else(|| server_name(host).ok()), ..self.clone() }
     }
 
-    /// Returns the name that it expects of every server, if it has been given one.
+    /// Returns the name that is expected of every server, if one was set.
     #[must_use]
     pub fn name(&self) -> Option<String> {
         self.name.as_ref().map(|name| name.to_str().into_owned())
     }
 
-    /// Returns the names that it expects of servers at IP addresses.
+    /// Returns the names that are expected of servers that are addressed by IP.
     #[must_use]
     pub fn hosts(&self) -> &Hosts {
         &self.hosts
@@ -66,7 +68,8 @@ impl Connector {
     /// Reads the files again, for new connections.
     ///
     /// # Errors
-    /// If a file cannot be used, or its own certificate is not valid now. The old certificates stay in use.
+    /// If a file cannot be used, or the client's own certificate is not valid now. The old
+    /// certificates stay in use.
     pub fn reload(&self) -> Result<(), Error> {
         let config = load(&self.authority, self.identity.as_ref())?;
         self.config.replace(config, self.identity.as_ref())
@@ -75,7 +78,8 @@ impl Connector {
     /// Does the handshake with the server at `address` (`host:port`) within `timeout`. Leaves the socket without a read time-out.
     ///
     /// # Errors
-    /// If the handshake fails. That the server refuses *our* certificate may show only at the first read.
+    /// If the handshake fails. A server's refusal of *our* certificate may only show at the first
+    /// read.
     pub fn connect(&self, socket: &Socket, address: &str, timeout: Duration) -> io::Result<()> {
         let until = Instant::now() + timeout;
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);

@@ -15,13 +15,13 @@ use crate::error::Error;
 use crate::session::in_words;
 use crate::terms::Terms;
 
-/// Longest file: twenty times the list of all public authorities.
+/// The longest file that is read: twenty times the list of all public CAs.
 const FILE_LEN_MAX: u64 = 4 << 20;
 
 /// The files with which a program proves who it is. Both may be the same file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Its certificate, followed by those of intermediate authorities.
+    /// The program's certificate, followed by those of intermediate CAs.
     pub certificate: PathBuf,
     /// The certificate's private key, without a passphrase.
     pub key: PathBuf,
@@ -49,7 +49,8 @@ impl Identity {
     }
 }
 
-/// Returns the ciphers. They are named, because a program that uses the client library may have others, too.
+/// Returns the crypto provider. It is chosen explicitly, because a program that uses the client
+/// library may link others too.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     let provider = rustls::crypto::aws_lc_rs::default_provider();
     // The first random number of a process takes as long as dozens of handshakes, so it is drawn before any deadline runs. If that
@@ -58,7 +59,7 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(provider)
 }
 
-/// Reads the authorities to trust.
+/// Reads the CA certificates to trust.
 pub(crate) fn authorities(path: &Path) -> Result<RootCertStore, Error> {
     let mut store = RootCertStore::empty();
     for certificate in certificates(path)? {

@@ -1,4 +1,5 @@
-//! The handshake, under one deadline for all of it: a peer that sends byte by byte gains no time.
+//! The TLS handshake. One deadline covers all of it, so a peer that sends byte by byte gains no
+//! time.
 
 use std::io::{self, ErrorKind, Write as _};
 use std::net::TcpStream;
@@ -9,13 +10,14 @@ use rustls::Connection;
 use crate::session::{Session, failure};
 use crate::socket::Socket;
 
-/// The first byte of a handshake. No request in a protocol of text begins with it.
+/// The first byte of a TLS handshake. No request in a text protocol begins with it.
 pub(crate) const HANDSHAKE_BYTE: u8 = 22;
 
-/// The first byte of a refusal.
+/// The first byte of a TLS alert, with which a peer refuses.
 pub(crate) const ALERT_BYTE: u8 = 21;
 
-/// Waits for the peer's first bytes and returns some, without taking them. There are none if it has closed the connection.
+/// Waits for the peer's first bytes and returns some, without consuming them. The result is empty
+/// if the peer has closed the connection.
 pub(crate) fn peek(tcp: &TcpStream, until: Instant) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; 80];
     let len = read_until(tcp, until, || tcp.peek(&mut bytes))?;
@@ -44,7 +46,7 @@ pub(crate) fn complete(
     Ok(())
 }
 
-/// Sends our part of the handshake. It fits into the empty socket, so this does not wait.
+/// Sends our part of the handshake. It fits into the empty socket buffer, so this does not block.
 pub(crate) fn flush(mut tcp: &TcpStream, connection: &mut Connection) -> io::Result<()> {
     let mut bytes = Vec::new();
     while connection.wants_write() {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// What the clones of a connector have learnt of names.
+/// The host names that a connector and its clones have learnt.
 #[derive(Clone, Debug, Default)]
 pub struct Hosts(Arc<Mutex<Known>>);
 
@@ -14,19 +14,21 @@ struct Known {
 }
 
 impl Hosts {
-    /// Returns each `host:port` whose certificate has proved that host. These can be asked for the names of others.
+    /// Returns each `host:port` whose certificate was verified for that host. These servers can be
+    /// asked for the names of others.
     #[must_use]
     pub fn proven(&self) -> Vec<String> {
         self.known().proven.iter().cloned().collect()
     }
 
-    /// Returns the name that the certificate of the server at `ip:port` must have, if it has one.
+    /// Returns the name that the certificate of the server at `ip:port` must contain, if one is
+    /// known.
     #[must_use]
     pub fn name_of(&self, address: &str) -> Option<String> {
         self.known().names.get(address).cloned()
     }
 
-    /// Replaces all names, each of which follows its `ip:port`.
+    /// Replaces all names. `names` maps each `ip:port` to its host name.
     pub fn set_names(&self, names: BTreeMap<String, String>) {
         self.known().names = names;
     }

@@ -1,10 +1,11 @@
-//! TCP sockets with or without TLS, by `rustls`.
+//! TCP sockets with or without TLS, based on `rustls`.
 //!
 //! A [`Socket`] begins as plain TCP. An [`Acceptor`] (on a server) or a [`Connector`] (on a client) does the handshake, and from then on
 //! the socket encrypts. Either way, one thread can receive while another sends, and each call says whether it may wait.
 //!
-//! Certificates and keys come from PEM files, and can be read again while connections are open. TLS 1.2 and 1.3 are spoken. Sessions are
-//! not resumed, so every connection is checked against the present files.
+//! Certificates and keys come from PEM files, and can be reloaded while connections are open. TLS
+//! 1.2 and 1.3 are supported. Sessions are not resumed, so every connection is checked against the
+//! current files.
 
 mod acceptor;
 mod connector;

@@ -1,4 +1,4 @@
-//! Settings that are replaced while connections use them.
+//! TLS settings that can be replaced while connections use them.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -6,7 +6,8 @@ use crate::error::Error;
 use crate::files::Identity;
 use crate::terms::Terms;
 
-/// Settings as they were read from files, with the terms of their own certificate if they have one.
+/// Settings as they were read from files, with the `Terms` of their own certificate if they have
+/// one.
 pub(crate) type Loaded<C> = (Arc<C>, Option<Terms>);
 
 /// The settings in use. Clones share them.

@@ -6,12 +6,14 @@
 //!   socket ◀── outgoing ◀── └────────┘ ◀── the sending thread
 //! ```
 //!
-//! Each of the three has a lock. The cipher's is never held during a system call, so a thread that waits in one direction does not
-//! hold up the other.
+//! Each of the three has a lock. The cipher's lock is never held during a system call, so a thread
+//! that waits in one direction does not block the other.
 //!
-//! *A full socket.* Encrypted bytes cannot be taken back, and somebody must send those that the socket did not take. So the last byte
-//! that was encrypted counts as not sent until they are gone, and the caller comes back with it as after any partial write. This also
-//! keeps a promise that clients rely on: the peer cannot have read a byte that does not count as sent, because its record is incomplete.
+//! *A full socket.* Encrypted bytes cannot be taken back, so those that the socket did not accept
+//! must be sent later. Until they are, the last encrypted byte is reported as not sent, and the
+//! caller retries with it as after any partial write. This also keeps a promise that clients rely
+//! on: the peer cannot have read a byte that is reported as not sent, because its TLS record is
+//! incomplete.
 
 use std::io::{self, BufRead as _, ErrorKind, IoSlice, Write as _};
 use std::net::TcpStream;
@@ -24,13 +26,14 @@ use rustls::{AlertDescription as Alert, CertificateError, Connection};
 
 use crate::terms::{self, Terms};
 
-/// Most bytes of text in a record of TLS.
+/// The most plaintext bytes in a TLS record.
 const RECORD_LEN_MAX: usize = 16 * 1024;
 
 /// Encrypted bytes that one system call reads.
 const READ_LEN: usize = 2 * RECORD_LEN_MAX;
 
-/// Most bytes that one read decrypts. With this much room, nothing stays behind where `poll` would not see it.
+/// The most bytes that one read decrypts. With a buffer of this size, no decrypted bytes stay
+/// behind where `poll` would not see them.
 pub const RECEIVED_LEN_MAX: usize = READ_LEN + RECORD_LEN_MAX;
 
 /// Bytes that are encrypted for one system call.
@@ -48,7 +51,7 @@ pub(crate) struct Session {
 #[derive(Debug, Default)]
 struct Encrypted {
     bytes: Vec<u8>,
-    /// How many of them were passed on.
+    /// How many of `bytes` were already consumed.
     done_len: usize,
 }
 
@@ -94,7 +97,8 @@ impl Session {
         }
         let bytes = incoming.restart();
         bytes.reserve_exact(READ_LEN);
-        // Many clients close without a last word. That cuts nothing unnoticed, because every request and reply shows its own end.
+        // Many clients close without `close_notify`. That cannot truncate anything unnoticed,
+        // because every request and reply is self-delimiting.
         if recv(tcp, spare_capacity(bytes), flags)?.1 == 0 {
             return Ok(0);
         }
@@ -144,7 +148,8 @@ impl Session {
             len += if is_held_back { 1 } else { self.encrypt(pieces, len, &mut outgoing)? };
             match outgoing.send(tcp, flags) {
                 Ok(true) => {}
-                // The peer may have read a part, so an error must wait for the next call.
+                // The peer may have read a part, so report that part now, and any error at the next
+                // call.
                 Ok(false) | Err(_) if len > 1 => return Ok(len - 1),
                 Ok(false) => return Err(ErrorKind::WouldBlock.into()),
                 Err(error) => return Err(error),
@@ -172,7 +177,7 @@ impl Session {
         if len == 0 { Err(ErrorKind::WriteZero.into()) } else { Ok(len) }
     }
 
-    /// Tells the peer that nothing follows, unless that would have to wait.
+    /// Sends `close_notify`, unless that would block.
     pub(crate) fn close(&self, tcp: &TcpStream) -> io::Result<()> {
         let idle = self.outgoing.try_lock().ok().filter(|outgoing| outgoing.rest().is_empty());
         let Some(mut outgoing) = idle else { return Ok(()) };
@@ -184,7 +189,7 @@ impl Session {
     }
 }
 
-/// Returns a failure of TLS as an error of the connection, the common ones in plain words.
+/// Converts a TLS failure into an I/O error, with a plain message for the common ones.
 pub(crate) fn failure(error: rustls::Error) -> io::Error {
     use rustls::Error::{AlertReceived, InvalidCertificate};
     let why = match error {
@@ -205,7 +210,7 @@ pub(crate) fn failure(error: rustls::Error) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why)
 }
 
-/// Returns why a certificate was refused, to follow the words "the certificate".
+/// Returns why a certificate was refused, worded to follow "the certificate".
 pub(crate) fn in_words(why: &CertificateError) -> String {
     match why {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {

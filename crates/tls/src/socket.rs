@@ -24,13 +24,13 @@ impl From<TcpStream> for Socket {
 }
 
 impl Socket {
-    /// Returns the connection below the encryption, for its options and for `poll`.
+    /// Returns the underlying TCP stream, for socket options and for `poll`.
     #[must_use]
     pub fn tcp(&self) -> &TcpStream {
         &self.tcp
     }
 
-    /// Returns whether it encrypts.
+    /// Returns whether the socket uses TLS.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.session.get().is_some()
@@ -43,7 +43,8 @@ impl Socket {
     /// Receives once, and returns the number of bytes; 0 is the end of the stream. The only useful flag is `DONTWAIT`.
     ///
     /// # Errors
-    /// `WouldBlock` if nothing arrived in time. `Interrupted` after a signal or a part of a record: check the deadline, and call again.
+    /// `WouldBlock` if nothing arrived in time. `Interrupted` after a signal or a partial TLS
+    /// record: check the deadline, and call again.
     pub fn recv(&self, mut room: &mut [u8], flags: RecvFlags) -> io::Result<usize> {
         let room_len = room.len();
         match self.session.get() {
@@ -55,7 +56,7 @@ impl Socket {
     /// Receives like [`recv`](Self::recv), into the spare capacity of `bytes`.
     ///
     /// # Errors
-    /// The same.
+    /// As `recv`.
     pub fn recv_append(&self, bytes: &mut Vec<u8>, flags: RecvFlags) -> io::Result<usize> {
         let room_len = bytes.capacity() - bytes.len();
         match self.session.get() {
@@ -64,10 +65,11 @@ impl Socket {
         }
     }
 
-    /// Sends as much of `pieces` as the socket takes, and returns the number of bytes. The next call must go on with the rest.
+    /// Sends as much of `pieces` as the socket accepts, and returns the number of bytes. The next
+    /// call must continue with the rest.
     ///
     /// # Errors
-    /// `WouldBlock` if it took nothing, otherwise the operating system's error.
+    /// `WouldBlock` if the socket accepted nothing, otherwise the operating system's error.
     pub fn send(&self, pieces: &[IoSlice<'_>], flags: SendFlags) -> io::Result<usize> {
         let flags = flags | SendFlags::NOSIGNAL;
         if let Some(session) = self.session.get() {
@@ -79,7 +81,8 @@ impl Socket {
         })?)
     }
 
-    /// Shuts one or both directions. Any thread may do so at any time; it never waits for the peer.
+    /// Shuts down one or both directions. Any thread may call this at any time, and it never waits
+    /// for the peer.
     ///
     /// # Errors
     /// The operating system's error.

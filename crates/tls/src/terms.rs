@@ -1,7 +1,8 @@
-//! What a certificate says about itself: when it is valid, and whether it is an authority's.
+//! Reads a certificate's validity period, and whether it is marked as a certificate authority (CA).
 //!
-//! `rustls` shows these only in its reasons for a refusal. So the certificate is checked against no
-//! authority, at the earliest time, the latest time, and a time at which it is valid.
+//! `rustls` reveals these only in its reasons for refusing a certificate. So the certificate is
+//! verified against an empty list of CAs three times: at the earliest time, at the latest time, and
+//! at a time when it is valid.
 
 use std::time::Duration;
 
@@ -10,13 +11,15 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, RootCertStore};
 
-/// Why an authority's certificate cannot be that of a process, and how to make one that can.
+/// The message that says why a process cannot use a CA certificate as its own, and how to make a
+/// usable one.
 pub(crate) const IS_AUTHORITY: &str = "is marked as an authority's (CA:TRUE), as `openssl req -x509` does by default, \
     and Ringcask's programs refuse that; make it with -addext basicConstraints=critical,CA:FALSE, or with `kvclient local certs`";
 
 const DAY_S: u64 = 24 * 60 * 60;
 
-/// The terms of a certificate and of the intermediate ones behind it. Times are seconds since 1970.
+/// The validity period of a certificate together with its intermediate certificates, and whether it
+/// is a CA's. Times are seconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Terms {
     begins_at_s: u64,
@@ -25,7 +28,7 @@ pub struct Terms {
 }
 
 impl Terms {
-    /// From so long before a certificate expires there are warnings. Automatic renewals come earlier.
+    /// Warnings begin this long before a certificate expires. Automatic renewals come earlier.
     const WARNING_S: u64 = 14 * DAY_S;
 
     pub(crate) fn of(chain: &[CertificateDer<'_>]) -> Self {
@@ -52,14 +55,15 @@ impl Terms {
         self.expires_at_s
     }
 
-    /// Returns why peers refuse the certificate or soon will, to follow the words "the certificate".
+    /// Returns why peers refuse the certificate or soon will, worded to follow "the certificate".
     #[must_use]
     pub fn warning(&self) -> Option<String> {
         let authority = self.is_authority.then(|| IS_AUTHORITY.to_owned());
         self.why_not_valid().or(authority).or_else(|| Self::expiry_warning(self.expires_at_s))
     }
 
-    /// Returns such a warning if a certificate with this expiry has expired or soon will.
+    /// Returns a warning if a certificate with this expiry has expired or soon will, worded to
+    /// follow "the certificate".
     #[must_use]
     pub fn expiry_warning(expires_at_s: u64) -> Option<String> {
         let now_s = UnixTime::now().as_secs();
@@ -71,7 +75,8 @@ impl Terms {
         }
     }
 
-    /// Returns why it must not replace `old`. Clients that use OpenSSL accept an authority's certificate, so one may follow another.
+    /// Returns why this certificate must not replace `old`, if there is a reason. Clients that use
+    /// OpenSSL accept a CA certificate, so one CA certificate may replace another.
     pub(crate) fn objection(&self, old: &Self) -> Option<String> {
         let authority = (self.is_authority && !old.is_authority).then(|| IS_AUTHORITY.to_owned());
         self.why_not_valid().or(authority)
@@ -90,7 +95,8 @@ pub(crate) fn not_valid_yet(wait_s: u64) -> String {
     format!("becomes valid only in {}, by this machine's clock", span(wait_s))
 }
 
-/// Returns whether a certificate was refused because it is an authority's. `rustls` has no case of its own for that.
+/// Returns whether a certificate was refused because it is a CA's. `rustls` has no separate variant
+/// for that.
 pub(crate) fn is_about_authority(why: &CertificateError) -> bool {
     matches!(why, CertificateError::Other(other) if other.to_string().contains("CaUsedAsEndEntity"))
 }

@@ -1,4 +1,5 @@
-//! Brings every share into the dead band by moving the fewest bytes.
+//! Rebalances a ring: brings every server's share into a dead band around the fair share, by moving
+//! the fewest bytes.
 //!
 //! ```text
 //!               fair - 5 %      fair      fair + 5 %
@@ -6,13 +7,14 @@
 //!       taker  >>>>>|                       |<<<<<  donor
 //! ```
 //!
-//! The band is *dead* because a ring inside it stays as it is while loads change a little. Load outside the band is
-//! *stray*. Each move takes a piece from one server to another and reduces the stray load. The best move removes the
-//! most stray load with the fewest unnecessary bytes; if moves are equal, the [`Score`] decides. It ends when there
-//! is no stray load, or when no move of whole slots reduces it. Shares need not be in bytes: the cost of a move is
-//! separate ([`Costs`]), and both are relative to their own mean.
+//! The band is *dead* because a ring inside it stays unchanged while loads vary a little. Load
+//! outside the band is *stray*. Each move gives a piece of one server to another and reduces the
+//! stray load. The best move removes the most stray load with the fewest unnecessary bytes, and the
+//! [`Score`] breaks ties. The search ends when there is no stray load, or when no move of whole
+//! slots reduces it. Shares need not be in bytes: the cost of a move is separate ([`Costs`]), and
+//! both are relative to their own mean.
 //!
-//! Nothing moves only to improve backups or the number of arcs.
+//! No slot moves only to improve the distribution of replicas or the number of arcs.
 
 use super::cut;
 use super::draft::{Draft, SLOT_LOAD_MAX, SLOT_LOAD_MIN, Span};
@@ -21,7 +23,7 @@ use crate::spread::ServerIndex;
 
 /// Allowed deviation from the fair share: one part in this many.
 const DEAD_BAND_PART: i64 = 20;
-/// Donors and takers that are considered for one move.
+/// The number of donors, and of takers, that are considered for one move.
 const SIDE_COUNT: usize = 4;
 /// Weight of a gain in score against moving one fair share unnecessarily.
 const SCORE_COST: f64 = 0.05;
@@ -29,7 +31,7 @@ const SCORE_COST: f64 = 0.05;
 /// The cost of moving slots, in bytes even if shares are in operations.
 #[derive(Debug)]
 pub(super) struct Costs {
-    /// Cost of all slots before each slot, and the total at the end.
+    /// Prefix sums: the cost of all slots before each slot, and the total at the end.
     before: Vec<i64>,
 }
 

@@ -5,16 +5,16 @@
 //! | cost of | why | how |
 //! |---|---|---|
 //! | its share | shares should be level | x², and steeply above [`SHARE_SOFT_MAX`] |
-//! | what it holds, as owner or backup | every write is on three servers | x² / 2, and steeply above [`HELD_SOFT_MAX`] |
+//! | what it holds, as owner or replica | every write is on three servers | x² / 2, and steeply above [`HELD_SOFT_MAX`] |
 //! | arcs above `tokens` | keeps lists short and leaves room below the limit | the excess squared |
 //! | long runs | when a server leaves, a run goes to one heir: many even runs spread the load | each run squared |
 //!
 //! Two moves are never allowed: one that takes a server's last slot, and one that gives a server more than `2 × tokens` arcs.
 //!
-//! The squares pull every ring towards the mean. The steep parts outweigh everything else as soon as one server has
-//! too much, so they limit the maximum and not only the average. The cost of long runs makes the second row
-//! attainable: a server backs up the runs before its own, so if all runs are equally long, and all servers have about
-//! as many, all hold the same.
+//! The squares pull every ring towards the mean. The steep parts outweigh everything else as soon
+//! as one server has too much, so they limit the maximum and not only the average. The cost of long
+//! runs also levels what servers hold: a server is a replica of the runs before its own, so if all
+//! runs are equally long, and all servers have about as many, all hold the same.
 //!
 //! Sums of `f64` use only additions and multiplications, in a fixed order, so every machine gets the same result.
 
@@ -22,22 +22,23 @@ use super::change::Change;
 use super::draft::{Draft, Holding, Span};
 use crate::spread::ServerIndex;
 
-/// Share, relative to the mean, above which the cost rises steeply: below the promised 1.10, because later steps need
-/// the rest.
+/// The share, relative to the mean, above which the cost rises steeply. It is below the promised
+/// 1.10, to leave a margin for later steps.
 const SHARE_SOFT_MAX: f64 = 1.04;
-/// Factor for the squared excess above that share.
+/// Factor for the squared excess above `SHARE_SOFT_MAX`.
 const SHARE_STEEP: f64 = 200.0;
 /// Weight of what a server holds, relative to what it owns.
 const HELD_COST: f64 = 0.5;
-/// That weight where zones have an effect: what stays uneven there is levelled by further copying.
+/// Replaces `HELD_COST` where zones have an effect, because any unevenness that remains there must
+/// be levelled by further copying.
 const ZONED_HELD_COST: f64 = 4.0;
 /// Held load, relative to the mean, above which the cost rises steeply.
 const HELD_SOFT_MAX: f64 = 1.15;
-/// Factor for the squared excess above that load.
+/// Factor for the squared excess above `HELD_SOFT_MAX`.
 const HELD_STEEP: f64 = 10.0;
 /// Factor for the squared number of arcs above `tokens`.
 const ARC_COST: f64 = 0.02;
-/// Cost of a run as long as a whole mean share. One of `tokens` even runs costs 1/64 of it.
+/// The cost of a run as long as a whole mean share. One of `tokens` even runs costs 1/64 of this.
 const RUN_COST: f64 = 3.0;
 /// A move must gain at least this much.
 pub(super) const GAIN_MIN: f64 = 1e-6;
@@ -116,7 +117,7 @@ impl Score {
     }
 }
 
-/// The best move offered so far. Of equal moves it is the first.
+/// The best move offered so far. Among equal moves, the first one wins.
 #[derive(Debug, Default)]
 pub(super) struct Best(Option<(f64, Span, ServerIndex)>);
 

@@ -1,8 +1,9 @@
-//! Finds the memory limit of the process's control group, of version 1 or 2.
+//! Finds the memory limit of the process's control group (cgroup), in version 1 or 2.
 //!
-//! `/proc/self/cgroup` names the group, and `/proc/self/mountinfo` says where its hierarchy is. In a
-//! container the mount shows only a part of the hierarchy. The limits of all visible parents apply too.
-//! Version 1 also tells the lowest limit of the hidden ones, such as that of a task of containers.
+//! `/proc/self/cgroup` names the group, and `/proc/self/mountinfo` says where its hierarchy is
+//! mounted. In a container the mount shows only a part of the hierarchy. The limits of all visible
+//! parents apply too. Version 1 also reports the lowest limit of the hidden parents, such as that
+//! of a task with several containers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -44,7 +45,7 @@ fn group_folder(groups: &str, mount: &str) -> Option<(PathBuf, PathBuf)> {
     Some((top, folder))
 }
 
-/// Returns the lowest limit of a folder and its parents up to `top`. The word `max` is none.
+/// Returns the lowest limit of a folder and its parents up to `top`. The word `max` means no limit.
 fn lowest_between(top: &Path, folder: &Path) -> Option<u64> {
     let folders = folder.ancestors().take_while(|folder| folder.starts_with(top));
     let files = folders.flat_map(|folder| LIMIT_FILES.map(|name| folder.join(name)));

@@ -1,4 +1,4 @@
-//! Lengths of time: a bare number, or numbers with units as `humantime` reads them.
+//! Parses durations: a bare number, or numbers with units as `humantime` reads them.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -8,11 +8,12 @@ use humantime::format_duration;
 /// The unit `y`: 365.25 days.
 pub const YEAR: Duration = Duration::from_secs(31_557_600);
 
-/// The longest time of any flag. Its nanoseconds fit 64 bits, and no clock overflows by adding it.
+/// The longest duration of any flag. Its nanoseconds fit in 64 bits, and adding it overflows no
+/// clock.
 const DURATION_MAX: Duration = YEAR.saturating_mul(500);
 
-/// The longest text with units. `humantime` panics at a sum of exactly 2⁶⁴ seconds, which needs a
-/// longer one.
+/// The longest text with units. `humantime` panics at a sum of exactly 2⁶⁴ seconds, which takes a
+/// longer text to write.
 const TEXT_LEN_MAX: usize = 24;
 
 /// What a number without a unit means to a flag.
@@ -22,14 +23,14 @@ pub enum Bare {
     Milliseconds,
     /// Seconds, which may have a fraction.
     Seconds,
-    /// Nothing: the flag needs a unit.
+    /// A bare number is refused: the flag needs a unit.
     Refused,
 }
 
 /// Why a text is not a time for its flag.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
-    /// The text is empty, negative, no number, or has an unknown unit.
+    /// The text is empty, negative, not a number, or has an unknown unit.
     #[error("expected {}, such as 500ms, 30s, 10m, 2h or 7d", match .0 {
         Bare::Milliseconds => "whole milliseconds, or a time with its unit",
         Bare::Seconds => "seconds, or a time with its unit",
@@ -42,7 +43,7 @@ pub enum DurationError {
     /// The time is longer than any flag takes, or too precise.
     #[error("the time is too long, or has too many digits")]
     Overflow,
-    /// The time is outside this range of its flag.
+    /// The time is outside the flag's range, which is given here.
     #[error("expected a time from {} to {}", format_duration(*.0.start()), format_duration(*.0.end()))]
     Outside(RangeInclusive<Duration>),
 }
@@ -50,7 +51,7 @@ pub enum DurationError {
 /// Parses a time of up to 500 years.
 ///
 /// # Errors
-/// The text is no such time.
+/// The text is not a valid time, or the time is too long.
 pub fn parse_duration(text: &str, bare: Bare) -> Result<Duration, DurationError> {
     let malformed = DurationError::Malformed(bare);
     let duration = match (text.parse::<f64>(), bare) {
@@ -72,7 +73,7 @@ pub fn parse_duration(text: &str, bare: Bare) -> Result<Duration, DurationError>
 /// Parses a time that must lie in `range`.
 ///
 /// # Errors
-/// The text is no time, or the time is outside the range.
+/// The text is not a valid time, or the time is outside the range.
 pub fn parse_duration_within(
     text: &str,
     bare: Bare,
@@ -87,7 +88,7 @@ fn from_seconds(seconds: f64) -> Result<Duration, DurationError> {
 }
 
 fn parse_with_units(text: &str, bare: Bare) -> Result<Duration, DurationError> {
-    // Read as minutes, `--keep 6M` would delete the history of somebody who means months.
+    // If `M` were read as minutes, `--keep 6M` would delete the history of a user who means months.
     if text.split(|it: char| !it.is_alphabetic()).any(|unit| unit == "M") {
         return Err(DurationError::Ambiguous);
     }

@@ -7,7 +7,7 @@
 //! | a size | `64KiB`, `2g`, `2GB`, `1.5TiB`; all units are powers of 1,024 | bytes |
 //! | a time | `500ms`, `1.5h`, `1h30m`, `7d` | has the unit of its flag: see [`Bare`] |
 //!
-//! Redis's commands are no flags, and keep Redis's units (`eviction::parse_len`).
+//! Redis's commands are not flags, and keep Redis's units (`eviction::parse_len`).
 //!
 //! **Owns** the units. **May call** nothing.
 

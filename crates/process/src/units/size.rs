@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 /// Why a text is not a size for its flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SizeError {
-    /// The text is empty, negative, no number, or has an unknown unit.
+    /// The text is empty, negative, not a number, or has an unknown unit.
     #[error("expected a whole number of bytes, or a size such as 64KiB, 16MiB or 1.5GiB")]
     Malformed,
     /// The size is below this minimum.
@@ -19,7 +19,7 @@ pub enum SizeError {
 /// Parses a size, and returns its bytes.
 ///
 /// # Errors
-/// The text is no size, or the size needs more than 64 bits.
+/// The text is not a valid size, or the size needs more than 64 bits.
 pub fn parse_size(text: &str) -> Result<u64, SizeError> {
     parse_size_within(text, 0..=u64::MAX)
 }
@@ -27,9 +27,9 @@ pub fn parse_size(text: &str) -> Result<u64, SizeError> {
 /// Parses a size that must lie in `range`.
 ///
 /// # Errors
-/// The text is no size, or the size is outside the range.
+/// The text is not a valid size, or the size is outside the range.
 pub fn parse_size_within(text: &str, range: RangeInclusive<u64>) -> Result<u64, SizeError> {
-    // A fraction of a byte is a forgotten unit. Rounded to 0, it would turn a limit off.
+    // A fraction of a byte means a forgotten unit. Rounded to 0, it would turn a limit off.
     if text.trim_end_matches(['b', 'B', ' ']).parse::<f64>().is_ok_and(|bytes| bytes.fract() > 0.0)
     {
         return Err(SizeError::Malformed);
