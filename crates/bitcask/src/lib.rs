@@ -49,7 +49,7 @@
 //! # How it works
 //!
 //! ```text
-//!            append ──▶ | growing data file |        one write; one sync for all who wait
+//!            append ──▶ | active data file  |        one write; one sync for all who wait
 //!                             │ full
 //!                             ▼
 //!  get ──▶ keydir ──▶ | sealed | sealed | sealed | ──▶ merge ──▶ | sealed |

@@ -1,4 +1,4 @@
-//! The router's decisions, as tables. Time is counted from one moment, and no test waits.
+//! Table tests of the router's decisions. Time is counted from a fixed instant, and no test waits.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,8 @@ fn address(server: usize) -> String {
     format!("10.0.0.{}:5153", server + 1)
 }
 
-/// Returns a router that knows servers 0, 1 and 2 and a map, and the moment at which it learned them.
+/// Returns a router that knows servers 0, 1 and 2 and a map, and the instant at which it learned
+/// them.
 fn router() -> (Router, Instant) {
     let now = Instant::now();
     let mut router = Router::new(vec![address(0), address(1), address(2)], true);
@@ -76,7 +77,8 @@ fn writes_go_to_the_primary_and_reads_in_turn() {
 
 #[test]
 fn what_each_answer_leads_to() {
-    // From a write on the primary, or a read on a backup: the next step at once, or whether there is a pause.
+    // After a write on the primary or a read on a replica fails: the immediate next step, or `None`
+    // for a pause.
     for (need, server, setback, expected) in [
         (Need::Write, 0, Setback::NotResponsible, Some(Step::Ask(1))),
         (Need::Write, 0, Setback::Lost, Some(Step::QueryMap)),

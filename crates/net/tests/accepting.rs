@@ -1,4 +1,4 @@
-//! The accept loop's sign of life: when it counts its turns, and when it does not.
+//! Tests the accept loop's health counter: when it counts its iterations, and when it does not.
 
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::PATIENCE;
 use net::{Config, Counters, Listener, Next, Peer, Refusal, Replies, Server, Service, Session};
 
-/// Thinks about each refusal, which the accept loop waits for, as long as its lock is held.
+/// A service whose refusals block while its lock is held, which blocks the accept loop.
 #[derive(Default)]
 struct Slow(Mutex<()>);
 
@@ -39,7 +39,8 @@ fn start(slow: &Arc<Slow>) -> (Server, Arc<Counters>) {
     (listener.start(Arc::clone(slow)).unwrap(), counters)
 }
 
-/// Waits for `count` more turns; returns whether they came while one could wait for hundreds.
+/// Waits for `count` more iterations. Returns whether they came within a time that would suffice
+/// for hundreds.
 fn goes_round(counters: &Counters, count: u64, receive_timeout: Duration) -> bool {
     let (begun_at, from) = (Instant::now(), counters.accept_turns().unwrap());
     while counters.accept_turns().unwrap() < from + count {

@@ -33,7 +33,7 @@ fn connect(server: &HttpServer) -> TcpStream {
     stream
 }
 
-/// Returns all that comes back until the server closes the connection.
+/// Returns everything that the server sends until it closes the connection.
 fn rest(mut stream: TcpStream) -> String {
     let mut reply = String::new();
     stream.read_to_string(&mut reply).unwrap();

@@ -1,4 +1,5 @@
-//! Clients that do not read for a while: because they write a long pipeline first, or just pause.
+//! Tests with clients that stop reading for a while, because they write a long pipeline first, or
+//! just pause.
 
 use std::io::Write as _;
 use std::net::Shutdown;
@@ -10,16 +11,16 @@ use crate::{Client, Fixture, start};
 
 const MIB: usize = 1 << 20;
 
-/// Bytes of a reply that no two sockets hold.
+/// The length of a reply that exceeds the buffers of both sockets.
 const STUCK_LEN: usize = 16 * MIB;
 
 const WRITE_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// The ways in which a connection's thread comes to wait for its reader: it sends, it waits for room
-/// in the outbox, and it waits to claim memory.
+/// Requests for the three ways in which a connection's thread waits for its reader: in a send, for
+/// space in the outbox, and for a memory claim.
 const WAYS: [&str; 3] = ["big LEN\n", "soon LEN\n", "soon LEN\nlarge 1\n"];
 
-/// Keeps paused clients. Each may have a mebibyte read ahead.
+/// Returns settings that keep paused clients. Each may have a mebibyte read ahead.
 fn patient() -> Config {
     Config {
         write_timeout: WRITE_TIMEOUT,

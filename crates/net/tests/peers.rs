@@ -1,4 +1,5 @@
-//! Connections that are spoken on unasked: dialled ones, senders, limits by kind, reserved places.
+//! Tests of connections between servers: dialled connections, senders, limits by kind, and reserved
+//! places.
 
 use std::io::{BufRead as _, Write as _};
 use std::net::TcpListener;
@@ -19,7 +20,8 @@ enum Told {
     Failed(std::io::ErrorKind),
 }
 
-/// Tells every line; a line `peer` raises the limits of its connection, `close` ends it.
+/// A service that reports every line to the test. The line `peer` raises its connection's limits,
+/// and `close` ends the connection.
 struct Teller {
     told: Mutex<SyncSender<Told>>,
     greeting: &'static str,
@@ -189,7 +191,8 @@ fn a_crowd_of_clients_does_not_lock_out_a_peer() {
         client.send("hello\n");
         assert_eq!(client.line(), "hello client");
     }
-    // Ordinary lines are refused at once, silence after a second or when somebody else comes.
+    // Ordinary lines are refused at once. A silent client is refused after a second, or when
+    // another client connects.
     let mut late = Client::connect(&server);
     late.send("hello\n");
     assert_eq!(late.rest(), "error too many connections (limit 2)\r\n");
@@ -202,7 +205,7 @@ fn a_crowd_of_clients_does_not_lock_out_a_peer() {
     for client in &mut silent {
         client.rest();
     }
-    // All places are held by those who may: a third peer is refused.
+    // Privileged peers hold all places, so a third peer is refused.
     let mut third = Client::connect(&server);
     third.send("peer\n");
     assert_eq!(third.rest(), "error too many connections (limit 2)\r\n");
@@ -226,14 +229,15 @@ fn who_holds_a_reserved_place_in_silence_is_refused_after_a_second() {
 
 #[test]
 fn a_peer_is_served_when_the_system_has_no_thread_and_clients_are_told_so() {
-    // No address space has room for such a stack: it is as if all threads were used up.
+    // No address space can hold such a stack, which simulates that all threads are used up.
     let config = Config { stack_len: 1 << 50, reserved_count: 2, ..Config::default() };
     let (server, _hears) = start(config);
     let silent: Vec<_> = (0..100).map(|_| Client::connect(&server)).collect();
     let mut refused = Client::connect(&server);
     refused.send("hello\n");
     assert_eq!(refused.rest(), "error too many connections (no thread left)\r\n");
-    // It may come while all threads set aside are looking at others; then it comes again, as servers do.
+    // The peer may connect while all reserved threads are busy with other connections. It then
+    // retries, as servers do.
     let until = Instant::now() + PATIENCE;
     let mut greeted = String::new();
     while greeted != "welcome" {

@@ -1,4 +1,5 @@
-//! Many readers of large replies, which together are more than there is room for: fast, slow and gone ones.
+//! Tests with many readers of large replies that together exceed the memory limit: fast, slow and
+//! disconnected readers.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -8,7 +9,7 @@ use std::time::{Duration, Instant};
 use net::{Config, Counters, Listener, Next, Peer, Refusal, Replies, Server, Service, Session};
 use socket2::SockRef;
 
-/// Far above what any step takes, far below what a person waits.
+/// A time-out far above what any step takes.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Bytes of a reply: more than two sockets' buffers take for a reader that does not read.
@@ -17,7 +18,7 @@ const LEN: usize = 8_000_000;
 /// Requests that each reader sends before it reads.
 const DEPTH: usize = 5;
 
-/// Answers each line with [`LEN`] bytes, for which it claims room.
+/// Answers each line with [`LEN`] bytes, for which it claims memory.
 struct Large;
 
 impl Service for Large {
@@ -44,7 +45,7 @@ impl Session for Large {
     }
 }
 
-/// Starts a server with room for `count` replies.
+/// Starts a server with memory for `count` replies.
 fn start(count: usize, write_timeout: Duration) -> (Server, Arc<Counters>) {
     let config = Config { reply_budget_len: count * LEN, write_timeout, ..Config::default() };
     let listener = Listener::bind("127.0.0.1", 0, config).unwrap();
@@ -82,7 +83,7 @@ fn wait_until(what: &str, counters: &Counters, is_so: impl Fn(net::Counts) -> bo
 #[test]
 fn readers_of_more_than_there_is_room_for_are_all_served_with_slow_and_gone_ones_among_them() {
     let (server, counters) = start(4, PATIENCE);
-    // They read when all others are done, and hold half of the room until then.
+    // The slow readers read when all others are done, and hold half of the memory until then.
     let slow = [ask(&server), ask(&server)];
     wait_until("two are under way", &counters, |counts| counts.reply_len >= 2 * LEN as u64);
     let gone: Vec<_> = (0..6).map(|_| ask(&server)).collect();

@@ -1,4 +1,5 @@
-//! A listener with a service of a few verbs, over real sockets: order, limits, time-outs, panics, stopping.
+//! Tests a listener with a small service over real sockets: order, limits, time-outs, panics,
+//! stopping.
 #![cfg(test)]
 
 mod accepting;
@@ -16,11 +17,12 @@ use net::{
     Config, Counters, Listener, Next, Peer, Refusal, Replies, Server, Service, Session, Ticket,
 };
 
-/// Far above what any step takes, far below what a person waits.
+/// A time-out far above what any step takes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Answers `echo WORDS`, `later` (a ticket that the test completes), `wait` (for the tickets), `big LEN`, `large LEN` (which claims room), `panic`, `close`,
-/// `soon LEN` (a ticket that is completed at once), and `client`, `server` and `stranger`, which say who the peer is.
+/// Answers `echo WORDS`, `later` (a ticket that the test completes), `wait` (for the tickets),
+/// `big LEN`, `large LEN` (which claims memory), `panic`, `close`, `soon LEN` (a ticket that is
+/// completed at once), and `client`, `server` and `stranger`, which set the kind of peer.
 #[derive(Default)]
 struct Verbs {
     tickets: Mutex<Vec<Ticket>>,
@@ -159,7 +161,7 @@ impl Client {
         line.trim_end().to_owned()
     }
 
-    /// Reads to the end of the stream, which a reset is too.
+    /// Reads to the end of the stream. A reset counts as its end.
     fn rest(&mut self) -> String {
         let mut rest = Vec::new();
         self.reader.read_to_end(&mut rest).map(|_| ()).unwrap_or_default();
@@ -297,7 +299,7 @@ fn large_lines_that_do_not_fit_together_wait_for_each_other_and_small_ones_for_n
     for client in &mut clients {
         client.send(&half);
     }
-    // Each holds 16 KiB beyond its own 16 KiB; four of them is all there is.
+    // Each line holds 16 KiB beyond its own 16 KiB, so four of them use up the budget.
     fixture.wait_until("the fifth waits", |counters| {
         let counts = counters.read();
         counts.input_held_len == 64 * 1024 && counts.input_waiting == 1

@@ -1,8 +1,9 @@
-//! The sessions in the manual's pages on the line protocol: their lines are what this crate reads and writes.
+//! Checks the sample sessions in the manual's pages on the line protocol against what this crate
+//! reads and writes.
 //!
-//! In a block of the document each line is a request or a reply. A native reply must be written as it stands
-//! there; a request that makes no sense must be followed by exactly its refusal. What a server decides (which
-//! value, which outcome) is not checked here.
+//! In a block of the document, each line is a request or a reply. A native reply must encode to
+//! exactly the documented line. An invalid request must be followed by exactly its refusal. What a
+//! server decides (which value, which outcome) is not checked here.
 
 use protocol::{Dialect, Error, Limits, MultiKeyReply, Reply, Request};
 

@@ -1,12 +1,12 @@
-//! The framer: line ends, limits, and that chunks make no difference.
+//! Tests of the framer: line ends, limits, and that chunking makes no difference.
 
 use proptest::prelude::*;
 use protocol::{Error, Framer};
 
-/// What came of a line; `None` for one that was too long.
+/// A framed line, or `None` for one that was too long.
 type Outcome = Option<Vec<u8>>;
 
-/// Frames `chunks` as a connection does, and returns what came and what is left unconsumed.
+/// Frames `chunks` as a connection does. Returns the lines, and the bytes that are left unconsumed.
 fn frame<'a>(
     chunks: impl IntoIterator<Item = &'a [u8]>,
     len_max: usize,
@@ -24,7 +24,7 @@ fn frame<'a>(
     (outcomes, buffer)
 }
 
-/// The rule itself, on all bytes at once: split at LF, drop a CR at either end.
+/// A reference implementation on all bytes at once: split at LF, and drop a CR at either end.
 fn model(bytes: &[u8], len_max: usize) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     for (index, line) in bytes.split(|&byte| byte == b'\n').enumerate() {

@@ -1,4 +1,4 @@
-//! The protocol's lines, requests and replies, from outside.
+//! Tests the protocol's lines, requests and replies through its public interface.
 #![cfg(test)]
 
 mod corpus;

@@ -1,4 +1,5 @@
-//! What a client says in the dialects without escapes is understood as it was meant, or not said; and so are the answers.
+//! In the dialects without escapes, a client's request is either understood as intended or not
+//! sent. Replies are understood as intended too.
 
 use proptest::prelude::*;
 use protocol::{Dialect, Limits, Reply, Request, Unsayable};
@@ -18,7 +19,7 @@ fn value() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![8 => bytes(0, 12), 1 => Just(b"null".to_vec())]
 }
 
-/// Returns what a server of `dialect` reads in what a client sent.
+/// Returns the request that a server of `dialect` parses from the bytes that a client sent.
 fn heard(dialect: Dialect, sent: &[u8]) -> Result<Request<'_>, protocol::Error<'_>> {
     let line = sent.strip_suffix(b"\n").unwrap_or(sent);
     let line = line.strip_suffix(b"\r").unwrap_or(line);

@@ -1,4 +1,5 @@
-//! Every reply in the three dialects, byte for byte, and back in the one that clients read.
+//! Checks every reply in the three dialects byte for byte, and parses it back in the dialect that
+//! clients read.
 
 use std::mem::discriminant;
 
@@ -28,12 +29,12 @@ const LIST: &str =
 /// A reply, and its lines in `native`, `toronto` and `tum`, without line ends.
 type Row = (Reply<'static>, [String; 3]);
 
-/// A reply that `toronto` writes otherwise.
+/// Returns the row of a reply that `toronto` writes differently.
 fn other(reply: Reply<'static>, native: &str, toronto: &str) -> Row {
     (reply, [native.to_owned(), toronto.to_owned(), native.to_owned()])
 }
 
-/// A reply that differs in the case of its first word only.
+/// Returns the row of a reply whose dialects differ only in the case of its first word.
 fn same(reply: Reply<'static>, word: &str, rest: &str) -> Row {
     let lower = format!("{word}{rest}");
     (reply, [lower.clone(), format!("{}{rest}", word.to_uppercase()), lower])
@@ -193,7 +194,7 @@ fn a_value_that_a_dialect_cannot_show_gives_a_clear_error_and_never_a_broken_lin
         let get = Reply::GetSuccess { key: key(), value: value.into() };
         assert_eq!(text(&get, Dialect::Tum), format!("get_error k {why}\r\n"));
         assert_eq!(text(&get, Dialect::Toronto), format!("GET_ERROR k {why}\r\n"));
-        // What was done was done: only the echo is missing.
+        // The write still succeeded: only the echo is missing.
         let put = Reply::PutUpdate { key: key(), value: value.into() };
         assert_eq!(text(&put, Dialect::Toronto), "PUT_UPDATE k\r\n");
         let delete = Reply::DeleteSuccess { key: key(), value: value.into() };

@@ -1,4 +1,5 @@
-//! Every request in the three dialects, what is refused and how, and the limits at and one past.
+//! Tests every request in the three dialects, the refusals, and each limit at its value and one
+//! past it.
 
 use protocol::{
     Condition, Dialect, Error, Fault, Limits, PATH_LEN_MAX, Request, SCAN_COUNT_MAX, Verb, With,

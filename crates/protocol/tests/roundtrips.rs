@@ -1,4 +1,4 @@
-//! Whatever goes in comes out, byte for byte; and nothing that comes in can do harm.
+//! Property tests: encoding and parsing round-trip byte for byte, and no input can do harm.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ fn cow(bytes: &[u8]) -> Cow<'_, [u8]> {
     Cow::Borrowed(bytes)
 }
 
-/// Returns the lines that `sent` arrives as.
+/// Returns the lines into which the framer splits `sent`.
 fn framed(sent: &[u8]) -> Vec<&[u8]> {
     let mut framer = Framer::new(usize::MAX);
     let mut lines = framer.lines(sent);
@@ -24,12 +24,12 @@ fn framed(sent: &[u8]) -> Vec<&[u8]> {
     framed
 }
 
-/// Bytes of `text` that must be written as an escape of two.
+/// Returns how many bytes of `text` must be written as a two-byte escape.
 fn special_count(text: &[u8], special: &[u8]) -> usize {
     text.iter().filter(|byte| special.contains(byte)).count()
 }
 
-/// Returns the pieces of `bytes` between line feeds: all that a parser is ever given.
+/// Splits `bytes` at line feeds, since a parser only ever gets such pieces.
 fn pieces(bytes: &[u8]) -> Vec<&[u8]> {
     bytes.split(|&byte| byte == b'\n').collect()
 }

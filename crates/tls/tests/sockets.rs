@@ -1,4 +1,4 @@
-//! Encrypted sockets on loopback: full ones, slow peers, and files that are wrong.
+//! Tests of encrypted sockets on loopback: full sockets, slow peers, and invalid files.
 
 #![cfg(test)]
 

@@ -5,7 +5,7 @@
 //!            stored in the manifest    known in memory
 //!  records ──────────┬───────────────────────┬──────────▶ lsn
 //!   published at     │  pending again after a restart: they may be
-//!   the next opening  │  committed, but this server no longer knows it
+//!   the next start   │  committed, but this server no longer knows it
 //! ```
 //!
 //! Commit points rise often, in memory. About once a second, those that have risen are written to

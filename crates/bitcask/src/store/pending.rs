@@ -3,7 +3,7 @@
 //! ```text
 //! append ──▶ keep_pending ──▶ read_pending, as often as need be ──▶ publish_pending, publish_up_to ──▶ get
 //!               ▲
-//!   an opening: records above the slot's commit point
+//!   recovery: records above the slot's commit point
 //! ```
 
 use crate::append::batch::{Appended, Prepared};

@@ -1,4 +1,4 @@
-//! What a store does, seen from outside, on the real disk.
+//! Tests a store's basic behaviour through its public interface, on the real disk.
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -323,7 +323,7 @@ fn a_sealed_file_with_a_damaged_footer_has_not_torn_and_keeps_what_is_behind_its
     }
     drop(store);
     damage(folder.path(), "0000000001.data", -3);
-    // The last byte of the first record, which is its value's.
+    // Damage the last byte of the first record, which belongs to its value.
     let first_len = 28 + "key1".len() + 10;
     damage(folder.path(), "0000000001.data", 32 + i64::try_from(first_len).unwrap() - 1);
     let (store, recovery) = Store::open(folder.path(), config()).unwrap();
@@ -408,7 +408,7 @@ fn a_record_that_is_longer_than_is_wanted_is_not_read() {
         store.create_slots(&[slot(0)]).unwrap();
         put(&store, 1, "key", "value");
         let mut buf = Vec::new();
-        // Read once, it is in memory if any is kept there.
+        // The second read comes from the cache, if the store has one.
         for _ in 0..2 {
             let len = store.entry(slot(0), b"key").unwrap().record_len as usize;
             let found = store.get_up_to(slot(0), b"key", len, &mut buf).unwrap().unwrap();
@@ -423,7 +423,7 @@ fn a_record_that_is_longer_than_is_wanted_is_not_read() {
 #[test]
 fn a_write_that_was_accepted_may_use_the_reserve_of_a_full_disk_r8() {
     let folder = tempfile::tempdir().unwrap();
-    // More than any disk has: it is full but for its reserve.
+    // A reserve larger than any disk, so that the disk counts as full.
     let config = Config { reserve_len: u64::MAX / 2, ..config() };
     let (store, _) = Store::open(folder.path(), config).unwrap();
     store.create_copies(&[slot(0)]).unwrap();

@@ -1,4 +1,4 @@
-//! Clearings: one record ends all older records of a slot's unreserved keys, for good (R50).
+//! Clearings: one record permanently deletes all older records of a slot's unreserved keys (R50).
 
 use std::collections::BTreeMap;
 use std::path::Path;

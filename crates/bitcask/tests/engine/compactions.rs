@@ -1,4 +1,5 @@
-//! A compaction erases dead records and old tombstones, whatever their share, and nothing else (R187).
+//! A compaction erases dead records and old tombstones, however few they are, and nothing else
+//! (R187).
 
 use std::sync::Arc;
 
@@ -41,7 +42,7 @@ fn raise_floor(store: &Store, lsn: u64) {
     store.set_tombstone_floors(&[(slot(), Lsn(lsn))]).unwrap();
 }
 
-/// Compacts, and returns the failure.
+/// Runs a compaction, and returns its failure, if any.
 fn compact(store: &Store) -> Option<Arc<Error>> {
     store.begin_compaction();
     store.maintain().unwrap_or_default();

@@ -1,6 +1,7 @@
-//! A slot of which several servers have a copy: commit points, pending records, the walk that a learner reads.
+//! Tests of a replicated slot: commit points, pending records, and the walk that a learner reads.
 //!
-//! `mutants.rs` plants the defects that these tests guard against. Requests have `requests.rs`.
+//! `mutants.rs` plants the defects that these tests guard against. Requests are tested in
+//! `requests.rs`.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::small::{
     close_and_open, config, data_names, disk, get, open, put, reopen, slot, wait_until,
 };
 
-/// Opens the store with its slot as one of several copies.
+/// Opens the store, and creates its slot as a replicated one.
 pub(crate) fn open_copy(world: &SimWorld) -> Store {
     let (store, _) = reopen(world);
     store.create_copies(&[slot()]).unwrap();
@@ -50,14 +51,14 @@ fn read_pending(store: &Store, lsn: u64, key: &str) -> Option<Record> {
     store.read_pending(slot(), Lsn(lsn), key.as_bytes()).unwrap()
 }
 
-/// Writes other keys over and over, so that every file before has something dead in it and is sealed.
+/// Overwrites another key repeatedly, so that all earlier files are sealed and contain dead bytes.
 fn fill(store: &Store, lsn: u64) {
     for index in 0..40 {
         put(store, lsn + index, "filler", &"x".repeat(900));
     }
 }
 
-/// Merges until there is nothing to gain; returns how many files went.
+/// Merges until there is nothing to gain. Returns how many files were removed.
 fn merge_all(store: &Store) -> usize {
     let merges = std::iter::from_fn(|| store.merge().unwrap());
     merges.map(|report| report.removed_count).sum()
@@ -98,7 +99,7 @@ fn a_pending_record_is_read_by_lsn_and_key_and_seen_once_it_is_published_r2() {
 
 #[test]
 pub(crate) fn an_opening_publishes_up_to_the_commit_point_and_offers_the_rest_as_pending() {
-    // The file may have been growing, or sealed, or read through its hint file.
+    // The file may have been active, or sealed, or read through its hint file.
     for step_count in 0..3 {
         let world = SimWorld::new(1);
         let mut store = open_copy(&world);
@@ -197,7 +198,8 @@ pub(crate) fn a_merge_keeps_what_is_pending_in_this_life_and_the_next() {
         store = close_and_open(store, &world).0;
         assert_eq!(pending_lsns(&store), [9_001, 9_002]);
         if life == 2 {
-            // Published before its commit point is kept, and merged as such, it is pending again.
+            // A record that was published and merged before its commit point was stored is pending
+            // again.
             publish(&store, 9_001, "key1");
             assert_eq!(get(&store, "key1").as_deref(), Some("first"));
             fill(&store, 1_000 * life + 500);
@@ -226,7 +228,7 @@ pub(crate) fn a_merge_keeps_the_published_record_of_a_key_that_has_a_newer_one_p
     assert_eq!(read_pending(&store, 2, "key").unwrap().value, Some(b"pending".to_vec()));
 }
 
-/// A record may come once more, and late.
+/// A record may arrive a second time, and late.
 #[test]
 pub(crate) fn a_tombstone_stays_while_an_older_record_of_the_slot_is_pending() {
     let world = SimWorld::new(1);
@@ -294,7 +296,7 @@ pub(crate) fn a_commit_point_is_kept_when_the_log_is_durable_where_it_was_asked_
     }
 }
 
-/// The end of a file makes the log durable without anybody who could keep a commit point.
+/// Sealing a file syncs the log, but does not store a promised commit point.
 #[test]
 fn the_log_is_not_durable_beyond_a_commit_point_that_is_owed() {
     let world = SimWorld::new(1);
@@ -333,7 +335,8 @@ fn a_commit_point_without_room_leaves_the_log_short_of_it_until_there_is() {
 pub(crate) fn each_copy_of_a_record_that_was_appended_twice_keeps_the_tombstone_above_it() {
     let world = SimWorld::new(1);
     let store = open_copy(&world);
-    // The first copy lies among much that lives, the second and the tombstone among much that is dead.
+    // The first copy lies among mostly live records, and the second copy and the tombstone among
+    // mostly dead ones.
     pend(&store, 5, "key", "old");
     put(&store, 6, "live", &"x".repeat(3_000));
     let (store, _) = close_and_open(store, &world);
@@ -357,7 +360,8 @@ pub(crate) fn each_copy_of_a_record_that_was_appended_twice_keeps_the_tombstone_
     assert_eq!(get(&store, "key"), None, "a deleted key came back");
 }
 
-/// The same, where both copies are pending at once, and the second is merged away before they are published.
+/// A tombstone must outlive both copies of a record, also if both are pending at once, and the
+/// second is merged away before they are published.
 #[test]
 pub(crate) fn the_copies_of_a_pending_record_are_counted_when_it_is_published() {
     let world = SimWorld::new(1);
@@ -430,7 +434,7 @@ fn a_pending_record_whose_value_is_damaged_is_an_error_and_not_another_value() {
     assert!(matches!(read, Err(bitcask::Error::Corrupt { .. })), "{read:?}");
 }
 
-/// The background keeps commit points by itself, and syncs before it does, whatever the policy.
+/// The background thread stores commit points by itself, and syncs first, whatever the sync policy.
 #[test]
 fn the_background_keeps_a_commit_point_that_was_only_noted() {
     for sync in [SyncPolicy::Always, SyncPolicy::Interval(std::time::Duration::from_millis(20))] {
@@ -466,7 +470,7 @@ fn a_walk_meets_what_was_published_late_with_a_lower_lsn_tombstones_and_ended_va
     publish(&store, 6, "key6");
     let ended = Write { expires_at_ms: Some(1), ..Write::put(slot(), Lsn(7), b"key7", b"v") };
     store.publish(store.append(&[ended]).unwrap());
-    // One that loses to a newer record of its key is not met.
+    // A record that loses to a newer record of its key is not returned.
     pend(&store, 8, "key10", "v");
     publish(&store, 8, "key10");
     assert_eq!(page_lsns(&store, 0), [5, 6, 7, 10]);
@@ -486,7 +490,7 @@ fn a_copy_claims_no_record_that_came_while_it_was_made() {
     back_up_while_writing(None);
 }
 
-/// Makes a copy, and writes and commits a record when all files that go into it are sealed.
+/// Makes a backup, and writes and commits a record after all the backup's files are sealed.
 pub(crate) fn back_up_while_writing(planted: Option<&'static str>) {
     let world = SimWorld::new(1);
     let gate = GateDisk::new(disk(&world));

@@ -1,11 +1,11 @@
-//! Replays the fuzzer's corpora of the engine's readers, as they are and with a few bytes changed.
+//! Replays the fuzzer's corpora for the engine's parsers, unchanged and with a few bytes changed.
 
 use std::fs;
 use std::path::Path;
 
 use bitcask::probe;
 
-/// Changed copies of each input that are tried: a minute of a fuzzer in a second.
+/// The number of changed copies of each input that are tried: a minute of fuzzing in a second.
 const CHANGED_COUNT: u64 = 64;
 
 fn replay(target: &str, check: fn(&[u8])) {

@@ -1,4 +1,5 @@
-//! Every cut and every flip of small files: what is read is right, or it is an error, or it was told as damage.
+//! Truncates and corrupts small files at every byte. Each read must be right or an error, unless
+//! recovery has reported damage.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ fn world(is_closed: bool) -> SimWorld {
     (0..KEY_COUNT).for_each(|index| put(&store, 10 + index, &format!("key{index}"), "the value"));
     delete(&store, 30, "key7");
     store.sync().unwrap();
-    // What is known to be durable is noted with the record that follows.
+    // A mark of what is durable is written with the next record.
     put(&store, 40, "last", "the value");
     store.sync().unwrap();
     if is_closed {
@@ -25,15 +26,15 @@ fn world(is_closed: bool) -> SimWorld {
     world
 }
 
-/// How many keys do not have what they should have.
+/// Counts the keys that do not have their expected value.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Found {
-    /// Their newest record is as if it had never been written.
+    /// The number of keys that read as if their newest record had never been written.
     missing_count: u64,
     error_count: u64,
 }
 
-/// Looks at every key: each is right, or as it was before its newest record, or an error, and nothing else.
+/// Checks every key. Each must be right, or as it was before its newest record, or an error.
 fn look(store: &Store, what: &str) -> Found {
     let mut result = Found::default();
     for index in 0..KEY_COUNT {
@@ -62,7 +63,7 @@ fn a_flipped_byte_in_a_sealed_or_growing_file_is_told_and_costs_at_most_one_reco
             let (store, recovery) = open(&flipped);
             let found = look(&store, &format!("byte {at}"));
             assert!(found.missing_count + found.error_count <= 1, "byte {at}: {found:?}");
-            // Of a sealed file the read alone may tell it.
+            // In a sealed file, the damage may show only at the read.
             let is_told = found.missing_count == 0 && (is_sealed || found.error_count == 0);
             assert!(
                 is_told || !recovery.damage.is_empty(),
@@ -97,7 +98,7 @@ fn a_growing_file_cut_at_any_byte_keeps_a_prefix() {
 #[test]
 fn a_sealed_file_cut_anywhere_is_told_as_damage_where_records_are_missing() {
     let world = world(true);
-    // Another file is begun: the first one is known to have been sealed.
+    // Begin another file, so that the first one is known to have been sealed.
     let (store, _) = open(&world);
     let name = data_names(&world).pop().unwrap();
     put(&store, 50, "another", "file");

@@ -1,6 +1,6 @@
-//! Each defect that was seen in another engine, and that this one must not have: a test for each.
+//! One test for each defect that was seen in another engine, and that this engine must not have.
 //!
-//! `mutants.rs` plants them one by one and demands that the test here fails.
+//! `mutants.rs` plants the defects one by one, and requires that the matching test here fails.
 //!
 //! * **An overwrite that is torn destroys the old value.** Here an overwrite is one record, so
 //!   after a truncation at any byte the old or the new value is there.
@@ -79,7 +79,7 @@ fn one_sealed_file(count: usize) -> (SimWorld, Vec<usize>) {
     (world, offsets)
 }
 
-/// Checks that all but the `lost` records of [`one_sealed_file`] are there.
+/// Checks that all records of [`one_sealed_file`] are readable, except the `lost` ones.
 fn check_rest(store: &Store, count: usize, lost: &[usize]) {
     for index in (0..count).filter(|index| !lost.contains(index)) {
         let found = get(store, &format!("key{index:04}"));
@@ -109,7 +109,7 @@ pub(crate) fn a_damaged_length_costs_one_record_and_no_merge_deletes_the_others(
     }
 }
 
-/// What one cannot see at opening, because a hint file spares the look, a merge still does.
+/// Recovery misses damage in a file that it reads through the hint file. A merge still finds it.
 #[test]
 pub(crate) fn a_merge_that_meets_damage_leaves_the_file_alone() {
     let (world, offsets) = one_sealed_file(30);
@@ -143,7 +143,7 @@ pub(crate) fn forty_damaged_records_cost_no_more_than_themselves() {
 pub(crate) fn what_cannot_be_read_is_an_error_and_never_not_found() {
     let (world, offsets) = one_sealed_file(3);
     let name = last_data_name(&world);
-    // What is in memory is not read again.
+    // Disable the cache, because a cached record is not read again.
     let config = Config { cache_len: 0, ..config() };
     let (store, _) = Store::open_on(Arc::new(disk(&world)), config).unwrap();
     for at in offsets[1]..offsets[2] {
@@ -176,7 +176,8 @@ pub(crate) fn a_value_that_looks_like_a_tombstone_is_a_value() {
     }
 }
 
-/// The first file has the old value among much that lives, the second its tombstone among much that is dead.
+/// The first file has the old value among mostly live records, and the second has its tombstone
+/// among mostly dead ones.
 fn deleted_in_the_second_file() -> (SimWorld, Store) {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
@@ -211,7 +212,7 @@ pub(crate) fn a_tombstone_stays_until_it_is_below_the_floor() {
     put(&store, 5, "dead", "");
     assert!(store.merge().unwrap().is_some());
     assert!(store.entry(slot(), b"key").is_some_and(|entry| entry.is_tombstone));
-    // What comes late, below it, stays hidden: also after a restart.
+    // A late record below the tombstone stays hidden, also after a restart.
     put(&store, 2, "key", "late");
     assert_eq!(get(&store, "key"), None);
     let (store, _) = close_and_open(store, &world);
@@ -331,7 +332,8 @@ pub(crate) fn what_a_restart_after_a_failed_sync_serves_is_durable() {
     for seed in 0..16 {
         let world = SimWorld::new(seed);
         let (store, _) = open(&world);
-        // Over several pages, so that not one sync of a changed page repairs it all.
+        // The value spans several pages, so that a sync of one changed page cannot repair all of
+        // it.
         put(&store, 1, "key", &"v".repeat(20_000));
         world.fail(Fault::once(world.op_count() + 1, FaultKind::Eio));
         assert!(store.sync().is_err());
@@ -348,7 +350,7 @@ pub(crate) fn what_a_restart_after_a_failed_sync_serves_is_durable() {
     assert!(served_count > 0);
 }
 
-/// Returns a world whose growing file was synced after its first two records, and where its first record begins.
+/// Returns a world whose active file was synced after its first two records, and that file's name.
 fn synced_then_killed() -> (SimWorld, String) {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
@@ -381,7 +383,7 @@ pub(crate) fn a_damaged_value_never_gets_a_fresh_checksum() {
     for lsn in 0..3 {
         let found = try_get(&store, "first");
         assert!(matches!(found, Err(Error::Corrupt { .. })), "{found:?}");
-        // Restarts and merges leave it so.
+        // Restarts and merges do not change that.
         (0..9).for_each(|index| put(&store, 10 + 10 * lsn + index, "dead", &"x".repeat(300)));
         drop(store.merge());
         store = close_and_open(store, &world).0;
@@ -453,7 +455,7 @@ pub(crate) fn a_hint_file_is_used_whole_or_not_at_all() {
     check(&world, "no hint file");
 }
 
-/// Runs a merge that is held up on its way and returns what others could do meanwhile.
+/// Blocks a merge half-way, and checks that other threads can read and write meanwhile.
 #[test]
 pub(crate) fn reads_and_writes_go_on_while_a_merge_runs() {
     merge_held_up(None);
@@ -487,7 +489,7 @@ pub(crate) fn merge_held_up(planted: Option<&'static str>) {
     assert_eq!(get(&store, "new").as_deref(), Some("w"), "a write during the merge is kept");
 }
 
-/// The value that a merge takes away was overwritten, but not durably.
+/// A merge removes a value that was overwritten, but not durably.
 #[test]
 pub(crate) fn a_durable_value_outlives_an_overwrite_that_a_power_cut_takes_back() {
     let world = SimWorld::new(1);
@@ -509,7 +511,8 @@ fn slots_created_together_are_all_there_or_none_after_a_power_cut_at_any_moment(
     for seed in 0..40 {
         let world = SimWorld::new(seed);
         let (store, _) = reopen(&world);
-        // Written, but not synced: the next operation but one does not happen.
+        // The crash comes at the second operation from now, so the write happens and its sync does
+        // not.
         world.crash_at(world.op_count() + 2);
         assert!(store.create_slots(&slots).is_err());
         world.crash(CrashMode::Reordered);
@@ -525,7 +528,8 @@ fn a_merge_that_fails_anywhere_neither_loses_a_key_nor_brings_a_deleted_one_back
     let mut failed_count = 0;
     for failing in 1..40 {
         let world = SimWorld::new(1);
-        // The first file has the old value, the second its tombstone; both have something live and much that is dead.
+        // The first file has the old value, and the second its tombstone. Both have some live bytes
+        // and many dead ones.
         let (store, _) = open(&world);
         put(&store, 1, "key", "old");
         put(&store, 2, "live1", "1");
@@ -539,7 +543,7 @@ fn a_merge_that_fails_anywhere_neither_loses_a_key_nor_brings_a_deleted_one_back
         put(&store, 8, "dead2", "");
         store.set_tombstone_floors(&[(slot(), Lsn(100))]).unwrap();
         store.sync().unwrap();
-        // The first merge fails on its way, the later ones cannot read the first file.
+        // The first merge fails half-way, and the later ones cannot read the first file.
         world.fail(Fault::once(world.op_count() + failing, FaultKind::Eio));
         failed_count += u32::from(store.merge().is_err());
         world.heal();

@@ -1,7 +1,7 @@
-//! Runs random histories of one store on a simulated machine, beside the oracle.
+//! Runs random histories of one store on a simulated machine, and checks them against the oracle.
 //!
-//! Each step is chosen by the seed: writes, syncs, merges, drops, backups, stops, power cuts, failing operations.
-//! Whatever goes wrong on purpose, the rule is the same: an error is an error, and never a wrong answer.
+//! The seed chooses each step: writes, syncs, merges, drops, backups, stops, power cuts, failing
+//! operations. Whatever fault is injected, the store may return an error, but never a wrong answer.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,31 +16,31 @@ use crate::look::{Trip, as_write, get, observe};
 use crate::oracle::{Oracle, Presence, Rec, State};
 use crate::small::{copy, data_names};
 
-/// Where the store is.
+/// The store's folder.
 pub(crate) const FOLDER: &str = "/store";
 
 /// When a history begins, in milliseconds since 1970.
 const BEGIN_MS: u64 = 1_000_000_000_000;
-/// An end that no history lives to see.
+/// An expiry time that no history reaches.
 const FAR_FUTURE_MS: u64 = 10 * BEGIN_MS;
-/// The longest time that passes in one step: values are merged away a minute after their end.
+/// The longest time that passes in one step. Values are merged away a minute after they expire.
 const STEP_MS_MAX: u64 = 200_000;
 
 /// The name of the sync note.
 const NOTE: &str = "SYNCED";
 
-/// Slots a history uses, the first and the last possible among them.
+/// The slots that a history uses, including the first and the last possible one.
 const SLOTS: [u16; 3] = [0, 7, 4095];
 
-/// What can be wrong, as a sentence.
+/// The result of a check. The error is a sentence that says what is wrong.
 pub(crate) type Check<T = ()> = Result<T, String>;
 
-/// What goes wrong on purpose.
+/// The faults that are injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trouble {
     /// Nothing.
     None,
-    /// Power cuts and failures, whenever the seed says.
+    /// Power cuts and failures at random, as the seed decides.
     Any,
     /// This failure, once.
     Fault(Fault),
@@ -65,14 +65,14 @@ pub(crate) struct Driver {
     copies: Vec<(PathBuf, Oracle)>,
     epoch: u32,
     counter: u64,
-    /// Failures are planned or have happened since the store was opened.
+    /// Whether failures are planned, or have happened since the store was opened.
     is_faulty: bool,
-    /// A sync failed: no more writes may be taken.
+    /// Whether a sync has failed, so that the store must accept no more writes.
     is_sync_failed: bool,
-    /// Something failed, and the store is to be opened again soon.
+    /// Whether something has failed, so that the store must be reopened soon.
     is_broken: bool,
     is_small: bool,
-    /// The sync notes that openings have found.
+    /// The sync notes that earlier recoveries have found.
     old_notes: Vec<Vec<u8>>,
     pub(crate) steps: Vec<String>,
 }
@@ -142,7 +142,7 @@ impl Driver {
         self.steps.push(format!("{:>5} {}", self.world.op_count(), what.into()));
     }
 
-    /// Lets an error pass if something was made to fail.
+    /// Accepts an error if a fault was injected.
     fn excuse(&mut self, what: &str, error: &Error) -> Check {
         self.say(format!("{what}: {error}"));
         let is_expected = self.is_faulty || (self.is_small && is_lack_of_space(error));
@@ -203,7 +203,7 @@ impl Driver {
         let Some(store) = self.store.clone() else { return Ok(()) };
         self.oracle.settle_slots(|slot| store.has_slot(slot))?;
         let Some(observed) = self.observe()? else {
-            // A read failed on purpose; without that, once more.
+            // A read failed from an injected fault, so try again without faults.
             self.end_trouble();
             return self.open(false);
         };
@@ -226,13 +226,13 @@ impl Driver {
         }
     }
 
-    /// Returns a generator whose draws leave the steps of the history as they are.
+    /// Returns a separate random generator, whose use does not change the steps of the history.
     fn side_rng(&self) -> Rng {
         Rng::with_seed(self.rng.get_seed())
     }
 
-    /// Takes the end off a data file in a copy of the folder, whose records are all synced and
-    /// noted. The copy must report that, unless it has lost nothing (R99).
+    /// Truncates a data file in a copy of the folder, whose records are all synced and covered by
+    /// the sync note. The copy must report the loss, unless it has lost nothing (R99).
     fn lose_synced_bytes(&mut self) -> Check {
         let mut rng = self.side_rng();
         if self.is_faulty || rng.bool() {
@@ -262,7 +262,7 @@ impl Driver {
         Err(format!("{name} has lost its bytes from {at} of {len} on, and nobody has noticed"))
     }
 
-    /// Puts an end to planned failures, with a power cut if one was planned or has begun.
+    /// Cancels the planned failures, with a power cut if one was planned or has begun.
     fn end_trouble(&mut self) {
         self.store = None;
         self.world.heal();
@@ -274,13 +274,13 @@ impl Driver {
         self.is_small = false;
     }
 
-    /// Ends the process, by a power cut or by itself, and opens the store again.
+    /// Simulates a power cut or a crash of the process, and reopens the store.
     fn kill(&mut self) -> Check {
         let is_whole = !self.is_faulty;
         let mode = self.rng.choice(CrashMode::ALL).unwrap_or(CrashMode::Any);
         self.say(format!("kill {mode:?}"));
         self.world.heal();
-        // The old store is let go after the crash: nothing it does then can matter.
+        // Drop the old store after the crash, so that nothing it does on drop can matter.
         let old = self.store.take();
         self.world.crash(mode);
         drop(old);
@@ -290,13 +290,13 @@ impl Driver {
         self.check_copies()
     }
 
-    /// Opens a broken store again.
+    /// Reopens a store that has failed.
     fn recover(&mut self) -> Check {
         if !self.is_faulty {
             return Ok(());
         }
         if self.rng.bool() && !self.is_crash_planned() {
-            // The process is started anew on a disk that works again.
+            // Restart the process on a disk that works again.
             self.say("restart");
             self.world.heal();
             self.store = None;
@@ -351,7 +351,7 @@ impl Driver {
         if is_sound { Ok(()) } else { Err(format!("verify: {report:?}")) }
     }
 
-    // Trouble.
+    // Injected faults.
 
     fn make_trouble(&mut self) -> Check {
         if self.trouble != Trouble::Any {
@@ -380,7 +380,7 @@ impl Driver {
         let now_ms = self.config.clock.now_ms() + self.rng.u64(1..STEP_MS_MAX);
         self.say(format!("it is {now_ms}"));
         self.config.clock.set(now_ms);
-        // While nothing is written, floors catch up, and merges drop what has ended.
+        // While nothing is written, floors catch up, and merges drop expired values.
         if self.rng.bool() {
             for slot in self.oracle.present_slots() {
                 if let Some(floor) = self.possible_floors(slot).into_iter().max() {
@@ -469,7 +469,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Returns a record for one of the slots there are.
+    /// Returns a record for one of the existing slots.
     fn make_rec(&mut self) -> Option<Rec> {
         let slots = self.oracle.present_slots();
         let slot = self.rng.choice(slots)?;
@@ -501,7 +501,8 @@ impl Driver {
         }
     }
 
-    /// Returns the next lsn, or now and then one that comes late: above the slot's floor, below the newest.
+    /// Returns the next lsn, or occasionally a late one: above the slot's floor, but below the
+    /// newest.
     fn make_lsn(&mut self, slot: SlotId) -> Lsn {
         self.counter += 1;
         if self.rng.u8(..10) == 0 {
@@ -575,7 +576,7 @@ impl Driver {
 
     // Reads.
 
-    /// Returns everything the store shows; `None` when a read failed on purpose.
+    /// Returns everything the store shows, or `None` if a read failed from an injected fault.
     fn observe(&mut self) -> Check<Option<State>> {
         let Some(store) = self.store.clone() else { return Ok(None) };
         match observe(&store, &self.oracle) {
@@ -614,7 +615,7 @@ impl Driver {
             Ok(()) => {
                 self.say(format!("drop {slot:?}"));
                 self.oracle.set_presence(slot, Presence::Absent);
-                // Records of this life stay dead, published late or not.
+                // Records of the dropped generation stay dead, even if they are published late.
                 for pending in &mut self.pending {
                     pending.recs.retain(|rec| rec.slot != slot);
                 }
@@ -722,7 +723,7 @@ impl Driver {
         if self.rng.bool() && !self.is_faulty { self.check_copies() } else { Ok(()) }
     }
 
-    /// Opens each copy made, while the store itself is open, and lets it go for good.
+    /// Opens each backup while the store itself is open, and then discards it.
     fn check_copies(&mut self) -> Check {
         if self.is_faulty || self.is_small {
             return Ok(());
@@ -744,7 +745,7 @@ impl Driver {
     }
 }
 
-/// What the keydir points to and what the files count as live are the same bytes.
+/// Checks that the bytes that the keydir points to equal those that the files count as live.
 pub(crate) fn check_live_len(store: &Store) -> Check {
     let stats = store.stats();
     let live_len = stats.disk_len - 32 * stats.file_count as u64 - stats.dead_len;

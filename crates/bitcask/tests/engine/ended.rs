@@ -1,4 +1,4 @@
-//! Values whose time is over: merges win their bytes back, and they hide what is older as long as they must.
+//! Expired values: merges reclaim their bytes, and they hide older values for as long as necessary.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use bitcask::{Clock, Config, Lsn, Request, SimWorld, Store, Write};
 
 use crate::small::{close_and_open, config, disk, get, open, put, slot};
 
-/// Long past, and not yet for long.
+/// An expiry time in the distant past, and one in the distant future.
 const PAST_MS: u64 = 1;
 const FUTURE_MS: u64 = 10_000_000_000_000;
 
@@ -91,7 +91,8 @@ pub(crate) fn a_key_put_again_after_its_ended_value_was_dropped_has_the_new_one(
     assert_eq!(get(&store, "key").as_deref(), Some("new"));
 }
 
-/// The first file has the old value among much that lives, the second the one that ended among much that is dead.
+/// The first file has the old value among mostly live records, and the second has the expired value
+/// among mostly dead ones.
 #[test]
 pub(crate) fn a_value_that_has_ended_hides_an_older_one_after_a_merge_too() {
     let world = SimWorld::new(1);

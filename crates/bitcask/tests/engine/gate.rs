@@ -1,4 +1,5 @@
-//! A disk that holds a thread up while it creates a file or a folder, so that a test can look at what others can do meanwhile.
+//! A disk that blocks a thread while it creates a file or a folder, so that a test can check what
+//! other threads can do meanwhile.
 
 use std::io;
 use std::path::Path;
@@ -40,7 +41,7 @@ impl GateDisk {
         self.state.1.notify_all();
     }
 
-    /// Returns once somebody stands at the gate.
+    /// Waits until a thread is blocked at the gate.
     pub(crate) fn wait_for_somebody(&self) {
         let state = self.state.0.lock().unwrap();
         drop(self.state.1.wait_while(state, |state| !state.is_somebody_waiting).unwrap());

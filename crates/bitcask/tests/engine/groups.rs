@@ -1,4 +1,4 @@
-//! Groups of writes: an opening finds all of them or none.
+//! Atomic batches: recovery finds all their writes or none.
 
 use bitcask::{CrashMode, Lsn, SimWorld, SlotId, Store, Write};
 
@@ -6,7 +6,7 @@ use crate::small::{copy, disk, get, last_data_name, magic, open, put, slot};
 
 const KEYS: [&str; 3] = ["apple", "banana", "cherry"];
 
-/// Writes `value` under all keys, as one group.
+/// Writes `value` under all keys, as one atomic batch.
 pub(crate) fn put_group(store: &Store, lsn: u64, value: &str) {
     let writes = KEYS.map(|key| Write::put(slot(), Lsn(lsn), key.as_bytes(), value.as_bytes()));
     let mut prepared = store.prepare(&writes).unwrap();
@@ -69,7 +69,7 @@ fn only_a_store_with_groups_is_closed_to_earlier_versions() {
     assert_eq!(magic(&world), b"RCMANI2\n");
     put_group(&store, 2, "value");
     assert_eq!(magic(&world), b"RCMANI3\n");
-    // It stays so, also when the manifest is written anew.
+    // The version stays, also when the manifest is rewritten.
     drop(store);
     let (store, _) = open(&world);
     store.create_slots(&[SlotId::new(9).unwrap()]).unwrap();

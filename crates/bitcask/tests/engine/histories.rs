@@ -1,4 +1,4 @@
-//! Seeded histories, and every single operation failing in turn.
+//! Runs seeded random histories, and histories in which each single operation fails in turn.
 //!
 //! `RINGCASK_SEEDS=N` sets how many histories are run (two hundred by default, a thousand in the heavy test);
 //! `RINGCASK_SEED=N` runs that one alone, and prints its steps when it fails.
@@ -8,26 +8,26 @@ use bitcask::{Fault, FaultKind};
 use crate::driver::{Driver, Trouble};
 use crate::replica::Replica;
 
-/// Histories of one plain `cargo test`.
+/// The number of histories in a plain `cargo test`.
 const SEED_COUNT: u64 = 200;
-/// Histories of the heavy test, with seeds that nobody tried yet.
+/// The number of histories in the heavy test, which uses new seeds.
 const HEAVY_SEED_COUNT: u64 = 1_000;
-/// Of how many seeds one is run with copied slots too: their model takes longer to check.
+/// One in this many seeds is also run with replicated slots, whose model takes longer to check.
 const COPIES_EVERY: usize = 3;
 /// Steps of a history: enough for some rotations, merges and restarts.
 const STEP_COUNT: usize = 120;
 /// Steps of a history whose operations are made to fail one by one.
 const SWEEP_STEP_COUNT: usize = 40;
-/// Of how many operations one is made to fail in a plain `cargo test`, others in each run.
+/// A plain `cargo test` makes one in this many operations fail, and different ones in each run.
 const SWEEP_EVERY: usize = 4;
-/// Steps that a failing history shows of its end.
+/// The number of last steps that a failing history prints.
 const SHOWN_COUNT: usize = 60;
 
 fn number_from(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Returns a generator that `RINGCASK_SEED_BASE` decides, or else a random one.
+/// Returns a generator that is seeded from `RINGCASK_SEED_BASE`, or else at random.
 fn draws() -> fastrand::Rng {
     number_from("RINGCASK_SEED_BASE").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed)
 }
@@ -36,12 +36,14 @@ fn seed_count() -> u64 {
     number_from("RINGCASK_SEEDS").unwrap_or(SEED_COUNT)
 }
 
-/// Returns a seed that probably no run had: the same ones each time would tell nothing new. `RINGCASK_SEED` repeats one.
+/// Returns a seed that probably no earlier run has used, because repeating the same seeds would
+/// find nothing new. `RINGCASK_SEED` repeats one.
 fn new_seed() -> u64 {
     number_from("RINGCASK_SEED").unwrap_or_else(|| draws().u64(1 << 20..1 << 50))
 }
 
-/// Returns the seeds to run: one, if one was asked for, and else every other one, beginning with the first or the second.
+/// Returns the seeds to run: the requested one, or else every other seed, beginning with the first
+/// or the second.
 fn seeds() -> impl Iterator<Item = u64> {
     let seeds = match number_from("RINGCASK_SEED") {
         Some(seed) => seed..seed + 1,
@@ -50,10 +52,11 @@ fn seeds() -> impl Iterator<Item = u64> {
     seeds.step_by(2)
 }
 
-/// Runs a history and returns how many operations of the disk it had.
+/// Runs a history, and returns its number of disk operations.
 type Run = fn(u64, Trouble, usize) -> u64;
 
-/// Runs the history of a server that stands alone, and ends the test with its story when the store broke a promise.
+/// Runs the history of a standalone server. If the store breaks a promise, fails the test and
+/// prints the history's steps.
 fn must_hold(seed: u64, trouble: Trouble, step_count: usize) -> u64 {
     let mut driver = Driver::new(seed, trouble);
     let outcome = driver.run(step_count);
@@ -61,7 +64,7 @@ fn must_hold(seed: u64, trouble: Trouble, step_count: usize) -> u64 {
     driver.world.op_count()
 }
 
-/// Runs the history of copied slots, as [`must_hold`].
+/// Like [`must_hold`], for a history of replicated slots.
 fn must_hold_of_copies(seed: u64, trouble: Trouble, step_count: usize) -> u64 {
     let mut replica = Replica::new(seed, trouble);
     let outcome = replica.run(step_count);
@@ -134,7 +137,7 @@ fn no_crash_and_no_failing_disk_breaks_a_promise_in_a_thousand_new_histories() {
     }
 }
 
-/// What goes wrong at operation N, in the sweeps.
+/// The faults that the sweeps inject at operation N.
 const SWEEPS: [fn(u64) -> Trouble; 5] = [
     |at| Trouble::Fault(Fault::once(at, FaultKind::Eio)),
     |at| Trouble::Fault(Fault::lasting(at, FaultKind::Eio)),
@@ -148,7 +151,7 @@ fn sweep(run: Run, seed: u64, trouble_at: fn(u64) -> Trouble) {
     sweep_some(run, seed, trouble_at, 1);
 }
 
-/// The same for one of `every` so many operations; for all if a seed was asked for.
+/// Like `sweep`, for one in `every` operations, or for all if a seed was requested.
 fn sweep_some(run: Run, seed: u64, trouble_at: fn(u64) -> Trouble, every: usize) {
     let op_count = run(seed, Trouble::None, SWEEP_STEP_COUNT);
     let every = if number_from("RINGCASK_SEED").is_some() { 1 } else { every };
@@ -197,7 +200,7 @@ fn any_failure_at_any_operation_of_a_new_history_is_survived() {
     }
 }
 
-/// Planted defects that histories of copied slots find by themselves.
+/// The planted defects that histories of replicated slots find by themselves.
 const FOUND: [&str; 11] = [
     "commit point before its records",
     "commit point falls",
@@ -211,7 +214,7 @@ const FOUND: [&str; 11] = [
     "request noted before it is published",
     "request of an overwritten record lost",
 ];
-/// Histories within which each of them is found; the rarest by the 38th.
+/// The number of histories within which each defect must be found. The rarest is found by the 38th.
 const FINDING_COUNT: u64 = 100;
 
 /// Runs the histories of the first [`FINDING_COUNT`] seeds with a planted defect until one fails.
@@ -240,7 +243,7 @@ fn histories_find_the_planted_defects_of_the_sync_note() {
     }
 }
 
-/// Planted defects that histories of values with an end in time find by themselves.
+/// The planted defects that histories with expiring values find by themselves.
 const FOUND_IN_TIME: [&str; 2] =
     ["ended value dropped before older records", "record of a dropped key kept in memory"];
 

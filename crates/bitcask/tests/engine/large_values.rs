@@ -1,4 +1,4 @@
-//! Merges and the scrub take a large value in pieces, and still check all of it (R78).
+//! Merges and the scrub read a large value in pieces, and still check all of it (R78).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::small::{close_and_open, config, data_names, delete, disk, get, open, 
 
 const MIB: usize = 1 << 20;
 
-/// No multiple of any piece's length.
+/// Not a multiple of any piece's length.
 const VALUE_LEN: usize = 8 * MIB + 77;
 
 /// Returns a value in which no two pieces are alike.

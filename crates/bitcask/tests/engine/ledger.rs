@@ -1,4 +1,5 @@
-//! What a store of copied slots may hold: the model of histories with commit points and pending records.
+//! The model for histories of replicated slots, with commit points and pending records. It defines
+//! what such a store may contain.
 //!
 //! ```text
 //!   items     every record appended, in order; the first of them are known to be durable
@@ -6,13 +7,17 @@
 //!   slots     for each: the commit point as it was noted, and as it was certainly kept; the floors; the requests
 //! ```
 //!
-//! While a store runs, everything must be exactly as the model has it. After an opening:
+//! While a store runs, it must match the model exactly. After a recovery:
 //!
-//! * The commit point is one that was noted, not below the last that was certainly kept; and every record below it is there.
-//! * Records up to it are published, the others pending, none of them lost that was durable; of the rest a prefix is there.
-//! * A record may be gone that was published and of whose key a newer published one is there, for a merge may have taken it.
+//! * The commit point is one that was noted, and not below the last one that was certainly stored.
+//!   Every record below it is there.
+//! * Records up to the commit point are published, and the others are pending. No durable record is
+//!   lost, and of the rest a prefix is there.
+//! * A published record may be gone if its key has a newer published one, because a merge may have
+//!   removed it.
 //! * The request floor is the last that was stored, or a higher one whose storing failed.
-//! * The requests are those of what is published now; also those may be known that were published before.
+//! * The known requests are those of the currently published records. Requests that were published
+//!   earlier may be known too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +27,7 @@ use crate::oracle::Presence;
 
 pub(crate) type Check<T = ()> = Result<T, String>;
 
-/// A record as it was written; without a key, a request alone.
+/// A record as it was written. Without a key, it is a request-only record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rec {
     pub(crate) slot: SlotId,
@@ -50,18 +55,18 @@ struct Item {
     /// In the log, and neither published nor kept as pending.
     is_loose: bool,
     is_published: bool,
-    /// Its append failed without being refused: it may be there or not.
+    /// Whether the append failed without being refused, so that the record may or may not be there.
     is_limbo: bool,
-    /// Appended once more: that it is there is told by the first.
+    /// Whether this is a second append of the same record. The first one shows whether it is there.
     is_copy: bool,
 }
 
-/// What is known of an item after an opening.
+/// What is known of an item after a recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trace {
-    /// It was seen.
+    /// The item was seen.
     Seen,
-    /// It was not seen, and need not be.
+    /// The item was not seen, and need not be.
     Open,
     Missing,
 }
@@ -69,14 +74,15 @@ enum Trace {
 #[derive(Clone, Debug)]
 struct Slot {
     presence: Presence,
-    /// The commit point as it was noted last, and as it is on disk at least.
+    /// The commit point that was noted last, and a lower bound on the one on disk.
     noted: Lsn,
     kept_min: Lsn,
     floor: Lsn,
-    /// The request floor as it is at least, and at most.
+    /// The lower and the upper bound on the request floor.
     request_floor: (Lsn, Lsn),
     requests: BTreeMap<u64, (Request, Lsn)>,
-    /// Every request that was ever known: what a merge left of an older one may still be on disk.
+    /// Every request that was ever known, because a merge's remains of an older one may still be on
+    /// disk.
     ever_known: Vec<(Request, Lsn)>,
 }
 
@@ -117,7 +123,7 @@ pub(crate) struct Seen {
     requests: BTreeMap<u64, (Request, Lsn)>,
 }
 
-/// Looks at everything a store shows of `slot`.
+/// Collects everything that a store shows of `slot`.
 pub(crate) fn look(store: &Store, slot: SlotId) -> Result<Check<Seen>, Error> {
     let (commit_point, request_floor) = (store.commit_point(slot), store.request_floor(slot));
     let mut seen = Seen { commit_point, request_floor, ..Seen::default() };
@@ -284,7 +290,7 @@ impl Ledger {
         newest
     }
 
-    /// Checks what a running store shows: exactly this.
+    /// Checks that a running store shows exactly what the model has.
     pub(crate) fn check(&self, slot: SlotId, seen: &Seen) -> Check {
         let Some(state) = self.slots.get(&slot) else { return Ok(()) };
         if seen.commit_point != Some(state.noted) {
@@ -310,7 +316,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// Says which slots a store has: those whose creation or drop failed half-way may be there or not.
+    /// Learns which slots a store has. A slot whose creation or drop failed half-way may or may not
+    /// be there.
     pub(crate) fn settle_slots(&mut self, has_slot: impl Fn(SlotId) -> bool) -> Check {
         for slot in self.slots.keys().copied().collect::<Vec<_>>() {
             let presence = if has_slot(slot) { Presence::Present } else { Presence::Absent };
@@ -325,8 +332,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// Checks what a store was found to hold after an opening, and takes it for durable from now on. `is_whole` says
-    /// that nothing can have been lost.
+    /// Checks what a store holds after a recovery, and treats it as durable from now on. `is_whole`
+    /// says that nothing can have been lost.
     pub(crate) fn settle(&mut self, seen: &BTreeMap<SlotId, Seen>, is_whole: bool) -> Check {
         for (slot, seen) in seen {
             self.check_commit_point(*slot, seen)?;
@@ -356,7 +363,7 @@ impl Ledger {
             self.check_requests(*slot, seen, &traces)?;
         }
         self.take_over(seen, &traces);
-        // What is shown is now what the model has, or something is shown that nobody wrote.
+        // The store must now match the model, or it shows something that was never written.
         seen.iter().try_for_each(|(slot, seen)| self.check(*slot, seen))
     }
 
@@ -384,7 +391,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Says whether an item was seen, or what explains that it was not.
+    /// Returns whether an item was seen, and if not, whether its absence is allowed.
     fn trace(&self, at: usize, seen: &BTreeMap<SlotId, Seen>) -> Trace {
         let item = &self.items[at];
         let rec = &item.rec;
@@ -405,7 +412,7 @@ impl Ledger {
                     && by.rec.lsn > rec.lsn
                     && self.trace(other, seen) != Trace::Missing
             });
-        // A request alone goes when its client has a newer one.
+        // A request-only record is removed when its client has a newer request.
         let is_forgotten = item.is_published && rec.key.is_empty();
         let is_excused = item.is_limbo || item.is_copy || is_alone_and_below || is_hidden;
         if is_excused || is_free || is_superseded || is_forgotten {
@@ -445,7 +452,8 @@ impl Ledger {
         self.check_remembered(slot, seen, &state)
     }
 
-    /// Checks that a request that was known and whose record was durable and below the commit point is known still.
+    /// Checks that a known request is still known, if its record was durable and below the commit
+    /// point.
     fn check_remembered(&self, slot: SlotId, seen: &Seen, state: &Slot) -> Check {
         for (client, (request, lsn)) in &state.requests {
             let carriers = self.items[..self.durable_count]
@@ -472,7 +480,7 @@ impl Ledger {
             if let Some(request) = item.rec.request.filter(|_| item.is_published) {
                 known.push((item.rec.slot, request, item.rec.lsn));
             }
-            // What is not hidden by a newer one, and not there, is gone.
+            // A record that is neither there nor hidden by a newer one is gone.
             let newest = slot.published.get(&item.rec.key);
             let is_hidden = *trace == Trace::Open
                 && !item.is_limbo

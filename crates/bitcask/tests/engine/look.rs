@@ -1,10 +1,10 @@
-//! Looks at a store in all the ways there are, and sees that they agree.
+//! Reads a store through all its interfaces, and checks that they agree.
 
 use bitcask::{Error, Lsn, Op, SlotId, Store, Write};
 
 use crate::oracle::{Oracle, Rec, State};
 
-/// Why a look at the whole store ended early.
+/// Why reading the whole store ended early.
 pub(crate) enum Trip {
     Error(Error),
     Wrong(String),
@@ -19,7 +19,7 @@ impl Trip {
     }
 }
 
-/// Returns everything `store` shows, after checking that it says the same in all its ways.
+/// Returns everything `store` shows, after checking that all its interfaces agree.
 pub(crate) fn observe(store: &Store, oracle: &Oracle) -> Result<State, Trip> {
     let mut state = State::new();
     for slot in oracle.present_slots() {
@@ -45,7 +45,7 @@ pub(crate) fn observe(store: &Store, oracle: &Oracle) -> Result<State, Trip> {
     Ok(state)
 }
 
-/// Checks that a get, and what memory knows, agree with the record that the walk listed.
+/// Checks that a get and the keydir agree with the record that the walk listed.
 fn check_ways(
     store: &Store,
     oracle: &Oracle,

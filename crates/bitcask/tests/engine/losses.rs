@@ -1,4 +1,4 @@
-//! Synced bytes that are gone: the store notices them, and raises no false alarm (R99).
+//! Lost synced bytes: the store detects them, and raises no false alarm (R99).
 
 use std::path::Path;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ fn closed() -> SimWorld {
     world
 }
 
-/// Cuts the newest data file of a copy of `world`, and opens the copy.
+/// Truncates the newest data file in a copy of `world`, and opens the copy.
 fn open_cut(world: &SimWorld, len: usize) -> (SimWorld, Store) {
     let cut = copy(world);
     disk(&cut).cut(&last_data_name(world), len);

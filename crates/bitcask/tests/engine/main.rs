@@ -1,4 +1,5 @@
-//! The engine's tests from outside: histories on a simulated disk, damaged files, many threads.
+//! Tests of the engine through its public interface: histories on a simulated disk, damaged files,
+//! many threads.
 #![cfg(test)]
 
 mod basics;

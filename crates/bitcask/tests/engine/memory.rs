@@ -8,11 +8,11 @@ use bitcask::{Clock, Config, Lsn, MemoryPressure, Request, SimWorld, SlotId, Sto
 use crate::small::{config, disk};
 
 const VALUE: [u8; 200] = [b'v'; 200];
-/// Bytes of a record with such a value, about.
+/// The approximate length of a record with `VALUE`.
 const RECORD_LEN: usize = 250;
 const MIB: usize = 1 << 20;
 
-/// A store whose time the test tells. Key `n` is in slot `n % slot_count`.
+/// A store with a manual clock. Key `n` is in slot `n % slot_count`.
 struct Sessions {
     store: Store,
     clock: Clock,
@@ -122,7 +122,8 @@ fn a_hot_slot_gets_the_memory_of_slots_that_are_no_longer_read() {
     assert!((4 * MIB - MIB / 16..=4 * MIB).contains(&sessions.cache_len()), "it is full");
     let hot = |range: Range<u64>| range.map(|index| (1_000 + index) * SLOT_COUNT);
     hot(0..4_000).for_each(|key| sessions.put_and_get(key, None));
-    // The best round counts: whenever a full ring is written round, some of its live records are out for a while.
+    // Use the best round: whenever a full ring wraps around, some of its live records are evicted
+    // for a while.
     let mut count = 0;
     for _ in 0..20 {
         sessions.maintain_after(1_000);

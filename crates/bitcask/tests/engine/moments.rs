@@ -1,4 +1,5 @@
-//! A recorder's reads: records as they were at a moment, at a cost that follows the changes (R130).
+//! A recorder's reads: records as they were at a snapshot, at a cost proportional to the changes
+//! (R130).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +13,7 @@ const MOMENT: u64 = 77;
 
 type Values = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
-/// What a whole increment has brought.
+/// The result of reading a whole increment.
 #[derive(Debug, Default)]
 struct Increment {
     values: Values,

@@ -1,4 +1,4 @@
-//! Plants each known defect and demands that the test that guards against it fails.
+//! Plants each known defect, and requires that the test that guards against it fails.
 
 use std::panic::catch_unwind;
 

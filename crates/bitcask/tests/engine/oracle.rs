@@ -1,4 +1,4 @@
-//! What a store may hold: the model that every history is checked against.
+//! The model that every history is checked against. It defines what a store may contain.
 //!
 //! ```text
 //!   base    records known to be durable: each must be there, or a newer one of its key
@@ -6,8 +6,9 @@
 //!   visible what a get must answer now: published records
 //! ```
 //!
-//! An append that failed without being refused leaves *limbo* records in the tail: each may be there or not. After
-//! a reopening everything that is there is durable (it was recovered into a synced file), so it becomes the base.
+//! An append that failed without being refused leaves *limbo* records in the tail, each of which
+//! may or may not be there. After a recovery, everything that is there is durable (it was copied
+//! into a synced file), so it becomes the base.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,14 +20,14 @@ pub(crate) struct Rec {
     pub(crate) slot: SlotId,
     pub(crate) key: Vec<u8>,
     pub(crate) lsn: Lsn,
-    /// `None`: a tombstone.
+    /// The value, or `None` for a tombstone.
     pub(crate) value: Option<Vec<u8>>,
     pub(crate) expires_at_ms: Option<u64>,
     pub(crate) request: Option<Request>,
 }
 
 impl Rec {
-    /// Says whether a get must answer *not found* at `now_ms`.
+    /// Returns whether a get must answer *not found* at `now_ms`.
     pub(crate) fn is_hidden(&self, now_ms: u64) -> bool {
         self.value.is_none() || self.expires_at_ms.is_some_and(|end_ms| end_ms <= now_ms)
     }
@@ -35,7 +36,7 @@ impl Rec {
 /// The newest record of each key.
 pub(crate) type State = BTreeMap<(SlotId, Vec<u8>), Rec>;
 
-/// Puts `rec` in if it is the newest of its key (R1).
+/// Inserts `rec` if it is the newest of its key (R1).
 pub(crate) fn fold(state: &mut State, rec: &Rec) {
     let key = (rec.slot, rec.key.clone());
     if state.get(&key).is_none_or(|old| old.lsn < rec.lsn) {
@@ -68,17 +69,18 @@ pub(crate) struct Oracle {
     base: State,
     tail: Vec<Appended>,
     pub(crate) visible: State,
-    /// Keys ever written, so that what must not be there is asked for too.
+    /// All keys ever written, so that keys that must be absent are checked too.
     keys: BTreeSet<(SlotId, Vec<u8>)>,
 }
 
 impl Oracle {
-    /// Returns the model of an empty store whose values end by `clock`.
+    /// Returns the model of an empty store whose values expire by `clock`.
     pub(crate) fn new(clock: Clock) -> Self {
         Self { clock, ..Self::default() }
     }
 
-    /// Says whether a get must answer *not found* now, though `rec` is the key's newest record.
+    /// Returns whether a get must answer *not found* now, although `rec` is the key's newest
+    /// record.
     pub(crate) fn is_hidden(&self, rec: &Rec) -> bool {
         rec.is_hidden(self.clock.now_ms())
     }
@@ -104,7 +106,7 @@ impl Oracle {
         }
     }
 
-    /// Says which slots a store was found to have.
+    /// Learns which slots a store has.
     pub(crate) fn settle_slots(&mut self, has_slot: impl Fn(SlotId) -> bool) -> Result<(), String> {
         for (slot, presence) in self.slots.clone() {
             let is_there = has_slot(slot);

@@ -9,11 +9,11 @@ use crate::small::{close_and_open, config, data_names, delete, disk, get, open, 
 
 /// Slots that take the keys in turn.
 const SLOT_COUNT: u64 = 16;
-/// How long the operator of a store at rest waits before he looks, in milliseconds.
+/// How long an operator waits before checking an idle store, in milliseconds.
 const TWO_MINUTES_MS: u64 = 120_000;
 const STEP_MS: u64 = 10_000;
 
-/// A store in a folder, whose time the test tells.
+/// A store in a real folder, with a manual clock.
 struct Timed {
     folder: TempDir,
     clock: Clock,
@@ -40,7 +40,7 @@ impl Timed {
         Store::open(folder.path(), config).unwrap().0
     }
 
-    /// Ends the store without closing it, and opens it again.
+    /// Drops the store without closing it, and reopens it.
     fn restart(self) -> Self {
         drop(self.store);
         let store = Self::open(&self.folder, &self.clock);
@@ -69,7 +69,7 @@ impl Timed {
         self.write(keys, Op::Delete, None);
     }
 
-    /// Promises that nothing older is to come.
+    /// Raises the tombstone floors, which promises that no older record will arrive.
     fn raise_floors(&self) {
         let floors: Vec<_> =
             (0..SLOT_COUNT).map(|slot| (slot_of(slot), Lsn(self.lsn + 1))).collect();
@@ -149,7 +149,7 @@ fn values_that_have_ended_leave_the_figures_memory_and_disk_though_nobody_reads_
     assert!(stats.disk_len <= 100_000, "{stats:?}");
 }
 
-/// What it had counted as gone is still there.
+/// The values that the failed merge had counted as removed are still there.
 #[test]
 fn a_merge_that_was_given_up_neither_keeps_all_tombstones_nor_brings_a_value_back() {
     let world = SimWorld::new(1);

@@ -1,4 +1,5 @@
-//! Many threads at once, and the power going off under them: group commit promises to each what it told it.
+//! Power cuts under many concurrent writers: group commit keeps every write that it has
+//! acknowledged.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -8,10 +9,11 @@ use bitcask::{CrashMode, Lsn, SimWorld, Store, Write};
 use crate::small::{open, reopen, slot, try_get};
 
 const THREAD_COUNT: u64 = 4;
-/// Writes of each thread, if nothing stops it before.
+/// The writes of each thread, unless a failure stops it first.
 const WRITE_COUNT: u64 = 60;
 
-/// Writes keys of its own until the disk is gone; returns how many writes were told to be durable.
+/// Writes the thread's own keys until the disk fails. Returns how many writes were acknowledged as
+/// durable.
 fn write_on(store: &Store, thread: u64, lsns: &AtomicU64) -> u64 {
     for count in 0..WRITE_COUNT {
         let (key, value) = (key(thread, count), value(thread, count));
@@ -67,7 +69,8 @@ fn every_write_that_a_group_commit_confirmed_survives_the_power_cut_r3() {
         assert_eq!(recovery.damage, [], "seed {seed}");
         for (thread, confirmed_count) in (0..).zip(confirmed) {
             for count in (0..confirmed_count).filter(|count| {
-                // The newest confirmed write of each key, which one more may have replaced.
+                // The newest acknowledged write of each key, which one more write may have
+                // replaced.
                 key(thread, *count) != key(thread, count + 1) || count + 1 == confirmed_count
             }) {
                 let found = try_get(&store, &key(thread, count)).unwrap();

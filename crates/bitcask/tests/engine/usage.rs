@@ -1,4 +1,4 @@
-//! The store keeps what each database takes, and visits only the slots that have changed (R98).
+//! The store tracks each database's usage, and visits only the slots that have changed (R98).
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

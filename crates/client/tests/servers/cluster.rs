@@ -1,4 +1,4 @@
-//! The client against a ring of servers that move arcs, lock, hang, die and forget.
+//! Tests the client against a ring of servers that move arcs, lock, hang, die and forget.
 
 use std::time::{Duration, Instant};
 
@@ -61,7 +61,8 @@ fn a_primary_that_hangs_is_left_as_soon_as_the_map_names_another() {
     let mut client = client_of(&ring);
     let key = key_of(0);
     assert!(client.put(key.as_bytes(), b"1").is_done());
-    // It takes the write and never answers; the third question for the map finds its place taken.
+    // The server accepts the write and never answers. The third request for the map shows its
+    // replacement.
     ring.set(|state| {
         state.modes[0] = Mode::Hangs;
         state.next_map = Some((2, [vec![1, 2], vec![1, 2]]));
@@ -127,7 +128,7 @@ fn a_client_that_wrote_much_leaves_forgetting_to_age() {
         assert!(client.mput(&entries).iter().all(Outcome::is_done));
         drop(client);
         ring.wait_for("forget ");
-        // Another client's request comes after all that the first one sent.
+        // Another client's request is handled after everything that the first client sent.
         assert!(client_of(&ring).get(entries[0].0.as_bytes()).unwrap().is_some());
         assert_eq!(ring.count(None, "forget "), forgets, "after {count} writes");
     }
@@ -239,7 +240,7 @@ fn writes_of_a_key_in_one_batch_are_done_in_their_order() {
     let keys = [key_of(0), key_of(1)];
     let entries: Vec<(&String, String)> =
         (0..100).map(|number| (&keys[number % 2], number.to_string())).collect();
-    // Lost answers make some of them go twice; the ring insists on rising numbers.
+    // Lost answers cause some writes to be sent twice. The ring requires rising request numbers.
     ring.set(|state| state.modes = vec![Mode::DiesAfterWrite; 3]);
     assert!(client.mput(&entries).iter().all(Outcome::is_done));
     assert_eq!(client.get(keys[0].as_bytes()).unwrap(), Some(b"98".to_vec()));
@@ -289,7 +290,7 @@ fn a_pipeline_over_a_ring_survives_a_move_and_keeps_its_order() {
 
 #[test]
 fn numbers_of_requests_rise_in_the_order_in_which_a_server_meets_them_r24() {
-    // It may remember one request for more keys than the client takes to be in one slot.
+    // A server may remember one request for more keys than the client assumes to be in one slot.
     let ring = Ring::start(2);
     let mut client = client_of(&ring);
     ring.set(|state| state.modes[1] = Mode::Stopped(50));
@@ -315,7 +316,7 @@ fn filled(ring: &Ring) -> (Client, Vec<Vec<u8>>) {
     (client, keys)
 }
 
-/// Returns the keys that a scan meets, in order.
+/// Returns the keys that a scan finds, in order.
 fn scanned(client: &mut Client) -> Vec<Vec<u8>> {
     let (mut found, mut cursor) = (Vec::new(), None);
     loop {
@@ -348,7 +349,7 @@ fn a_scan_goes_on_where_a_server_that_stands_still_was_replaced() {
     let (mut client, keys) = filled(&ring);
     ring.set(|state| {
         state.modes[0] = Mode::Hangs;
-        // The others hear of it after a while.
+        // The other servers learn of it after a while.
         state.next_map = Some((3, [vec![2, 1], vec![1, 2]]));
     });
     assert_eq!(scanned(&mut client), keys);
@@ -384,7 +385,7 @@ fn a_pipeline_that_is_dropped_leaves_nothing_to_forget() {
     assert_eq!(ring.count(None, "forget "), 0, "its writes may still arrive");
 }
 
-/// Gives the ring a trouble, and now and then another map.
+/// Injects a fault into the ring, and sometimes changes its map.
 fn trouble(ring: &Ring, rng: &mut fastrand::Rng) {
     let (server, count) = (rng.usize(..3), rng.u32(1..4));
     let mode = match rng.u8(..8) {
@@ -411,7 +412,7 @@ fn whatever_happens_to_the_ring_no_outcome_is_untrue() {
         let ring = Ring::start(3);
         let mut client = client_of(&ring);
         let keys: Vec<String> = (0..8).map(|number| format!("k{number}")).collect();
-        // What each key may have: one value, and after an unknown outcome two.
+        // The values that each key may have: one, or two after an unknown outcome.
         let mut model = vec![vec![None::<Vec<u8>>]; keys.len()];
         for step in 0..60 {
             trouble(&ring, &mut rng);

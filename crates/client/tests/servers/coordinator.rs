@@ -1,4 +1,4 @@
-//! The client of the ECS against nodes that the tests play.
+//! Tests the client of the ECS against mock nodes.
 
 use std::io::BufReader;
 use std::net::TcpListener;

@@ -1,5 +1,5 @@
-//! Servers that speak another dialect, and servers that answer but serve nobody: the client speaks the first's, and tells what
-//! the others said.
+//! Tests the client against servers that speak another dialect, which it must speak too, and
+//! against servers that refuse every client, whose message it must report.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, Write as _};
@@ -144,7 +144,7 @@ fn a_server_that_comes_back_in_another_dialect_is_asked_before_it_could_misread(
     assert_eq!(client.put(b"path", br"D:\new").done(), Some(Stored::Replaced));
 }
 
-/// Returns the address of a server that says `line` on each connection and closes it.
+/// Returns the address of a server that sends `line` on each connection and closes it.
 fn turns_away(line: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();

@@ -1,4 +1,5 @@
-//! The programs in `examples/`, run against servers of the tests, and the code in the documentation, which is theirs.
+//! Runs the programs in `examples/` against mock servers. The code in the documentation comes from
+//! these programs.
 
 #[path = "../../examples/counter.rs"]
 #[allow(dead_code, reason = "`main` is for people")]

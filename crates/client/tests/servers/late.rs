@@ -1,5 +1,5 @@
-//! A server that answers late, out of time, or not at all: every answer goes to the operation that asked, and a write without
-//! a request id goes out once.
+//! Tests against a server that answers late, after the time-out, or not at all. Every answer must
+//! go to the operation that asked, and a write without a request id must be sent only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
@@ -43,7 +43,7 @@ fn an_operation_that_ran_out_of_time_does_not_send_the_next_one_twice() {
     assert_eq!(receiver.iter().collect::<Vec<_>>(), ["put b 2", "put c 2"]);
 }
 
-/// What a moody server has done, and how many of its connections are open.
+/// What a `Moody` server has done, and how many of its connections are open.
 #[derive(Default)]
 struct Done {
     /// How often each value was put.
@@ -52,7 +52,7 @@ struct Done {
     open_count: u32,
 }
 
-/// A server that at any time may begin to keep its answers to itself, for a while or for good, refuse, or hang up.
+/// A server that may at any time withhold its answers (for a while or forever), refuse, or hang up.
 struct Moody {
     address: String,
     done: Arc<(Mutex<Done>, Condvar)>,
@@ -79,7 +79,7 @@ impl Moody {
         Self { address, done }
     }
 
-    /// Waits until all that was sent is done, and returns what was.
+    /// Waits until the server has handled everything that was sent, and returns what it did.
     fn wait(self) -> Done {
         let (done, changed) = &*self.done;
         let guard = done.lock().unwrap();
@@ -123,7 +123,7 @@ fn serve(mut peer: Peer, mut random: fastrand::Rng, done: &Mutex<Done>) {
     }
 }
 
-/// What became of the operations of one run.
+/// The outcomes of the operations of one run.
 #[derive(Default)]
 struct Seen {
     /// Each operation's key, and its value if it is a put.

@@ -1,4 +1,4 @@
-//! The client against servers that the tests play: alone and as a ring, good and bad ones.
+//! Tests the client against mock servers: standalone and as a ring, well-behaved and faulty.
 
 #![cfg(test)]
 

@@ -4,7 +4,7 @@ use client::{Client, Error, Outcome};
 
 use crate::support::{PATIENCE, Peer, client_of, client_with};
 
-/// Answers a client's first questions as a server of a cluster does.
+/// Answers a client's first requests as a server of a cluster does.
 fn greet(peer: &mut Peer) {
     for (request, reply) in [("ecs", "ecs_success 127.0.0.1:1"), ("keyrange", "keyrange_success ")]
     {

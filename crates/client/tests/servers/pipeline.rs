@@ -1,4 +1,4 @@
-//! Many requests under way at once.
+//! Tests of pipelines, with many requests in flight at once.
 
 use std::sync::mpsc::channel;
 
@@ -62,7 +62,7 @@ fn both_sides_may_have_more_to_say_than_their_buffers_hold() {
     let (mut done, mut submitted) = (0, 0);
     while done < 256 {
         while submitted < 256 && pipeline.has_room() {
-            // Different keys: those of one would wait for each other.
+            // Use different keys, because operations on one key would wait for each other.
             pipeline.get(format!("g{submitted}").as_bytes()).unwrap();
             pipeline.put(format!("p{submitted}").as_bytes(), long.as_bytes()).unwrap();
             submitted += 2;

@@ -1,4 +1,5 @@
-//! The client against servers that drip, break, answer late, answer nonsense, and answer well.
+//! Tests the client against single servers that trickle bytes, break, answer late, answer nonsense,
+//! or answer correctly.
 
 use std::sync::mpsc::channel;
 use std::time::Instant;
@@ -228,7 +229,8 @@ fn keys_and_values_are_checked_before_they_are_sent() {
     assert!(matches!(client.backup(b"", PATIENCE), Outcome::Refused(Error::Empty { .. })));
 }
 
-/// Returns a client that `interrupt` interrupts, of a server that says when it has a request and never answers.
+/// Returns a client that `interrupt` can interrupt. Its server signals when it has a request, and
+/// never answers.
 fn interruptible(interrupt: &Interrupt) -> (Client, std::sync::mpsc::Receiver<()>) {
     let (sender, receiver) = channel();
     let silent: Script = Box::new(move |mut peer: Peer| {

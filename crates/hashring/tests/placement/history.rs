@@ -1,4 +1,5 @@
-//! Rings that live through many changes, drawn from a seed, and what is measured on them.
+//! Random histories of joins and leaves, generated from a seed, and the measurements of their
+//! rings.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -9,10 +10,10 @@ use hashring::{Ring, ServerId, SlotId};
 
 /// Bytes that placement adds to each slot.
 pub(crate) const SLOT_LOAD_MIN: u64 = 64 * 1024;
-/// Servers that hold a slot.
+/// The number of servers that hold a slot.
 pub(crate) const REPLICA_COUNT: usize = 3;
 
-/// Numbers that look drawn at random: splitmix64 (Steele, Lea and Flood, 2014).
+/// A pseudo-random generator: splitmix64 (Steele, Lea and Flood, 2014).
 pub(crate) struct Draw(pub(crate) u64);
 
 impl Draw {
@@ -33,8 +34,8 @@ impl Draw {
     }
 }
 
-/// Returns one of `seeds`, another in each run of the tests: all of them each time would take a minute. `RINGCASK_SEED` asks
-/// for one again.
+/// Returns one of `seeds`, a different one in each run, because running all of them would take a
+/// minute. `RINGCASK_SEED` repeats one.
 pub(crate) fn one_of(seeds: Range<u64>) -> Range<u64> {
     let asked = std::env::var("RINGCASK_SEED").ok().and_then(|seed| seed.parse().ok());
     let drawn = seeds.start + RandomState::new().hash_one(0) % (seeds.end - seeds.start);
@@ -87,7 +88,7 @@ impl History {
         }
     }
 
-    /// Joins or leaves, as drawn, with 1 to `count_max` servers.
+    /// Makes a random join or leave, keeping between 1 and `count_max` servers.
     pub(crate) fn step(&mut self, count_max: usize) -> Change {
         let is_join = self.draw.below(2) == 0;
         match self.servers.len() {
@@ -98,14 +99,14 @@ impl History {
     }
 }
 
-/// What each server has.
+/// The measured loads and arcs of each server.
 #[derive(Default)]
 pub(crate) struct Measured {
-    /// Load of its own slots.
+    /// The load of the slots that each server owns.
     pub(crate) own: BTreeMap<ServerId, u64>,
-    /// Load of the slots it is an ideal member of.
+    /// The load of the slots of which each server is an ideal member.
     pub(crate) held: BTreeMap<ServerId, u64>,
-    /// Its arcs.
+    /// The number of each server's arcs.
     pub(crate) arcs: BTreeMap<ServerId, usize>,
     /// Load of the whole ring.
     pub(crate) total: u64,
@@ -137,7 +138,7 @@ impl Measured {
         *self.own.values().max().unwrap() as f64 / self.fair()
     }
 
-    /// Returns what the server that holds most holds, in means.
+    /// Returns the largest load that any server holds, relative to the mean.
     pub(crate) fn holds_most(&self) -> f64 {
         let copies = REPLICA_COUNT.min(self.own.len()) as f64;
         *self.held.values().max().unwrap() as f64 / (self.fair() * copies)
@@ -148,7 +149,7 @@ impl Measured {
     }
 }
 
-/// Returns the slots whose owner is not the same in both, with the owners.
+/// Returns the slots whose owner differs between the two rings, with both owners.
 pub(crate) fn moved(
     before: &Ring,
     after: &Ring,
@@ -157,12 +158,13 @@ pub(crate) fn moved(
     both.filter(|(_, from, to)| from != to).collect()
 }
 
-/// Returns loads of 1 GiB a slot.
+/// Returns loads of 1 GiB per slot.
 pub(crate) fn uniform(slot_count: usize) -> Vec<u64> {
     vec![1 << 30; slot_count]
 }
 
-/// Returns loads by Zipf's law with exponent 1: the `k`-th heaviest slot has a `k`-th of 64 GiB; in drawn order.
+/// Returns shuffled loads that follow Zipf's law with exponent 1: the `k`-th heaviest slot has a
+/// `k`-th of 64 GiB.
 pub(crate) fn zipf(slot_count: usize, seed: u64) -> Vec<u64> {
     let mut loads: Vec<u64> = (1..).take(slot_count).map(|rank: u64| (64 << 30) / rank).collect();
     let mut draw = Draw(seed);

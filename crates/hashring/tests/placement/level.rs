@@ -1,4 +1,4 @@
-//! How level shares and copies are after any history.
+//! Tests how evenly shares and copies are distributed after any history.
 
 use std::time::{Duration, Instant};
 
@@ -8,16 +8,16 @@ use crate::history::{
     Change, Draw, History, Measured, SLOT_LOAD_MIN, moved, one_of, uniform, zipf,
 };
 
-/// What the design promises of the busiest server, in fair shares, after any join or leave.
+/// The promised limit on the busiest server's share after any join or leave, in fair shares.
 const BUSIEST_MAX: f64 = 1.10;
-/// What is aimed at for the server that holds most as owner or backup, in means.
+/// The target limit on the load that a server holds as owner or replica, relative to the mean.
 const HOLDS_MOST_MAX: f64 = 1.35;
-/// Slots a server must have on average for these to be promised.
+/// These limits apply only if servers have at least this many slots on average.
 const SLOTS_A_SERVER_MIN: usize = 64;
-/// Changes after which the promises must still hold.
+/// The number of changes after which the promises must still hold.
 const CHANGE_COUNT: usize = 200;
 
-/// The worst of what was seen.
+/// The worst values that were seen.
 #[derive(Debug, Default)]
 struct Worst {
     busiest: f64,
@@ -26,7 +26,7 @@ struct Worst {
 }
 
 impl Worst {
-    /// Looks at a ring, and fails with `note` if a promise is broken.
+    /// Measures a ring, and fails with `note` if a promise is broken.
     fn see(&mut self, history: &History, note: &str) {
         let measured = Measured::new(&history.ring, &history.loads);
         let (busiest, holds_most) = (measured.busiest(), measured.holds_most());
@@ -42,7 +42,7 @@ impl Worst {
     }
 }
 
-/// Lets rings of up to `server_count_max` servers live, one a seed.
+/// Runs one history per seed, with up to `server_count_max` servers.
 fn live(seeds: std::ops::Range<u64>, server_count_max: usize) -> Worst {
     let mut worst = Worst::default();
     for seed in seeds {
@@ -54,7 +54,7 @@ fn live(seeds: std::ops::Range<u64>, server_count_max: usize) -> Worst {
             worst.see(&history, &format!("seed {seed}, step {step}"));
         }
     }
-    // For whoever asks with `-- --nocapture`.
+    // Shown with `-- --nocapture`.
     eprintln!("up to {server_count_max} servers: {worst:.3?}");
     worst
 }
@@ -115,7 +115,8 @@ fn skewed_loads_are_as_level_as_whole_slots_allow() {
             history.step(server_count + 1);
             let (heaviest, note) = (heaviest(&history), format!("seed {seed}, step {step}"));
             let busiest = Measured::new(&history.ring, &history.loads).busiest();
-            // A leaver's heaviest slot goes to one who has nearly a share already, and may not pass on anything.
+            // A leaver's heaviest slot may go to a server that already has nearly a full share, and
+            // cannot pass anything on.
             assert!(busiest <= BUSIEST_MAX + heaviest, "{note}: {busiest:.3}, {heaviest:.3}");
             let after = placement::rebalance(&history.ring, &history.loads, history.settings);
             let busiest = Measured::new(&after, &history.loads).busiest();
@@ -148,7 +149,7 @@ fn a_rebalance_brings_skewed_loads_into_the_dead_band_or_to_single_slots() {
 fn a_rebalance_moves_little_more_than_what_lies_outside_of_the_band() {
     let mut history = History::new(2, uniform(4096));
     history.grow(10);
-    // The first server's slots come to hold half as much again.
+    // The first server's slots grow by half.
     for slot in
         history.ring.slots().filter(|slot| history.ring.owner(*slot) == Some(history.servers[0]))
     {
@@ -171,7 +172,8 @@ fn shares_of_something_else_are_levelled_in_as_few_bytes_as_will_do() {
     let mut history = History::new(5, uniform(1024));
     history.grow(6);
     let (ring, busy) = (&history.ring, history.servers[0]);
-    // One server's slots are asked for twice as often as the others'; those in one half of the ring are nearly empty.
+    // One server's slots get twice as many requests as the others'. The slots in one half of the
+    // ring are nearly empty.
     let asked: Vec<u64> = ring
         .slots()
         .map(|slot| 1 << if ring.owner(slot) == Some(busy) { 26 } else { 25 })

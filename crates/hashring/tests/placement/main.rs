@@ -1,4 +1,5 @@
-//! Placement as those above see it: rings before and after, over long histories of joins and leaves.
+//! Tests placement through its public interface, by comparing rings over long histories of joins
+//! and leaves.
 //!
 //! | module | what |
 //! |---|---|
@@ -7,7 +8,7 @@
 //! | `level` | how level shares and copies are after any history |
 //! | `zones` | how copies spread over zones, and how level each zone is |
 //!
-//! Histories are drawn from seeds, so that a failure names the seed and comes again.
+//! Histories are generated from seeds, so that a failure names its seed and can be reproduced.
 
 #![cfg(test)]
 

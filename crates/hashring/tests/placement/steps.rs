@@ -5,7 +5,7 @@ use hashring::{Arc, Ring, ServerId, SlotId, Token};
 
 use crate::history::{Change, History, Measured, moved, one_of, uniform, zipf};
 
-/// Slots, and servers that take turns on them.
+/// Pairs of a slot count and a server count.
 const SIZES: [(usize, usize); 7] = [(1, 3), (2, 3), (8, 4), (8, 12), (16, 7), (64, 9), (4096, 30)];
 
 /// Checks what holds for every ring.

@@ -35,7 +35,7 @@ fn uneven_loads(draw: &mut Draw) -> Vec<u64> {
     SlotId::all().map(|_| draw.next() % (1 << 20)).collect()
 }
 
-/// Lets a server join, or leave if it is on the ring.
+/// Makes a server join, or leave if it is on the ring.
 fn toggled(ring: &Ring, (server, zone): &(ServerId, String), loads: &[u64]) -> Ring {
     if ring.contains(*server) {
         placement::leave(ring, *server, loads, SETTINGS)

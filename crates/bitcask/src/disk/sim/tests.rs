@@ -1,4 +1,5 @@
-//! The simulated disk against what it promises: a test that runs on a wrong disk proves nothing.
+//! Tests that the simulated disk keeps its promises, because a test on a faulty simulator proves
+//! nothing.
 
 use super::*;
 
@@ -8,7 +9,7 @@ fn is_no_space(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::StorageFull
 }
 
-/// Writes `bytes`, durable name and all.
+/// Creates a file with `bytes`, and makes both its contents and its name durable.
 fn synced_file(disk: &SimDisk, name: &str, bytes: &[u8]) -> Arc<dyn DiskFile> {
     let file = disk.create(name).unwrap();
     file.write_at(bytes, 0).unwrap();

@@ -12,7 +12,7 @@ fn hash(index: u64) -> u64 {
     (index + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-/// Returns bytes that tell which they are, and that do not expire.
+/// Returns a record that can be identified by its bytes, and that does not expire.
 fn record(index: u64, len: usize) -> Vec<u8> {
     let mut record: Vec<_> = index.to_le_bytes().into_iter().cycle().take(len).collect();
     record.iter_mut().skip(HEADER_LEN - 1).take(1).for_each(|flags| *flags = 0);

@@ -80,7 +80,7 @@ fn the_highest_lsn_wins_in_any_order_r1() {
     }
 }
 
-/// Sweeps the whole table; returns how many tombstones went.
+/// Sweeps the whole table. Returns how many tombstones were removed.
 pub(super) fn sweep(table: &mut Table, hasher: &SeedableRandomState, floor: u64) -> usize {
     part_starts(table).into_iter().map(|at| table.sweep(at, Lsn(floor), hasher).len()).sum()
 }

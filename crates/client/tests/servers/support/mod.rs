@@ -1,4 +1,4 @@
-//! Servers of a few lines each: what a test says, on each connection in turn.
+//! Mock servers that follow a test's script for each connection in turn.
 
 pub(crate) mod ring;
 
@@ -10,7 +10,8 @@ use std::time::Duration;
 use client::{Client, Config};
 use rustix::net::{AddressFamily, SocketType};
 
-/// The one range of a ring with one server, which is known by another address than it thinks.
+/// The only range of a ring with one server. Its address differs from the one at which the client
+/// finds the server.
 pub(crate) const RING: &str =
     "00000000000000000000000000000000,ffffffffffffffffffffffffffffffff,127.0.0.1:5153;";
 
@@ -26,8 +27,8 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    /// Reads a line, without its end; empty when the client has closed the connection. The client's questions about the
-    /// ring are answered meanwhile, as a server by itself does.
+    /// Reads a line without its end, or an empty one when the client has closed the connection.
+    /// Meanwhile answers the client's requests about the ring, as a standalone server does.
     pub(crate) fn line(&mut self) -> String {
         loop {
             match self.raw_line().as_str() {
@@ -38,21 +39,22 @@ impl Peer {
         }
     }
 
-    /// Reads a line as it comes; an empty one when the client has closed the connection.
+    /// Reads the next line, whatever it is, or an empty one when the client has closed the
+    /// connection.
     pub(crate) fn raw_line(&mut self) -> String {
         let mut line = String::new();
         unless_gone(self.reader.read_line(&mut line).map(|_| ()));
         line.trim_end_matches('\n').to_owned()
     }
 
-    /// Answers the client's first questions about the ring.
+    /// Answers the client's first requests about the ring.
     pub(crate) fn greet(&mut self) {
         assert_eq!(self.raw_line(), "ecs");
         assert_eq!(self.raw_line(), "keyrange_read");
         self.write(&format!("ecs_error no cluster\r\nkeyrange_read_success {RING}\r\n"));
     }
 
-    /// Writes `text` as it stands, if the client is still there.
+    /// Writes `text` unchanged, if the client is still connected.
     pub(crate) fn write(&mut self, text: &str) {
         unless_gone(self.reader.get_mut().write_all(text.as_bytes()));
     }
@@ -75,8 +77,8 @@ impl Peer {
 /// What a server does with one connection.
 pub(crate) type Script = Box<dyn FnOnce(Peer) + Send>;
 
-/// Starts a server that treats its connections by `scripts`, one after the other, and then ends; returns its
-/// address.
+/// Starts a server that handles its connections with `scripts`, one after the other, and then ends.
+/// Returns its address.
 pub(crate) fn server(scripts: Vec<Script>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -89,7 +91,7 @@ pub(crate) fn server(scripts: Vec<Script>) -> String {
     address
 }
 
-/// Returns a client of a server that has only one connection to treat.
+/// Returns a client of a server that handles only one connection.
 pub(crate) fn client_of(script: impl FnOnce(Peer) + Send + 'static) -> Client {
     client_with(PATIENCE, vec![Box::new(script)])
 }
@@ -99,7 +101,7 @@ pub(crate) fn client_with(timeout: Duration, scripts: Vec<Script>) -> Client {
     Client::new(vec![server(scripts)], Config { timeout, ..Config::default() })
 }
 
-/// An address at which nobody listens, and nobody else can begin to while this lives.
+/// An address at which no process listens, or can start listening while this value lives.
 pub(crate) struct Nobody {
     pub(crate) address: String,
     _socket: OwnedFd,
@@ -113,7 +115,8 @@ pub(crate) fn nobody() -> Nobody {
     Nobody { address: address.to_string(), _socket: socket }
 }
 
-/// Fails where `done` did, unless the client closed the connection: it may do so with answers unread, which resets it.
+/// Panics if `done` is an error, unless the client closed the connection. A client that closes with
+/// unread answers resets the connection.
 fn unless_gone(done: std::io::Result<()>) {
     use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
     if let Err(error) = done {

@@ -1,4 +1,5 @@
-//! A ring of servers that answer as a test says: they share their records, remember request ids, and each knows a map.
+//! A ring of mock servers that answer as a test says. They share their records, remember request
+//! ids, and each knows a map.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -12,42 +13,43 @@ use protocol::{
 /// What a server does with requests about keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// Serves those of its arcs.
+    /// Serves the requests for its arcs.
     Serves,
-    /// Takes requests, about the ring too, and answers none.
+    /// Accepts all requests, including those about the ring, and answers none.
     Hangs,
-    /// Answers so many requests with `server_write_lock`, then serves.
+    /// Answers this many requests with `server_write_lock`, then serves.
     Locked(u32),
-    /// Answers so many requests with `server_stopped`, then serves.
+    /// Answers this many requests with `server_stopped`, then serves.
     Stopped(u32),
-    /// Answers so many writes with `put_unknown` after doing them, then serves.
+    /// Executes this many writes but answers them with `put_unknown`, then serves.
     Doubtful(u32),
-    /// Does the next write, closes the connection without an answer, then serves.
+    /// Executes the next write, closes the connection without an answer, then serves.
     DiesAfterWrite,
     /// Closes each connection when a request comes.
     Breaks,
 }
 
-/// Slices of the ring by its first hexadecimal digit: members of the arcs `0`..`7` and `8`..`f`, the primary first.
+/// The members of the ring's two halves, the primary first. The halves are the tokens that begin
+/// with `0`..`7` and with `8`..`f`.
 pub(crate) type Halves = [Vec<usize>; 2];
 
 /// What all servers share.
 pub(crate) struct State {
     pub(crate) addresses: Vec<SocketAddr>,
     pub(crate) map: Halves,
-    /// What the map becomes once it has been asked for so often from now on.
+    /// The next map, and the number of requests for the map after which it takes effect.
     pub(crate) next_map: Option<(u32, Halves)>,
-    /// What the map becomes when the next scan comes, before it is answered.
+    /// The map that takes effect when the next scan arrives, before it is answered.
     pub(crate) map_at_scan: Option<Halves>,
     pub(crate) modes: Vec<Mode>,
     pub(crate) records: BTreeMap<Vec<u8>, (u64, Vec<u8>)>,
     pub(crate) requests: BTreeMap<(u16, u64), (u64, Reply<'static>)>,
     pub(crate) version: u64,
-    /// Whether ids are taken.
+    /// Whether the servers accept request ids.
     pub(crate) is_cluster: bool,
-    /// Every line that came, with the server it came to.
+    /// Every received line, with the server that received it.
     pub(crate) log: Vec<(usize, String)>,
-    /// Writes that were done.
+    /// The number of writes that were executed.
     pub(crate) write_count: u32,
 }
 
@@ -100,7 +102,8 @@ impl Ring {
         self.set(|state| state.addresses[server].to_string())
     }
 
-    /// Returns how many lines that begin so came to `server`, or to any.
+    /// Returns how many lines that start with `begin` were received by `server`, or by any server
+    /// if that is `None`.
     pub(crate) fn count(&self, server: Option<usize>, begin: &str) -> usize {
         self.set(|state| {
             let fits = |(at, line): &&(usize, String)| {
@@ -110,7 +113,7 @@ impl Ring {
         })
     }
 
-    /// Waits until a line that begins so came to any server.
+    /// Waits until any server has received a line that starts with `begin`.
     pub(crate) fn wait_for(&self, begin: &str) {
         let state = self.state.lock().unwrap();
         let is_missing = |state: &mut State| !state.log.iter().any(|(_, l)| l.starts_with(begin));
@@ -154,7 +157,7 @@ fn serve(stream: &TcpStream, server: usize, state: &Mutex<State>, changed: &Cond
     }
 }
 
-/// Returns what `server` answers; nothing if it closes the connection.
+/// Returns the answer of `server`, or `None` if it gives none.
 fn answer(
     state: &mut State,
     server: usize,
@@ -226,7 +229,7 @@ impl State {
         write_ranges(&ranges)
     }
 
-    /// Returns what the server's mode has it answer whatever is asked.
+    /// Returns the reply that the server's mode dictates for any request, if there is one.
     fn mode(&mut self, server: usize) -> Option<Reply<'static>> {
         let (reply, left) = match self.modes[server] {
             Mode::Locked(count) => {
