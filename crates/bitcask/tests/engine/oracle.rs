@@ -181,9 +181,10 @@ impl Oracle {
         self.compare(observed, &self.visible, &[])
     }
 
-    /// Checks what a store was found to hold after a crash or a stop, and takes it for durable from now on.
+    /// Checks what a store holds after a crash or a stop, and treats it as durable from now on.
     ///
-    /// `is_whole` says that nothing can have been lost: a clean end, or a killed process on a machine that lives on.
+    /// `is_whole` says that nothing can have been lost: the store was closed cleanly, or only its
+    /// process was killed.
     pub(crate) fn settle(&mut self, observed: State, is_whole: bool) -> Result<(), String> {
         self.check_prefix(&observed, is_whole)?;
         self.base = observed.clone();
@@ -247,8 +248,9 @@ impl Oracle {
         }
     }
 
-    /// Says whether a merge may have dropped the record `wanted` for good: a tombstone below the floor, or an
-    /// expired value, which is as good as one. An older tombstone may then still be in a file, and show after an opening.
+    /// Returns whether a merge may have dropped the record `wanted` permanently. That holds for a
+    /// tombstone below the floor, and for an expired value, which acts as a tombstone. An older
+    /// tombstone may then still be in a file, and appear after a recovery.
     fn may_be_forgotten(&self, found: Option<&Rec>, wanted: Option<&Rec>) -> bool {
         let Some(wanted) = wanted.filter(|wanted| self.is_hidden(wanted)) else { return false };
         let is_below_floor = wanted.lsn <= self.floor(wanted.slot);

@@ -1,4 +1,4 @@
-//! Failures that pass by themselves: no room, no descriptors, no memory.
+//! Transient failures: no free space, no descriptors, no memory.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ fn lsns(store: &Store) -> BTreeMap<String, u64> {
     found
 }
 
-/// Returns whether a failure of this operation ends the store's writes, whatever the error.
+/// Returns whether a failure of this operation poisons the store, whatever the error.
 fn is_grave(operation: Operation) -> bool {
     matches!(operation, Operation::Sync | Operation::SyncFolder)
 }
@@ -79,14 +79,15 @@ fn what_the_system_lacks_for_a_moment_refuses_a_write_at_most_and_only_a_failed_
             let note = format!("{kind:?} at {hit:?}");
             *struck.entry((format!("{kind:?}"), format!("{:?}", hit.operation))).or_insert(0) += 1;
             if is_grave(hit.operation) {
-                // A merge that fails throws its copies away, and that is all.
+                // A failed merge only deletes its copies.
                 assert!(store.poison_cause().is_some() || hit.number > written_at, "{note}");
                 continue;
             }
             assert_eq!(store.poison_cause(), None, "{note}");
             assert_eq!(unknown, None, "{note}: a write that lacked something was undone");
             if hit.operation == Operation::Write && hit.name.ends_with(".hint.new") {
-                // The next try would remove it too, but the merges before that need its space.
+                // The next attempt would remove the file too, but the merges before that need its
+                // space.
                 let next = world.trace().into_iter().find(|it| it.number > hit.number).unwrap();
                 assert_eq!((next.operation, &next.name), (Operation::Remove, &hit.name), "{note}");
             }
@@ -127,7 +128,7 @@ fn without_descriptors_the_file_that_grows_takes_every_write() {
         (2..=50).for_each(|lsn| put(&store, lsn).unwrap());
         assert_eq!(store.stats().file_count, count, "{kind:?}");
         world.heal();
-        // It is tried again when some more has come.
+        // The log retries after more bytes were appended.
         let large = vec![0; 1 << 20];
         let write = Write::put(slot(), Lsn(51), b"large", &large);
         store.commit(store.append(&[write]).unwrap()).unwrap();
@@ -154,7 +155,7 @@ fn a_piece_that_cannot_be_cut_off_is_dealt_with_before_the_next_write() {
         let world = SimWorld::new(seed);
         let (store, _) = open(&world).unwrap();
         put(&store, 1).unwrap();
-        // The write, and the cut behind it.
+        // Fail the write, and the truncation after it.
         world.fail(Fault::once(world.op_count() + 1, FaultKind::Enospc));
         world.fail(Fault::once(world.op_count() + 2, FaultKind::Enospc));
         let unknown = put(&store, 2).unwrap_err();

@@ -1,4 +1,5 @@
-//! Scrubs find damage, single records are repaired, and then the damaged files go (R80 to R82).
+//! Scrubs find damage, single records are repaired, and then the damaged files are removed (R80 to
+//! R82).
 
 use bitcask::{CrashMode, Finding, Lsn, Request, SimWorld, Store, Write};
 
@@ -24,7 +25,7 @@ fn newest() -> [Write<'static>; 3] {
 fn written(has_hint: bool) -> (SimWorld, String) {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
-    // Without dead bytes to speak of, no merge takes the file.
+    // The filler keeps the dead fraction small, so that no merge takes the file.
     put(&store, 7, "filler", &"x".repeat(600));
     put(&store, 1, "apple", "green");
     put(&store, 4, "cherry", "dark");

@@ -1,8 +1,10 @@
-//! Runs random histories of a store of copied slots, beside the ledger.
+//! Runs random histories of a store with replicated slots, and checks them against the model in
+//! `ledger.rs`.
 //!
-//! As `driver.rs` does for a server that stands alone; here records wait as pending, are published one by one, up to an lsn
-//! or at once, in any order, sent twice, read while they wait; commit points are noted, kept and lost; clients' requests are
-//! asked for. Whatever goes wrong on purpose, the rule is the same: an error is an error, and never a wrong answer.
+//! `driver.rs` does this for a standalone server. Here records also wait as pending, are read while
+//! they wait, and are sent twice. They are published one by one, up to an lsn or at once, in any
+//! order. Commit points are noted, stored and lost, and clients' requests are looked up. Whatever
+//! fault is injected, the store may return an error, but never a wrong answer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +20,7 @@ use crate::ledger::{Check, Ledger, Rec, Seen, look};
 use crate::oracle::Presence;
 
 const SLOTS: [u16; 3] = [0, 7, 4095];
-/// Clients of a history: few, so that most requests are a client's second or third.
+/// The number of clients in a history: few, so that most requests are a client's second or third.
 const CLIENT_COUNT: u64 = 4;
 
 pub(crate) struct Replica {
@@ -93,7 +95,7 @@ impl Replica {
         self.steps.push(format!("{:>5} {}", self.world.op_count(), what.into()));
     }
 
-    /// Lets an error pass if something was made to fail.
+    /// Accepts an error if a fault was injected.
     fn excuse(&mut self, what: &str, error: &Error) -> Check {
         self.say(format!("{what}: {error}"));
         if !(self.is_faulty || self.is_small && is_lack_of_space(error)) {
@@ -143,7 +145,8 @@ impl Replica {
                 Ok((_, recovery)) => return Err(format!("damage: {:?}", recovery.damage)),
                 Err(error) => self.excuse("open", &error)?,
             }
-            // A planned failure hit the opening, or the look at it: once more without.
+            // An injected fault hit the recovery or the check after it, so try again without
+            // faults.
             self.end_trouble();
             is_whole = false;
         }
@@ -154,7 +157,7 @@ impl Replica {
         self.ledger.settle(seen, is_whole)
     }
 
-    /// Looks at all slots; `None` when a read failed on purpose.
+    /// Collects the state of all slots. Returns `None` if a read failed from an injected fault.
     fn look(&mut self) -> Check<Option<BTreeMap<SlotId, Seen>>> {
         let Some(store) = self.store.clone() else { return Ok(None) };
         let mut seen = BTreeMap::new();
@@ -219,7 +222,7 @@ impl Replica {
         }
     }
 
-    // Trouble.
+    // Injected faults.
 
     fn make_trouble(&mut self) -> Check {
         if self.trouble != Trouble::Any {
@@ -266,7 +269,7 @@ impl Replica {
         match store.append(&writes) {
             Ok(appended) => {
                 self.say(format!("append {lsns:?}"));
-                // What is pending already is kept once more, and no more than that.
+                // A record that is already pending is only kept as pending again.
                 let is_again = recs.iter().any(|rec| self.ledger.pending(rec.slot).contains(rec));
                 self.ledger.append(&recs, false);
                 match self.rng.u8(..8) {
@@ -296,7 +299,7 @@ impl Replica {
         self.ledger.keep(recs);
     }
 
-    /// Publishes or keeps what was left lying about.
+    /// Publishes the last loose records, or keeps them as pending.
     fn settle_loose(&mut self, store: &Store) -> Check {
         if let Some((appended, mut recs)) = self.loose.pop() {
             recs.retain(|rec| self.ledger.presence(rec.slot) == Presence::Present);
@@ -308,7 +311,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns a record for one of the slots there are: a new one, or one that is pending once more.
+    /// Returns a record for one of the existing slots: a new one, or a repeat of a pending one.
     fn make_rec(&mut self) -> Option<Rec> {
         let slot = self.rng.choice(self.ledger.present_slots())?;
         if self.rng.u8(..10) == 0
@@ -336,8 +339,8 @@ impl Replica {
         Some(Rec { slot, lsn, key, value, request })
     }
 
-    /// Returns the next lsn, or now and then one that comes late, above the slot's commit point and floor. Each is
-    /// used once.
+    /// Returns the next lsn, or occasionally a late one above the slot's commit point and floor.
+    /// Each is used once.
     fn make_lsn(&mut self, slot: SlotId) -> Lsn {
         self.counter += 1;
         if self.rng.u8(..6) == 0 {
@@ -390,7 +393,8 @@ impl Replica {
     fn note_commit_points(&mut self, store: &Store) -> Check {
         let mut points = Vec::new();
         for slot in self.ledger.present_slots() {
-            // What is in the log and in no table is not spoken of.
+            // A commit point must stay below the loose records, which are in the log and in no
+            // table.
             let loose = self.loose.iter().flat_map(|(_, recs)| recs);
             let ceiling = loose.map(|rec| rec.lsn).min().unwrap_or(Lsn(u64::MAX));
             let mut lsns = self.ledger.lsns(slot);

@@ -25,7 +25,7 @@ fn known(store: &Store, client: u64) -> Option<(u64, u64)> {
     Some((request.number, lsn.0))
 }
 
-/// Overwrites a key until merges have something to do, and merges until they have not.
+/// Overwrites a key until there is something to merge, and merges until there is not.
 fn merge_away(store: &Store, lsn: u64) {
     (0..30).for_each(|index| put(store, lsn + index, "filler", &"x".repeat(900)));
     assert!(store.merge().unwrap().is_some());
@@ -39,7 +39,7 @@ pub(crate) fn a_clients_newest_request_outlives_its_record_merges_and_restarts_r
     put_as(&store, 1, "key", request(7, 41));
     put_as(&store, 2, "other", request(7, 42));
     put_as(&store, 3, "third", request(8, 1));
-    // Both keys of the first client are overwritten by another.
+    // Another client overwrites both keys of the first.
     for (index, key) in (0..).zip(["key", "other"]) {
         put(&store, 10 + index, key, "w");
     }
@@ -55,7 +55,7 @@ pub(crate) fn a_clients_newest_request_outlives_its_record_merges_and_restarts_r
     assert_eq!(store.requests(slot()), [(request(7, 42), Lsn(2)), (request(8, 1), Lsn(3))]);
     let stats = store.stats();
     assert_eq!((stats.request_count, stats.request_len), (2, 45), "one alone, one with its key");
-    // A newer one takes its place, and the record that held the older is dead.
+    // A newer request replaces it, and the record that held the older one is dead.
     put_as(&store, 20_000, "key", request(7, 43));
     assert_eq!((known(&store, 7), store.stats().request_len), (Some((43, 20_000)), 0));
 }
@@ -96,12 +96,12 @@ pub(crate) fn requests_below_the_floor_are_forgotten_for_good() {
     assert_eq!((known(&store, 7), known(&store, 8)), (None, Some((1, 9))));
     let (store, _) = close_and_open(store, &world);
     assert_eq!((known(&store, 7), known(&store, 8)), (None, Some((1, 9))));
-    // A retry of what was forgotten is taken for a new request: that is what forgetting means.
+    // A retry of a forgotten request counts as a new request.
     put_as(&store, 10, "old", request(7, 1));
     assert_eq!(known(&store, 7), Some((1, 10)));
 }
 
-/// What a merge left of a published record is of a committed request, wherever the commit point on disk stands.
+/// A *remembered* record belongs to a committed request, whatever the commit point on disk is.
 #[test]
 fn a_remembered_request_is_known_at_once_after_an_opening() {
     let world = SimWorld::new(1);
@@ -148,7 +148,7 @@ fn no_client_s_request_is_pushed_out_by_those_of_others_r24() {
     check(&store);
     let (store, _) = close_and_open(store, &world);
     check(&store);
-    // The last one's record is still that of the key.
+    // The last request's record is still the key's newest record.
     assert_eq!(store.stats().request_len, 1_099 * 45);
 }
 

@@ -22,7 +22,7 @@ fn the_index_follows_puts_deletes_deadlines_and_dropped_slots() {
     assert_eq!(store.slots_with_keys(1), []);
     assert_eq!(store.slots_with_keys(15), [second]);
 
-    // The first search finds the slot's earliest deadline.
+    // The first search finds the slot's earliest expiry time.
     assert!(store.expired_keys(last, 1, 10).is_empty());
     assert_eq!(store.slots_expired_by(8), []);
     assert_eq!(store.slots_expired_by(9), [last]);

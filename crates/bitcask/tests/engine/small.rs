@@ -1,4 +1,4 @@
-//! Small stores on a simulated disk, for tests that say by hand what is written and what is damaged.
+//! Small stores on a simulated disk, for tests that spell out what is written and what is damaged.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,7 +31,7 @@ pub(crate) fn disk(world: &SimWorld) -> SimDisk {
     world.folder("/store")
 }
 
-/// Opens the store in the present life of `world`, with its slot.
+/// Opens the store in `world`, and creates its slot.
 pub(crate) fn open(world: &SimWorld) -> (Store, Recovery) {
     let (store, recovery) = reopen(world);
     store.create_slots(&[slot()]).unwrap();
@@ -50,7 +50,7 @@ pub(crate) fn close_and_open(store: Store, world: &SimWorld) -> (Store, Recovery
     open(world)
 }
 
-/// Waits until `is_so`, which other threads bring about.
+/// Waits until other threads make `is_so` true.
 pub(crate) fn wait_until(what: &str, is_so: impl Fn() -> bool) {
     let begun_at = Instant::now();
     while !is_so() {

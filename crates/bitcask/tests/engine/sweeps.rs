@@ -1,4 +1,4 @@
-//! Deleted keys and ended values leave memory and disk by themselves, whatever their number.
+//! Deleted keys and expired values leave memory and disk by themselves, however many there are.
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use crate::small::{close_and_open, config, data_names, delete, disk, get, open, put, slot};
 
-/// Slots that take the keys in turn.
+/// The number of slots over which the keys are distributed in turn.
 const SLOT_COUNT: u64 = 16;
 /// How long an operator waits before checking an idle store, in milliseconds.
 const TWO_MINUTES_MS: u64 = 120_000;
