@@ -169,7 +169,7 @@ mod tests {
     use super::*;
     use crate::{Config, Lsn, SimWorld, SlotId, Store, Write};
 
-    /// How long the background may take for what it does ten times a second.
+    /// How long a test waits for work that the background threads do ten times a second.
     const WAIT_MAX: Duration = Duration::from_secs(60);
 
     #[test]
@@ -182,7 +182,7 @@ mod tests {
         store.create_slots(&[slot]).unwrap();
         let value = vec![0; 1 << 20];
         for lsn in 1..=(merge_len >> 20) + 1 {
-            // Keys of their own: dead bytes would have the file sealed early, which syncs it too.
+            // Use distinct keys: dead bytes would cause an early seal, which also syncs the file.
             let key = lsn.to_le_bytes();
             let write = Write::put(slot, Lsn(lsn), &key, &value);
             store.publish(store.append(&[write]).unwrap());

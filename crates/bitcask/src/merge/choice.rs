@@ -124,7 +124,7 @@ mod tests {
         small_file_count: 8,
     };
 
-    /// What is tried, the files' lengths and live bytes, and the ids chosen.
+    /// The name of a case, the files' lengths and live bytes, and the ids that are chosen.
     type Row = (&'static str, &'static [(u64, u64)], &'static [u32]);
 
     fn files(rows: &[(u64, u64)]) -> Vec<Candidate> {

@@ -122,7 +122,7 @@ mod tests {
         assert_eq!(ended_len(&ends, 11 * MINUTE_MS - 1), 0);
         assert_eq!(ended_len(&ends, 11 * MINUTE_MS), 120);
         assert_eq!(ended_len(&ends, 1_000_001 * MINUTE_MS), 127);
-        // Which one it was is not known: the one that ends later may be gone, or one that has ended.
+        // It is unknown whether the removed record had expired, or expires later.
         ends.remove(7);
         assert_eq!(ended_len(&ends, 11 * MINUTE_MS), 113);
         assert_eq!(ended_len(&ends, 1_000_001 * MINUTE_MS), 120);

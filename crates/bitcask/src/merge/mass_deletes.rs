@@ -65,7 +65,7 @@ mod tests {
     }
 
     /// Deletes all keys of a store part by part, with the background's work after each. Returns the
-    /// number of merges meanwhile, and after one more look.
+    /// number of merges meanwhile, and after one more check.
     fn merge_counts(is_disk_tight: bool) -> (u64, u64) {
         let (world, clock) = (SimWorld::new(1), Clock::by_hand(1_000_000));
         let usual = Config { has_background: false, reserve_len: 0, ..Config::default() };
@@ -78,7 +78,7 @@ mod tests {
             if !writes.is_empty() {
                 store.publish(store.append(writes).unwrap());
             }
-            // Only time lets the growing file be sealed for a merge.
+            // Advance the clock, so that the active file may be sealed for a merge.
             clock.set(clock.now_ms() + 60_000);
             maintain::run(&store.engine, Some(&mut deletes)).unwrap();
             store.stats().merge_count
